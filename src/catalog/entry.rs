@@ -191,7 +191,7 @@ impl Entry {
 }
 
 /// True if `time` is more than an hour after `now`, which means that one of the two clocks is wrong.
-pub(crate) fn is_over_an_hour_in_future(time: Timestamp, now: Timestamp) -> bool {
+pub(crate) fn is_far_in_future(time: Timestamp, now: Timestamp) -> bool {
     time.duration_since(now) > SignedDuration::from_hours(1)
 }
 
@@ -205,7 +205,7 @@ pub(crate) fn is_differential_archive_name(file: &str) -> bool {
 
 /// Turns the name of a differential archive into the name that a full archive would have, and the other way round. The
 /// number that tells archives of the same second apart counts for both kinds, so that those archives stay in order.
-pub(crate) fn swap_full_and_diff_in_name(file: &str) -> String {
+pub(crate) fn swap_full_and_diff(file: &str) -> String {
     let words = if is_differential_archive_name(file) {
         ["_diff_", "_full_"]
     } else {

@@ -12,7 +12,7 @@ use super::entry::tests::entry;
 use super::readers::is_deletion_announced;
 use super::{
     Candidate, DrillMark, Entry, FILE, Policy, RunFiles, Verification, cached, reader_of, select,
-    swap_full_and_diff_in_name,
+    swap_full_and_diff,
 };
 use crate::archive::tests::memory::Memory;
 use crate::fuzz::fuzz;
@@ -52,7 +52,7 @@ fn judge(entries: &[Entry]) {
     );
     let candidate = |entry: &Entry| Candidate {
         started: entry.timestamp,
-        tags: vec![swap_full_and_diff_in_name(&entry.file)],
+        tags: vec![swap_full_and_diff(&entry.file)],
         is_complete: entry.is_complete,
         is_verified: entry.has_given_name(),
     };

@@ -96,7 +96,7 @@ impl CatalogArchive {
     }
 
     /// True if the archive is in good condition and holds all objects of its collection, with no tenant left out.
-    pub fn is_good_and_has_all_objects(&self) -> bool {
+    pub fn is_good_and_whole(&self) -> bool {
         self.condition == Condition::Good && self.entry.is_of_everything()
     }
 
@@ -229,7 +229,7 @@ impl Holdings {
 
     /// A copy of the entry of an archive, whose object count is that of the archive's whole restore point, as far as
     /// that is known.
-    pub fn entry_with_restore_point_object_count(&self, place: usize) -> Entry {
+    pub fn restore_point_entry(&self, place: usize) -> Entry {
         Entry {
             object_count: self.point_size(place).at_least,
             ..self.entry_of_archive(place).clone()

@@ -56,9 +56,7 @@ impl CatalogArchive {
     pub(super) fn left_out_objects_of(&self, earlier: &CatalogArchive) -> Option<u64> {
         match &self.summary {
             Some(summary) => summary.objects_held_since(&earlier.entry),
-            None => earlier
-                .tenants
-                .objects_in_tenants_left_out_later(&self.tenants),
+            None => earlier.tenants.objects_left_out_later(&self.tenants),
         }
     }
 }
@@ -178,16 +176,14 @@ impl Losses {
             };
             for own in sources.lists_of_interchangeable_archives(by_alias) {
                 let own = Vec::from_iter(own.iter().map(|at| steps[*at]));
-                found.add_history_if_it_has_unaccepted_loss(LossHistory::from_archives(
-                    &own, is_loss,
-                ));
+                found.add_history_with_loss(LossHistory::from_archives(&own, is_loss));
             }
         }
         found
     }
 
     /// Stores a history of archives if it has an unaccepted loss.
-    fn add_history_if_it_has_unaccepted_loss(&mut self, history: LossHistory) {
+    fn add_history_with_loss(&mut self, history: LossHistory) {
         if !history.open.is_empty() {
             for place in &history.places {
                 let own = self.of_archive.entry(*place).or_default();
@@ -205,7 +201,7 @@ impl Losses {
 
     /// The unaccepted losses for which retention keeps archives: the first, the largest and the last one of each
     /// history. One loss may appear twice, with two different archives as its proof.
-    pub fn losses_whose_archives_prune_must_keep(&self) -> BTreeSet<OpenLoss> {
+    pub fn losses_protected_from_prune(&self) -> BTreeSet<OpenLoss> {
         let each = self
             .histories
             .iter()
@@ -215,7 +211,7 @@ impl Losses {
 
     /// The unaccepted losses that had happened by the time of the archive `place`: the first, the largest and the last
     /// one of each history that contains it.
-    pub fn main_unaccepted_losses_up_to_archive(&self, place: usize) -> Vec<OpenLoss> {
+    pub fn main_losses_until(&self, place: usize) -> Vec<OpenLoss> {
         let each = self
             .histories_containing_archive(place)
             .map(|it| it.first_largest_and_last_loss(it.unaccepted_losses_up_to_archive(place)));
@@ -254,7 +250,7 @@ impl Losses {
 
     /// If the archive `place` is the last one before an unaccepted loss: the archives since the previous loss,
     /// including `place`. Retention would keep one of the others instead if only `place` were accepted.
-    pub fn archives_to_mark_when_accepting_loss(&self, place: usize) -> Vec<usize> {
+    pub fn archives_to_mark_accepted(&self, place: usize) -> Vec<usize> {
         let of = |history: &LossHistory| {
             let mut open = history.open.iter();
             let loss = open.find(|it| history.places[it.before] == place)?;

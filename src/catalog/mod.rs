@@ -61,7 +61,7 @@ pub(crate) use drill::DrillMark;
 pub(crate) use dropped_backup::DroppedBackup;
 pub(crate) use entry::{
     ALIAS_TAG, HALF_FILLED_TAG, describe_left_out_tenants, is_differential_archive_name,
-    is_over_an_hour_in_future, split_collection_from_archive_name, swap_full_and_diff_in_name,
+    is_far_in_future, split_collection_from_archive_name, swap_full_and_diff,
 };
 pub use entry::{Entry, Group};
 pub(crate) use holdings::{AliasesAndReferences, CatalogArchive, Condition, Holdings};

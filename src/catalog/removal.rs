@@ -97,7 +97,7 @@ impl<'a> ArchiveDeletion<'a> {
     fn run_next_deletion_step(&mut self) -> Result<Option<Removal>> {
         self.next = match &self.next {
             DeletionStep::Announce => {
-                map_disk_full_error_to_false(self.announcement.write(self.storage, self.now))?;
+                false_if_disk_full(self.announcement.write(self.storage, self.now))?;
                 DeletionStep::LookForReaders
             }
             DeletionStep::LookForReaders => {
@@ -147,9 +147,8 @@ impl<'a> ArchiveDeletion<'a> {
             .with_hint("run `elysiactl backups prune` again later"));
         }
         // Once the mark is written, the next prune deletes whatever remains of the archive.
-        let is_marked = map_disk_full_error_to_false(
-            DeletionMark::with_start_time(self.now).save(storage, archive),
-        )?;
+        let is_marked =
+            false_if_disk_full(DeletionMark::with_start_time(self.now).save(storage, archive))?;
         if storage.is_folder(archive)? {
             storage.remove_file(&format!("{archive}/{MANIFEST}"))?;
             if is_marked {
@@ -186,7 +185,7 @@ pub(crate) fn archive_object_lock_expiry(
 }
 
 /// Turns the result of a write into true if it succeeded, and false if the disk is full. Other errors are passed on.
-fn map_disk_full_error_to_false(written: Result<()>) -> Result<bool> {
+fn false_if_disk_full(written: Result<()>) -> Result<bool> {
     match written {
         Err(error) if error.is_disk_full() => Ok(false),
         written => written.map(|()| true),

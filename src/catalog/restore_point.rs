@@ -45,11 +45,10 @@ pub(crate) enum RestorePointRole {
 
 impl Holdings {
     /// The indexes of the earlier archives in which the holders of the archive `place` are searched, newest first.
-    pub fn earlier_archives_that_may_hold_tenants(&self, place: usize) -> Vec<usize> {
+    pub fn holder_candidates(&self, place: usize) -> Vec<usize> {
         let mut all = Vec::from_iter(0..self.archives.len());
         all.retain(|at| {
-            is_candidate_for_tenant_holder(&self.archives[*at])
-                && self.is_older_archive_of_same_collection(*at, place)
+            is_candidate_for_tenant_holder(&self.archives[*at]) && self.is_predecessor(*at, place)
         });
         all.sort_by_key(|at| {
             std::cmp::Reverse(self.timeline.chronological_sort_key_of_archive(*at))
@@ -83,7 +82,7 @@ impl Holdings {
 
     /// True if the archive `earlier` is older than the archive `later`, and has the same collection, cluster and
     /// selection.
-    fn is_older_archive_of_same_collection(&self, earlier: usize, later: usize) -> bool {
+    fn is_predecessor(&self, earlier: usize, later: usize) -> bool {
         let (one, two) = (self.entry_of_archive(earlier), self.entry_of_archive(later));
         one.collection == two.collection
             && one.selection_by_user() == two.selection_by_user()
@@ -153,7 +152,7 @@ impl Holdings {
                 let shadowed = ended_by.extract_if(.., |it, _| shown.may_hold_tenant(it));
                 let ends = shadowed.flat_map(|it| it.1);
                 parts.extend(ends.map(|end| (end, RestorePointRole::EndsSearch)));
-                let met = search.look_for_wanted_tenants_in_archive(&shown, &archive.restored);
+                let met = search.search_next_archive(&shown, &archive.restored);
                 for tenant in met.unlisted {
                     ended_by.entry(tenant).or_default().push(place);
                 }
@@ -226,7 +225,7 @@ impl Holdings {
     pub fn archives_before_possible_losses(&self) -> BTreeSet<usize> {
         let of_read_tenants = self
             .losses_in_read_tenants
-            .losses_whose_archives_prune_must_keep()
+            .losses_protected_from_prune()
             .into_iter();
         let mut kept = BTreeSet::from_iter(of_read_tenants.map(|it| it.before));
         for history in self.per_source_histories_lacking_tenants().into_keys() {

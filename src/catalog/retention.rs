@@ -100,14 +100,12 @@ impl Policy {
         let complete = (0..group.len()).filter(|at| group[*at].is_complete);
         let complete: Vec<usize> = complete.collect();
         let mut reasons = vec![Vec::new(); group.len()];
-        for (at, why) in self.reasons_to_keep_archives_at_indexes(group, complete.clone()) {
+        for (at, why) in self.keep_reasons_among(group, complete.clone()) {
             reasons[at] = why;
         }
         for at in (0..group.len()).filter(|at| !group[*at].is_complete) {
             let with_it = complete.iter().copied().chain([at]).collect();
-            let judged = self
-                .reasons_to_keep_archives_at_indexes(group, with_it)
-                .into_iter();
+            let judged = self.keep_reasons_among(group, with_it).into_iter();
             reasons[at] = judged
                 .filter(|(it, _)| *it == at)
                 .flat_map(|(_, why)| why)
@@ -118,7 +116,7 @@ impl Policy {
 
     /// Applies the policy to only those archives of `group` whose indexes are in `places`. Returns these indexes,
     /// newest archive first, each with the reasons to keep that archive.
-    fn reasons_to_keep_archives_at_indexes(
+    fn keep_reasons_among(
         &self,
         group: &[Candidate],
         mut places: Vec<usize>,
@@ -140,8 +138,7 @@ impl Policy {
             let mut add = |is_kept: bool, reason: Reason| reasons.extend(is_kept.then_some(reason));
             add(nth < self.last as usize, Reason::Last);
             for period in &mut periods {
-                let is_kept =
-                    period.keep_archive_if_period_is_free(candidate.started, nth + 1 == count);
+                let is_kept = period.claim_period(candidate.started, nth + 1 == count);
                 add(is_kept, period.reason);
             }
             let age = newest.map(|newest| newest.duration_since(candidate.started));
@@ -181,7 +178,7 @@ impl CalendarRetentionRule {
     /// True if this rule keeps the archive that started at `started`, which uses up one of its periods. It must be
     /// called for each archive, newest first. While the rule has periods to spare, it also keeps the oldest archive,
     /// which reaches furthest back.
-    fn keep_archive_if_period_is_free(&mut self, started: Timestamp, is_oldest: bool) -> bool {
+    fn claim_period(&mut self, started: Timestamp, is_oldest: bool) -> bool {
         let period = self.calendar_period_of_timestamp(started);
         if self.left == 0 || self.last == Some(period) && !is_oldest {
             return false;

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::entry::{Entry, is_over_an_hour_in_future, split_collection_from_archive_name};
+use super::entry::{Entry, is_far_in_future, split_collection_from_archive_name};
 use super::saved_access::AccessSummary;
 use crate::error::{Error, Kind, Result};
 use crate::model::Selector;
@@ -201,7 +201,7 @@ impl RunRecord {
     pub fn chronological_sort_key(&self) -> (i64, Timestamp) {
         let order = match self.order {
             Some(order) => order,
-            None if is_over_an_hour_in_future(self.started, Timestamp::now()) => 0,
+            None if is_far_in_future(self.started, Timestamp::now()) => 0,
             None => self.started.as_microsecond(),
         };
         (order, self.started)

@@ -147,10 +147,7 @@ impl TenantsOfArchive {
 
     /// The number of objects that this archive has in the tenants which the `later` archive has left out, if that is
     /// known. Tenants that both archives have left out do not count.
-    pub(super) fn objects_in_tenants_left_out_later(
-        &self,
-        later: &TenantsOfArchive,
-    ) -> Option<u64> {
+    pub(super) fn objects_left_out_later(&self, later: &TenantsOfArchive) -> Option<u64> {
         let mut newly = later.left_out.as_ref()?.difference(self.left_out.as_ref()?);
         newly.try_fold(0_u64, |sum, tenant| {
             let count = self.held.as_ref()?.get(tenant).copied();
@@ -196,7 +193,7 @@ impl TenantSearch {
 
     /// Looks for the wanted tenants in the next older archive, and stops searching for those that did not exist at its
     /// time. The search continues for the tenants in `restored`, which a restore brought back after that archive.
-    pub fn look_for_wanted_tenants_in_archive(
+    pub fn search_next_archive(
         &mut self,
         archive: &TenantsOfArchive,
         restored: &BTreeSet<TenantHash>,

@@ -8,7 +8,7 @@ use std::collections::HashMap;
 
 use jiff::Timestamp;
 
-use super::entry::{Entry, is_over_an_hour_in_future};
+use super::entry::{Entry, is_far_in_future};
 use super::runs::RunRecord;
 
 /// By how many seconds a run may be dated before its predecessor without its clock counting as wrong. Runs that start
@@ -62,8 +62,8 @@ impl Timeline {
         // If all archives are dated in the future, it is the local clock that is wrong.
         let has_present = archives
             .iter()
-            .any(|it| !is_over_an_hour_in_future(it.entry.timestamp, now));
-        let is_ahead = |time| has_present && is_over_an_hour_in_future(time, now);
+            .any(|it| !is_far_in_future(it.entry.timestamp, now));
+        let is_ahead = |time| has_present && is_far_in_future(time, now);
         let mut placed = Vec::from_iter(
             archives
                 .iter()

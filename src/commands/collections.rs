@@ -10,7 +10,7 @@ use crate::archive::{Archive, Told};
 use crate::commands::live::obligations::definition;
 use crate::commands::live::{lookup, permissions};
 use crate::commands::receiver::{
-    check_handwritten_schema, error_if_fewer_nodes_than_replicas, find_missing_modules,
+    check_handwritten_schema, find_missing_modules, find_node_shortage,
     find_reference_property_server_refuses,
 };
 use crate::commands::restore::drill::is_scratch;
@@ -324,9 +324,7 @@ async fn check_server(
         let remedy = remedy(Flag::WithoutVectorizers, "remove it from the file");
         Error::new(Kind::TargetRefused, lacking.message)
             .with_hint(format!("enable the module on the server, or {remedy}"))
-    } else if let Some((nodes, error)) =
-        error_if_fewer_nodes_than_replicas(session, client, definition).await?
-    {
+    } else if let Some((nodes, error)) = find_node_shortage(session, client, definition).await? {
         let edit = format!("set `replicationConfig.factor` to {nodes} in the file");
         error.with_hint(remedy(Flag::ReplicationFactor(nodes as u64), &edit))
     } else {

@@ -49,8 +49,8 @@ pub use compare::verify::archive::{reseal, salvage, verify};
 pub use demo::demo;
 pub(crate) use driver::checkpoint::{fetch_checkpoint_logs, set_checkpoint_encryption_key};
 pub(crate) use driver::partitioned::{
-    delete_checkpoint_logs_without_jobs, list_logs_of_partitioned_jobs,
-    log_name_of_whole_partitioned_job, sum_up_share_progress,
+    delete_checkpoint_logs_without_jobs, list_logs_of_partitioned_jobs, sum_up_share_progress,
+    whole_job_log_name,
 };
 pub(crate) use driver::starting_over_message;
 pub(crate) use inventory::{

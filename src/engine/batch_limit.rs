@@ -53,7 +53,7 @@ impl BatchLimit {
     }
 
     /// Waits until the current batch should end. The wait does not notice pages that are counted after it has begun.
-    pub async fn reached(&self) {
+    pub async fn wait_until_reached(&self) {
         if !self.is_reached() {
             tokio::time::sleep_until(self.deadline).await;
         }

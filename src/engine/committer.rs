@@ -71,7 +71,7 @@ pub struct Submitted(oneshot::Receiver<Result<()>>);
 impl Submitted {
     /// Waits until the step is durable. After an error, it may or may not be.
     pub async fn durable(self) -> Result<()> {
-        self.0.await.map_err(|_| closed())?
+        self.0.await.map_err(|_| journal_closed_error())?
     }
 }
 
@@ -102,8 +102,8 @@ impl Committer {
         let (reply, job) = oneshot::channel();
         self.inbox
             .send(Message::Show(reply))
-            .map_err(|_| closed())?;
-        job.await.map_err(|_| closed())
+            .map_err(|_| journal_closed_error())?;
+        job.await.map_err(|_| journal_closed_error())
     }
 
     /// Commits a step to the journal and waits until it is durable. After an error, the step may or may not be durable.
@@ -122,7 +122,7 @@ impl Committer {
         let (reply, halves) = oneshot::channel();
         let ask = Ask::Split { parent, end, reply };
         self.send(ask, Vec::new())?.durable().await?;
-        halves.await.map_err(|_| closed())
+        halves.await.map_err(|_| journal_closed_error())
     }
 
     fn send(&self, ask: Ask, rejects: Vec<Reject>) -> Result<Submitted> {
@@ -133,12 +133,12 @@ impl Committer {
                 rejects,
                 reply,
             }))
-            .map_err(|_| closed())?;
+            .map_err(|_| journal_closed_error())?;
         Ok(Submitted(answer))
     }
 
     /// Sets the sink whose effects must be durable before each commit.
-    pub(super) fn serve<K: Sink>(&self, sink: &Arc<K>) {
+    pub(super) fn register_sink<K: Sink>(&self, sink: &Arc<K>) {
         let (origin, sink) = (sink.origin(), sink.clone());
         // If the committer has ended, the next request reports the error.
         let _ = self.inbox.send(Message::Serve {
@@ -164,7 +164,7 @@ impl Committer {
     }
 }
 
-fn closed() -> Error {
+fn journal_closed_error() -> Error {
     Error::new(
         Kind::Failed,
         "the journal is closed after an error; pass --resume to continue",

@@ -87,8 +87,8 @@ impl Ends {
     }
 
     /// Registers the sink with the committer, which makes the sink's writes durable before each commit.
-    pub(super) fn serve(&self, committer: &Committer) {
-        self.pair.serve(committer);
+    pub(super) fn register_sink(&self, committer: &Committer) {
+        self.pair.register_sink(committer);
     }
 
     /// Moves the objects of the job's unfinished lanes. The lanes of the collections that were passed to
@@ -122,7 +122,7 @@ impl Ends {
 
 trait Pair: Send + Sync {
     fn lanes(&self) -> Vec<(Member, Bounds)>;
-    fn serve(&self, committer: &Committer);
+    fn register_sink(&self, committer: &Committer);
     fn walk<'a>(
         &'a self,
         context: &'a Context,
@@ -138,8 +138,8 @@ impl<S: Source, K: Sink> Pair for (Arc<S>, Arc<K>) {
         self.0.lanes_of_group()
     }
 
-    fn serve(&self, committer: &Committer) {
-        committer.serve(&self.1);
+    fn register_sink(&self, committer: &Committer) {
+        committer.register_sink(&self.1);
     }
 
     fn walk<'a>(

@@ -33,8 +33,8 @@ pub(super) async fn walk_all<S: Source, K: Sink>(shared: Arc<Shared<S, K>>) -> R
                 None => break,
                 Some(done) => {
                     shared.lane_queue().active = tasks.len();
-                    if let Err(error) = done.unwrap_or_else(|cause| Err(lane_died(cause))) {
-                        keep_first(&mut failed, error);
+                    if let Err(error) = done.unwrap_or_else(|cause| Err(worker_crash_error(cause))) {
+                        keep_first_error(&mut failed, error);
                         shared.committer.abandon();
                         shared.halt.cancel();
                     }
@@ -44,7 +44,7 @@ pub(super) async fn walk_all<S: Source, K: Sink>(shared: Arc<Shared<S, K>>) -> R
             () = shared.halt.cancelled(), if deadline.is_none() => {
                 deadline = Some(tokio::time::Instant::now() + shared.context.stop.grace());
             }
-            () = at(deadline), if deadline.is_some() => break,
+            () = sleep_until_deadline(deadline), if deadline.is_some() => break,
         }
     }
     tasks.shutdown().await;
@@ -58,7 +58,7 @@ pub(super) async fn walk_all<S: Source, K: Sink>(shared: Arc<Shared<S, K>>) -> R
     }
 }
 
-async fn at(deadline: Option<tokio::time::Instant>) {
+async fn sleep_until_deadline(deadline: Option<tokio::time::Instant>) {
     tokio::time::sleep_until(
         deadline.unwrap_or_else(|| tokio::time::Instant::now() + Duration::from_secs(3600)),
     )
@@ -67,7 +67,7 @@ async fn at(deadline: Option<tokio::time::Instant>) {
 
 /// Stores `error` in `failed`, unless that holds an error already. An interruption is replaced, because it may be only
 /// the consequence of another error.
-fn keep_first(failed: &mut Option<Error>, error: Error) {
+fn keep_first_error(failed: &mut Option<Error>, error: Error) {
     if failed
         .as_ref()
         .is_none_or(|kept| kept.kind() == Kind::Interrupted)
@@ -76,7 +76,7 @@ fn keep_first(failed: &mut Option<Error>, error: Error) {
     }
 }
 
-fn lane_died(cause: tokio::task::JoinError) -> Error {
+fn worker_crash_error(cause: tokio::task::JoinError) -> Error {
     Error::new(
         Kind::Failed,
         "a worker crashed because of a bug; the job can be resumed",

@@ -42,12 +42,12 @@ const PAGE_TIME: Duration = Duration::from_secs(4);
 const SMALL_PAGE_BYTES: usize = 128 << 10;
 
 /// Returns the most bytes that all pages in memory may have together, under the `--max-memory` in `tuning`.
-pub(super) fn in_flight(tuning: &Tuning) -> usize {
-    BYTES_IN_FLIGHT.min((tuning.max_memory / 4) as usize) + granted(tuning) / 4
+pub(super) fn max_bytes_in_flight(tuning: &Tuning) -> usize {
+    BYTES_IN_FLIGHT.min((tuning.max_memory / 4) as usize) + memory_above_default(tuning) / 4
 }
 
 /// Returns the number of bytes by which `--max-memory` exceeds its default, or 0.
-fn granted(tuning: &Tuning) -> usize {
+fn memory_above_default(tuning: &Tuning) -> usize {
     tuning
         .max_memory
         .saturating_sub(Tuning::default().max_memory) as usize
@@ -55,7 +55,7 @@ fn granted(tuning: &Tuning) -> usize {
 
 /// True if `--max-memory` is so low that pages are smaller than usual.
 pub(super) fn is_limited_by_memory(tuning: &Tuning) -> bool {
-    in_flight(tuning) < BYTES_IN_FLIGHT
+    max_bytes_in_flight(tuning) < BYTES_IN_FLIGHT
 }
 
 /// The memory needs of a source, from which a pass that writes to a distant server chooses its workers and its page
@@ -126,9 +126,9 @@ impl PageSize {
         // out by reading three pages ahead; several lanes even each other out.
         let ahead = if workers <= 1 { 3 } else { 1 };
         let pages = workers.max(1) * (footprint + ahead - 1);
-        let bytes = in_flight(tuning).min(BYTES_IN_FLIGHT) / pages;
+        let bytes = max_bytes_in_flight(tuning).min(BYTES_IN_FLIGHT) / pages;
         let bytes = bytes.clamp(64 << 10, PAGE_BYTES)
-            + granted(tuning) / (workers.max(1) * (MOST_PAGES_PER_LANE + ahead - 1));
+            + memory_above_default(tuning) / (workers.max(1) * (MOST_PAGES_PER_LANE + ahead - 1));
         let bytes = if tuning.batch_size.is_some() {
             bytes
         } else {
@@ -158,7 +158,7 @@ impl PageSize {
 
     /// Makes the first page small, to learn the size of the objects and the speed of the source. It changes nothing if
     /// the user chose a batch size.
-    pub fn with_first_look(mut self, tuning: &Tuning) -> Self {
+    pub fn with_small_first_page(mut self, tuning: &Tuning) -> Self {
         if tuning.batch_size.is_none() {
             self.objects = self.objects.min(FIRST_LOOK);
             self.timely_bytes = Some(usize::MAX);
@@ -191,7 +191,7 @@ impl PageSize {
             self.bytes += self.bytes / (REST - 2);
         }
         if let Some(average) = self.bytes_per_object {
-            self.saw_size(average);
+            self.adapt_to_object_size(average);
         }
     }
 
@@ -217,13 +217,13 @@ impl PageSize {
     }
 
     /// Records that a page of this many objects timed out repeatedly.
-    pub fn timed_out(&mut self, objects: u32, took: Duration) {
+    pub fn record_time_out(&mut self, objects: u32, took: Duration) {
         self.portion.halve(objects as usize, took);
         self.is_settled = false;
     }
 
     /// Records how long the read of a page took, so that later pages shrink on a slow connection.
-    pub fn went_well(&mut self, page: &Page, took: Duration) {
+    pub fn record_read_time(&mut self, page: &Page, took: Duration) {
         self.portion.went_well(page.objects_read(), took);
         if let Some(timely) = &mut self.timely_bytes {
             let measured = (page.bytes as f64 * PAGE_TIME.div_duration_f64(took)) as usize;
@@ -238,19 +238,19 @@ impl PageSize {
     }
 
     /// Adapts the size of the next page to the size of the objects in the page that was just read.
-    pub fn saw(&mut self, page: &Page) {
+    pub fn adapt_to_page(&mut self, page: &Page) {
         self.has_rests |=
             (1..self.objects.min(self.writable) as usize / REST).contains(&page.objects_read());
         match page.objects_read() {
             0 => {}
             objects => {
                 self.selected = (page.keys.len(), objects);
-                self.saw_size(page.bytes / objects);
+                self.adapt_to_object_size(page.bytes / objects);
             }
         }
     }
 
-    fn saw_size(&mut self, seen: usize) {
+    fn adapt_to_object_size(&mut self, seen: usize) {
         // The size of objects is averaged, but larger objects count at once: a page that is too large costs memory, and
         // one that is too small costs little.
         let average = self
@@ -316,7 +316,7 @@ pub fn usual_page(tuning: &Tuning, max_objects: u32, total: u64, bytes_per_objec
     );
     // Two rounds, because the size takes two steps to grow from the first page to the largest.
     for _ in 0..2 {
-        size.saw_size(bytes_per_object as usize);
+        size.adapt_to_object_size(bytes_per_object as usize);
     }
     u64::from(size.objects.max(1))
 }
@@ -346,7 +346,7 @@ mod tests {
         let mut size =
             PageSize::new(&Tuning::default(), (8, 4), 2_000, None).for_far_sink(FarSource::PAGES);
         let mut next_after = |objects| {
-            size.saw(&page(objects, objects * 4_096));
+            size.adapt_to_page(&page(objects, objects * 4_096));
             size.fit_requests(2.0);
             size.budget().objects
         };
@@ -368,7 +368,7 @@ mod tests {
     #[test]
     fn pages_shrink_for_large_objects_and_a_given_size_is_the_upper_bound() {
         let mut size = PageSize::new(&Tuning::default(), (4, 4), 2_000, Some(1_000_000));
-        size.saw(&page(1_000, 1_000 * 1_000_000));
+        size.adapt_to_page(&page(1_000, 1_000 * 1_000_000));
         assert!(size.budget().objects <= 8, "{:?}", size.budget());
         let mut given = PageSize::new(
             &Tuning {
@@ -379,7 +379,7 @@ mod tests {
             2_000,
             None,
         );
-        given.saw(&page(7, 70));
+        given.adapt_to_page(&page(7, 70));
         assert_eq!(given.budget().objects, 7);
     }
 
@@ -387,7 +387,7 @@ mod tests {
     fn pages_of_small_objects_have_at_least_the_default_batch_size() {
         for (total, min_objects) in [(500, 100), (50_000, 500), (5_000_000, 1_000)] {
             let mut size = PageSize::new(&Tuning::default(), (4, 4), 2_000, Some(total));
-            size.saw(&page(1_000, 1_000 * 4_000));
+            size.adapt_to_page(&page(1_000, 1_000 * 4_000));
             assert!(
                 size.budget().objects >= min_objects,
                 "{total}: {:?}",
@@ -399,7 +399,7 @@ mod tests {
     #[test]
     fn a_first_page_that_was_too_large_does_not_reduce_the_number_of_lanes() {
         let mut size = PageSize::new(&Tuning::default(), (4, 4), 2_000, Some(20_000));
-        size.saw(&page(1_000, 1_000 * 12_500));
+        size.adapt_to_page(&page(1_000, 1_000 * 12_500));
         let best = size.budget().bytes;
         assert!((best / 2..2 * best).contains(&size.expected_bytes()));
     }
@@ -407,12 +407,13 @@ mod tests {
     #[test]
     fn the_first_page_is_small_and_the_next_ones_fit_the_size_of_the_objects() {
         let tuning = Tuning::default();
-        let look = || PageSize::new(&tuning, (4, 4), 2_000, Some(200_000)).with_first_look(&tuning);
+        let look =
+            || PageSize::new(&tuning, (4, 4), 2_000, Some(200_000)).with_small_first_page(&tuning);
         let (mut small, mut huge) = (look(), look());
         assert!(small.budget().objects <= 64);
         for _ in 0..2 {
-            small.saw(&page(32, 32 * 2_000));
-            huge.saw(&page(32, 32 * 1_000_000));
+            small.adapt_to_page(&page(32, 32 * 2_000));
+            huge.adapt_to_page(&page(32, 32 * 1_000_000));
         }
         assert!(small.budget().objects >= 1_000, "{:?}", small.budget());
         assert!(huge.budget().objects <= 4, "{:?}", huge.budget());
@@ -420,17 +421,17 @@ mod tests {
             batch_size: Some(500),
             ..tuning
         };
-        let size = PageSize::new(&chosen, (4, 4), 2_000, None).with_first_look(&chosen);
+        let size = PageSize::new(&chosen, (4, 4), 2_000, None).with_small_first_page(&chosen);
         assert_eq!(size.budget().objects, 500);
     }
 
     #[test]
     fn pages_follow_the_speed_of_a_slow_link() {
         let tuning = Tuning::default();
-        let mut size = PageSize::new(&tuning, (4, 4), 2_000, None).with_first_look(&tuning);
+        let mut size = PageSize::new(&tuning, (4, 4), 2_000, None).with_small_first_page(&tuning);
         for (millis, objects) in [(1_000, 128), (60_000, 32), (1, 256)] {
-            size.went_well(&page(32, 32 << 12), Duration::from_millis(millis));
-            size.saw(&page(32, 32 << 12));
+            size.record_read_time(&page(32, 32 << 12), Duration::from_millis(millis));
+            size.adapt_to_page(&page(32, 32 << 12));
             assert_eq!(size.budget().objects, objects);
         }
     }
@@ -441,7 +442,7 @@ mod tests {
         while size.halve() {}
         assert_eq!(size.budget().objects, 1);
         for _ in 0..12 {
-            size.saw(&page(1, 10));
+            size.adapt_to_page(&page(1, 10));
         }
         assert!(size.budget().objects >= 1_000);
     }
@@ -450,18 +451,18 @@ mod tests {
     fn a_page_that_timed_out_stays_half_as_large_while_pages_are_slow() {
         let mut size = PageSize::new(&Tuning::default(), (1, 4), 2_000, None);
         let cut = Duration::from_secs(30);
-        size.timed_out(size.budget().objects, cut);
+        size.record_time_out(size.budget().objects, cut);
         assert_eq!(size.budget().objects, 500);
         for _ in 0..12 {
-            size.saw(&page(500, 5_000));
-            size.went_well(&page(500, 5_000), cut / 3);
+            size.adapt_to_page(&page(500, 5_000));
+            size.record_read_time(&page(500, 5_000), cut / 3);
         }
         assert_eq!((size.budget().objects, size.is_settled), (500, false));
         assert!(size.budget().is_bounded);
         for _ in 0..12 {
             let objects = size.budget().objects as usize;
-            size.saw(&page(objects, 5_000));
-            size.went_well(&page(objects, 5_000), cut / 300);
+            size.adapt_to_page(&page(objects, 5_000));
+            size.record_read_time(&page(objects, 5_000), cut / 300);
         }
         assert!(size.budget().objects >= 1_000 && !size.budget().is_bounded);
     }
@@ -475,7 +476,7 @@ mod tests {
                 ..Tuning::default()
             };
             let mut size = PageSize::new(&tuning, (16, 8), 2_000, None);
-            size.saw_size(20_000);
+            size.adapt_to_object_size(20_000);
             size.budget().objects
         };
         assert_eq!(objects(Some(1_000), Tuning::default().max_memory), 19);

@@ -90,7 +90,7 @@ impl Ledger {
 
     /// Queues a request's cost behind the earlier ones, and returns the time at which that request may start. Idle time
     /// before `since` gives no credit.
-    fn queue(&mut self, since: Instant, cost: Duration) -> Instant {
+    fn reserve_turn(&mut self, since: Instant, cost: Duration) -> Instant {
         let turn = self.paid_at.map_or(since, |it| it.max(since));
         self.paid_at = turn.checked_add(cost);
         turn
@@ -160,7 +160,8 @@ impl RateLimiter {
         objects: usize,
         stop: &CancellationToken,
     ) -> Result<Permit<'_>> {
-        self.admit(self.cost(self.estimate(objects)), stop).await
+        self.admit(self.cost_at_rate(self.estimate(objects)), stop)
+            .await
     }
 
     /// Estimates the size of this many objects from the size of those that were read last.
@@ -177,9 +178,9 @@ impl RateLimiter {
         amount: Amount,
         stop: &CancellationToken,
     ) -> Result<Permit<'_>> {
-        let cost = self.cost(amount);
+        let cost = self.cost_at_rate(amount);
         if !cost.is_zero() {
-            let turn = self.ledger.lock().queue(Instant::now(), cost);
+            let turn = self.ledger.lock().reserve_turn(Instant::now(), cost);
             self.sleep_until(turn, stop).await?;
         }
         self.admit(cost, stop).await
@@ -187,11 +188,13 @@ impl RateLimiter {
 
     /// Counts a page that was read without a permit against the rate, and waits for the time that the page costs.
     pub async fn wait(&self, page: &Page, policy: &Policy) -> Result<()> {
-        let permit = self.admit(self.cost(page.into()), &policy.stop).await?;
+        let permit = self
+            .admit(self.cost_at_rate(page.into()), &policy.stop)
+            .await?;
         permit.pay(page, &policy.stop).await
     }
 
-    fn cost(&self, amount: Amount) -> Duration {
+    fn cost_at_rate(&self, amount: Amount) -> Duration {
         if self.is_off() {
             return Duration::ZERO;
         }
@@ -247,12 +250,12 @@ impl Permit<'_> {
             return Ok(());
         }
         let amount = Amount::from(page);
-        self.actual = limiter.cost(amount);
+        self.actual = limiter.cost_at_rate(amount);
         let paid_at = {
             let mut ledger = limiter.ledger.lock();
             let size = amount.bytes.checked_div(amount.objects);
             ledger.bytes_per_object = size.or(ledger.bytes_per_object);
-            ledger.queue(self.began, self.actual);
+            ledger.reserve_turn(self.began, self.actual);
             ledger.paid_at.unwrap_or(self.began)
         };
         drop(self);
@@ -297,9 +300,9 @@ mod tests {
     #[test]
     fn an_outage_saves_up_no_time_for_a_burst() {
         let (mut ledger, start) = (Ledger::default(), Instant::now());
-        ledger.queue(start, SECOND);
+        ledger.reserve_turn(start, SECOND);
         let back = start + 60 * SECOND;
-        let turns = [(); 3].map(|()| ledger.queue(back, SECOND) - back);
+        let turns = [(); 3].map(|()| ledger.reserve_turn(back, SECOND) - back);
         assert_eq!(turns, [Duration::ZERO, SECOND, 2 * SECOND]);
     }
 

@@ -37,7 +37,8 @@ impl Reader {
         let is_wanted = wanted.clone();
         let (shared, lane, halt) = (shared.clone(), lane.clone(), shared.halt.clone());
         let readers = shared.readers.clone();
-        let task = readers.spawn(async move { read_all(&shared, lane, &sender, &is_wanted).await });
+        let task =
+            readers.spawn(async move { read_lane(&shared, lane, &sender, &is_wanted).await });
         Reader {
             pages,
             wanted,
@@ -50,13 +51,13 @@ impl Reader {
     pub async fn next(&mut self) -> Result<Page> {
         self.wanted.notify_one();
         tokio::select! {
-            page = self.pages.recv() => page.unwrap_or_else(|| Err(reader_died())),
+            page = self.pages.recv() => page.unwrap_or_else(|| Err(reader_crash_error())),
             () = self.halt.cancelled() => Err(stop::interrupted()),
         }
     }
 }
 
-async fn read_all<S: Source, K: Sink>(
+async fn read_lane<S: Source, K: Sink>(
     shared: &Shared<S, K>,
     mut lane: Lane,
     sender: &Sender<Result<Page>>,
@@ -71,7 +72,7 @@ async fn read_all<S: Source, K: Sink>(
                 size.fit_requests(multiple);
             }
         }
-        size.limit_writes(shared.most_written());
+        size.limit_writes(shared.max_batch_objects());
         // The following page may be requested ahead if the channel has a free slot for it.
         let prefetch_next = sender.capacity() > 0 && size.is_settled;
         let read = read_and_split(shared, &mut lane, &cursor, (&mut size, prefetch_next)).await;
@@ -92,7 +93,7 @@ async fn read_and_split<S: Source, K: Sink>(
     cursor: &Cursor,
     size: (&mut PageSize, bool),
 ) -> Result<Page> {
-    let page = read(shared, lane, cursor, size).await?;
+    let page = read_page(shared, lane, cursor, size).await?;
     if !page.is_last {
         split_for_idle_worker(shared, lane, &page).await?;
     }
@@ -101,7 +102,7 @@ async fn read_and_split<S: Source, K: Sink>(
 
 /// Reads the page that follows `cursor`. After a failure it retries, then asks for fewer objects, and finally skips the
 /// one object that cannot be read.
-async fn read<S: Source, K: Sink>(
+async fn read_page<S: Source, K: Sink>(
     shared: &Shared<S, K>,
     lane: &Lane,
     cursor: &Cursor,
@@ -121,13 +122,13 @@ async fn read<S: Source, K: Sink>(
         let began = Instant::now();
         let error = match shared.source.fetch(lane, cursor, budget).await {
             Ok(page) => {
-                size.went_well(&page, began.elapsed());
+                size.record_read_time(&page, began.elapsed());
                 break (page, permit);
             }
             Err(error) => error,
         };
         if error.is_time_out() && time_outs.count() {
-            size.timed_out(budget.objects, began.elapsed());
+            size.record_time_out(budget.objects, began.elapsed());
         }
         let is_suspicious = suspicion.grows_certain(&error);
         if (error.reaction() == Reaction::TooLarge || is_suspicious) && size.halve() {
@@ -164,8 +165,8 @@ async fn read<S: Source, K: Sink>(
             ),
         ));
     }
-    size.saw(&page);
-    shared.learn(size);
+    size.adapt_to_page(&page);
+    shared.share_page_size(size);
     permit.pay(&page, &shared.halt).await?;
     Ok(page)
 }
@@ -201,7 +202,7 @@ async fn split_for_idle_worker<S: Source, K: Sink>(
     Ok(())
 }
 
-fn reader_died() -> Error {
+fn reader_crash_error() -> Error {
     Error::new(
         Kind::Failed,
         "a reader crashed because of a bug; the job can be resumed",

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::engine::Context;
 use crate::engine::committer::Committer;
 use crate::engine::ends::Ends;
-use crate::engine::verb::{Stage, Verb, keep, learned};
+use crate::engine::verb::{Stage, Verb, decode_facts, encode_facts};
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::event::{Event, Notice};
 use crate::job::{Job, Lane, LaneId, Pass, Phase, Step, Summary};
@@ -66,7 +66,7 @@ pub(crate) async fn run_part<V: Verb>(
         ends: None,
         set_aside: None,
     };
-    let outcome = run.reach_the_end().await;
+    let outcome = run.run_until_done().await;
     committer.close(outcome.as_ref().err()).await;
     outcome
 }
@@ -86,7 +86,7 @@ struct Run<'a, V: Verb> {
 }
 
 impl<V: Verb> Run<'_, V> {
-    async fn reach_the_end(&mut self) -> Result<Option<Summary>> {
+    async fn run_until_done(&mut self) -> Result<Option<Summary>> {
         if !self.committer.job().await?.set_aside.is_empty() {
             self.committer.commit(Step::Reopened.into()).await?;
         }
@@ -105,7 +105,7 @@ impl<V: Verb> Run<'_, V> {
                 }
             }
             self.context.stop.check()?;
-            let facts = learned(self.folder, &job)?;
+            let facts = decode_facts(self.folder, &job)?;
             match self.next_step(&job, facts).await {
                 Ok(Some(step)) => self.committer.commit(step.into()).await?,
                 Ok(None) => {}
@@ -125,7 +125,7 @@ impl<V: Verb> Run<'_, V> {
         if self.own.is_some() || !matches!(job.phase, Phase::Moving(_)) {
             return Ok(false);
         }
-        let facts = learned(self.folder, job)?;
+        let facts = decode_facts(self.folder, job)?;
         let make_room = || Box::pin(self.verb.make_room(job, &facts));
         self.context.policy.run("make room", make_room).await
     }
@@ -161,12 +161,15 @@ impl<V: Verb> Run<'_, V> {
         match &job.phase {
             Phase::Planned => Ok(Some(Step::Planned)),
             Phase::Preparing => match next_stage(job, self.verb.before(&facts)?) {
-                Some(stage) => self.stage("prepare", stage, job, facts).await.map(Some),
-                None => self.open(self.next_pass(None), job, &facts).await.map(Some),
+                Some(stage) => self.run_stage("prepare", stage, job, facts).await.map(Some),
+                None => self
+                    .open_pass(self.next_pass(None), job, &facts)
+                    .await
+                    .map(Some),
             },
             Phase::Moving(pass) if job.open_lanes().next().is_some() => {
                 let (context, committer, ids) = (self.context, self.committer, self.ids.clone());
-                let ends = self.ends(*pass, job, &facts).await?;
+                let ends = self.open_ends(*pass, job, &facts).await?;
                 if *pass == Pass::Objects {
                     context.reporter.notice(Notice::Moving);
                 }
@@ -174,10 +177,10 @@ impl<V: Verb> Run<'_, V> {
                 Ok(None)
             }
             Phase::Moving(pass) => match self.next_pass(Some(*pass)) {
-                Some(next) => self.open(Some(next), job, &facts).await.map(Some),
-                None => self.finish(job, facts).await.map(Some),
+                Some(next) => self.open_pass(Some(next), job, &facts).await.map(Some),
+                None => self.next_final_step(job, facts).await.map(Some),
             },
-            Phase::Finishing => self.finish(job, facts).await.map(Some),
+            Phase::Finishing => self.next_final_step(job, facts).await.map(Some),
             Phase::Done(_) => Ok(None),
         }
     }
@@ -191,9 +194,9 @@ impl<V: Verb> Run<'_, V> {
         }
     }
 
-    async fn open(&mut self, pass: Option<Pass>, job: &Job, facts: &V::Facts) -> Result<Step> {
+    async fn open_pass(&mut self, pass: Option<Pass>, job: &Job, facts: &V::Facts) -> Result<Step> {
         let pass = pass.unwrap_or(Pass::Objects);
-        let ends = self.ends(pass, job, facts).await?;
+        let ends = self.open_ends(pass, job, facts).await?;
         let (mut lanes, expected) = (ends.lanes(), ends.expected());
         // An earlier attempt may have opened lanes already; they are not opened twice.
         lanes.retain(|(member, _)| {
@@ -207,9 +210,9 @@ impl<V: Verb> Run<'_, V> {
         })
     }
 
-    async fn finish(&mut self, job: &Job, facts: V::Facts) -> Result<Step> {
+    async fn next_final_step(&mut self, job: &Job, facts: V::Facts) -> Result<Step> {
         match next_stage(job, self.verb.after(&facts)?) {
-            Some(stage) => self.stage("finish", stage, job, facts).await,
+            Some(stage) => self.run_stage("finish", stage, job, facts).await,
             None => match self.set_aside.take() {
                 Some(error) => Err(error),
                 None => Ok(Step::Done(self.verb.summary(job, &facts)?)),
@@ -217,7 +220,7 @@ impl<V: Verb> Run<'_, V> {
         }
     }
 
-    async fn stage(
+    async fn run_stage(
         &self,
         doing: &str,
         stage: V::Stage,
@@ -231,11 +234,11 @@ impl<V: Verb> Run<'_, V> {
         let facts = self.context.policy.run(doing, run).await?;
         Ok(Step::Staged {
             stage: stage.name().to_owned(),
-            facts: keep(self.folder, &facts)?,
+            facts: encode_facts(self.folder, &facts)?,
         })
     }
 
-    async fn ends(&mut self, pass: Pass, job: &Job, facts: &V::Facts) -> Result<&Ends> {
+    async fn open_ends(&mut self, pass: Pass, job: &Job, facts: &V::Facts) -> Result<&Ends> {
         let open = match self.ends.take() {
             Some((of, ends)) if of == pass => ends,
             _ => {
@@ -245,7 +248,7 @@ impl<V: Verb> Run<'_, V> {
                     .policy
                     .run("open source and target", open)
                     .await?;
-                ends.serve(self.committer);
+                ends.register_sink(self.committer);
                 ends
             }
         };

@@ -103,7 +103,7 @@ impl LaneQueue {
         Some(lane)
     }
 
-    fn is_short_of_lanes(&self, workers: usize) -> bool {
+    fn has_too_few_lanes(&self, workers: usize) -> bool {
         self.active + self.queue.len() < workers
     }
 }
@@ -118,7 +118,7 @@ impl<S: Source, K: Sink> Shared<S, K> {
         far: Option<FarSource>,
     ) -> Self {
         let total = work.expected;
-        let workers = workers::<K>(context, total);
+        let workers = initial_workers::<K>(context, total);
         let size = first_page_size::<S, K>(&context.tuning, workers, total);
         let may_add = workers > 1
             && context.tuning.workers.is_none()
@@ -165,7 +165,7 @@ impl<S: Source, K: Sink> Shared<S, K> {
     }
 
     /// The most objects that the next batch should have.
-    pub fn most_written(&self) -> usize {
+    pub fn max_batch_objects(&self) -> usize {
         self.write_size
             .as_ref()
             .map_or(usize::MAX, |it| it.lock().most())
@@ -206,7 +206,7 @@ impl<S: Source, K: Sink> Shared<S, K> {
     /// True if there are more workers than active and waiting lanes, so that a lane should be split.
     pub fn has_idle_worker(&self) -> bool {
         let workers = self.workers.load(Ordering::Relaxed);
-        self.lane_queue().is_short_of_lanes(workers)
+        self.lane_queue().has_too_few_lanes(workers)
     }
 
     pub fn lane_queue(&self) -> MutexGuard<'_, LaneQueue> {
@@ -219,7 +219,7 @@ impl<S: Source, K: Sink> Shared<S, K> {
     }
 
     /// Records the page size that a lane has learned.
-    pub fn learn(&self, size: &PageSize) {
+    pub fn share_page_size(&self, size: &PageSize) {
         size.clone_into(&mut self.size.lock());
         self.limit_workers(size);
         self.report_load(size);
@@ -255,7 +255,9 @@ impl<S: Source, K: Sink> Shared<S, K> {
         let is_usual = page_bytes <= usual_bytes && !page_size::is_limited_by_memory(tuning);
         let affordable = match is_usual {
             true => most,
-            false => page_size::in_flight(tuning).div_ceil(lane).clamp(1, most),
+            false => page_size::max_bytes_in_flight(tuning)
+                .div_ceil(lane)
+                .clamp(1, most),
         };
         self.workers.store(affordable, Ordering::Relaxed);
         if affordable < most && !self.is_reported.swap(true, Ordering::Relaxed) {
@@ -284,12 +286,12 @@ fn first_page_size<S: Source, K: Sink>(
         total,
     );
     match S::SIZE_UNKNOWN {
-        true => size.with_first_look(tuning),
+        true => size.with_small_first_page(tuning),
         false => size,
     }
 }
 
-fn workers<K: Sink>(context: &Context, total: Option<u64>) -> usize {
+fn initial_workers<K: Sink>(context: &Context, total: Option<u64>) -> usize {
     let chosen = if total.is_some_and(|total| total < WORTH_SEVERAL_LANES) {
         1
     } else {
@@ -310,9 +312,9 @@ mod tests {
             queue: VecDeque::from([lane]),
             active: 0,
         };
-        assert!(!lane_queue.is_short_of_lanes(1));
+        assert!(!lane_queue.has_too_few_lanes(1));
         let _walked = lane_queue.take().unwrap();
-        assert!(!lane_queue.is_short_of_lanes(1) && lane_queue.is_short_of_lanes(2));
-        assert!(lane_queue.take().is_none() && !lane_queue.is_short_of_lanes(1));
+        assert!(!lane_queue.has_too_few_lanes(1) && lane_queue.has_too_few_lanes(2));
+        assert!(lane_queue.take().is_none() && !lane_queue.has_too_few_lanes(1));
     }
 }

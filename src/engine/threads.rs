@@ -18,7 +18,7 @@ type Work = Box<dyn FnOnce() + Send>;
 
 /// Starts `count` threads and ends them again. Near the thread limit of a user or container this fails at once with a
 /// clear error. Without the check, the runtime would panic later or wait forever for a thread.
-fn check_room(
+fn check_thread_limit(
     count: usize,
     start: impl Fn(Work) -> std::io::Result<std::thread::JoinHandle<()>>,
 ) -> Result<()> {
@@ -56,7 +56,7 @@ fn check_room(
 /// encode. More threads would cost memory, because each keeps some of the pages that it freed.
 pub fn threads() -> Result<Runtime> {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    check_room(cores + 1 + OTHER_THREADS, |work| {
+    check_thread_limit(cores + 1 + OTHER_THREADS, |work| {
         std::thread::Builder::new().spawn(work)
     })?;
     let starting = || "cannot start the threads of the program".to_owned();
@@ -94,7 +94,7 @@ mod tests {
             0..3 => std::thread::Builder::new().spawn(work),
             _ => Err(std::io::ErrorKind::WouldBlock.into()),
         };
-        let error = super::check_room(5, limited).unwrap_err();
+        let error = super::check_thread_limit(5, limited).unwrap_err();
         assert_eq!(error.kind(), crate::error::Kind::Failed);
         assert!(
             error.message().starts_with("cannot start the 5 threads"),
@@ -102,7 +102,7 @@ mod tests {
         );
         assert!(error.hint().unwrap().contains("ulimit -u"));
         assert_eq!(started.into_inner(), 4, "it gave up at the first refusal");
-        super::check_room(5, |work| std::thread::Builder::new().spawn(work)).unwrap();
+        super::check_thread_limit(5, |work| std::thread::Builder::new().spawn(work)).unwrap();
     }
 
     use super::*;

@@ -91,7 +91,7 @@ struct Versioned<F> {
 }
 
 /// Encodes the results of the stages for the journal.
-pub(super) fn keep<F: Learned>(folder: &JobFolder, facts: &F) -> Result<Facts> {
+pub(super) fn encode_facts<F: Learned>(folder: &JobFolder, facts: &F) -> Result<Facts> {
     let version = F::VERSION;
     let bytes = serde_json::to_vec(&Versioned { version, facts });
     let bytes = bytes.map_err(|cause| {
@@ -102,16 +102,16 @@ pub(super) fn keep<F: Learned>(folder: &JobFolder, facts: &F) -> Result<Facts> {
 
 /// Decodes the results of the job's finished stages from the journal. Unreadable results are an error, never an empty
 /// default.
-pub(super) fn learned<F: Learned>(folder: &JobFolder, job: &Job) -> Result<F> {
+pub(super) fn decode_facts<F: Learned>(folder: &JobFolder, job: &Job) -> Result<F> {
     let Some(bytes) = folder.read_facts(&job.facts)? else {
         return match job.stages.is_empty() {
             true => Ok(F::default()),
-            false => Err(damaged("its recorded results are missing")),
+            false => Err(damaged_journal_error("its recorded results are missing")),
         };
     };
-    let versioned: Versioned<serde_json::Value> = parse(&bytes)?;
+    let versioned: Versioned<serde_json::Value> = parse_facts(&bytes)?;
     match versioned.version == F::VERSION {
-        true => parse::<Versioned<F>>(&bytes).map(|read| read.facts),
+        true => parse_facts::<Versioned<F>>(&bytes).map(|read| read.facts),
         false => Err(Error::new(
             Kind::Incompatible,
             format!(
@@ -127,12 +127,14 @@ pub(super) fn learned<F: Learned>(folder: &JobFolder, job: &Job) -> Result<F> {
     }
 }
 
-fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
+fn parse_facts<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
     let parsed = serde_json::from_slice(bytes);
-    parsed.map_err(|cause| damaged("cannot read its recorded results").with_cause(cause))
+    parsed.map_err(|cause| {
+        damaged_journal_error("cannot read its recorded results").with_cause(cause)
+    })
 }
 
-fn damaged(why: &str) -> Error {
+fn damaged_journal_error(why: &str) -> Error {
     Error::new(
         Kind::JournalDamaged,
         format!("the journal is damaged: {why}"),

@@ -45,7 +45,7 @@ pub(super) async fn walk<S: Source, K: Sink>(
     mut lane: Lane,
 ) -> Result<()> {
     if let Some(intent) = lane.intent.clone() {
-        repeat(&shared, &mut lane, &intent).await?;
+        repeat_intended_batch(&shared, &mut lane, &intent).await?;
     }
     let mut reader = Reader::start(&shared, &lane);
     let mut before = None;
@@ -54,12 +54,12 @@ pub(super) async fn walk<S: Source, K: Sink>(
     let mut limit = shared.batch_limit();
     loop {
         let mut batch = shared.sink.begin(&lane);
-        let mut gathered = Gathered::at(reached.clone());
+        let mut gathered = Gathered::starting_at(reached.clone());
         let end = loop {
             let has_moved = gathered.end != lane.cursor;
             let page = tokio::select! {
                 biased;
-                () = limit.reached(), if has_moved => break End::Open,
+                () = limit.wait_until_reached(), if has_moved => break End::Open,
                 page = reader.next() => match page {
                     Ok(page) => page,
                     Err(error) => break End::Failed(error),
@@ -81,7 +81,7 @@ pub(super) async fn walk<S: Source, K: Sink>(
                 break End::Open;
             }
         };
-        settle(&mut before).await?;
+        wait_for_commit(&mut before).await?;
         // Store what was read before the failure, because the network may be down for long.
         let is_overdue = limit.is_reached() && gathered.end != lane.cursor;
         let is_checkpoint =
@@ -89,7 +89,7 @@ pub(super) async fn walk<S: Source, K: Sink>(
         reached = gathered.end.clone();
         let objects = gathered.keys.len() as u64;
         if objects > 0 || is_checkpoint {
-            before = Some(write(&shared, &mut lane, &mut batch, gathered).await?);
+            before = Some(intend_and_write(&shared, &mut lane, &mut batch, gathered).await?);
             unselected = 0;
             limit.start_batch();
             if lane.pass == Pass::References {
@@ -99,7 +99,7 @@ pub(super) async fn walk<S: Source, K: Sink>(
         if matches!(end, End::Open) && !shared.halt.is_cancelled() {
             continue;
         }
-        settle(&mut before).await?;
+        wait_for_commit(&mut before).await?;
         return match end {
             End::Drained => shared.committer.commit(Step::Drained(lane.id).into()).await,
             End::Failed(error) => Err(error),
@@ -109,7 +109,7 @@ pub(super) async fn walk<S: Source, K: Sink>(
 }
 
 /// Waits until the previous batch is committed.
-async fn settle(before: &mut Option<Submitted>) -> Result<()> {
+async fn wait_for_commit(before: &mut Option<Submitted>) -> Result<()> {
     match before.take() {
         Some(submitted) => submitted.durable().await,
         None => Ok(()),
@@ -125,7 +125,7 @@ enum End {
 }
 
 impl Gathered {
-    fn at(end: Cursor) -> Self {
+    fn starting_at(end: Cursor) -> Self {
         Gathered {
             began: Instant::now(),
             bytes: 0,
@@ -147,7 +147,7 @@ impl Gathered {
 
     /// Returns, for each object that the sink received, whether it was written. It was not if it is among the
     /// `rejects`, or among the objects that the sink has `left` out.
-    fn written(&self, rejects: &[Reject], left: &[Key]) -> Written {
+    fn written_objects(&self, rejects: &[Reject], left: &[Key]) -> Written {
         if rejects.is_empty() && left.is_empty() {
             let count = self.readable.iter().map(Range::len).sum::<usize>();
             return Written::all(count as u32);
@@ -163,12 +163,12 @@ impl Gathered {
             seq: lane.seq,
             end: self.end.clone(),
             count: self.keys.len() as u32,
-            hash: hash_of(&self.keys),
+            hash: hash_keys(&self.keys),
         }
     }
 }
 
-fn hash_of(keys: &[Key]) -> [u8; 32] {
+fn hash_keys(keys: &[Key]) -> [u8; 32] {
     let mut hasher = blake3::Hasher::new();
     for key in keys {
         let tenant = key.tenant.as_str().as_bytes();
@@ -182,14 +182,14 @@ fn hash_of(keys: &[Key]) -> [u8; 32] {
 
 /// True if `read` are the objects of the intended batch. `recorded` are its keys in the journal: a live collection may
 /// return them in another order, because it has deleted some of them.
-fn is_batch(read: &[Key], intent: &Intent, recorded: &[Key]) -> bool {
+fn is_intended_batch(read: &[Key], intent: &Intent, recorded: &[Key]) -> bool {
     let is_same_set = || {
         let (read, recorded): (HashSet<&Key>, HashSet<&Key>) =
             (read.iter().collect(), recorded.iter().collect());
         read == recorded
     };
-    hash_of(read) == intent.hash
-        || hash_of(recorded) == intent.hash && read.len() == recorded.len() && is_same_set()
+    hash_keys(read) == intent.hash
+        || hash_keys(recorded) == intent.hash && read.len() == recorded.len() && is_same_set()
 }
 
 /// True if a batch should get no further page. With a batch size that the user chose, or a rate for writes to a server,
@@ -197,10 +197,10 @@ fn is_batch(read: &[Key], intent: &Intent, recorded: &[Key]) -> bool {
 fn is_large_enough<S: Source, K: Sink>(shared: &Shared<S, K>, gathered: &Gathered) -> bool {
     let is_paced = K::NEEDS_INTENT && !shared.write_rate.is_off();
     (shared.context.tuning.batch_size.is_some() || is_paced) && !gathered.keys.is_empty()
-        || gathered.keys.len() >= shared.most_written()
+        || gathered.keys.len() >= shared.max_batch_objects()
 }
 
-async fn write<S: Source, K: Sink>(
+async fn intend_and_write<S: Source, K: Sink>(
     shared: &Shared<S, K>,
     lane: &mut Lane,
     batch: &mut K::Batch,
@@ -220,10 +220,10 @@ async fn write<S: Source, K: Sink>(
             seq: lane.seq,
         });
     }
-    apply(shared, lane, batch, gathered).await
+    write_and_submit(shared, lane, batch, gathered).await
 }
 
-async fn apply<S: Source, K: Sink>(
+async fn write_and_submit<S: Source, K: Sink>(
     shared: &Shared<S, K>,
     lane: &mut Lane,
     batch: &mut K::Batch,
@@ -236,7 +236,7 @@ async fn apply<S: Source, K: Sink>(
     let is_divisible = !K::NEEDS_INTENT && matches!(gathered.end, Cursor::After(_));
     let applied = loop {
         if is_divisible && let Some(first) = shared.sink.piece(batch)? {
-            return apply_pieces(shared, lane, batch, first, gathered.end).await;
+            return write_in_pieces(shared, lane, batch, first, gathered.end).await;
         }
         let amount = Amount {
             objects: gathered.keys.len(),
@@ -281,7 +281,7 @@ async fn apply<S: Source, K: Sink>(
     });
     let mut receipt = applied.receipt;
     *shared.page_multiple.lock() = Some(gathered.bytes as f64 / receipt.bytes.max(1) as f64);
-    receipt.written = gathered.written(&applied.rejects, &applied.left);
+    receipt.written = gathered.written_objects(&applied.rejects, &applied.left);
     lane.objects += u64::from(receipt.written.count());
     let Gathered { keys, end, .. } = gathered;
     let step = Step::Committed(lane.id, Box::new(receipt), end.clone());
@@ -295,7 +295,7 @@ async fn apply<S: Source, K: Sink>(
 
 /// Writes and commits a batch in smaller pieces, each as a batch of its own, after the sink has given up on storing it
 /// `whole`. `piece` is the first piece, and `end` is the cursor after the last one.
-fn apply_pieces<'a, S: Source, K: Sink>(
+fn write_in_pieces<'a, S: Source, K: Sink>(
     shared: &'a Shared<S, K>,
     lane: &'a mut Lane,
     whole: &'a mut K::Batch,
@@ -305,22 +305,30 @@ fn apply_pieces<'a, S: Source, K: Sink>(
     Box::pin(async move {
         // The abandoned upload of the whole batch may still arrive. An empty batch uses up its sequence number, so that
         // the upload replaces no piece.
-        let (mut batch, mut gathered) =
-            (shared.sink.begin(lane), Gathered::at(lane.cursor.clone()));
+        let (mut batch, mut gathered) = (
+            shared.sink.begin(lane),
+            Gathered::starting_at(lane.cursor.clone()),
+        );
         loop {
-            apply(shared, lane, &mut batch, gathered)
+            write_and_submit(shared, lane, &mut batch, gathered)
                 .await?
                 .durable()
                 .await?;
             if shared.halt.is_cancelled() {
                 return Err(stop::interrupted());
             }
-            (batch, gathered) = (shared.sink.begin(lane), Gathered::at(lane.cursor.clone()));
+            (batch, gathered) = (
+                shared.sink.begin(lane),
+                Gathered::starting_at(lane.cursor.clone()),
+            );
             shared.sink.append(&mut batch, &piece)?;
             gathered.add(piece);
             match shared.sink.piece(whole)? {
                 Some(next) => piece = next,
-                None => return apply(shared, lane, &mut batch, Gathered { end, ..gathered }).await,
+                None => {
+                    return write_and_submit(shared, lane, &mut batch, Gathered { end, ..gathered })
+                        .await;
+                }
             }
         }
     })
@@ -328,7 +336,7 @@ fn apply_pieces<'a, S: Source, K: Sink>(
 
 /// Reads and writes a batch again whose intent is in the journal without a receipt. Fails if the source no longer has
 /// the same objects.
-async fn repeat<S: Source, K: Sink>(
+async fn repeat_intended_batch<S: Source, K: Sink>(
     shared: &Shared<S, K>,
     lane: &mut Lane,
     intent: &Intent,
@@ -342,12 +350,12 @@ async fn repeat<S: Source, K: Sink>(
             shared.source.again(lane, intent, &keys)
         })
         .await?;
-    let mut gathered = Gathered::at(intent.end.clone());
+    let mut gathered = Gathered::starting_at(intent.end.clone());
     let mut batch = shared.sink.begin(lane);
     shared.sink.append(&mut batch, &page)?;
     gathered.add(page);
     gathered.end = intent.end.clone();
-    if !is_batch(&gathered.keys, intent, &keys) {
+    if !is_intended_batch(&gathered.keys, intent, &keys) {
         return Err(Error::new(
             Kind::Mismatch,
             "objects of the interrupted batch no longer exist in the source",
@@ -356,6 +364,6 @@ async fn repeat<S: Source, K: Sink>(
             Restart::start_over().preceded_by("the source was changed between the attempts; "),
         ));
     }
-    let applied = apply(shared, lane, &mut batch, gathered).await?;
+    let applied = write_and_submit(shared, lane, &mut batch, gathered).await?;
     applied.durable().await
 }

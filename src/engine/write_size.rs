@@ -63,7 +63,7 @@ impl WriteSize {
         if self.probes > 0 { 1 } else { self.most }
     }
 
-    fn aim(&self) -> Duration {
+    fn target_duration(&self) -> Duration {
         let times = |factor| self.overhead.saturating_mul(factor);
         times(OVERHEADS).clamp(AIM, LONG).max(times(2))
     }
@@ -78,7 +78,7 @@ impl WriteSize {
         if self.probes > 0 {
             // With a selection, a page may have a few more objects than the single one that was asked for.
             self.probes -= usize::from(objects <= GROWTH);
-            if self.aim() == AIM {
+            if self.target_duration() == AIM {
                 self.probes = 0;
             }
             return;
@@ -91,23 +91,23 @@ impl WriteSize {
         if took > AIM / 2 {
             self.trusted_for = self.trusted_for.saturating_sub(1);
             let has_slowed = self.most < self.largest / GROWTH;
-            if has_slowed || self.aim() > AIM && self.trusted_for == 0 {
+            if has_slowed || self.target_duration() > AIM && self.trusted_for == 0 {
                 // Measure twice for each worker, because the first single objects wait for the larger writes of other
                 // lanes.
                 self.probes = 2 * self.workers;
                 (self.overhead, self.trusted_for, self.largest) = (took, TRUSTED_FOR, 0);
-                return self.adapt(objects, took, AIM);
+                return self.fit_to_duration(objects, took, AIM);
             }
         }
         let aim = if self.trusted_for > 0 {
-            self.aim()
+            self.target_duration()
         } else {
             AIM
         };
-        self.adapt(objects, took, aim);
+        self.fit_to_duration(objects, took, aim);
     }
 
-    fn adapt(&mut self, objects: usize, took: Duration, aim: Duration) {
+    fn fit_to_duration(&mut self, objects: usize, took: Duration, aim: Duration) {
         if self.latest.len() >= self.workers {
             self.latest.pop_front();
         }

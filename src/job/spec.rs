@@ -217,7 +217,7 @@ impl Identity {
     /// compared, that destination takes the place of their source and target.
     pub(crate) const EVERYTHING: &str = "everything of";
 
-    fn ends(&self) -> [&str; 2] {
+    fn source_and_target(&self) -> [&str; 2] {
         let everything = self.setting(Self::EVERYTHING);
         everything.map_or([&self.source, &self.target], |it| [it, ""])
     }
@@ -228,7 +228,7 @@ impl Identity {
     /// True if both jobs have the same verb, source and target, whatever their settings. Only one such job may be
     /// unfinished. The label of a cluster is a part of the source.
     pub fn is_about_the_same(&self, other: &Identity) -> bool {
-        (self.kind, self.ends()) == (other.kind, other.ends())
+        (self.kind, self.source_and_target()) == (other.kind, other.source_and_target())
             && self.setting(Self::CLUSTER_LABEL) == other.setting(Self::CLUSTER_LABEL)
     }
 
@@ -236,7 +236,7 @@ impl Identity {
     pub fn key(&self) -> String {
         let mut hasher = blake3::Hasher::new();
         let (kind, label) = (self.kind.to_string(), self.setting(Self::CLUSTER_LABEL));
-        let [source, target] = self.ends();
+        let [source, target] = self.source_and_target();
         for part in [kind.as_str(), source, target].into_iter().chain(label) {
             hasher.update(&(part.len() as u64).to_le_bytes());
             hasher.update(part.as_bytes());

@@ -53,20 +53,20 @@ impl Job {
     /// changes the state of a job.
     pub fn next(mut self, step: Step) -> Result<Job, IllegalStep> {
         match step {
-            Step::Planned => self.plan(),
-            Step::Staged { stage, facts } => self.staged(stage, facts),
+            Step::Planned => self.start_job(),
+            Step::Staged { stage, facts } => self.finish_stage(stage, facts),
             Step::Opened {
                 pass,
                 lanes,
                 expected,
-            } => self.open(pass, lanes, expected),
+            } => self.open_pass(pass, lanes, expected),
             Step::Split { parent, end, child } => self.split(parent, &end, child),
-            Step::Intended(lane, intent) => self.intend(lane, intent),
-            Step::Committed(lane, receipt, cursor) => self.commit(lane, *receipt, cursor),
-            Step::Drained(lane) => self.drain(lane),
+            Step::Intended(lane, intent) => self.record_intent(lane, intent),
+            Step::Committed(lane, receipt, cursor) => self.record_receipt(lane, *receipt, cursor),
+            Step::Drained(lane) => self.finish_lane(lane),
             Step::SetAside { member, message } => self.set_aside(member, message),
             Step::Reopened => self.reopen(),
-            Step::Done(summary) => self.done(summary),
+            Step::Done(summary) => self.finish_job(summary),
         }?;
         Ok(self)
     }
@@ -125,7 +125,7 @@ impl Job {
         receipts
     }
 
-    fn plan(&mut self) -> Result<(), IllegalStep> {
+    fn start_job(&mut self) -> Result<(), IllegalStep> {
         if self.phase != Phase::Planned {
             return illegal("the job is planned already");
         }
@@ -133,7 +133,7 @@ impl Job {
         Ok(())
     }
 
-    fn staged(&mut self, stage: String, facts: Facts) -> Result<(), IllegalStep> {
+    fn finish_stage(&mut self, stage: String, facts: Facts) -> Result<(), IllegalStep> {
         let next = match &self.phase {
             Phase::Preparing => Phase::Preparing,
             Phase::Finishing => Phase::Finishing,
@@ -150,7 +150,7 @@ impl Job {
         Ok(())
     }
 
-    fn open(
+    fn open_pass(
         &mut self,
         pass: Pass,
         lanes: Vec<(Member, Bounds)>,
@@ -177,7 +177,7 @@ impl Job {
         self.lanes.push(Lane::new(id, pass, part));
     }
 
-    fn open_lane(&mut self, id: LaneId) -> Result<&mut Lane, IllegalStep> {
+    fn unfinished_lane(&mut self, id: LaneId) -> Result<&mut Lane, IllegalStep> {
         let Phase::Moving(pass) = self.phase else {
             return illegal(format!("worker {id} cannot work in {:?}", self.phase));
         };
@@ -195,7 +195,7 @@ impl Job {
                 self.lanes.len()
             ));
         }
-        let lane = self.open_lane(parent)?;
+        let lane = self.unfinished_lane(parent)?;
         // A batch whose intent is recorded stays with the lane, so the cut must lie after it.
         let taken = lane
             .intent
@@ -212,8 +212,8 @@ impl Job {
         Ok(())
     }
 
-    fn intend(&mut self, id: LaneId, intent: Intent) -> Result<(), IllegalStep> {
-        let lane = self.open_lane(id)?;
+    fn record_intent(&mut self, id: LaneId, intent: Intent) -> Result<(), IllegalStep> {
+        let lane = self.unfinished_lane(id)?;
         if intent.seq != lane.seq {
             return illegal(format!(
                 "worker {id} starts batch {}, expected {}",
@@ -235,8 +235,13 @@ impl Job {
         Ok(())
     }
 
-    fn commit(&mut self, id: LaneId, receipt: Receipt, cursor: Cursor) -> Result<(), IllegalStep> {
-        let lane = self.open_lane(id)?;
+    fn record_receipt(
+        &mut self,
+        id: LaneId,
+        receipt: Receipt,
+        cursor: Cursor,
+    ) -> Result<(), IllegalStep> {
+        let lane = self.unfinished_lane(id)?;
         if receipt.lane != id || receipt.seq != lane.seq {
             return illegal(format!(
                 "worker {id} commits batch {} of worker {}, expected {}",
@@ -290,8 +295,8 @@ impl Job {
         Ok(())
     }
 
-    fn drain(&mut self, id: LaneId) -> Result<(), IllegalStep> {
-        let lane = self.open_lane(id)?;
+    fn finish_lane(&mut self, id: LaneId) -> Result<(), IllegalStep> {
+        let lane = self.unfinished_lane(id)?;
         if lane.intent.is_some() {
             return illegal(format!("worker {id} finishes before its batch"));
         }
@@ -317,7 +322,7 @@ impl Job {
         Ok(())
     }
 
-    fn done(&mut self, summary: Summary) -> Result<(), IllegalStep> {
+    fn finish_job(&mut self, summary: Summary) -> Result<(), IllegalStep> {
         if !self.set_aside.is_empty() {
             return illegal("a collection has failed");
         }

@@ -42,7 +42,7 @@ pub struct JobFolder {
 impl JobFolder {
     /// Returns the file name `TOPIC-COLLECTION`. A long collection name is replaced by its hash, because it could
     /// exceed the limit for file names.
-    pub(crate) fn file_about(topic: &str, collection: &str) -> String {
+    pub(crate) fn collection_file_name(topic: &str, collection: &str) -> String {
         match collection.len() {
             0..=200 => format!("{topic}-{collection}"),
             _ => format!("{topic}-{}", blake3::hash(collection.as_bytes()).to_hex()),
@@ -102,9 +102,9 @@ impl JobFolder {
     /// `state.json` names a commit. `state.json` must therefore be written after the first commit. If the journal is
     /// intact but has fewer commits than `state.json` says, [`Opened::rollback`] is set.
     pub fn open_store(&self) -> Result<Opened> {
-        self.hooks.tell(|it| it.unpack(&self.path))?;
+        self.hooks.tell_checkpoint(|it| it.unpack(&self.path))?;
         let state = self.state()?;
-        let opened = self.open_for(&state);
+        let opened = self.open_checked_journal(&state);
         opened.map_err(|error| match error.kind() {
             Kind::JournalDamaged => with_hint_for_lost_journal(error, &state),
             _ => error,
@@ -118,7 +118,7 @@ impl JobFolder {
         })
     }
 
-    fn open_for(&self, state: &State) -> Result<Opened> {
+    fn open_checked_journal(&self, state: &State) -> Result<Opened> {
         let dir = self.file("journal");
         if state.is_done && !dir.exists() {
             return Err(Error::new(
@@ -126,7 +126,7 @@ impl JobFolder {
                 format!("job {} is done, its journal is deleted", self.id),
             ));
         }
-        check_is_there(dir.exists(), state)?;
+        check_journal_exists(dir.exists(), state)?;
         if !dir.exists() {
             // The process that has created the job may have been killed before it synced its name.
             durable::sync_parent(&self.path)?;
@@ -136,7 +136,7 @@ impl JobFolder {
         durable::sync_folder(&dir)?;
         durable::sync_folder(&self.path)?;
         let (expected, found) = (state.commit_number, store.last_number());
-        check_is_there(found > 0, state)?;
+        check_journal_exists(found > 0, state)?;
         if let Some(checkpoint) = &self.hooks.checkpoint {
             store = checkpoint.mirror(&self.path, store);
         }
@@ -210,7 +210,7 @@ impl JobFolder {
 
     /// The content of `rejects.jsonl`, if it was written.
     pub fn rejected(&self) -> Result<Option<String>> {
-        self.text("rejects.jsonl")
+        self.read_text("rejects.jsonl")
     }
 
     /// Writes `retried.jsonl`: the rejects of an earlier job that this job sends again.
@@ -220,7 +220,7 @@ impl JobFolder {
 
     /// The content of `retried.jsonl`, if it was written.
     pub fn retried(&self) -> Result<Option<String>> {
-        self.text("retried.jsonl")
+        self.read_text("retried.jsonl")
     }
 
     /// The obligations that are not discharged yet, in the order in which they were saved.
@@ -289,7 +289,7 @@ impl JobFolder {
         if written.is_err() || self.is_hidden {
             return written;
         }
-        self.hooks.tell(|it| it.changed(&self.path))
+        self.hooks.tell_checkpoint(|it| it.changed(&self.path))
     }
 
     /// Writes `definition.json`. Call this before the collection is deleted.
@@ -299,7 +299,7 @@ impl JobFolder {
 
     /// The content of `definition.json`, if it was written.
     pub fn definition(&self) -> Result<Option<String>> {
-        self.text("definition.json")
+        self.read_text("definition.json")
     }
 
     /// Writes `ids`: the ids that the user selects, 16 bytes each.
@@ -314,7 +314,7 @@ impl JobFolder {
 
     /// The text written by [`JobFolder::save_identity`], if any.
     pub fn identity(&self, collection: Option<&str>) -> Result<Option<String>> {
-        self.text(&identity_file(collection))
+        self.read_text(&identity_file(collection))
     }
 
     /// Writes `report.json`.
@@ -324,7 +324,7 @@ impl JobFolder {
 
     /// The content of `report.json`, if it was written.
     pub fn report(&self) -> Result<Option<String>> {
-        self.text("report.json")
+        self.read_text("report.json")
     }
 
     /// Writes `verification.json`, the result of the comparison at the end of the job.
@@ -334,7 +334,7 @@ impl JobFolder {
 
     /// The content of `verification.json`, if it was written.
     pub fn verification(&self) -> Result<Option<String>> {
-        self.text("verification.json")
+        self.read_text("verification.json")
     }
 
     /// Makes other updates of the job's declared records wait until the guard is dropped.
@@ -347,7 +347,7 @@ impl JobFolder {
         durable::read(&self.file(name))
     }
 
-    fn text(&self, name: &str) -> Result<Option<String>> {
+    fn read_text(&self, name: &str) -> Result<Option<String>> {
         let path = self.file(name);
         let text = durable::read(&path)?.map(String::from_utf8).transpose();
         text.map_err(|cause| {
@@ -384,7 +384,8 @@ impl JobFolder {
 
     /// Deletes the journal of a finished job. Write the final state first. Summary, report and rejects remain.
     pub fn delete_journal(&self) -> Result<()> {
-        self.hooks.tell(|it| it.remove_history(&self.path))?;
+        self.hooks
+            .tell_checkpoint(|it| it.remove_history(&self.path))?;
         for folder in [
             self.file("journal"),
             self.file("versions"),
@@ -432,7 +433,7 @@ impl JobFolder {
                 self.file("obligations.json").display()
             )));
         }
-        self.hooks.tell(|it| it.remove(&self.path))?;
+        self.hooks.tell_checkpoint(|it| it.remove(&self.path))?;
         // Renamed first, so that a crash does not leave an incomplete job.
         let gone = self.path.with_file_name(format!(".removed-{}", self.id));
         durable::delete_folder(&gone)?;
@@ -470,7 +471,7 @@ pub(super) fn open_journal(
     }
 }
 
-fn check_is_there(is_there: bool, state: &State) -> Result<()> {
+fn check_journal_exists(is_there: bool, state: &State) -> Result<()> {
     if is_there || state.commit_number == 0 {
         return Ok(());
     }

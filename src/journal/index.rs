@@ -34,12 +34,12 @@ impl Settled {
     pub fn new(started: Timestamp, terms: [&str; 2]) -> Self {
         Settled {
             started: started.as_microsecond().try_into().unwrap_or(0),
-            terms: terms.map(hash),
+            terms: terms.map(short_hash),
         }
     }
 }
 
-fn hash(text: &str) -> u32 {
+fn short_hash(text: &str) -> u32 {
     let [a, b, c, d, ..] = *blake3::hash(text.as_bytes()).as_bytes();
     u32::from_le_bytes([a, b, c, d])
 }
@@ -71,7 +71,7 @@ impl Line {
             inode,
         ) = (self.settled, self.inode);
         let text = format!("{number:08x} {inode:x} {started:x} {one:x} {two:x}");
-        format!("{text} {:x}\n", hash(&text))
+        format!("{text} {:x}\n", short_hash(&text))
     }
 
     fn parse(bytes: &[u8]) -> Option<(u32, Line)> {
@@ -85,7 +85,7 @@ impl Line {
             settled: Settled { started, terms },
             is_listed: false,
         };
-        (u32::from_str_radix(sum, 16) == Ok(hash(text))).then_some((number, line))
+        (u32::from_str_radix(sum, 16) == Ok(short_hash(text))).then_some((number, line))
     }
 }
 
@@ -163,7 +163,7 @@ impl Index {
     /// Returns the ids of the indexed folders that have this search term, newest first. Terms are compared by their
     /// hashes, so the result may rarely include another folder.
     pub fn settled_with(&self, term: &str) -> Result<Vec<JobId>> {
-        let (known, term) = (self.known.lock(), hash(term));
+        let (known, term) = (self.known.lock(), short_hash(term));
         let lines = known.iter().flat_map(|it| &it.settled);
         let lines = lines.filter(|(_, line)| line.settled.terms.contains(&term));
         let found = BTreeSet::from_iter(lines.map(|(number, it)| (it.settled.started, *number)));

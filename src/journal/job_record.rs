@@ -139,14 +139,14 @@ impl<F, T> JobRecord<F, T> {
         };
         let decoded = (self.encoding.decode)(&bytes);
         self.on_damage
-            .judge(decoded, &format!("`{name}` of job {job}"))
+            .apply_to_decoded(decoded, &format!("`{name}` of job {job}"))
     }
 }
 
 impl FilePerCollection {
     fn name(&self, collection: &str) -> String {
         match self {
-            FilePerCollection::Topic(topic) => JobFolder::file_about(topic, collection),
+            FilePerCollection::Topic(topic) => JobFolder::collection_file_name(topic, collection),
             FilePerCollection::TopicAndFullName(topic) => format!("{topic}-{collection}"),
         }
     }
@@ -155,7 +155,7 @@ impl FilePerCollection {
 impl OnDamage {
     /// Returns the decoded content of a record. If decoding has failed, returns `None` or an error with the matching
     /// hint, as this rule says. `described` names the file in that error.
-    fn judge<T>(self, decoded: Result<T, Cause>, described: &str) -> Result<Option<T>> {
+    fn apply_to_decoded<T>(self, decoded: Result<T, Cause>, described: &str) -> Result<Option<T>> {
         const DELETE: &str = "delete it from the folder of the job";
         let error = match decoded {
             Ok(content) => return Ok(Some(content)),
@@ -193,7 +193,8 @@ impl<T> RecordFile<'_, T> {
             return Ok(None);
         };
         let decoded = (self.encoding.decode)(&bytes);
-        self.on_damage.judge(decoded, &format!("`{}`", self.name))
+        self.on_damage
+            .apply_to_decoded(decoded, &format!("`{}`", self.name))
     }
 
     /// Replaces the record.

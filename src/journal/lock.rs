@@ -67,8 +67,8 @@ impl Lock {
     pub(super) fn take(path: &Path, what: &str) -> Result<Lock> {
         let file = disk::open_private(path);
         let mut file = file.doing(|| format!("cannot open `{}`", path.display()))?;
-        if !acquire(&file).map_err(|cause| cannot_lock(cause, path))? {
-            return Err(held(&mut file, what));
+        if !lock_with_retries(&file).map_err(|cause| lock_failure_error(cause, path))? {
+            return Err(lock_in_use_error(&mut file, what));
         }
         // The lock file may have been deleted or replaced while this process waited for the lock.
         if !disk::is_at(&file, path) {
@@ -95,19 +95,19 @@ pub(super) fn holder(path: &Path) -> Result<(bool, Option<Holder>)> {
             Ok((false, None))
         }
         Err(TryLockError::WouldBlock) => Ok((true, read_holder(&mut file))),
-        Err(TryLockError::Error(cause)) => Err(cannot_lock(cause, path)),
+        Err(TryLockError::Error(cause)) => Err(lock_failure_error(cause, path)),
     }
 }
 
 /// Checks that this file system supports locks. Without them, two processes could work on the same job.
 pub(super) fn check(file: &File, path: &Path) -> Result<()> {
-    match acquire(file) {
+    match lock_with_retries(file) {
         Ok(_) => Ok(()),
-        Err(cause) => Err(cannot_lock(cause, path)),
+        Err(cause) => Err(lock_failure_error(cause, path)),
     }
 }
 
-fn cannot_lock(cause: std::io::Error, path: &Path) -> Error {
+fn lock_failure_error(cause: std::io::Error, path: &Path) -> Error {
     if disk::is_unsupported(&cause) {
         return Error::new(
             Kind::Failed,
@@ -126,7 +126,7 @@ fn cannot_lock(cause: std::io::Error, path: &Path) -> Error {
     }
 }
 
-fn acquire(file: &File) -> std::io::Result<bool> {
+fn lock_with_retries(file: &File) -> std::io::Result<bool> {
     for left in (0..TRIES).rev() {
         match file.try_lock() {
             Ok(()) => return Ok(true),
@@ -138,7 +138,7 @@ fn acquire(file: &File) -> std::io::Result<bool> {
     Ok(false)
 }
 
-fn held(file: &mut File, what: &str) -> Error {
+fn lock_in_use_error(file: &mut File, what: &str) -> Error {
     let by =
         read_holder(file).map_or_else(|| "another process".to_owned(), |holder| holder.to_string());
     Error::new(Kind::Locked, format!("{what} is in use by {by}"))
@@ -228,14 +228,14 @@ mod tests {
     fn a_file_system_without_locks_is_refused_with_a_hint() {
         use rustix::io::Errno;
         for errno in [Errno::NOLCK, Errno::NOSYS, Errno::OPNOTSUPP] {
-            let error = cannot_lock(errno.into(), Path::new("/nfs/state"));
+            let error = lock_failure_error(errno.into(), Path::new("/nfs/state"));
             assert_eq!(
                 error.message(),
                 "the file system of `/nfs/state` does not support file locks"
             );
             assert!(error.hint().unwrap().contains("--state-dir"), "{errno:?}");
         }
-        let error = cannot_lock(Errno::IO.into(), Path::new("/nfs/state"));
+        let error = lock_failure_error(Errno::IO.into(), Path::new("/nfs/state"));
         assert!(error.message().starts_with("cannot lock `/nfs/state`"));
     }
 }

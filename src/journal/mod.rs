@@ -112,7 +112,7 @@ type Wrap = dyn Fn(Box<dyn Store>) -> Box<dyn Store> + Send + Sync;
 
 impl Hooks {
     /// Calls `news` with the checkpoint to report a change to it. It does nothing without a checkpoint.
-    fn tell(&self, news: impl FnOnce(&Checkpoint) -> Result<()>) -> Result<()> {
+    fn tell_checkpoint(&self, news: impl FnOnce(&Checkpoint) -> Result<()>) -> Result<()> {
         self.checkpoint.as_deref().map_or(Ok(()), news)
     }
 

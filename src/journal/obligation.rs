@@ -163,11 +163,15 @@ pub(super) fn encode(obligations: &[Obligation]) -> Result<Vec<u8>> {
 
 pub(super) fn decode(bytes: &[u8]) -> Result<Vec<Obligation>> {
     check_version(bytes, "obligations.json")?;
-    let document: Document<Value> = serde_json::from_slice(bytes).map_err(unreadable)?;
-    document.obligations.into_iter().map(read).collect()
+    let document: Document<Value> = serde_json::from_slice(bytes).map_err(damaged_file_error)?;
+    document
+        .obligations
+        .into_iter()
+        .map(parse_obligation)
+        .collect()
 }
 
-fn read(value: Value) -> Result<Obligation> {
+fn parse_obligation(value: Value) -> Result<Obligation> {
     let kind = value.get("kind").and_then(Value::as_str).unwrap_or("");
     if !KINDS.contains(&kind) {
         return Err(Error::new(
@@ -176,10 +180,10 @@ fn read(value: Value) -> Result<Obligation> {
         )
         .with_hint("use the release of elysiactl that ran the job last"));
     }
-    serde_json::from_value(value).map_err(unreadable)
+    serde_json::from_value(value).map_err(damaged_file_error)
 }
 
-fn unreadable(cause: serde_json::Error) -> Error {
+fn damaged_file_error(cause: serde_json::Error) -> Error {
     Error::new(Kind::Failed, "the list of temporary changes is damaged").with_cause(cause)
 }
 

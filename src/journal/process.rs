@@ -25,16 +25,16 @@ impl Process {
 
     /// True if the process ran on this machine in this process namespace, and a process with its id exists there now.
     pub fn is_seen(&self) -> bool {
-        self.is_among_ours() && Path::new("/proc").join(self.pid.to_string()).exists()
+        self.is_in_own_namespace() && Path::new("/proc").join(self.pid.to_string()).exists()
     }
 
     /// True if the process is known to have ended, which only its own machine can tell. Call it only for another
     /// process: if the id is that of this process, an earlier one had it.
     pub fn has_ended(&self) -> bool {
-        self.is_among_ours() && (self.pid == std::process::id() || !self.is_seen())
+        self.is_in_own_namespace() && (self.pid == std::process::id() || !self.is_seen())
     }
 
-    fn is_among_ours(&self) -> bool {
+    fn is_in_own_namespace(&self) -> bool {
         self.among.is_some() && self.among == Process::this().among
     }
 }

@@ -23,12 +23,12 @@ impl RunFolder {
     /// Replaces the named file in the run's folder. It is durable on return.
     pub fn save(&self, name: &str, bytes: &[u8]) -> Result<()> {
         durable::write(&self.path.join(name), bytes)?;
-        self.hooks.tell(|it| it.changed(&self.path))
+        self.hooks.tell_checkpoint(|it| it.changed(&self.path))
     }
 
     /// Deletes the folder and its content.
     pub fn remove(self) -> Result<()> {
-        self.hooks.tell(|it| it.remove(&self.path))?;
+        self.hooks.tell_checkpoint(|it| it.remove(&self.path))?;
         // Renamed first, so that a crash does not leave an incomplete run.
         let gone = self.path.with_file_name(format!(".removed-{}", self.id));
         durable::rename(&self.path, &gone)?;
@@ -74,9 +74,9 @@ impl StateDir {
     /// Creates and locks the empty folder of a new run, with an id that no job has. `key` is equal for runs of the same
     /// command, and chooses their log at a checkpoint.
     pub(crate) fn create_run(&self, key: &str) -> Result<RunFolder> {
-        let id = self.free_id();
+        let id = self.unused_id();
         durable::create_folder(&self.run_folder(&id))?;
-        self.hooks.tell(|it| it.add_run(key, &id))?;
+        self.hooks.tell_checkpoint(|it| it.add_run(key, &id))?;
         self.open_run(&id)
     }
 

@@ -28,7 +28,7 @@ impl StateDir {
 
     /// Returns a new folder for an existing collection that `--adopt` turns into a standby.
     pub(crate) fn adopted_standby(&self, collection: &CollectionName) -> StandbyFolder {
-        self.new_standby(collection, &self.free_id())
+        self.new_standby(collection, &self.unused_id())
     }
 
     /// The folders of the standbys with this name, at any server.

@@ -151,7 +151,7 @@ impl State {
     pub(super) fn parse(bytes: &[u8], of: &JobId) -> Result<State> {
         check_version(bytes, "state.json")?;
         check_reached(bytes)?;
-        let state: State = serde_json::from_slice(bytes).map_err(unreadable)?;
+        let state: State = serde_json::from_slice(bytes).map_err(damaged_file_error)?;
         match state.job == *of {
             true => Ok(state),
             false => Err(Error::new(
@@ -172,7 +172,7 @@ pub(super) fn check_version(bytes: &[u8], name: &str) -> Result<()> {
     struct Versioned {
         version: u64,
     }
-    let versioned: Versioned = serde_json::from_slice(bytes).map_err(unreadable)?;
+    let versioned: Versioned = serde_json::from_slice(bytes).map_err(damaged_file_error)?;
     match versioned.version == u64::from(VERSION) {
         true => Ok(()),
         false => Err(other_version(
@@ -193,12 +193,12 @@ fn check_reached(bytes: &[u8]) -> Result<()> {
     struct Inner {
         version: u64,
     }
-    let outer: Outer = serde_json::from_slice(bytes).map_err(unreadable)?;
+    let outer: Outer = serde_json::from_slice(bytes).map_err(damaged_file_error)?;
     let mut all = outer.reached.iter().chain(&outer.source_reached);
     all.try_for_each(|inner| reached::check_version(inner.version))
 }
 
-fn unreadable(cause: serde_json::Error) -> Error {
+fn damaged_file_error(cause: serde_json::Error) -> Error {
     Error::new(Kind::JournalDamaged, "the file is damaged").with_cause(cause)
 }
 

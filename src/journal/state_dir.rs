@@ -81,7 +81,7 @@ impl StateDir {
             hooks: Hooks::default(),
             warning,
         };
-        state_dir.sweep();
+        state_dir.delete_abandoned_folders();
         Ok(state_dir)
     }
 
@@ -179,7 +179,7 @@ impl StateDir {
     pub fn scratch_file(&self) -> Result<fs::File> {
         durable::create_folder(&self.jobs)?;
         check_space(&self.jobs)?;
-        let name = format!(".scratch-{}", self.free_id());
+        let name = format!(".scratch-{}", self.unused_id());
         let path = self.jobs.join(name);
         let making = || format!("cannot create a file in `{}`", self.jobs.display());
         let file = disk::new_file(&path).doing(making)?;
@@ -239,14 +239,14 @@ impl StateDir {
         let mut jobs = Vec::new();
         self.job_index.visit(|id| {
             let job = self.job(id)?;
-            let settled = self.settled(&job);
+            let settled = self.index_entry_if_settled(&job);
             jobs.extend(settled.is_none().then_some(job));
             settled
         })?;
         Ok(oldest_first(jobs))
     }
 
-    fn settled(&self, job: &Listed) -> Option<Settled> {
+    fn index_entry_if_settled(&self, job: &Listed) -> Option<Settled> {
         let state = job.state.as_ref().ok()?;
         // A job at a checkpoint is never indexed, because its folder is replaced. And until the journal is gone, a
         // power cut may bring back an earlier state.
@@ -342,7 +342,7 @@ impl StateDir {
         note: impl FnOnce(&mut State),
         fill: impl FnOnce(&JobFolder) -> Result<()>,
     ) -> Result<JobFolder> {
-        let id = self.free_id();
+        let id = self.unused_id();
         let hidden = self.jobs.join(format!(".new-{id}"));
         durable::create_unsynced_folder(&hidden)?;
         let lock = Lock::take(&hidden.join("lock"), &format!("job {id}"))?;
@@ -356,11 +356,11 @@ impl StateDir {
         let path = self.folder(&id);
         durable::rename(&hidden, &path)?;
         self.hooks
-            .tell(|it| it.add_job(&spec.identity.key(), &id))?;
+            .tell_checkpoint(|it| it.add_job(&spec.identity.key(), &id))?;
         Ok(folder.moved_to(path))
     }
 
-    pub(super) fn free_id(&self) -> JobId {
+    pub(super) fn unused_id(&self) -> JobId {
         let mut id = JobId::random();
         while self.folder(&id).exists() || self.path().join("runs").join(id.as_str()).exists() {
             id = JobId::random();
@@ -438,7 +438,7 @@ impl StateDir {
     }
 
     /// Deletes hidden folders that crashes left behind. Errors are ignored, because such folders do no harm.
-    fn sweep(&self) {
+    fn delete_abandoned_folders(&self) {
         for name in self.names(".").unwrap_or_default() {
             let path = self.jobs.join(&name);
             let is_left = name.starts_with(".removed-") && !is_held(&path)

@@ -10,7 +10,7 @@ use super::{Absence, Choice, CollectionChoice};
 impl<'a> Choice<'a> {
     /// Fills `aliases` from the chosen archives: each name goes to the collection whose archive is the newest one to
     /// have that name.
-    pub(super) fn assign_aliases_to_their_last_owners(&mut self) {
+    pub(super) fn assign_alias_owners(&mut self) {
         let holdings = self.holdings;
         let mut claims = Vec::new();
         for chosen in self.collections.values() {
@@ -100,7 +100,7 @@ impl<'a> Choice<'a> {
 
     /// True if the last backup of this collection named it by an alias that now points to another collection, or if its
     /// own name now means another collection.
-    pub fn has_name_moved_to_other_collection(&self, chosen: &CollectionChoice<'_>) -> bool {
+    pub fn has_name_moved(&self, chosen: &CollectionChoice<'_>) -> bool {
         let last = chosen.newest.or(chosen.archives.last().copied());
         let alias = last.and_then(|at| self.holdings.entry_of_archive(at).alias_used_for_backup());
         let mut names = alias.into_iter().chain([chosen.collection]);

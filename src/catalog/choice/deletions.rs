@@ -62,7 +62,7 @@ impl Choice<'_> {
         for chosen in self.collections.values() {
             if let Some(Absence::Deleted { run, .. }) = chosen.absence {
                 let sum = lost.entry(run).or_default();
-                *sum = sum.saturating_add(self.object_count_of_chosen_restore_point(chosen));
+                *sum = sum.saturating_add(self.chosen_object_count(chosen));
             }
         }
         lost.retain(|run, lost| {
@@ -144,10 +144,7 @@ impl Choice<'_> {
 
     /// The number of objects in the restore point of the archive that is chosen for this collection, or 0 if none is
     /// chosen. It is an estimate if the archives are encrypted.
-    pub(super) fn object_count_of_chosen_restore_point(
-        &self,
-        chosen: &CollectionChoice<'_>,
-    ) -> u64 {
+    pub(super) fn chosen_object_count(&self, chosen: &CollectionChoice<'_>) -> u64 {
         chosen
             .archive
             .map_or(0, |at| self.holdings.point_size(at).estimate)
@@ -181,10 +178,10 @@ impl Choice<'_> {
             Some(
                 archive
                     .objects
-                    .max(chosen.map_or(0, |it| self.object_count_of_chosen_restore_point(it))),
+                    .max(chosen.map_or(0, |it| self.chosen_object_count(it))),
             )
         });
-        let all = saved.chain(others.map(|it| self.object_count_of_chosen_restore_point(it)));
+        let all = saved.chain(others.map(|it| self.chosen_object_count(it)));
         all.fold(0, u64::saturating_add)
     }
 

@@ -124,14 +124,14 @@ pub(crate) fn choose_archives_to_restore<'a>(
         possible: Vec::new(),
     };
     choice.group_archives_by_collection();
-    choice.assign_aliases_to_their_last_owners();
-    choice.note_runs_meant_to_save_collections();
+    choice.assign_alias_owners();
+    choice.note_expecting_runs();
     choice.mark_deleted_collections();
     choice.mark_replaced_collections();
     choice.mark_large_deletions_as_losses();
     choice.include_referenced_collections();
-    choice.choose_one_run_per_reference_group();
-    choice.assign_aliases_to_their_last_owners();
+    choice.choose_run_per_group();
+    choice.assign_alias_owners();
     choice
 }
 
@@ -191,7 +191,7 @@ impl<'a> Choice<'a> {
 
     /// Notes for each collection which runs were to save it. Also adds the collections that a current run was to save,
     /// but that have no archive.
-    fn note_runs_meant_to_save_collections(&mut self) {
+    fn note_expecting_runs(&mut self) {
         let counting = runs_not_superseded(
             self.unfiltered_backup_runs_of_server().rev().map(|it| it.1),
             |_| true,
@@ -301,15 +301,15 @@ impl<'a> Choice<'a> {
         }
         let Some(archive) = chosen.archive else {
             let was_tried = |at: &usize| archives[*at].is_unfiltered_backup();
-            let is_missed = chosen.archives.iter().any(was_tried)
-                || self.do_runs_expect_archive_of_collection(chosen);
+            let is_missed =
+                chosen.archives.iter().any(was_tried) || self.do_runs_expect_archive(chosen);
             return is_missed.then_some(Obstacle::NoArchive);
         };
         shrunk(archive)
     }
 
     /// True if the records of the latest runs say that this collection, which has no usable archive, should have one.
-    fn do_runs_expect_archive_of_collection(&self, chosen: &CollectionChoice<'_>) -> bool {
+    fn do_runs_expect_archive(&self, chosen: &CollectionChoice<'_>) -> bool {
         let name = chosen.collection;
         let runs = &self.holdings.runs;
         let Some(rank) = chosen.meant_by.last().copied() else {
@@ -391,7 +391,7 @@ impl<'a> Choice<'a> {
             .collections
             .values()
             .filter(|it| it.is_included_in_restore());
-        all.map(|it| self.object_count_of_chosen_restore_point(it))
+        all.map(|it| self.chosen_object_count(it))
             .fold(0, u64::saturating_add)
     }
 
@@ -411,7 +411,7 @@ impl<'a> Choice<'a> {
         let counting = all.filter(move |it| it.is_included_in_restore() || !is_replaced(it));
         let last_whole = |chosen: &CollectionChoice<'_>| {
             let mut own = chosen.archives.iter().copied();
-            own.rfind(|at| self.holdings.archives[*at].is_good_and_has_all_objects())
+            own.rfind(|at| self.holdings.archives[*at].is_good_and_whole())
         };
         let taken = counting.flat_map(move |it| [it.archive, it.newest, last_whole(it)]);
         taken.flatten().chain(self.possible.iter().copied())

@@ -160,14 +160,9 @@ impl History {
         let mut search = TenantSearch::default();
         search.add_wanted_tenants(NAMES.map(TenantHash::from_name));
         let mut restored = Restored::new();
-        for at in [place]
-            .into_iter()
-            .chain(holdings.earlier_archives_that_may_hold_tenants(place))
-        {
+        for at in [place].into_iter().chain(holdings.holder_candidates(place)) {
             let CatalogArchive { entry, tenants, .. } = &self.archives[at];
-            let held = search
-                .look_for_wanted_tenants_in_archive(tenants, &BTreeSet::new())
-                .held;
+            let held = search.search_next_archive(tenants, &BTreeSet::new()).held;
             search.stop_searching_for(&held);
             // Only the key shows whether an encrypted archive has read a tenant that it has not left out.
             let read = self.expected[&entry.seal].iter();

@@ -118,12 +118,11 @@ impl History {
         let holdings = self.holdings(|_| true);
         let loss = self
             .dice
-            .choice(holdings.losses.losses_whose_archives_prune_must_keep());
-        for place in loss.into_iter().flat_map(|it| {
-            holdings
-                .losses
-                .archives_to_mark_when_accepting_loss(it.before)
-        }) {
+            .choice(holdings.losses.losses_protected_from_prune());
+        for place in loss
+            .into_iter()
+            .flat_map(|it| holdings.losses.archives_to_mark_accepted(it.before))
+        {
             self.archives[truly(&holdings, place)].is_accepted = true;
         }
     }
@@ -390,10 +389,7 @@ fn the_strictest_prune_changes_no_restore() {
     for seed in 0..3_000 {
         let history = History::of(seed);
         let holdings = history.holdings(|_| true);
-        let losses = holdings
-            .losses
-            .losses_whose_archives_prune_must_keep()
-            .into_iter();
+        let losses = holdings.losses.losses_protected_from_prune().into_iter();
         let mut kept = BTreeSet::from_iter(losses.flat_map(|it| [it.before, it.proof]));
         for server in SERVERS {
             kept.extend(

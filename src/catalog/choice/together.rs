@@ -42,10 +42,10 @@ impl<'a> Choice<'a> {
     /// Chooses archives from one backup run for each group of collections that refer to each other, and lists the
     /// groups for which that is impossible in `mixed`. Also notes which other archives a prune must keep so that this
     /// choice stays the same.
-    pub(super) fn choose_one_run_per_reference_group(&mut self) {
+    pub(super) fn choose_run_per_group(&mut self) {
         for group in self.groups_linked_by_references() {
             let members = Vec::from_iter(group.iter().map(|name| &self.collections[name]));
-            match self.archives_of_group_from_one_backup_run(&members) {
+            match self.archives_from_one_run(&members) {
                 Some(archives) => {
                     for (name, archive) in group.into_iter().zip(archives) {
                         self.get_or_add_collection(name).archive = Some(archive);
@@ -55,11 +55,10 @@ impl<'a> Choice<'a> {
             }
         }
         self.include_referenced_collections();
-        self.possible
-            .extend(self.older_archives_hidden_references_may_need());
+        self.possible.extend(self.fallbacks_for_hidden_references());
         let mixed = self.mixed.iter().flatten();
-        let barriers = mixed
-            .filter_map(|name| self.archive_preventing_use_of_older_run(&self.collections[name]));
+        let barriers =
+            mixed.filter_map(|name| self.archive_blocking_fallback(&self.collections[name]));
         self.possible.extend(Vec::from_iter(barriers));
     }
 
@@ -141,7 +140,7 @@ impl<'a> Choice<'a> {
 
     /// The usable archive just before the collection's newest one, if deleting it would let the choice fall back to the
     /// archive of a still older run. A prune keeps it, so that pruning does not change what is restored.
-    fn archive_preventing_use_of_older_run(&self, chosen: &CollectionChoice<'_>) -> Option<usize> {
+    fn archive_blocking_fallback(&self, chosen: &CollectionChoice<'_>) -> Option<usize> {
         let timeline = &self.holdings.timeline;
         let mut earlier = self.recent_archives_before_newest(chosen);
         let previous = earlier.pop()?;
@@ -154,10 +153,7 @@ impl<'a> Choice<'a> {
     /// One archive for each of `members`, all from the last backup run that has saved every member. Only the newest
     /// archive of a member and its recent predecessor are considered. Returns `None` if there is no such run, or if a
     /// later run was told to leave a member out.
-    fn archives_of_group_from_one_backup_run(
-        &self,
-        members: &[&CollectionChoice<'_>],
-    ) -> Option<Vec<usize>> {
+    fn archives_from_one_run(&self, members: &[&CollectionChoice<'_>]) -> Option<Vec<usize>> {
         let timeline = &self.holdings.timeline;
         let options = Vec::from_iter(
             members
@@ -184,7 +180,7 @@ impl<'a> Choice<'a> {
     /// archive does not show its references without its key, so any collections of a run might belong together.
     ///
     /// A run's archives are needed if its collections do not all have their newest archives from one and the same run.
-    fn older_archives_hidden_references_may_need(&self) -> Vec<usize> {
+    fn fallbacks_for_hidden_references(&self) -> Vec<usize> {
         let holdings = self.holdings;
         let timeline = &self.holdings.timeline;
         let present = || self.collections.values().filter(|it| it.absence.is_none());

@@ -106,7 +106,7 @@ impl HistoryWalk {
         own: &Arc<ArchiveRef>,
         shown: &TenantsOfArchive,
     ) {
-        let met = (self.search).look_for_wanted_tenants_in_archive(shown, &archive.restored);
+        let met = (self.search).search_next_archive(shown, &archive.restored);
         for tenant in met.unlisted {
             self.end_search(tenant, own);
         }

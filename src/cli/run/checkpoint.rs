@@ -62,7 +62,7 @@ impl JobPlace {
         };
         let id = match &line.command {
             Command::Jobs(JobsCommand::Finish(args)) => {
-                checkpoint.fetch(&commands::log_name_of_whole_partitioned_job(&args.run_id))?;
+                checkpoint.fetch(&commands::whole_job_log_name(&args.run_id))?;
                 return Ok(Vec::new());
             }
             Command::Jobs(command) => command.id(),

@@ -18,7 +18,7 @@ use crate::commands::live::obligations::blocked_writes::WriteBlock;
 use crate::commands::live::source::InspectedSource;
 use crate::commands::session::Session;
 use crate::commands::session::estimate::{
-    add_write_block_duration_to_plan, check_write_block_within_limit, estimate_read_time,
+    add_block_estimate, check_write_block_within_limit, estimate_read_time,
 };
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
@@ -215,7 +215,7 @@ pub(super) async fn add_block_to_plan(
         Some(BlockedUntil::Cleared) => "from the backup until the collection is cleared",
         _ => "while the collection is read",
     };
-    add_write_block_duration_to_plan(plan, time, when);
+    add_block_estimate(plan, time, when);
     request.block_limit().map_or(Ok(()), |limit| {
         check_write_block_within_limit(&request.collection, time, limit)
     })

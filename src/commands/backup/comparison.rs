@@ -8,7 +8,8 @@ use crate::commands::backup::DECRYPTED;
 use crate::commands::backup::facts::BackupFacts;
 use crate::commands::backup::job::{Backup, open_without_key};
 use crate::commands::compare::diff::{
-    BackupComparison, Comparison, Difference, Inspected, LATE, another_life, verify_backup,
+    BackupComparison, Comparison, Difference, Inspected, LATE, recreated_source_error,
+    verify_backup,
 };
 use crate::commands::compare::verify::stage;
 use crate::commands::compare::verify::stage::Verification;
@@ -292,8 +293,8 @@ impl Backup<'_> {
             | IsSameCollection::Unknown(IdentityDoubt::NoMarks(_) | IdentityDoubt::Inactive(_)) => {
                 Ok(())
             }
-            IsSameCollection::No(why) => Err(another_life(&why)),
-            IsSameCollection::Unknown(why) => Err(another_life(&why.to_string())),
+            IsSameCollection::No(why) => Err(recreated_source_error(&why)),
+            IsSameCollection::Unknown(why) => Err(recreated_source_error(&why.to_string())),
         }
     }
 }

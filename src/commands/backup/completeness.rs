@@ -120,7 +120,7 @@ impl Backup<'_> {
     /// Whether the collection is still the one that was read. Requests another backup if all its witnesses were
     /// rewritten meanwhile.
     pub(super) async fn identify_source(&self) -> Result<IsSameCollection> {
-        let look = || Box::pin(self.guard.ask_if_same_with_own_writes_paused());
+        let look = || Box::pin(self.guard.identify_with_writes_paused());
         let same = self
             .seen
             .live
@@ -196,11 +196,11 @@ impl Backup<'_> {
         }
         loop {
             self.refresh_tenant_states().await?;
-            check.take_time_and_counts_before_read().await?;
+            check.prepare_for_read().await?;
             let census = Box::pin(self.compare_all_ids(job, facts, &progress))
                 .await?
                 .census;
-            if let ControlFlow::Break(assurance) = check.accept_read_or_ask_for_another().await? {
+            if let ControlFlow::Break(assurance) = check.accept_or_repeat_read().await? {
                 self.ask_for_another_reading(census.lost)?;
                 // A rewritten object looks new, so an added one may be an old one that the replica lacked.
                 let may_lack =

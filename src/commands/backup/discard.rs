@@ -12,7 +12,7 @@ use crate::commands::request::BackupOptions;
 use crate::commands::session::cancel::drop_obligations_and_delete_job;
 use crate::commands::session::notes::ARCHIVE;
 use crate::commands::session::server::Server;
-use crate::commands::session::{Session, has_archive_got_its_final_name};
+use crate::commands::session::{Session, has_published_archive};
 use crate::error::{Kind, Result};
 use crate::event::Event;
 use crate::journal::{JobFolder, State};
@@ -60,9 +60,7 @@ pub(super) fn discard_and_report(
 ) -> Result<()> {
     discard(folder, state)?;
     let what = match ARCHIVE.is_in(state) {
-        true if has_archive_got_its_final_name(state) => {
-            " is deleted; its finished archive is kept"
-        }
+        true if has_published_archive(state) => " is deleted; its finished archive is kept",
         true if is_append_only(&state.spec.identity) => {
             " is deleted; `backups prune` deletes its unfinished archive"
         }
@@ -102,7 +100,7 @@ pub(in crate::commands) async fn discard_orphan(
     }
     let (client, identity) = (server.new_client(Role::Source)?, identity(request)?);
     let _hold = match session.state.checkpoint() {
-        Some(it) => take_over_log(session, it, &it.log_of(&identity.key())).await?,
+        Some(it) => take_over_log(session, it, &it.log_name(&identity.key())).await?,
         None => None,
     };
     let job = session.lock_unfinished_job(&identity)?;

@@ -9,7 +9,7 @@ use crate::archive::{
     Contents, Ending, Entries, Features, Format, Header, Opening, Options, SinkOptions, Training,
     UnfinishedArchive,
 };
-use crate::catalog::{HALF_FILLED_TAG, swap_full_and_diff_in_name};
+use crate::catalog::{HALF_FILLED_TAG, swap_full_and_diff};
 use crate::commands::backup::base_and_keys::{open_base, workspace};
 use crate::commands::backup::completeness::notes_on_changes;
 use crate::commands::backup::facts::{BackupFacts, Census, Created};
@@ -85,9 +85,7 @@ impl Backup<'_> {
             let is_free = match &chosen {
                 Some(chosen) => chosen == draft.name(),
                 None if self.lineage.series.is_some()
-                    && self
-                        .storage
-                        .exists(&swap_full_and_diff_in_name(draft.name()))? =>
+                    && self.storage.exists(&swap_full_and_diff(draft.name()))? =>
                 {
                     false
                 }
@@ -283,7 +281,7 @@ impl Backup<'_> {
             finished: Timestamp::now().max(self.folder.state()?.started_at()?),
             resumed: self.resumed,
             tenants: tenants.states,
-            other_tenants: self.seen.tenants_for_archive_and_count_of_others().1,
+            other_tenants: self.seen.tenants_for_archive().1,
             aliases: at_end.aliases.clone(),
             definition_at_end: at_end.definition.clone(),
             notes,

@@ -22,7 +22,7 @@ use crate::commands::live::tenants::activation::{
 };
 use crate::commands::session::report;
 use crate::commands::session::report::ArchiveDetails;
-use crate::commands::session::{Session, has_archive_got_its_final_name};
+use crate::commands::session::{Session, has_published_archive};
 use crate::error::{IoContext, Kind, Result};
 use crate::job::{Summary, Verdict};
 use crate::journal::{Encoding, JobFolder, JobRecord, OnDamage, OnRestart, OneFile, State};
@@ -94,7 +94,7 @@ pub(in crate::commands) fn complete_if_killed(
             return Ok(());
         }
         let folder = &session.state.open_job(id)?;
-        if has_archive_got_its_final_name(job) && storage.exists(&archive_name(folder)?)? {
+        if has_published_archive(job) && storage.exists(&archive_name(folder)?)? {
             let finished = FinishedBackup {
                 session,
                 storage,

@@ -51,9 +51,7 @@ use super::request::{BackupOptions, BlockedUntil, Work};
 use super::session::notes::{ARCHIVE, RESUME_COUNT, SERVER_START_TIME};
 use super::session::server::Server;
 use super::session::shares::{PartOfPartitionedJob, SHARE};
-use super::session::{
-    ClaimedJob, Outcome, Running, Session, Unfinished, has_archive_got_its_final_name,
-};
+use super::session::{ClaimedJob, Outcome, Running, Session, Unfinished, has_published_archive};
 use crate::error::{Error, Kind, Result};
 use crate::job::JobId;
 use crate::job::{Bounds, Identity, JobKind, Summary, Verdict};
@@ -383,9 +381,7 @@ impl Operation for BackupOperation<'_> {
         let found =
             lookup::find_collection_and_connect_grpc(session, client, &request.collection).await?;
         let filler = warn_of_unfinished_writers(session, client, &request.collection).await?;
-        let selection = request
-            .subset
-            .check_against_schema_and_build_selection(&found.definition)?;
+        let selection = request.subset.selection_for_schema(&found.definition)?;
         let (mut activated, mut reads_again) = (BTreeSet::new(), self.is_repeated);
         let mut roster = None;
         if let Some(earlier) = earlier.filter(|it| !it.is_refused() && !session.is_dry_run) {
@@ -536,7 +532,7 @@ impl Operation for BackupOperation<'_> {
             ))));
         }
         header::check_passphrase(&earlier.folder)?;
-        if !has_archive_got_its_final_name(state) {
+        if !has_published_archive(state) {
             plan.seen.check_tenant_selection_unchanged(state)?;
         }
         let note = |state: &mut State| job_settings::record_lasting_options(self.request, state);
@@ -646,7 +642,7 @@ impl Operation for BackupOperation<'_> {
             session,
         };
         let outcome = session
-            .run_job_or_its_partition_part(&verb, claimed, alias::typed_name(&before))
+            .run_job_or_share(&verb, claimed, alias::typed_name(&before))
             .await;
         let is_done = matches!(outcome, Ok(Some(_)));
         in_use.is_kept = !is_done;
@@ -676,14 +672,14 @@ impl Operation for BackupOperation<'_> {
             Ok(Some(summary)) => summary,
             Ok(None) => return ended.map(|()| Outcome::default()),
             Err(error) if must_read_again(&folder, &error)? => {
-                let archive = (is_replaceable && has_archive_got_its_final_name(&folder.state()?))
+                let archive = (is_replaceable && has_published_archive(&folder.state()?))
                     .then(|| archive_name(&folder));
                 self.sequel = Some(Sequel::ReadAgain(archive.transpose()?));
                 return Err(error);
             }
             Err(error) if request.delivery.is_some() => return Err(close_failed(&folder, error)?),
             Err(error) => {
-                return Err(session.delete_job_if_refused_before_any_change(folder, error, discard));
+                return Err(session.discard_refused_job(folder, error, discard));
             }
         };
         ended?;

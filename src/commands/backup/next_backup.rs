@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use crate::commands::session::notes::time_since;
-use crate::commands::session::{Outcome, Session, has_archive_got_its_final_name};
+use crate::commands::session::{Outcome, Session, has_published_archive};
 use crate::error::Result;
 use crate::event::Event;
 use crate::journal::State;
@@ -29,7 +29,7 @@ impl Follow {
         Ok(match self {
             Follow::Never => false,
             Follow::IfOld => !is_recent(session, time_since(state.started_at()?)),
-            Follow::Always => has_archive_got_its_final_name(state),
+            Follow::Always => has_published_archive(state),
         })
     }
 }
@@ -44,7 +44,7 @@ pub(in crate::commands) fn is_recent(session: &Session, age: Duration) -> bool {
 
 /// Tells the user that an earlier job was only completed, and whether a new backup follows.
 pub(super) fn announce_earlier_archive(session: &Session, state: &State, is_followed: bool) {
-    if !has_archive_got_its_final_name(state) {
+    if !has_published_archive(state) {
         if is_followed {
             let note = format!(
                 "job {} began too long ago to stand for this backup; now a new backup starts",

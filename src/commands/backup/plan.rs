@@ -40,7 +40,7 @@ pub(super) fn plan(
     }
     .field("format", request.format.name());
     plan.field("compression", request.codec.name());
-    request.subset.add_selection_to_plan_with_inactive_tenants(
+    request.subset.add_partly_counted_selection(
         &mut plan,
         seen.count,
         selected,
@@ -118,7 +118,7 @@ pub(super) async fn describe_size(
         format: request.format,
         codec: request.codec,
     };
-    if !request.schema_only && seen.only_inactive_tenants_may_have_objects() {
+    if !request.schema_only && seen.is_size_unknown() {
         return estimate::add_unknown_size_to_plan(plan);
     }
     let objects = if !request.schema_only {
@@ -133,12 +133,6 @@ pub(super) async fn describe_size(
         per_tenant: 3,
     };
     let tenants = seen.chosen.len() as u64;
-    estimate::add_size_and_requests_to_plan(
-        session,
-        plan,
-        (&source, spelling),
-        (objects, tenants),
-        cost,
-    )
-    .await;
+    estimate::add_estimates_to_plan(session, plan, (&source, spelling), (objects, tenants), cost)
+        .await;
 }

@@ -152,7 +152,7 @@ impl EarlierArchives<'_> {
             cluster: self.request.labels.cluster_at(self.address),
             selection: &self.request.selection_text(),
         };
-        let tenants = seen.tenants_for_archive_and_count_of_others().0;
+        let tenants = seen.tenants_for_archive().0;
         let tenants = tenants.iter().map(|it| TenantHash::from_name(&it.name));
         let mut earlier = stock.last_saved(key, tenants)?;
         earlier.apply_marks(marks, self.address, |it| {

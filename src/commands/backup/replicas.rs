@@ -4,7 +4,7 @@
 use crate::archive::Assurance;
 use crate::commands::backup::job::Backup;
 use crate::commands::listing::reconcile;
-use crate::commands::live::assurance::{AssuranceRecord, list_ids_until_no_replica_is_stale};
+use crate::commands::live::assurance::{AssuranceRecord, list_until_replicas_agree};
 use crate::commands::live::handle::Fields;
 use crate::commands::live::obligations::blocked_writes::is_write_block;
 use crate::error::Result;
@@ -37,14 +37,7 @@ impl Backup<'_> {
         }
         let list = || async move {
             let active = self.seen.active_tenants().cloned().collect();
-            list_ids_until_no_replica_is_stale(
-                self.session,
-                client,
-                name,
-                active,
-                &self.active_keys(),
-            )
-            .await
+            list_until_replicas_agree(self.session, client, name, active, &self.active_keys()).await
         };
         self.seen.presence.repeat_after_tenant_changes(list).await
     }

@@ -9,7 +9,7 @@ use crate::commands::backup::job::Backup;
 use crate::commands::live::identity::WitnessRenewalRule;
 use crate::commands::request::BackupOptions;
 use crate::commands::session::shares::SHARES;
-use crate::commands::session::{Session, has_archive_got_its_final_name};
+use crate::commands::session::{Session, has_published_archive};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
@@ -73,7 +73,7 @@ impl Backup<'_> {
         let state = self.folder.update_state(|state| REASON.set(state, &why))?;
         let error = Error::new(Kind::Exhausted, why)
             .with_hint("run the command again with --resume; it reads all objects again");
-        Err(if has_archive_got_its_final_name(&state) {
+        Err(if has_published_archive(&state) {
             error
         } else {
             error.with_kept("no archive was made")

@@ -6,7 +6,7 @@ use crate::archive::List;
 use crate::commands::backup::base_and_keys::workspace;
 use crate::commands::backup::job::Backup;
 use crate::commands::live::handle::Fields;
-use crate::commands::session::shares::lane_and_share_counts_to_plan;
+use crate::commands::session::shares::planned_lanes_and_shares;
 use crate::error::Result;
 use crate::event::Event;
 use crate::job::{Bounds, Member};
@@ -18,8 +18,7 @@ impl Backup<'_> {
     pub(super) async fn lanes_of_shares(&self) -> Result<Option<Vec<(Member, Bounds)>>> {
         let wanted = self.differential_survey()?.map(|survey| survey.wanted);
         let objects = wanted.unwrap_or(self.seen.count);
-        let Some(numbers) =
-            lane_and_share_counts_to_plan(&self.state, &self.session.tuning, objects)?
+        let Some(numbers) = planned_lanes_and_shares(&self.state, &self.session.tuning, objects)?
         else {
             return Ok(None);
         };

@@ -135,11 +135,7 @@ impl Backup<'_> {
 
     /// The tenants with the states that they had at the start of the job, in the form for the archive.
     pub(super) fn tenants_at_start(&self) -> ArchivedTenants {
-        let tenants = self
-            .seen
-            .tenants_for_archive_and_count_of_others()
-            .0
-            .into_iter();
+        let tenants = self.seen.tenants_for_archive().0.into_iter();
         ArchivedTenants {
             states: tenants
                 .map(|it| archived_state(&it.name, it.status))
@@ -161,7 +157,7 @@ impl Backup<'_> {
         let (mut states, mut deleted, mut changed, mut unfinished) =
             (Vec::new(), Vec::new(), Vec::new(), Vec::new());
         let mut woken = Vec::new();
-        for TenantState { name, status } in self.seen.tenants_for_archive_and_count_of_others().0 {
+        for TenantState { name, status } in self.seen.tenants_for_archive().0 {
             let (tenant, now) = (Tenant::named(name), now.remove(name).unwrap_or(*status));
             let objects = held.remove(&tenant).unwrap_or(0);
             let expected = roster

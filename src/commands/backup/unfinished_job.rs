@@ -11,13 +11,12 @@ use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::identity::{
     self, CollectionAge, IdentityDoubt, IdentityMarks, IsSameCollection, Resumption,
     decide_resumption, identify_collection, identify_collection_activating_tenants,
-    moved_flag_vouches_at_same_address, moved_flag_vouches_for_collection,
-    record_server_address_if_moved,
+    is_vouched_in_place, moved_flag_vouches_for_collection, record_server_address_if_moved,
 };
 use crate::commands::live::obligations;
 use crate::commands::live::obligations::blocked_writes::mark_blocks_as_temporary;
 use crate::commands::live::source::{INACTIVE_SETTING, Inactive};
-use crate::commands::session::has_archive_got_its_final_name;
+use crate::commands::session::has_published_archive;
 use crate::commands::session::notes::{ARCHIVE, JOURNAL_LOST, time_since};
 use crate::commands::session::shares::PLANNED;
 use crate::error::Result;
@@ -48,14 +47,14 @@ impl BackupOperation<'_> {
         };
         if let IsSameCollection::Unknown(why) = &same
             && earlier.continues()
-            && !has_archive_got_its_final_name(state)
+            && !has_published_archive(state)
             && !session.is_moved
             && self.follow.is_due(session, state)?
         {
             // The doubt about the collection need not stop the command, because a new backup would follow anyway.
             earlier.fate = Fate::Replaced(Some(format!("{why}; the backup starts over")));
         }
-        if earlier.continues() && !has_archive_got_its_final_name(state) {
+        if earlier.continues() && !has_published_archive(state) {
             let (job, replaced) = (&state.job, |why: String| Fate::Replaced(Some(why)));
             let next = match &same {
                 // No active tenant had an object when the shares were planned.
@@ -86,13 +85,12 @@ impl BackupOperation<'_> {
             }
         }
         self.undo_changes(earlier, &same).await?;
-        let is_known = same.is_yes()
-            || moved_flag_vouches_at_same_address(session, &earlier.state, client, &same);
-        let starts_anew = !earlier.continues() || has_archive_got_its_final_name(&earlier.state);
+        let is_known = same.is_yes() || is_vouched_in_place(session, &earlier.state, client, &same);
+        let starts_anew = !earlier.continues() || has_published_archive(&earlier.state);
         if self.is_confirmed_step && starts_anew && !is_known {
             let may_activate = request.inactive == Inactive::Activate;
             let look = || {
-                Box::pin(identity::search_collection_for_object_older_than_job(
+                Box::pin(identity::check_collection_age(
                     client,
                     name,
                     &earlier.folder,
@@ -154,7 +152,7 @@ impl BackupOperation<'_> {
                 state.job
             )));
         }
-        if DISCARDED.is_in(state) && !has_archive_got_its_final_name(state) {
+        if DISCARDED.is_in(state) && !has_published_archive(state) {
             return Ok(Some(format!(
                 "job {} was interrupted while it was cancelled; the backup starts over",
                 state.job
@@ -168,7 +166,7 @@ impl BackupOperation<'_> {
         }
         if let Some(base) = Lineage::of(&earlier.folder)?
             .base
-            .filter(|_| !has_archive_got_its_final_name(state))
+            .filter(|_| !has_published_archive(state))
             && ARCHIVE
                 .of(state)?
                 .is_some_and(|name| is_differential_archive_name(&name))
@@ -177,7 +175,7 @@ impl BackupOperation<'_> {
             return Ok(Some(format!("{why}; the backup starts over")));
         }
         if self.request.inactive == Inactive::Skip
-            && !has_archive_got_its_final_name(state)
+            && !has_published_archive(state)
             && !PLANNED.is_in(state)
             && Roster::of(&earlier.folder)?.is_none()
             && let Some(text) = earlier.folder.definition()?
@@ -236,7 +234,7 @@ impl BackupOperation<'_> {
         }
         match same {
             IsSameCollection::No(why)
-                if owes && !(earlier.continues() && has_archive_got_its_final_name(state)) =>
+                if owes && !(earlier.continues() && has_published_archive(state)) =>
             {
                 Err(obligations::cannot_undo_error(state, folder, why))
             }
@@ -248,10 +246,7 @@ impl BackupOperation<'_> {
 /// True if the job's unfinished archive was deleted together with its lease, by another backup or with the whole
 /// folder.
 pub(super) fn was_archive_deleted(storage: &dyn Storage, state: &State) -> Result<bool> {
-    let Some(archive) = ARCHIVE
-        .of(state)?
-        .filter(|_| !has_archive_got_its_final_name(state))
-    else {
+    let Some(archive) = ARCHIVE.of(state)?.filter(|_| !has_published_archive(state)) else {
         return Ok(false);
     };
     let lease = lease::key(&state.spec.identity.source, &state.job);

@@ -55,7 +55,7 @@ impl Verb for Backup<'_> {
                 }
                 if self.request.block_writes.is_some() {
                     self.write_block()
-                        .warn_of_shards_blocked_by_others(&self.session.context().policy)
+                        .warn_of_foreign_blocks(&self.session.context().policy)
                         .await?;
                 }
                 self.block_writes().await?;

@@ -11,7 +11,7 @@ use crate::commands::listing::pages::Pages;
 use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::progress::Listed;
 use crate::commands::live::tenants::activation::{ActivatingSource, IfUnreadable};
-use crate::commands::session::has_archive_got_its_final_name;
+use crate::commands::session::has_published_archive;
 use crate::error::{Error, Result};
 use crate::format::{Digester, Shape};
 use crate::journal::KeyWalk;
@@ -62,7 +62,7 @@ impl Backup<'_> {
         let most = Budget::of(keys.unwrap_or(PAGE.objects), PAGE.bytes);
         let mut source = self.source(self.seen.chosen.clone(), fields, &self.seen.counts);
         source = source.with_read_counts(&listed.counts);
-        if has_archive_got_its_final_name(&self.folder.state()?) {
+        if has_published_archive(&self.folder.state()?) {
             source = source.with_unreadable_tenant_handling(IfUnreadable::Ignore);
         }
         let source = self.watching_block(source);

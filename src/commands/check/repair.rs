@@ -79,7 +79,7 @@ pub(in crate::commands) async fn cancel(
     let (client, state) = (server.new_client(Role::Target)?, folder.state()?);
     check_server_address_unchanged(session, &state, &client)?;
     undo_temporary_changes(session, &client, &folder).await?;
-    session::cancel::delete_job_folder_and_tell_user(session, folder, &state)
+    session::cancel::delete_job_with_note(session, folder, &state)
 }
 
 /// Restores the vectors that the repair has left changed by one bit, and deactivates the tenants that it has activated.
@@ -299,7 +299,7 @@ impl Verb for Repair<'_> {
             let report = scan.await?;
             mended += report.mended;
             self.mending.is_first_scan.store(false, Ordering::Relaxed);
-            if report.mended == 0 || !rounds.record_round_and_decide_to_continue(report.mended) {
+            if report.mended == 0 || !rounds.continues_after_round(report.mended) {
                 break report;
             }
         };

@@ -54,8 +54,7 @@ impl ScanPlan {
         let (mut active, mut to_activate, mut left_out) = (Vec::new(), Vec::new(), Vec::new());
         let mut all = Vec::new();
         if found.definition.has_tenants()? {
-            lookup::check_api_key_sees_all_tenants(session, &client, name, &options.tenants)
-                .await?;
+            lookup::check_all_tenants_visible(session, &client, name, &options.tenants).await?;
             all = session.server_handle(&client).tenants(name).await?;
         } else {
             active.push(Tenant::NONE);
@@ -207,11 +206,7 @@ impl<'a> Scan<'a> {
                     Box::pin(self.check.confirm_misses_by_searching_again(left, GRACE)).await?;
                 self.report.mended += missed.saturating_sub(keys_of_misses(&misses).len()) as u64;
             }
-            let has_failures = !self
-                .check
-                .notes_on_what_was_not_checked()
-                .failures
-                .is_empty();
+            let has_failures = !self.check.unchecked_notes().failures.is_empty();
             if has_failures && self.remove_closed(window).await? {
                 return Ok(false);
             }
@@ -227,8 +222,7 @@ impl<'a> Scan<'a> {
         // The listing skips a tenant that was deleted.
         self.remove_closed(window).await?;
         self.report.objects += self.check.checked_key_count() - before;
-        self.report
-            .add_gaps(self.check.notes_on_what_was_not_checked());
+        self.report.add_gaps(self.check.unchecked_notes());
         Ok(true)
     }
 

@@ -37,7 +37,11 @@ pub(in crate::commands) struct ArchivedCopy {
 
 impl ArchivedCopy {
     /// The archive that an earlier attempt recorded, if any.
-    pub fn noted(state: &State, activates: bool, live: &CollectionHandle) -> Result<Option<Self>> {
+    pub fn from_state(
+        state: &State,
+        activates: bool,
+        live: &CollectionHandle,
+    ) -> Result<Option<Self>> {
         let Some(path) = SAVED.of(state)? else {
             return Ok(None);
         };
@@ -104,7 +108,7 @@ impl ArchivedCopy {
     }
 
     /// Records the archive in the job's state, for an attempt that resumes the job.
-    pub fn remember(&self, state: &mut State) {
+    pub fn record_in_state(&self, state: &mut State) {
         // Record the absolute path, because a later attempt may have another working directory.
         let path = absolute_path(Path::new(&self.path));
         SAVED.set(state, path.as_ref().unwrap_or(&self.path));

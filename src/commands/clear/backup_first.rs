@@ -8,7 +8,7 @@ use crate::commands::clear::plan::ClearPlan;
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions};
 use crate::commands::driver::Driver;
 use crate::commands::live::obligations;
-use crate::commands::live::obligations::blocked_writes::open_backups_that_left_writes_blocked;
+use crate::commands::live::obligations::blocked_writes::open_blocking_backups;
 use crate::commands::live::source::Inactive;
 use crate::commands::request::{BackupOptions, BlockedUntil};
 use crate::commands::session::Session;
@@ -81,9 +81,7 @@ pub(super) async fn unblock(
         return error;
     }
     let unblock = async || {
-        for folder in
-            open_backups_that_left_writes_blocked(session, &plan.client, &request.collection)?
-        {
+        for folder in open_blocking_backups(session, &plan.client, &request.collection)? {
             let state = folder.state()?;
             obligations::undo_changes_of_cancelled_job(session, (&folder, &state), &plan.client)
                 .await?;
@@ -127,7 +125,7 @@ fn backup_request(request: &ClearOptions, destination: &Path) -> Result<BackupOp
 
 /// Builds the error for `--backup-to` on a resumed clear that began without it. A backup would now lack the objects
 /// that are already deleted.
-pub(super) fn started_without_backup(request: &ClearOptions, state: &State) -> Error {
+pub(super) fn late_backup_error(request: &ClearOptions, state: &State) -> Error {
     Error::new(
         Kind::Mismatch,
         format!(

@@ -6,9 +6,7 @@ use crate::commands::clear::recreate::{Recreation, Undone};
 use crate::commands::live::identity::check_server_address_unchanged;
 use crate::commands::live::obligations;
 use crate::commands::session::Session;
-use crate::commands::session::cancel::{
-    delete_job_folder_and_tell_user, drop_obligations_and_delete_job,
-};
+use crate::commands::session::cancel::{delete_job_with_note, drop_obligations_and_delete_job};
 use crate::commands::session::server::Server;
 use crate::error::{Kind, Result};
 use crate::event::Event;
@@ -32,7 +30,7 @@ pub(super) async fn undo_deletion(
         is_vouched_for: session.is_moved,
     };
     let undone = recreation
-        .discharge(&session.retry_policy_for_first_server_contact())
+        .discharge(&session.first_contact_policy())
         .await?;
     if undone == Undone::Deletion {
         session.reporter.event(&Event::Note(&format!(
@@ -44,7 +42,7 @@ pub(super) async fn undo_deletion(
 
 /// Marks a job as finished instead of deleting it, because its folder has the only copy of a deleted collection's
 /// schema. The folder then stays until `jobs prune`.
-pub(super) fn close(session: &Session, folder: &JobFolder) -> Result<()> {
+pub(super) fn close_keeping_schema(session: &Session, folder: &JobFolder) -> Result<()> {
     folder.update_state(|state| {
         state.is_done = true;
         state.exit_code = Some(Kind::TargetRefused.exit_code());
@@ -71,11 +69,11 @@ pub(in crate::commands) async fn cancel(
         let undone = undo_deletion(session, (&folder, state), &client).await?;
         obligations::undo_changes_of_cancelled_job(session, (&folder, state), &client).await?;
         if undone == Undone::Replaced {
-            close(session, &folder)?;
+            close_keeping_schema(session, &folder)?;
         }
     }
     let state = &folder.state()?;
     drop_obligations_and_delete_job(folder, state, |folder| {
-        delete_job_folder_and_tell_user(session, folder, state)
+        delete_job_with_note(session, folder, state)
     })
 }

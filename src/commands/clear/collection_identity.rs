@@ -3,8 +3,8 @@
 use crate::commands::clear::recreate::may_have_deleted;
 use crate::commands::clear::{ClearInactive, ClearOptions};
 use crate::commands::live::identity::{
-    CollectionAge, IdentityDoubt, IdentityMarks, IsSameCollection, Proof, identify_collection,
-    identify_collection_activating_tenants, search_collection_for_object_older_than_job,
+    CollectionAge, IdentityDoubt, IdentityMarks, IsSameCollection, Proof, check_collection_age,
+    identify_collection, identify_collection_activating_tenants,
 };
 use crate::commands::session::Session;
 use crate::error::Result;
@@ -13,7 +13,7 @@ use crate::weaviate::Client;
 
 /// Decides whether the collection on the server is the one of the unfinished clear. If nothing else identifies it and
 /// the job may, it activates tenants to find out.
-pub(super) async fn ask_for(
+pub(super) async fn identify_cleared_collection(
     session: &Session,
     request: &ClearOptions,
     client: &Client,
@@ -33,14 +33,7 @@ pub(super) async fn ask_for(
         return Ok(same);
     }
     let deletes_unseen = request.delete_schema || request.inactive == ClearInactive::Delete;
-    let look = || {
-        Box::pin(search_collection_for_object_older_than_job(
-            client,
-            name,
-            folder,
-            may_activate,
-        ))
-    };
+    let look = || Box::pin(check_collection_age(client, name, folder, may_activate));
     match policy.run("check the collection", look).await? {
         CollectionAge::OlderThanJob => Ok(IsSameCollection::Yes(Proof::Age)),
         CollectionAge::Empty if !deletes_unseen => Ok(IsSameCollection::Yes(Proof::Age)),

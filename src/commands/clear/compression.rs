@@ -20,7 +20,7 @@ pub(super) fn creatable(definition: &Definition) -> Result<Creatable> {
 
 /// Returns a warning that re-creating the collection loses its trained vector compression; `None` if it is known to
 /// have none.
-pub(super) async fn lost_compression(live: &CollectionHandle) -> Result<Option<String>> {
+pub(super) async fn lost_compression_warning(live: &CollectionHandle) -> Result<Option<String>> {
     let Some(quantizers) = Quantizers::of(&live.definition)? else {
         return Ok(None);
     };

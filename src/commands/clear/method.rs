@@ -11,20 +11,20 @@ pub(super) fn choose_method(
 ) -> Result<(ClearMethod, &'static str)> {
     let is_part = !request.tenants.is_empty() || request.subset.selects_objects();
     if is_part && request.delete_schema {
-        return Err(usage(
+        return Err(usage_error(
             "--delete-schema deletes the whole collection and not a part of it",
             "leave --delete-schema out, or --tenant, --where and --ids",
         ));
     }
-    let (method, why) = method_of(request, inactive)?;
+    let (method, why) = method_for_flags(request, inactive)?;
     if request.block_writes && method == ClearMethod::ById {
-        return Err(usage(
+        return Err(usage_error(
             "--block-writes cannot be used when objects are deleted by id, because a blocked collection refuses deletions, too",
             "leave --block-writes out: objects that are written after the backup are kept",
         ));
     }
     match request.with_new && method == ClearMethod::ById && !request.delete_schema {
-        true => Err(usage(
+        true => Err(usage_error(
             "--with-new cannot be used when objects are deleted by id: objects that are written meanwhile are kept",
             "leave --with-new out",
         )),
@@ -32,12 +32,15 @@ pub(super) fn choose_method(
     }
 }
 
-fn method_of(request: &ClearOptions, inactive: &[String]) -> Result<(ClearMethod, &'static str)> {
+fn method_for_flags(
+    request: &ClearOptions,
+    inactive: &[String],
+) -> Result<(ClearMethod, &'static str)> {
     let is_part = !request.tenants.is_empty();
     let selects_objects = request.subset.selects_objects();
     let leaves_some = request.inactive == ClearInactive::Skip && !inactive.is_empty();
     match request.method {
-        ClearMethod::Recreate if selects_objects => Err(usage(
+        ClearMethod::Recreate if selects_objects => Err(usage_error(
             "re-creation clears a whole collection, not selected objects",
             "leave --method out, or pass --method by-id",
         )),
@@ -45,7 +48,7 @@ fn method_of(request: &ClearOptions, inactive: &[String]) -> Result<(ClearMethod
             ClearMethod::ById,
             "objects are selected with --where or --ids",
         )),
-        ClearMethod::Recreate if is_part => Err(usage(
+        ClearMethod::Recreate if is_part => Err(usage_error(
             "re-creation clears a whole collection, not selected tenants",
             "leave --method out, or pass --method by-id",
         )),
@@ -66,6 +69,6 @@ fn method_of(request: &ClearOptions, inactive: &[String]) -> Result<(ClearMethod
     }
 }
 
-pub(super) fn usage(message: &str, hint: &str) -> Error {
+pub(super) fn usage_error(message: &str, hint: &str) -> Error {
     Error::new(Kind::Usage, message.to_owned()).with_hint(hint.to_owned())
 }

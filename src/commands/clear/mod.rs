@@ -27,10 +27,10 @@ use super::backup::safety_backup::SafetyBackup;
 use super::driver::{Driver, NewJob, Operation};
 use super::earlier::{Earlier, Fate};
 use super::live::identity::{IdentityGuard, check_server_address_unchanged};
-use super::live::obligations::blocked_writes::{self, open_backups_that_left_writes_blocked};
+use super::live::obligations::blocked_writes::{self, open_blocking_backups};
 use super::live::obligations::definition::SavedSchema;
 use super::request::{ClearInactive, ClearMethod, ClearOptions, Work};
-use super::session::cancel::delete_job_folder_and_tell_user;
+use super::session::cancel::delete_job_with_note;
 use super::session::notes::SERVER_START_TIME;
 use super::session::question::{Question, Risk};
 use super::session::server::Server;
@@ -51,7 +51,7 @@ use verb::Clear;
 const LAST_UPDATE: Note<i64> = Note::named("last update to delete");
 
 /// Returns the hint for a collection that has changed since the user confirmed its plan.
-fn see_new_plan(delete_schema: bool) -> &'static str {
+fn new_plan_hint(delete_schema: bool) -> &'static str {
     match delete_schema {
         true => {
             "run the command again to see and confirm the new plan; if applications write to the \
@@ -192,7 +192,7 @@ impl Operation for ClearOperation<'_> {
             return Ok(());
         }
         let collection = (&*self.client, &self.request.collection);
-        unfinished_job::deactivate_counted(self.session, collection, earlier.job()).await
+        unfinished_job::deactivate_counted_tenants(self.session, collection, earlier.job()).await
     }
 
     async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<ClearPlan> {
@@ -226,7 +226,7 @@ impl Operation for ClearOperation<'_> {
                     && !self.request.delete_schema
                     && plan.found.is_there
                     && let Some(warning) =
-                        Box::pin(compression::lost_compression(&plan.live)).await?
+                        Box::pin(compression::lost_compression_warning(&plan.live)).await?
                 {
                     self.session.warn(&warning);
                 }
@@ -236,7 +236,7 @@ impl Operation for ClearOperation<'_> {
         // A resumed job uses the archive that it made before it started to delete, whatever this attempt asks for.
         if let Some(earlier) = earlier.filter(|it| it.continues()) {
             let activates = self.request.inactive == ClearInactive::Activate;
-            plan.archived = ArchivedCopy::noted(&earlier.state, activates, &plan.live)?;
+            plan.archived = ArchivedCopy::from_state(&earlier.state, activates, &plan.live)?;
         }
         Ok(plan)
     }
@@ -267,7 +267,7 @@ impl Operation for ClearOperation<'_> {
     ) -> Result<()> {
         let lacks_backup = self.request.backup_to.is_some() && plan.archived.is_none();
         match earlier.filter(|it| it.continues() && lacks_backup) {
-            Some(earlier) => Err(backup_first::started_without_backup(
+            Some(earlier) => Err(backup_first::late_backup_error(
                 self.request,
                 &earlier.state,
             )),
@@ -284,7 +284,7 @@ impl Operation for ClearOperation<'_> {
             // The user has confirmed a new plan.
             return Ok(Fate::Replaced(None));
         }
-        unfinished_job::recognise(self.session, self.request, plan, earlier).await
+        unfinished_job::decide_earlier_fate(self.session, self.request, plan, earlier).await
     }
 
     async fn prepare_for_new_job(
@@ -306,7 +306,7 @@ impl Operation for ClearOperation<'_> {
         if folder.state()?.is_done {
             return Ok(());
         }
-        delete_job_folder_and_tell_user(self.session, folder, state)
+        delete_job_with_note(self.session, folder, state)
     }
 
     fn options_to_record(&self) -> Work {
@@ -326,19 +326,19 @@ impl Operation for ClearOperation<'_> {
     async fn run_job(&mut self, plan: ClearPlan, claimed: ClaimedJob) -> Result<Outcome> {
         let (session, request) = (self.session, self.request);
         if request.block_writes {
-            let left =
-                open_backups_that_left_writes_blocked(session, &plan.client, &request.collection)?;
+            let left = open_blocking_backups(session, &plan.client, &request.collection)?;
             blocked_writes::take_over_blocks_from_backups(&claimed.folder, &left)?;
         }
-        let mut verb = verb(session, request, plan, &claimed)?;
+        let mut verb = build_clear_verb(session, request, plan, &claimed)?;
         verb.is_unloaded = self.is_unloaded;
         let outcome = session
             .run_job(&verb, claimed, request.collection.as_str())
             .await;
-        let put_back = verb.put_tenants_back(&outcome).await;
+        let put_back = verb.undo_temporary_changes(&outcome).await;
         let folder = verb.folder.clone();
         drop(verb);
-        let summary = outcome.map_err(|error| without_job(session, folder, request, error))?;
+        let summary =
+            outcome.map_err(|error| discard_failed_job(session, folder, request, error))?;
         put_back?;
         Ok(summary.into())
     }
@@ -380,7 +380,7 @@ impl ClearOperation<'_> {
             state.total = Some(plan.objects());
             state.address = Some(plan.client.address().to_owned());
             if let Some(archived) = &plan.archived {
-                archived.remember(state);
+                archived.record_in_state(state);
             }
             if let Some(time) = plan.server_time {
                 SERVER_START_TIME.set(state, &time);
@@ -393,7 +393,7 @@ impl ClearOperation<'_> {
 
 /// Deletes a failed job if it cannot be resumed, and returns the error to report. That is so if the collection has
 /// changed since the plan, if the server refused before anything was deleted, or if the collection is deleted for good.
-fn without_job(
+fn discard_failed_job(
     session: &Session,
     folder: Arc<JobFolder>,
     request: &ClearOptions,
@@ -411,9 +411,7 @@ fn without_job(
     if !is_over {
         return match may_have_deleted {
             true => error,
-            false => session.delete_job_if_refused_before_any_change(folder, error, |folder, _| {
-                folder.remove()
-            }),
+            false => session.discard_refused_job(folder, error, |folder, _| folder.remove()),
         };
     }
     match Arc::into_inner(folder).map(JobFolder::remove) {
@@ -423,13 +421,13 @@ fn without_job(
     }
 }
 
-fn verb<'a>(
+fn build_clear_verb<'a>(
     session: &'a Session,
     request: &ClearOptions,
     plan: ClearPlan,
     claimed: &ClaimedJob,
 ) -> Result<Clear<'a>> {
-    let chosen = unfinished_job::still_chosen(request, &plan, claimed)?;
+    let chosen = unfinished_job::tenants_for_job(request, &plan, claimed)?;
     let guard = IdentityGuard::new(
         plan.client.clone(),
         request.collection.clone(),

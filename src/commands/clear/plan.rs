@@ -4,16 +4,15 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::commands::clear::archived_copy::ArchivedCopy;
-use crate::commands::clear::collection_identity::ask_for;
-use crate::commands::clear::method::{choose_method, usage};
+use crate::commands::clear::collection_identity::identify_cleared_collection;
+use crate::commands::clear::method::{choose_method, usage_error};
 use crate::commands::clear::recreate::{self, Undone};
 use crate::commands::clear::selected_count::{Selected, total};
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions, LAST_UPDATE};
 use crate::commands::earlier::Earlier;
 use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::identity::{
-    IdentityMarks, IsSameCollection, moved_flag_vouches_at_same_address,
-    read_first_objects_as_witnesses,
+    IdentityMarks, IsSameCollection, is_vouched_in_place, read_first_objects_as_witnesses,
 };
 use crate::commands::live::lookup::{self, LiveCollection};
 use crate::commands::live::obligations::definition::{self, SavedSchema};
@@ -71,7 +70,7 @@ impl ClearPlan {
 
     /// Returns a source that lists the ids of the objects to delete in the active tenants.
     pub(super) fn source(&self, request: &ClearOptions) -> Result<CollectionSource> {
-        let chosen = chosen(request, &self.found, &self.tenants)?;
+        let chosen = active_selected_tenants(request, &self.found, &self.tenants)?;
         let source = self.live.new_object_source(Fields::Keys, chosen);
         Ok(source.only(self.selected.selection.clone()))
     }
@@ -104,7 +103,7 @@ pub(in crate::commands) async fn plan_clear(
     earlier: Option<&Earlier>,
 ) -> Result<ClearPlan> {
     let client = client.clone();
-    let found = match find_or_interrupted(session, request, &client, earlier).await? {
+    let found = match find_deleted_collection(session, request, &client, earlier).await? {
         Some(found) => found,
         None => lookup::connect_and_find_collection(session, &client, &request.collection).await?,
     };
@@ -112,7 +111,7 @@ pub(in crate::commands) async fn plan_clear(
     let name = &request.collection;
     let server_time = session.server_handle(&client).server_time().await?;
     let tenants = list_tenants(session, &client, request, &found).await?;
-    let inactive = inactive(request, &tenants)?;
+    let inactive = inactive_tenant_names(request, &tenants)?;
     let (method, why) = choose_method(request, &inactive)?;
     if found.is_there {
         check_tenants(request, &tenants, &inactive, method)?;
@@ -127,21 +126,23 @@ pub(in crate::commands) async fn plan_clear(
     let (incarnation, counts) = match &found.is_there {
         true => (
             lookup::wait_for_shard_names(session, &client, name, &found.definition).await?,
-            count(session, &client, request, &found, &tenants).await?,
+            count_selected_tenants(session, &client, request, &found, &tenants).await?,
         ),
         false => (Incarnation { shards: Vec::new() }, Vec::new()),
     };
     let live = CollectionHandle::new(session, &client, name, &found.definition);
     let seen = (&live, &found);
-    let selected = Selected::look(session, request, seen, &counts, server_time).await?;
+    let selected = Selected::count_matching(session, request, seen, &counts, server_time).await?;
     let count = selected.count.unwrap_or_else(|| total(&counts));
-    let first = chosen(request, &found, &tenants)?.into_iter().next();
+    let first = active_selected_tenants(request, &found, &tenants)?
+        .into_iter()
+        .next();
     if let (true, ClearMethod::ById, Some(tenant)) = (found.is_there, method, first) {
         lookup::check_grpc_is_same_server(session, &client, name, &tenant).await?;
     }
     let looked = (&*client, &found, live.choose_read_plan(Fields::Keys));
     let objects = (total(&counts), selected.count);
-    let mut plan = describe(
+    let mut plan = build_displayed_plan(
         request,
         looked,
         (method, why),
@@ -161,7 +162,7 @@ pub(in crate::commands) async fn plan_clear(
     if selected.count.is_some() && marks.need_witnesses() {
         marks.add_witnesses(selected.first.iter().cloned());
     } else if found.is_there && marks.need_witnesses() {
-        let chosen = chosen(request, &found, &tenants)?;
+        let chosen = active_selected_tenants(request, &found, &tenants)?;
         let source = live.new_object_source(Fields::Keys, chosen);
         marks.add_witnesses(read_first_objects_as_witnesses(&policy, &source).await?);
     }
@@ -186,7 +187,7 @@ pub(in crate::commands) async fn plan_clear(
         selected,
     };
     if let Some(earlier) = earlier.filter(|it| it.continues()) {
-        plan.is_resumed = is_agreed_to(session, request, earlier, &plan).await?;
+        plan.is_resumed = is_already_confirmed(session, request, earlier, &plan).await?;
     }
     Ok(plan)
 }
@@ -203,9 +204,9 @@ async fn list_tenants(
         return Ok(Vec::new());
     }
     let name = &request.collection;
-    lookup::check_api_key_sees_all_tenants(session, client, name, &request.tenants).await?;
+    lookup::check_all_tenants_visible(session, client, name, &request.tenants).await?;
     let list = session.server_handle(client).tenants(name);
-    list.await.or_else(missing_is_empty)
+    list.await.or_else(no_tenants_unless_transient)
 }
 
 /// Fails if the API key lacks a permission that a clear with this `method` needs.
@@ -237,7 +238,7 @@ async fn check_permissions(
 const DOWNTIME_OF_TENANT_MS: u64 = 5;
 
 /// Builds the plan of a clear as the user sees it.
-fn describe(
+fn build_displayed_plan(
     request: &ClearOptions,
     (client, found, read_plan): (&Client, &LiveCollection, ReadPlan),
     (method, why): (ClearMethod, &str),
@@ -274,7 +275,7 @@ fn describe(
     };
     request
         .subset
-        .add_selection_to_plan_with_inactive_tenants(&mut plan, all, selected, uncounted);
+        .add_partly_counted_selection(&mut plan, all, selected, uncounted);
     lookup::add_schema_summary_to_plan(&mut plan, &found.definition);
     plan.typed(
         "tenants",
@@ -346,7 +347,7 @@ async fn describe_size(
         estimate::add_unknown_size_to_plan(plan);
         return Ok(());
     }
-    let chosen = chosen(request, found, tenants)?;
+    let chosen = active_selected_tenants(request, found, tenants)?;
     let some = chosen.iter().take(estimate::SAMPLED_TENANTS).cloned();
     let source = live.new_object_source(Fields::All, some);
     let is_by_id = method == ClearMethod::ById && !request.delete_schema;
@@ -357,7 +358,7 @@ async fn describe_size(
         per_tenant: 2,
     };
     let amount = (count, chosen.len() as u64);
-    estimate::add_size_and_requests_to_plan(
+    estimate::add_estimates_to_plan(
         session,
         plan,
         (&source, estimate::UNCOMPRESSED_JSON),
@@ -368,7 +369,7 @@ async fn describe_size(
     Ok(())
 }
 
-fn missing_is_empty(error: Error) -> Result<Vec<TenantState>> {
+fn no_tenants_unless_transient(error: Error) -> Result<Vec<TenantState>> {
     match error.is_transient() {
         true => Err(error),
         false => Ok(Vec::new()),
@@ -377,7 +378,7 @@ fn missing_is_empty(error: Error) -> Result<Vec<TenantState>> {
 
 /// Returns the recorded schema of a collection that an interrupted clear has deleted and not yet re-created; `None` in
 /// every other case.
-async fn find_or_interrupted(
+async fn find_deleted_collection(
     session: &Session,
     request: &ClearOptions,
     client: &Client,
@@ -396,7 +397,7 @@ async fn find_or_interrupted(
     let Some(Earlier { folder, .. }) = earlier else {
         return Ok(None);
     };
-    let is_ours = request.delete_schema || recreate::owes_a_collection(folder)?;
+    let is_ours = request.delete_schema || recreate::must_recreate_collection(folder)?;
     if !is_ours {
         return Ok(None);
     }
@@ -411,15 +412,18 @@ async fn find_or_interrupted(
 }
 
 /// The names of the selected tenants that are inactive.
-fn inactive(request: &ClearOptions, tenants: &[TenantState]) -> Result<Vec<String>> {
-    let chosen = chosen_names(request, tenants)?;
+fn inactive_tenant_names(request: &ClearOptions, tenants: &[TenantState]) -> Result<Vec<String>> {
+    let chosen = selected_tenant_names(request, tenants)?;
     let cold = tenants
         .iter()
         .filter(|tenant| tenant.status == TenantStatus::Cold && chosen.contains(&tenant.name));
     Ok(cold.map(|tenant| tenant.name.clone()).collect())
 }
 
-fn chosen_names(request: &ClearOptions, tenants: &[TenantState]) -> Result<BTreeSet<String>> {
+fn selected_tenant_names(
+    request: &ClearOptions,
+    tenants: &[TenantState],
+) -> Result<BTreeSet<String>> {
     let names = tenants.iter().map(|tenant| tenant.name.as_str());
     match request.tenants.is_empty() {
         true => Ok(names.map(str::to_owned).collect()),
@@ -449,22 +453,22 @@ fn check_tenants(
         )
         .with_kept("nothing was deleted")
         .with_hint(format!("pass --activate-tenants to count them first, --skip-inactive to keep them, {uncounted}or select others with --tenant"))),
-        (Some(_), ClearInactive::Delete) if method == ClearMethod::ById => return Err(usage(
+        (Some(_), ClearInactive::Delete) if method == ClearMethod::ById => return Err(usage_error(
             "objects of inactive tenants cannot be deleted by id",
             "pass --activate-tenants or --skip-inactive",
         )),
-        (Some(_), ClearInactive::Activate) if method == ClearMethod::ById && inactive.len() > TENANTS_PER_WINDOW => return Err(usage(
+        (Some(_), ClearInactive::Activate) if method == ClearMethod::ById && inactive.len() > TENANTS_PER_WINDOW => return Err(usage_error(
             &format!("{} inactive tenants are too many to delete by id; at most {TENANTS_PER_WINDOW} are activated at the same time", grouped(count)),
             "select fewer with --tenant",
         )),
-        (Some(_), ClearInactive::Skip) if method == ClearMethod::Recreate || request.delete_schema => return Err(usage(
+        (Some(_), ClearInactive::Skip) if method == ClearMethod::Recreate || request.delete_schema => return Err(usage_error(
             "inactive tenants cannot be kept when the collection is re-created",
             "leave --skip-inactive out, or pass --method by-id",
         )),
         _ => {}
     }
     match method == ClearMethod::Recreate && !request.delete_schema {
-        true => recreate::check_states(name, tenants),
+        true => recreate::refuse_offloaded_tenants(name, tenants),
         false => check_offloaded(request, tenants),
     }
 }
@@ -474,7 +478,7 @@ fn check_offloaded(request: &ClearOptions, tenants: &[TenantState]) -> Result<()
     if request.tenants.is_empty() {
         return Ok(());
     }
-    let chosen = chosen_names(request, tenants)?;
+    let chosen = selected_tenant_names(request, tenants)?;
     let is_away = |tenant: &&TenantState| {
         let is_near = matches!(tenant.status, TenantStatus::Hot | TenantStatus::Cold);
         !is_near && chosen.contains(&tenant.name)
@@ -493,14 +497,14 @@ fn check_offloaded(request: &ClearOptions, tenants: &[TenantState]) -> Result<()
 }
 
 /// Counts the objects in each active tenant that the clear empties.
-async fn count(
+async fn count_selected_tenants(
     session: &Session,
     client: &Client,
     request: &ClearOptions,
     found: &LiveCollection,
     tenants: &[TenantState],
 ) -> Result<Vec<(Tenant, u64)>> {
-    let tenants = chosen(request, found, tenants)?;
+    let tenants = active_selected_tenants(request, found, tenants)?;
     let counts = session
         .server_handle(client)
         .counts_of(&request.collection, &tenants)
@@ -510,7 +514,7 @@ async fn count(
 }
 
 /// The active tenants to clear; [`Tenant::NONE`] for a collection without tenants.
-pub(super) fn chosen(
+pub(super) fn active_selected_tenants(
     request: &ClearOptions,
     found: &LiveCollection,
     tenants: &[TenantState],
@@ -518,14 +522,14 @@ pub(super) fn chosen(
     if !found.definition.has_tenants()? {
         return Ok(vec![Tenant::NONE]);
     }
-    let names = chosen_names(request, tenants)?;
+    let names = selected_tenant_names(request, tenants)?;
     let chosen = tenants.iter().filter(|tenant| names.contains(&tenant.name));
     let chosen: Vec<TenantState> = chosen.cloned().collect();
     Ok(definition::active_tenants_among(&chosen))
 }
 
 /// True if the user's confirmation of the unfinished job still covers this plan, so that they need not be asked again.
-async fn is_agreed_to(
+async fn is_already_confirmed(
     session: &Session,
     request: &ClearOptions,
     earlier: &Earlier,
@@ -541,7 +545,7 @@ async fn is_agreed_to(
     if !found.is_there {
         return Ok(true);
     }
-    let same = ask_for(session, request, client, (folder, state)).await?;
+    let same = identify_cleared_collection(session, request, client, (folder, state)).await?;
     // The job may already have re-created the collection, unless it is certain that nothing was deleted.
     if recreate::may_have_deleted(folder)? && !same.is_yes() {
         return Ok(true);
@@ -555,8 +559,7 @@ async fn is_agreed_to(
     }
     Ok(match same {
         IsSameCollection::Unknown(_) => {
-            earlier.has_committed()?
-                || moved_flag_vouches_at_same_address(session, state, client, &same)
+            earlier.has_committed()? || is_vouched_in_place(session, state, client, &same)
         }
         // A different collection is refused later.
         IsSameCollection::Yes(_) | IsSameCollection::No(_) => true,

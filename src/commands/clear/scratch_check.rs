@@ -1,6 +1,6 @@
 //! Checks that a server re-creates a schema exactly, with a scratch collection.
 
-use crate::commands::clear::recreate::{Recreation, create, still_there};
+use crate::commands::clear::recreate::{Recreation, create, not_deleted_error};
 use crate::commands::live::obligations::definition::SavedSchema;
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::journal::Obligation;
@@ -15,7 +15,7 @@ const SCRATCH: &str = "ELYSIACTL_scratch_";
 impl Recreation {
     /// Creates a scratch collection with the same schema, compares the two, and deletes it.
     pub async fn check_with_scratch(&self) -> Result<()> {
-        let kept = self.kept()?;
+        let kept = self.saved_schema()?;
         let name = CollectionName::parse(&format!("{SCRATCH}{}", self.folder.id()))?;
         let owed = match self.owed_scratch(&name)? {
             // An earlier try created it: a collection with this name is ours.
@@ -32,14 +32,14 @@ impl Recreation {
             // try deletes the scratch collection first.
             return compared;
         }
-        self.delete_what_was_made(&name).await?;
+        self.delete_scratch_if_created(&name).await?;
         self.folder.discharge(&owed)?;
-        compared.map_err(|error| self.not_exact(error))
+        compared.map_err(|error| self.inexact_schema_error(error))
     }
 
     /// Deletes the scratch collection. A refusal is ignored if it does not exist, because an API key that may not
     /// create it may not delete it either.
-    async fn delete_what_was_made(&self, name: &CollectionName) -> Result<()> {
+    async fn delete_scratch_if_created(&self, name: &CollectionName) -> Result<()> {
         match self.delete_scratch(name).await {
             Err(error) if error.reaction() == Reaction::Forbidden => {
                 match self.client.collection(name).await? {
@@ -51,7 +51,7 @@ impl Recreation {
         }
     }
 
-    fn not_exact(&self, error: Error) -> Error {
+    fn inexact_schema_error(&self, error: Error) -> Error {
         error
             .within(format!(
                 "this server would not re-create `{}` exactly",
@@ -89,7 +89,7 @@ impl Recreation {
     pub(in crate::commands) async fn delete_scratch(&self, name: &CollectionName) -> Result<()> {
         self.client.delete(name).await?;
         match self.client.collection(name).await? {
-            Collection::Found(_) => Err(still_there(name)),
+            Collection::Found(_) => Err(not_deleted_error(name)),
             Collection::Alias(_) | Collection::Missing => Ok(()),
         }
     }

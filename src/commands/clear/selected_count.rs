@@ -23,9 +23,7 @@ impl Selected {
     /// Builds the selection of a clear without reading or counting any object.
     pub fn unread(request: &ClearOptions, found: &LiveCollection) -> Result<Self> {
         Ok(Selected {
-            selection: request
-                .subset
-                .check_against_schema_and_build_selection(&found.definition)?,
+            selection: request.subset.selection_for_schema(&found.definition)?,
             count: None,
             first: Vec::new(),
         })
@@ -33,7 +31,7 @@ impl Selected {
 
     /// Builds the selection of a clear, and counts the objects that match it in the tenants of `counts`. Nothing is
     /// read if everything is selected.
-    pub async fn look(
+    pub async fn count_matching(
         session: &Session,
         request: &ClearOptions,
         (live, found): (&CollectionHandle, &LiveCollection),

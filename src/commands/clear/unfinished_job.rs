@@ -3,16 +3,16 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use crate::commands::clear::cancellation::{close, undo_deletion};
-use crate::commands::clear::collection_identity::ask_for;
-use crate::commands::clear::plan::{ClearPlan, chosen, plan_clear};
+use crate::commands::clear::cancellation::{close_keeping_schema, undo_deletion};
+use crate::commands::clear::collection_identity::identify_cleared_collection;
+use crate::commands::clear::plan::{ClearPlan, active_selected_tenants, plan_clear};
 use crate::commands::clear::recreate::{self, Undone};
 use crate::commands::clear::selected_count::total;
-use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions, see_new_plan};
+use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions, new_plan_hint};
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::identity::{
     IdentityDoubt, IdentityMarks, IsSameCollection, Resumption, decide_resumption,
-    identify_collection, moved_flag_vouches_at_same_address, record_server_address_if_moved,
+    identify_collection, is_vouched_in_place, record_server_address_if_moved,
 };
 use crate::commands::live::obligations;
 use crate::commands::live::obligations::definition::SavedSchema;
@@ -42,14 +42,14 @@ pub(super) async fn undo(
             .await?;
     }
     if undone == Undone::Replaced {
-        close(session, folder)?;
+        close_keeping_schema(session, folder)?;
     }
     Ok(undone)
 }
 
 /// Deactivates the tenants that an interrupted attempt has activated to count them, so that the plan sees them as the
 /// user has confirmed them. A clear by id continues with its activated tenants.
-pub(super) async fn deactivate_counted(
+pub(super) async fn deactivate_counted_tenants(
     session: &Session,
     (client, name): (&Client, &CollectionName),
     (folder, state): (&JobFolder, &State),
@@ -89,9 +89,7 @@ pub(super) async fn plan_again(
     // The witnesses may all be in tenants that the unfinished job had activated.
     let same =
         identify_collection(&session.context().policy, &shown.client, name, &shown.marks).await?;
-    if (same.is_yes() || same.is_unknown_as_no_witness_was_compared())
-        && now.is_within(shown, request)
-    {
+    if (same.is_yes() || same.has_no_comparable_witness()) && now.is_within(shown, request) {
         return Ok(now);
     }
     let message = format!("collection `{name}` changed since the plan was shown");
@@ -139,7 +137,7 @@ pub(super) fn check_may_begin(request: &ClearOptions, plan: &ClearPlan) -> Resul
 
 /// Checks that the collection is still the one of the unfinished clear, and returns whether that job continues,
 /// restarts or is replaced.
-pub(super) async fn recognise(
+pub(super) async fn decide_earlier_fate(
     session: &Session,
     request: &ClearOptions,
     plan: &ClearPlan,
@@ -151,7 +149,7 @@ pub(super) async fn recognise(
         // The collection may be the old or the new one; the re-creation checks that itself.
         return Ok(Fate::Continues);
     }
-    let same = ask_for(session, request, client, (folder, state)).await?;
+    let same = identify_cleared_collection(session, request, client, (folder, state)).await?;
     let has_committed = match &same {
         IsSameCollection::Unknown(_) => {
             let job = folder.open_store()?.job;
@@ -163,7 +161,7 @@ pub(super) async fn recognise(
             }
             job.tally.batches > 0
                 || JOURNAL_LOST.is_in(state)
-                || moved_flag_vouches_at_same_address(session, state, client, &same)
+                || is_vouched_in_place(session, state, client, &same)
         }
         _ => true,
     };
@@ -192,7 +190,7 @@ pub(super) async fn check_as_planned(
             format!("collection `{name}` changed since the plan was made: {why}"),
         )
         .with_kept("nothing was deleted")
-        .with_hint(see_new_plan(request.delete_schema))
+        .with_hint(new_plan_hint(request.delete_schema))
     };
     match identify_collection(&policy, client, name, &plan.marks).await? {
         IsSameCollection::Yes(_) => {}
@@ -224,12 +222,12 @@ pub(super) async fn check_as_planned(
 }
 
 /// The tenants to clear. A pattern that now matches more tenants does not add them to a resumed job.
-pub(super) fn still_chosen(
+pub(super) fn tenants_for_job(
     request: &ClearOptions,
     plan: &ClearPlan,
     claimed: &ClaimedJob,
 ) -> Result<Vec<Tenant>> {
-    let mut chosen = chosen(request, &plan.found, &plan.tenants)?;
+    let mut chosen = active_selected_tenants(request, &plan.found, &plan.tenants)?;
     if let Some(kept) = SavedSchema::read(&claimed.folder)?.filter(|_| claimed.is_resumed) {
         let names: HashSet<&str> = kept.tenants.iter().map(|it| it.name.as_str()).collect();
         chosen.retain(|tenant| tenant.name().is_none_or(|name| names.contains(name)));

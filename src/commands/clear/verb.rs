@@ -137,7 +137,7 @@ impl Clear<'_> {
         if self.request.delete_schema {
             return match self.client.collection(name).await? {
                 Collection::Missing => Ok(Left::default()),
-                _ => Err(self.recreation.created_after_deletion()),
+                _ => Err(self.recreation.reappeared_collection_error()),
             };
         }
         replicas::record_missing_replicas(self.session, &self.client, &self.folder)?;
@@ -176,14 +176,8 @@ impl Clear<'_> {
     async fn wait_for_replicas(&self, facts: &ClearFacts) -> Result<()> {
         let source = self.source(facts, Fields::KeysOverRest);
         let (name, tenants) = (&self.request.collection, self.tenants_to_clear());
-        assurance::list_ids_until_no_replica_is_stale(
-            self.session,
-            &self.client,
-            name,
-            tenants,
-            &source,
-        )
-        .await
+        assurance::list_until_replicas_agree(self.session, &self.client, name, tenants, &source)
+            .await
     }
 
     /// The tenants whose objects are deleted by id, including those activated for it.
@@ -208,7 +202,7 @@ impl Clear<'_> {
             self.guard.require_same_collection().await?;
             return Ok(0);
         }
-        self.announce_last_deletion().await?;
+        self.record_last_deletion().await?;
         let mut deleted = 0;
         for witness in &marks.witnesses {
             let times = self.client.times(name, &witness.key).await?;
@@ -229,14 +223,14 @@ impl Clear<'_> {
 
     /// Checks the collection's identity for the last time, and records its schema and tenants, because its witnesses
     /// are deleted next.
-    async fn announce_last_deletion(&self) -> Result<()> {
+    async fn record_last_deletion(&self) -> Result<()> {
         if self.guard.current_identity_marks().last_deletion.is_some() {
             return Ok(());
         }
         self.guard.require_same_collection().await?;
         let name = &self.request.collection;
         let Collection::Found(definition) = self.client.collection(name).await? else {
-            return Err(self.recreation.created_by_others());
+            return Err(self.recreation.foreign_collection_error());
         };
         let tenants = match definition.has_tenants()? {
             true => self.client.tenants(name).await?,
@@ -256,7 +250,7 @@ impl Clear<'_> {
     async fn count_inactive(&self) -> Result<u64> {
         let mut count = 0;
         if self.request.inactive == ClearInactive::Activate {
-            let cold = self.recreation.kept()?.tenants.into_iter();
+            let cold = self.recreation.saved_schema()?.tenants.into_iter();
             let mut cold: BTreeSet<Tenant> = cold
                 .filter(|tenant| tenant.status == TenantStatus::Cold)
                 .map(|tenant| Tenant::named(&tenant.name))
@@ -338,7 +332,7 @@ impl Clear<'_> {
 
     /// Deactivates tenants again and allows writes, whether the job succeeded or not. What fails now stays recorded as an
     /// obligation.
-    pub(super) async fn put_tenants_back(&self, outcome: &Result<Summary>) -> Result<()> {
+    pub(super) async fn undo_temporary_changes(&self, outcome: &Result<Summary>) -> Result<()> {
         let is_owed = |owed: &Obligation| {
             matches!(
                 owed,

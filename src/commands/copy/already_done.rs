@@ -8,7 +8,7 @@ use crate::commands::live::identity::{
     check_server_address_unchanged, state_with_source_as_target,
 };
 use crate::commands::receiver::{
-    TimeToLiveRule, are_targets_as_finished_job_left_them, report_job_already_done,
+    TimeToLiveRule, are_finished_targets_unchanged, report_job_already_done,
 };
 use crate::commands::session::notes::job_start_millis;
 use crate::commands::session::{Outcome, Session, outcome_of_finished_job};
@@ -28,7 +28,7 @@ pub(super) async fn outcome_if_unchanged(
     let identity = &state.spec.identity;
     if session.is_dry_run
         || identity.merge
-        || !are_targets_as_finished_job_left_them(session, &super::targets(group), state).await?
+        || !are_finished_targets_unchanged(session, &super::targets(group), state).await?
     {
         return Ok(None);
     }
@@ -36,14 +36,18 @@ pub(super) async fn outcome_if_unchanged(
     for (member, planned) in (0..).zip(group) {
         let request = &planned.request;
         if !vectors_left_out(state, member)?.is_superset(&planned.selection.left_out) {
-            return Err(changed(
+            return Err(changed_target_error(
                 planned,
                 state,
                 "it kept the vectors of the old model",
             ));
         }
         if request.switch_alias.is_some() && !planned.target.is_alias_already_switched() {
-            return Err(changed(planned, state, "the alias does not lead to it"));
+            return Err(changed_target_error(
+                planned,
+                state,
+                "the alias does not lead to it",
+            ));
         }
         if request.block_writes.is_some_and(|block| block.stays) {
             check_still_blocked(session, planned, state).await?;
@@ -51,7 +55,7 @@ pub(super) async fn outcome_if_unchanged(
         differing += count_differences(session, planned, state).await?;
         if differing > state.tally.rejected {
             let what = format!("they differ in {}", counted(differing, "object"));
-            return Err(changed(planned, state, &what));
+            return Err(changed_target_error(planned, state, &what));
         }
     }
     let (done, outcome) = (
@@ -76,7 +80,7 @@ async fn check_still_blocked(
         .await?;
     match shards.iter().any(|shard| shard.status.accepts_writes()) {
         true => Err(
-            changed(planned, state, "the source accepts writes again").with_hint(
+            changed_target_error(planned, state, "the source accepts writes again").with_hint(
                 "if applications do not use the target yet, pass --merge to copy the changes and \
                  block the source again",
             ),
@@ -93,7 +97,11 @@ async fn count_differences(
 ) -> Result<u64> {
     let request = &planned.request;
     let Collection::Found(made) = &planned.target.current_collection else {
-        return Err(changed(planned, state, "the target no longer exists"));
+        return Err(changed_target_error(
+            planned,
+            state,
+            "the target no longer exists",
+        ));
     };
     let ends = &planned.ends;
 
@@ -125,7 +133,7 @@ async fn count_differences(
     Ok(comparison.count().await?.total())
 }
 
-fn changed(planned: &CollectionPlan, state: &State, why: &str) -> Error {
+fn changed_target_error(planned: &CollectionPlan, state: &State, why: &str) -> Error {
     let in_use = planned.check_not_in_use().err();
     in_use.unwrap_or_else(|| planned.target.changed_since_job_error(state, why))
 }

@@ -66,7 +66,7 @@ impl CollectionCopy<'_> {
         progress: &StageProgress,
         tenants: &[Tenant],
     ) -> Result<ChangeCount> {
-        progress.cover_tenants(&self.request.in_target(tenants))?;
+        progress.cover_tenants(&self.request.tenants_in_target(tenants))?;
         let (mut changes, mut listed) = (Changes::default(), Listed::default());
         let walk = progress.resume(|step: CountedStep| {
             changes.add(step.changes);
@@ -88,7 +88,12 @@ impl CollectionCopy<'_> {
         let is_borrowed = |it: &Tenant| self.target.inactive.is_borrowed(it);
         let windows = group_tenants_to_activate_together(tenants.iter(), is_borrowed).into_iter();
         windows
-            .map(|it| (it.clone(), Vec::from_iter(self.request.in_target(&it))))
+            .map(|it| {
+                (
+                    it.clone(),
+                    Vec::from_iter(self.request.tenants_in_target(&it)),
+                )
+            })
             .collect()
     }
 

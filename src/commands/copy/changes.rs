@@ -141,7 +141,7 @@ impl End {
 
     /// Reads objects like [`End::read`], but lists those that the server cannot return as unreadable instead of
     /// failing.
-    pub async fn readable(&self, keys: &[Key]) -> Result<Page> {
+    pub async fn read_listing_unreadable(&self, keys: &[Key]) -> Result<Page> {
         self.live
             .read_by_keys_listing_unreadable(&self.objects, keys)
             .await
@@ -241,9 +241,7 @@ impl Comparison {
             true => references.clone(),
             false => BTreeSet::new(),
         };
-        let selection = request
-            .subset
-            .check_against_schema_and_build_selection(definition)?;
+        let selection = request.subset.selection_for_schema(definition)?;
         let shape = written_shape(made, &renames)?;
         let target = CollectionHandle::new(session, target, &request.name, made);
         // Each object counts against `--rate` only once, when it is read from the source.
@@ -298,12 +296,12 @@ impl Comparison {
     /// Counts the differences between source and target among the objects with these keys, which must be sorted.
     pub async fn count_among(&self, keys: &[Key]) -> Result<Changes> {
         let mut changes = Changes::default();
-        let (ours, theirs) = self.both(keys).await?;
+        let (ours, theirs) = self.read_both_contents(keys).await?;
         for key in keys {
             match (ours.get(key), theirs.get(key)) {
                 (Some(ours), Some(theirs)) if ours.is_matched_by_existing_object(theirs) => {}
                 (Some(_), Some(_)) => changes.count(Change::Changed),
-                (Some(ours), None) => changes.count(self.judge(ours.times)),
+                (Some(ours), None) => changes.count(self.classify_missing_object(ours.times)),
                 (None, Some(_)) => changes.count(Change::Removed),
                 (None, None) => {}
             }
@@ -341,14 +339,14 @@ impl Comparison {
     }
 
     /// Returns how many objects are read and compared in one request, within the limits of their size and of `--rate`.
-    pub fn group(&self) -> usize {
+    pub fn group_size(&self) -> usize {
         let most = self.source.live.rate.most_objects().min(GROUP);
         self.source.objects.ids_at_once().min(most)
     }
 
     /// Decides from its times whether an object that only the source has was lost by the copy or added since its start.
     /// With a filter, the update time decides, because an old object may match only since it was changed.
-    fn judge(&self, times: Times) -> Change {
+    fn classify_missing_object(&self, times: Times) -> Change {
         let then = match self.is_filtered {
             true => times.updated,
             false => times.created,
@@ -362,7 +360,7 @@ impl Comparison {
     /// Reads these objects from source and target, and adds each to `found`, either as changed or as equal with its
     /// update time.
     async fn compare(&self, keys: &[Key], found: &mut ComparedGroup) -> Result<()> {
-        let (ours, theirs) = self.both(keys).await?;
+        let (ours, theirs) = self.read_both_contents(keys).await?;
         for key in keys {
             let Some(content) = ours.get(key) else {
                 // The object was deleted from the source after it was listed.
@@ -382,7 +380,7 @@ impl Comparison {
     }
 
     /// Reads these objects from source and target at the same time, and returns their hashed contents in that order.
-    async fn both(&self, keys: &[Key]) -> Result<(Contents, Contents)> {
+    async fn read_both_contents(&self, keys: &[Key]) -> Result<(Contents, Contents)> {
         if keys.is_empty() {
             return Ok(Default::default());
         }
@@ -407,7 +405,7 @@ impl Comparison {
 
     /// Reads the `written` objects of a page back from the target, and returns the keys of those that have other
     /// contents there. A missing object counts too, unless it `may_expire`. The keys must be sorted.
-    pub async fn altered(
+    pub async fn find_altered_objects(
         &self,
         page: &Page,
         written: &[Key],
@@ -478,7 +476,9 @@ impl Differences<'_> {
         mut walk: Option<&mut KeyWalk>,
     ) -> Result<Option<ComparedGroup>> {
         let (mut found, mut doubtful) = (ComparedGroup::default(), Vec::new());
-        while found.ends_step.is_none() && found.changed.len() + doubtful.len() < self.of.group() {
+        while found.ends_step.is_none()
+            && found.changed.len() + doubtful.len() < self.of.group_size()
+        {
             let Some((key, pair)) = self.keys.next().await? else {
                 if found.changed.is_empty() && doubtful.is_empty() {
                     return Ok(None);
@@ -498,7 +498,9 @@ impl Differences<'_> {
                 Pair::First(_) if self.has_vanished(&key)? => {
                     found.changed.push((key, Change::Vanished))
                 }
-                Pair::First(times) => found.changed.push((key, self.of.judge(times))),
+                Pair::First(times) => found
+                    .changed
+                    .push((key, self.of.classify_missing_object(times))),
                 Pair::Both(times, _) if !self.is_copied(&key, times)? => doubtful.push(key),
                 Pair::Both(..) => {}
             }

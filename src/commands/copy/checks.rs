@@ -40,7 +40,7 @@ impl CollectionCopy<'_> {
 
     /// Counts the ids of `--ids` that exist in at least one copied tenant.
     pub async fn count_distinct_ids(&self, facts: &MemberFacts) -> Result<u64> {
-        let source = self.source(&self.copied(facts)?, Fields::KeysOverRest);
+        let source = self.source(&self.copied_tenants(facts)?, Fields::KeysOverRest);
         let ids = reconcile::ids(
             &self.session.context().policy,
             &source.without_count_checks(),
@@ -55,7 +55,7 @@ impl CollectionCopy<'_> {
         let (now, made, mut tenants) = (
             self.definitions().await?,
             facts.creation_result()?,
-            self.copied(facts)?,
+            self.copied_tenants(facts)?,
         );
         let existing = &made.active | &made.inactive;
         tenants.retain(|it| existing.contains(&self.request.tenant_in_target(it)));
@@ -63,7 +63,7 @@ impl CollectionCopy<'_> {
             let mut comparison = self.comparison(&now, tenants)?;
             comparison
                 .hidden
-                .extend(self.target.target_properties_job_does_not_write(made)?);
+                .extend(self.target.target_only_properties(made)?);
             // Every object is compared, whatever its time.
             comparison.began = 0;
             Ok(comparison)
@@ -156,16 +156,18 @@ impl CollectionCopy<'_> {
         // Objects that `--on-conflict` has kept differ as the user asked, so they do not count.
         let kept = MergeOutcomeCounts::from_receipts(job, self.number).kept;
         changes.changed = changes.changed.saturating_sub(kept);
-        changes.uncounted = self.uncounted()?;
+        changes.uncounted = self.mismatched_tenant_count()?;
         if self.source_guard.witness_renewal_count() > 0 {
             // Inactive tenants are not compared, and may have been read from another collection.
             let settled = tenants.active.len() + tenants.deleted.len();
-            let inactive = self.copied(facts)?.len().saturating_sub(settled);
+            let inactive = self.copied_tenants(facts)?.len().saturating_sub(settled);
             changes.uncounted = changes.uncounted.max(inactive as u64);
         }
-        tenants.count_in(&mut changes);
+        tenants.count_uncompared_tenants(&mut changes);
         if facts.caught_up().is_none() {
-            changes.gone = self.gone(&self.rejected(facts)?, &tenants).await?;
+            changes.gone = self
+                .count_deleted_rejects(&self.rejected(facts)?, &tenants)
+                .await?;
         }
         Ok(changes)
     }
@@ -195,13 +197,13 @@ impl CollectionCopy<'_> {
             let mut comparison = self.comparison(now, tenants)?;
             comparison.hidden.extend(
                 self.target
-                    .target_properties_job_does_not_write(facts.creation_result()?)?,
+                    .target_only_properties(facts.creation_result()?)?,
             );
             Ok::<_, Error>(Comparison {
                 rejected: self.rejected(facts)?,
                 copied: Some(versions.clone()),
                 vanished: is_in_use
-                    .then(|| self.target.open_key_file_of_missing_objects())
+                    .then(|| self.target.open_missing_keys())
                     .transpose()?,
                 ..comparison
             })
@@ -222,12 +224,11 @@ impl CollectionCopy<'_> {
             check.wait_for_replica_repair_round().await?;
         }
         loop {
-            check.take_time_and_counts_before_read().await?;
+            check.prepare_for_read().await?;
             let mut count = self.resume_count(&progress, &tenants)?;
             self.count_in_windows(&mut count, &tenants, &comparison)
                 .await?;
-            let ControlFlow::Break(assurance) = check.accept_read_or_ask_for_another().await?
-            else {
+            let ControlFlow::Break(assurance) = check.accept_or_repeat_read().await? else {
                 progress.start_over()?;
                 continue;
             };
@@ -251,7 +252,11 @@ impl CollectionCopy<'_> {
     }
 
     /// Counts the rejected objects that the source has deleted since. Only the first [`MAX_LOOKED_UP`] are looked up.
-    async fn gone(&self, rejected: &BTreeSet<Key>, tenants: &SourceTenants) -> Result<u64> {
+    async fn count_deleted_rejects(
+        &self,
+        rejected: &BTreeSet<Key>,
+        tenants: &SourceTenants,
+    ) -> Result<u64> {
         let mut gone = 0;
         for key in rejected.iter().take(MAX_LOOKED_UP) {
             let key = &key.in_tenant(self.request.tenant_in_source(&key.tenant));
@@ -273,7 +278,7 @@ impl CollectionCopy<'_> {
 
     /// Runs `--verify`: compares the contents of every copied object with the source, and returns the result.
     pub async fn verify(&self, facts: &MemberFacts) -> Result<Verification> {
-        let (presence, mut copied) = (&self.seen.presence, self.copied(facts)?);
+        let (presence, mut copied) = (&self.seen.presence, self.copied_tenants(facts)?);
         presence.track_tenants(&copied);
         presence.refresh_deactivations_and_deletions().await?;
         copied.retain(|it| !presence.is_deleted(it) && !facts.shared.deleted_tenants.contains(it));
@@ -281,7 +286,7 @@ impl CollectionCopy<'_> {
         let tenants = has_tenants.then(|| copied.into_iter().collect());
         let mut skipped = self
             .target
-            .target_properties_job_does_not_write(facts.creation_result()?)?;
+            .target_only_properties(facts.creation_result()?)?;
         if self.request.skip_references {
             skipped.extend(self.source_definition.reference_names()?);
         }
@@ -312,10 +317,7 @@ impl CollectionCopy<'_> {
             cut_over: facts
                 .cut_over_done()
                 .map(|done| (done.target_time, done.source_time)),
-            to_activate_in_target: self
-                .target
-                .inactive_tenants_for_reader_to_activate()
-                .await?,
+            to_activate_in_target: self.target.tenants_reader_must_activate().await?,
             to_activate: TenantsToActivate {
                 tenants: self.seen.to_activate.clone(),
                 folder: self.target.folder.clone(),

@@ -20,8 +20,8 @@ use crate::commands::live::tenants::activation::{
 use crate::commands::live::{lookup, obligations};
 use crate::commands::receiver::{
     COPY_SWITCH_ALIAS, ConflictSink, ContentHasher, MissingProperties, PreparedCollection,
-    SinkFactory, Target, TargetFacts, TimeToLiveRule, inherit_vectorizer_settings,
-    warning_that_blob_hashes_stay_empty,
+    SinkFactory, Target, TargetFacts, TimeToLiveRule, empty_blob_hashes_warning,
+    inherit_vectorizer_settings,
 };
 use crate::commands::session::Session;
 use crate::commands::session::notes::CATCH_UP;
@@ -189,7 +189,7 @@ impl CollectionCopy<'_> {
 
     /// Describes what the user asked for and no copy can move, one sentence each: offloaded tenants, blob hashes, and
     /// selected ids that do not exist.
-    pub fn lost_anyway(&self, job: &Job, facts: &MemberFacts) -> Result<Vec<String>> {
+    pub fn uncopyable_parts(&self, job: &Job, facts: &MemberFacts) -> Result<Vec<String>> {
         let mut left_out = Vec::new();
         let offloaded = &self.seen.offloaded;
         if !offloaded.is_empty() {
@@ -200,7 +200,7 @@ impl CollectionCopy<'_> {
             ));
         }
         left_out.extend(
-            warning_that_blob_hashes_stay_empty(&self.target.definition)?
+            empty_blob_hashes_warning(&self.target.definition)?
                 .filter(|_| self.expected() != Some(0)),
         );
         let tally = job.tally_of(self.number);
@@ -213,7 +213,7 @@ impl CollectionCopy<'_> {
     }
 
     /// The number of activated tenants whose objects changed while they were read.
-    pub fn uncounted(&self) -> Result<u64> {
+    pub fn mismatched_tenant_count(&self) -> Result<u64> {
         let noted = TENANTS_WITH_COUNT_MISMATCH
             .of_member(self.number)
             .of(&self.target.folder.state()?)?;
@@ -244,7 +244,7 @@ impl CollectionCopy<'_> {
 
     /// Returns the source's tenants that the job copies, sorted. That includes those that a catch-up has created, and
     /// excludes those that it has deleted.
-    pub fn copied(&self, facts: &MemberFacts) -> Result<Vec<Tenant>> {
+    pub fn copied_tenants(&self, facts: &MemberFacts) -> Result<Vec<Tenant>> {
         if let Some(moved) = &self.request.moved {
             return Ok(vec![moved.from.clone()]);
         }
@@ -285,7 +285,7 @@ impl CollectionCopy<'_> {
     }
 
     /// Returns the factory of the sinks that write objects of the schema `source` into a target with the schema `made`.
-    pub fn sinks<'s>(
+    pub fn sink_factory<'s>(
         &'s self,
         source: &Definition,
         made: &'s Definition,
@@ -323,12 +323,12 @@ impl CollectionCopy<'_> {
     ) -> Result<(PassSource, ConflictSink)> {
         let target = &self.target;
         target.confirm_grpc_reaches_same_server().await?;
-        let source = self.source(&self.copied(facts)?, self.seen.fields);
+        let source = self.source(&self.copied_tenants(facts)?, self.seen.fields);
         let is_own = |lane: &Lane| lane.member == self.number;
         let mut receipts = job.receipts_in_order();
         receipts.retain(|receipt| job.lane(receipt.lane).is_some_and(is_own));
         let source = source.with_read_counts_from_receipts(&receipts, &self.selection);
-        let versions = self.recorder()?;
+        let versions = self.version_recorder()?;
         let sink = self.first_pass(job, facts, versions.file.clone())?;
         let now = Definitions {
             source: self.source_definition.clone(),
@@ -337,7 +337,7 @@ impl CollectionCopy<'_> {
         let sent = Sent::open(&target.folder, self.number, &self.comparison(&now, &[])?)?;
         let source = PassSource {
             on_read: OnRead::Record(versions, sent.map(Box::new)),
-            matched: self.matched()?,
+            matched: self.pattern_source()?,
             source,
         };
         Ok((source, sink))
@@ -345,18 +345,18 @@ impl CollectionCopy<'_> {
 
     /// True if the copy is a live migration, with `--catch-up`, `--block-writes` or `--switch-alias`. The target must
     /// then equal the source at the end.
-    pub fn is_move(&self) -> Result<bool> {
+    pub fn is_live_migration(&self) -> Result<bool> {
         let state = self.target.folder.state()?;
         Ok(CATCH_UP.is_in(&state) || switches_aliases(&state))
     }
 
-    pub fn matched(&self) -> Result<Matched> {
-        let may_go = self.request.is_matched && !self.is_move()?;
+    pub fn pattern_source(&self) -> Result<Matched> {
+        let may_go = self.request.is_matched && !self.is_live_migration()?;
         Ok(Matched(may_go.then(|| self.seen.live.clone())))
     }
 
     /// Ends the work on a collection whose source was deleted. The target keeps what it has.
-    pub async fn leave_deleted(&self, facts: &mut MemberFacts) -> Result<()> {
+    pub async fn abandon_deleted_source(&self, facts: &mut MemberFacts) -> Result<()> {
         let (target, name) = (&self.target, &self.request.collection);
         for owed in obligations::obligations_in_collection(&target.folder, &self.source, name)? {
             target.folder.discharge(&owed)?;
@@ -379,7 +379,7 @@ impl CollectionCopy<'_> {
         Versions::open(&self.target.folder.versions_path(self.number)?)
     }
 
-    pub fn recorder(&self) -> Result<VersionRecorder> {
+    pub fn version_recorder(&self) -> Result<VersionRecorder> {
         Ok(VersionRecorder {
             file: Arc::new(self.versions()?),
             started: self.began - SKEW,
@@ -432,7 +432,7 @@ impl CollectionCopy<'_> {
         let selection = expiry.narrow_selection_to_expired(
             self.request
                 .subset
-                .check_against_schema_and_build_selection(&self.source_definition)?,
+                .selection_for_schema(&self.source_definition)?,
         )?;
         let tenants = self
             .compare_tenants(facts, &facts.followed_tenants())
@@ -449,7 +449,7 @@ impl CollectionCopy<'_> {
 
     /// Deactivates the source's tenants that the job has activated and allows writes again, whether the attempt
     /// succeeded or not. What fails now stays recorded for the next attempt or for `jobs cancel`.
-    pub async fn put_tenants_back(&self, outcome: &Result<Summary>) -> Result<()> {
+    pub async fn undo_temporary_changes(&self, outcome: &Result<Summary>) -> Result<()> {
         let ends = (&*self.target.folder, &*self.source);
         obligations::undo_changes_after_attempt(outcome, self.session, ends, &self.source_guard)
             .await

@@ -133,14 +133,21 @@ impl CollectionPlan {
         for (member, (request, ends)) in (0..).zip(requests.iter().zip(ends)) {
             let known = known.next().unwrap_or_default();
             group.push(
-                CollectionPlan::look(session, member, request, ends, known, renames.clone())
-                    .await?,
+                CollectionPlan::inspect_collection(
+                    session,
+                    member,
+                    request,
+                    ends,
+                    known,
+                    renames.clone(),
+                )
+                .await?,
             );
         }
         Ok(group)
     }
 
-    async fn look(
+    async fn inspect_collection(
         session: &Session,
         member: job::Member,
         request: &CopyOptions,
@@ -148,10 +155,10 @@ impl CollectionPlan {
         earlier: RecordedEnds,
         renames: Renames,
     ) -> Result<Self> {
-        let request = &request.with_move(&ends.found.definition)?;
+        let request = &request.with_tenant_move(&ends.found.definition)?;
         let selection = request
             .subset
-            .check_against_schema_and_build_selection(&ends.found.definition)?;
+            .selection_for_schema(&ends.found.definition)?;
         let activated = &earlier.activated;
         let reads = request.reads();
         let seen =
@@ -173,7 +180,7 @@ impl CollectionPlan {
                 changes: Vec::new(),
                 cautions: Vec::new(),
             },
-            None => wanted(request, &ends.found.definition, &renames)?,
+            None => derive_wanted_schema(request, &ends.found.definition, &renames)?,
         };
         let there = session
             .server_handle(&ends.target)
@@ -200,7 +207,7 @@ impl CollectionPlan {
             current_collection: there,
         };
         if !is_standby {
-            target.filled = request.in_target(&seen.chosen);
+            target.filled = request.tenants_in_target(&seen.chosen);
             target.cautions.extend(
                 target
                     .rules
@@ -409,14 +416,18 @@ impl CollectionPlan {
         }
         if earlier.is_none() {
             self.check_not_in_use()?;
-            refuse_unconfirmed_vectorization(self.cost()?)?;
+            refuse_unconfirmed_vectorization(self.unconfirmed_vector_cost()?)?;
         }
         Ok(())
     }
 }
 
 /// Derives the schema of the target from that of the source, with the new name and the user's changes.
-fn wanted(request: &CopyOptions, source: &Definition, renames: &Renames) -> Result<WantedSchema> {
+fn derive_wanted_schema(
+    request: &CopyOptions,
+    source: &Definition,
+    renames: &Renames,
+) -> Result<WantedSchema> {
     let (reshape, mut definition) = (&request.reshape, with_names(source, renames)?);
     // A patch with a list of properties replaces the selected ones, so the selection comes first. A patch by name may
     // concern any property, so the selection comes after it.

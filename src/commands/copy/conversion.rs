@@ -69,7 +69,7 @@ impl CollectionPlan {
         if has_types || !look.omitted.is_empty() {
             session
                 .stop
-                .cuts_short(self.read(
+                .cuts_short(self.scan_source(
                     conversion.clone(),
                     &mut look,
                     session.is_dry_run && has_types,
@@ -86,7 +86,7 @@ impl CollectionPlan {
                 "the new schema lacks `{}`, and {who}",
                 look.omitted.join("`, `")
             );
-            let hint = reshape.hint_to_patch_properties_by_name(source, &look.omitted);
+            let hint = reshape.patch_by_name_hint(source, &look.omitted);
             return Err(incompatible_error(
                 message,
                 hint.as_deref().unwrap_or("add them to the schema"),
@@ -142,7 +142,7 @@ impl CollectionPlan {
         })
     }
 
-    async fn read(
+    async fn scan_source(
         &self,
         conversion: Option<Arc<Conversion>>,
         look: &mut Look,

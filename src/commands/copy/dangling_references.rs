@@ -23,7 +23,10 @@ impl CollectionCopy<'_> {
         group: &[CollectionCopy<'_>],
     ) -> Result<BTreeSet<Key>> {
         let (mut found, target) = (BTreeSet::new(), &self.target);
-        if !self.has_references() || !target.definition.has_tenants()? || self.is_move()? {
+        if !self.has_references()
+            || !target.definition.has_tenants()?
+            || self.is_live_migration()?
+        {
             return Ok(found);
         }
         let mut rejected = Vec::from_iter(self.rejected(facts)?);
@@ -94,8 +97,11 @@ impl CollectionCopy<'_> {
             &|_, _| true,
         );
         let mut found = Vec::new();
-        for keys in keys.chunks(comparison.group()) {
-            let (ours, theirs) = (source.readable(keys).await?, target.readable(keys).await?);
+        for keys in keys.chunks(comparison.group_size()) {
+            let (ours, theirs) = (
+                source.read_listing_unreadable(keys).await?,
+                target.read_listing_unreadable(keys).await?,
+            );
             let ours = hasher(source).hash_objects(&*ours.objects)?;
             let theirs = hasher(target).hash_objects(&*theirs.objects)?;
             found.extend(

@@ -61,7 +61,7 @@ impl Sent {
 
     /// Reads the standby, and returns the key of the first object whose contents the job has not sent; `None` if all
     /// are the job's own.
-    pub async fn first_of_others(&self, standby: &End) -> Result<Option<Key>> {
+    pub async fn first_foreign_object(&self, standby: &End) -> Result<Option<Key>> {
         let (mut intended, mut found) = (
             self.intended.between(None, None),
             self.found.between(None, None),

@@ -80,7 +80,7 @@ pub(super) fn identity(requests: &[CopyOptions]) -> Result<Identity> {
         inactive.as_setting_in_job_identity().into_iter().collect();
     let is_reshaped = requests.iter().any(|it| !it.reshape.is_empty());
     // Each collection may get a different part of the schema patch, so each has its own hash.
-    let mut hashes = Vec::from_iter(requests.iter().map(|it| hash_of(&it.reshape)));
+    let mut hashes = Vec::from_iter(requests.iter().map(|it| hash_schema_changes(&it.reshape)));
     hashes.dedup();
     let hash = is_reshaped.then(|| hashes.join(" "));
     let hash = hash.or_else(|| reshape_hash.clone());
@@ -131,7 +131,7 @@ pub(super) fn switches_aliases(state: &State) -> bool {
     members.any(|(member, _)| COPY_SWITCH_ALIAS.of_member(member).is_in(state))
 }
 
-fn hash_of(reshape: &Reshape) -> String {
+fn hash_schema_changes(reshape: &Reshape) -> String {
     let changes = json!([
         reshape.schema.as_ref().map(Definition::text),
         reshape.patch,
@@ -143,7 +143,7 @@ fn hash_of(reshape: &Reshape) -> String {
 }
 
 /// Records in the job's state the options that a later attempt may add, such as `--verify` and `--catch-up`.
-pub(super) fn note(request: &CopyOptions, member: Member, state: &mut State) {
+pub(super) fn record_options(request: &CopyOptions, member: Member, state: &mut State) {
     if request.verify {
         stage::WANTED.set(state);
     }

@@ -84,7 +84,7 @@ impl CopyOptions {
     }
 
     /// True for a collection that is neither the source nor the target.
-    fn is_third(&self, name: &CollectionName) -> bool {
+    fn is_third_collection(&self, name: &CollectionName) -> bool {
         *name != self.collection && *name != self.name
     }
 
@@ -112,12 +112,12 @@ pub(super) fn copy<'a>(
     target: &'a Server,
     requests: &'a [CopyOptions],
 ) -> Running<'a, Outcome> {
-    Box::pin(async move { attempt(driver, source, target, requests).await.0 })
+    Box::pin(async move { try_copy(driver, source, target, requests).await.0 })
 }
 
 /// Runs a copy like [`copy`]. The second value is true if a job for only some of the collections may follow, because no
 /// unfinished job is in the way.
-async fn attempt(
+async fn try_copy(
     driver: &Driver<'_>,
     source: &Server,
     target: &Server,
@@ -194,7 +194,7 @@ impl<'a> CopyOperation<'a> {
 
     /// True if this sync simply replaces the unfinished `earlier` one, which it does if that job has created no
     /// standby. The standbys' records show the new job what is left to do.
-    fn replaces(&self, earlier: &Earlier) -> Result<bool> {
+    fn replaces_earlier_sync(&self, earlier: &Earlier) -> Result<bool> {
         let are_syncs = first(&self.requests)?.sync.is_some() && is_sync_job(&earlier.state);
         Ok(are_syncs && CreatedCollection::all_of_job(&earlier.folder, &earlier.state)?.is_empty())
     }
@@ -206,12 +206,7 @@ impl<'a> CopyOperation<'a> {
 
     /// Fails if a target refers to a collection that will not exist, or if applications already use a target.
     async fn check_group(&self, group: &[CollectionPlan], earlier: Option<&Earlier>) -> Result<()> {
-        receiver::refuse_earlier_job_if_targets_in_use(
-            self.session,
-            &self.servers()?.target,
-            earlier,
-        )
-        .await?;
+        receiver::refuse_targets_in_use(self.session, &self.servers()?.target, earlier).await?;
         if earlier.is_some_and(|it| it.fate == Fate::Restarts) {
             group
                 .iter()
@@ -251,14 +246,14 @@ impl Operation for CopyOperation<'_> {
     }
 
     async fn check_source_and_undo_changes(&self, earlier: &mut Earlier) -> Result<()> {
-        if self.replaces(earlier)? {
+        if self.replaces_earlier_sync(earlier)? {
             earlier.fate = Fate::Replaced(None);
         } else {
             self.holds_targets.store(true, Ordering::Relaxed);
         }
         earlier.check_settings(self.session, &self.identity)?;
         for (member, (request, ends)) in (0..).zip(self.requests.iter().zip(&self.ends)) {
-            self.recognise_one_source(member, request, ends, earlier)
+            self.check_resumed_source(member, request, ends, earlier)
                 .await?;
         }
         receiver::undo_earlier_nudges_and_activations(
@@ -271,7 +266,7 @@ impl Operation for CopyOperation<'_> {
 
     async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<Vec<CollectionPlan>> {
         let known = match earlier.filter(|it| !it.is_refused()) {
-            Some(earlier) => unfinished_job::known(earlier, &self.requests)?,
+            Some(earlier) => unfinished_job::recorded_ends(earlier, &self.requests)?,
             None => Vec::new(),
         };
         let mut group =
@@ -282,20 +277,16 @@ impl Operation for CopyOperation<'_> {
             let lacking = planned.choose_vectors(recorded.transpose()?)?;
             planned
                 .target
-                .add_cautions_for_data_lost_by_overwrite(self.session, lacking)
+                .add_overwrite_cautions(self.session, lacking)
                 .await?;
             if continued.is_none() {
-                planned.find_expired(self.session).await?;
+                planned.warn_of_expired_objects(self.session).await?;
                 Box::pin(planned.check_conversion(self.session)).await?;
             }
         }
         if continued.is_none() {
             let targets = group.iter_mut().map(|it| &mut it.target).collect();
-            Box::pin(receiver::plan_tenant_activation_for_all_targets(
-                self.session,
-                targets,
-            ))
-            .await?;
+            Box::pin(receiver::plan_all_tenant_activations(self.session, targets)).await?;
         }
         plan::blocked_writes::estimate(self.session, &mut group).await?;
         Ok(group)
@@ -314,7 +305,7 @@ impl Operation for CopyOperation<'_> {
 
     async fn dry_run(&self, group: &Vec<CollectionPlan>, earlier: Option<&Earlier>) -> Result<()> {
         let earlier = match earlier {
-            Some(earlier) if self.replaces(earlier)? => None,
+            Some(earlier) if self.replaces_earlier_sync(earlier)? => None,
             earlier => earlier,
         };
         for planned in group {
@@ -370,7 +361,7 @@ impl Operation for CopyOperation<'_> {
         group: &Vec<CollectionPlan>,
         earlier: &Earlier,
     ) -> Result<Fate> {
-        let fate = unfinished_job::recognise_targets(self.session, group, earlier).await?;
+        let fate = unfinished_job::check_resumed_targets(self.session, group, earlier).await?;
         if fate == Fate::Continues {
             migration::target_in_use::check_targets_unused(self.session, group, &earlier.state)
                 .await?;
@@ -395,14 +386,18 @@ impl Operation for CopyOperation<'_> {
         earlier: Option<&Earlier>,
     ) -> Result<Vec<Obligation>> {
         let new = group.iter_mut().filter(|planned| !planned.is_standby);
-        let targets = new.map(|planned| &mut planned.target).collect();
-        receiver::delete_targets_on_restart_and_check_writable(
+        let mut targets = Vec::from_iter(new.map(|planned| &mut planned.target));
+        let deletion = receiver::delete_restarted_targets(
             self.session,
             &self.servers()?.target,
-            targets,
+            &mut targets,
             earlier,
-        )
-        .await
+        );
+        if let Some(inherited) = deletion.await? {
+            return Ok(inherited);
+        }
+        receiver::check_writable(self.session, &targets, earlier).await?;
+        Ok(Vec::new())
     }
 
     fn options_to_record(&self) -> Work {
@@ -419,7 +414,7 @@ impl Operation for CopyOperation<'_> {
         for planned in group {
             let name = &planned.request.collection;
             let found = planned.seen.collect_identity_marks().await?;
-            marks.push(found.with_storage_key_of_copy_source(&self.identity, name));
+            marks.push(found.keyed_as_copy_source(&self.identity, name));
         }
         let fill = |folder: &JobFolder| {
             marks.iter().try_for_each(|marks| marks.save(folder))?;
@@ -459,7 +454,7 @@ impl Operation for CopyOperation<'_> {
     ) -> Result<Outcome> {
         let subject =
             join_collection_names_for_display(&self.identity.targets().collect::<Vec<&str>>());
-        let verb = verb(self, group, &claimed)?;
+        let verb = build_copy_verb(self, group, &claimed)?;
         // The last stage may still refuse the sync of standbys, so they get roles and users after the job.
         let only_syncs = verb.receiver.members.iter().all(|it| it.is_standby);
         self.holds_targets.fetch_or(!only_syncs, Ordering::Relaxed);
@@ -471,7 +466,7 @@ impl Operation for CopyOperation<'_> {
         let outcome =
             migration::target_in_use::with_heartbeat(first(&verb.receiver.members)?, run).await;
         for member in &verb.receiver.members {
-            member.put_tenants_back(&outcome).await?;
+            member.undo_temporary_changes(&outcome).await?;
         }
         match outcome {
             Ok(summary) => verb.complete_report().map(|()| summary.into()),
@@ -481,21 +476,18 @@ impl Operation for CopyOperation<'_> {
                 let _ = sync::stopped_job::close_refused(&verb.receiver.folder, &error);
                 Err(error)
             }
-            Err(error) => Err(verb
-                .receiver
-                .clean_up_and_explain_failed_attempt(error)
-                .await),
+            Err(error) => Err(verb.receiver.close_failed_attempt(error).await),
         }
     }
 }
 
 fn record_lasting_options(group: &[CollectionPlan], state: &mut State) {
     for (member, planned) in (0..).zip(group) {
-        job_settings::note(&planned.request, member, state);
+        job_settings::record_options(&planned.request, member, state);
     }
 }
 
-fn verb<'a>(
+fn build_copy_verb<'a>(
     operation: &CopyOperation<'a>,
     group: Vec<CollectionPlan>,
     claimed: &ClaimedJob,
@@ -505,7 +497,7 @@ fn verb<'a>(
     let members = group
         .into_iter()
         .zip(targets)
-        .map(|(planned, target)| member(planned, target, state));
+        .map(|(planned, target)| open_collection_copy(planned, target, state));
     Ok(Copy {
         receiver: Receiver::new(
             session,
@@ -523,7 +515,7 @@ fn targets(group: &[CollectionPlan]) -> Vec<&TargetPlan> {
     group.iter().map(|planned| &planned.target).collect()
 }
 
-fn member<'a>(
+fn open_collection_copy<'a>(
     planned: CollectionPlan,
     target: Target<'a>,
     state: &State,

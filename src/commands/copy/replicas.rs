@@ -30,7 +30,11 @@ impl CollectionCopy<'_> {
     }
 
     /// Waits until every replica of the target has the objects that the objects and references passes have written.
-    pub(super) async fn spread_written(&self, job: &Job, facts: &MemberFacts) -> Result<()> {
+    pub(super) async fn replicate_copied_objects(
+        &self,
+        job: &Job,
+        facts: &MemberFacts,
+    ) -> Result<()> {
         let versions = self.versions()?;
         let progress = self.open_progress("spread", facts).await?;
         // Unlike a listing, the versions include objects that were deleted from the source since.
@@ -42,7 +46,7 @@ impl CollectionCopy<'_> {
         }
 
         let source = self
-            .source(&self.copied(facts)?, Fields::Keys)
+            .source(&self.copied_tenants(facts)?, Fields::Keys)
             .without_count_checks();
         let policy = self.session.context().policy;
         self.target

@@ -30,17 +30,17 @@ pub(super) struct Judged {
 }
 
 impl CollectionCopy<'_> {
-    pub(super) fn judge(&self, job: &Job, facts: &MemberFacts) -> Result<Judged> {
+    pub(super) fn collection_outcome(&self, job: &Job, facts: &MemberFacts) -> Result<Judged> {
         let (mut summary, rejects) = match &facts.synced {
             _ if facts.is_source_deleted => (self.summarise_deleted(job), Vec::new()),
             Some(done) => (self.summarise_sync(job, done)?, done.rejects.clone()),
-            None => self.judge_copy(job, facts)?,
+            None => self.summary_and_rejects(job, facts)?,
         };
         if rejects.iter().any(|it| it.reason == ALTERED) {
             summary.verdict = summary.verdict.max(Verdict::Different);
         }
         let tally = summary.tally;
-        let digests = facts.shared.source_and_target_digests_from_verify();
+        let digests = facts.shared.verified_digests();
         let left_blocked = left_blocked::total(&self.target.folder)?;
         let mut report = json!({
             "source": self.request.collection.as_str(),
@@ -72,7 +72,11 @@ impl CollectionCopy<'_> {
     }
 
     /// Returns the summary of one copied collection, and the objects that are still rejected at the end.
-    fn judge_copy(&self, job: &Job, facts: &MemberFacts) -> Result<(Summary, Vec<Reject>)> {
+    fn summary_and_rejects(
+        &self,
+        job: &Job,
+        facts: &MemberFacts,
+    ) -> Result<(Summary, Vec<Reject>)> {
         let mut tally = job.tally_of(self.number);
         tally.accepted += facts.changes()?.copied_late;
         let rejects = match facts.caught_up() {
@@ -130,13 +134,13 @@ impl CollectionCopy<'_> {
             notes.push(format!("left out: {tenants}"));
         }
         notes.extend(dangling_references_note(done.dangling));
-        let mut verdict = judge_rejects(&done.rejects, 0, &mut notes);
+        let mut verdict = reject_verdict(&done.rejects, 0, &mut notes);
         if !done.left_out.is_empty() {
             verdict = verdict.max(Verdict::Incomplete);
         }
         notes.extend(done.left_out.iter().cloned());
         Ok(Summary {
-            verdict: verdict.max(self.judge_replicas(&mut notes)?),
+            verdict: verdict.max(self.replica_verdict(&mut notes)?),
             tally,
             notes,
         })
@@ -144,7 +148,7 @@ impl CollectionCopy<'_> {
 
     /// Returns the verdict on the replicas of source and target and on the target's indexes, and adds the reasons to
     /// `notes`.
-    fn judge_replicas(&self, notes: &mut Vec<String>) -> Result<Verdict> {
+    fn replica_verdict(&self, notes: &mut Vec<String>) -> Result<Verdict> {
         let verdict = replicas::verdict_on_missing_replicas(&self.target.folder, notes)?
             .max(self.target.search_verdict_with_notes(notes)?);
         notes.extend(self.assurance().summary_if_unproven()?);
@@ -158,14 +162,18 @@ impl CollectionCopy<'_> {
         rejects: &[Reject],
     ) -> Result<Summary> {
         let mut notes = Vec::from_iter(dangling_references_note(facts.dangling.len() as u64));
-        let mut verdict = judge_rejects(rejects, facts.changes()?.gone, &mut notes);
-        verdict = verdict.max(judge_changes(facts.changes()?, self.is_move()?, &mut notes));
+        let mut verdict = reject_verdict(rejects, facts.changes()?.gone, &mut notes);
+        verdict = verdict.max(difference_verdict(
+            facts.changes()?,
+            self.is_live_migration()?,
+            &mut notes,
+        ));
         notes.extend(
             self.request
                 .subset
                 .describe_selection_for_report(tally.accepted),
         );
-        let left_out = self.left_out(job, facts)?;
+        let left_out = self.describe_omissions(job, facts)?;
         if !left_out.is_empty() {
             verdict = verdict.max(Verdict::Incomplete);
         }
@@ -179,17 +187,17 @@ impl CollectionCopy<'_> {
         if let expired @ 1.. = facts.settled()?.expired {
             notes.push(format!("left out: {}", counted(expired, "expired object")));
         }
-        notes.extend(self.target.notes_on_expiry_and_skipped_references()?);
+        notes.extend(self.target.expected_effect_notes()?);
         notes.extend(MergeOutcomeCounts::from_receipts(job, self.number).summary_sentence());
-        verdict = verdict.max(self.judge_migration(job, facts, &mut notes)?);
-        verdict = verdict.max(self.judge_replicas(&mut notes)?);
+        verdict = verdict.max(self.migration_verdict(job, facts, &mut notes)?);
+        verdict = verdict.max(self.replica_verdict(&mut notes)?);
         verdict = verdict.max(
             facts
                 .shared
-                .verdict_from_verify_and_deleted_tenants(self.is_to_be_verified()?, &mut notes)?,
+                .content_verdict(self.is_to_be_verified()?, &mut notes)?,
         );
         if facts.is_switched() == Some(true) {
-            notes.extend(self.target.warning_that_old_aliases_stay_on_source()?);
+            notes.extend(self.target.old_aliases_warning()?);
         }
         Ok(Summary {
             verdict,
@@ -200,7 +208,7 @@ impl CollectionCopy<'_> {
 
     /// Returns the verdict on `--catch-up`, `--block-writes` and `--switch-alias`, and adds what they have done to
     /// `notes`.
-    fn judge_migration(
+    fn migration_verdict(
         &self,
         job: &Job,
         facts: &MemberFacts,
@@ -242,7 +250,7 @@ impl CollectionCopy<'_> {
         if facts.is_switched() == Some(false) {
             let remedy = match facts.changes()?.removed {
                 _ if !self.target.has_passed_search_check()? => "copy to a new collection",
-                _ if !self.lost_anyway(job, facts)?.is_empty() => {
+                _ if !self.uncopyable_parts(job, facts)?.is_empty() => {
                     "check what was left out, then copy again or switch the alias yourself"
                 }
                 0 => "stop the writes to the source and copy again with --merge",
@@ -271,8 +279,8 @@ impl CollectionCopy<'_> {
 
     /// Describes what the target lacks besides rejected objects, such as aliases and offloaded tenants, and what the
     /// block has damaged, one sentence each.
-    fn left_out(&self, job: &Job, facts: &MemberFacts) -> Result<Vec<String>> {
-        let mut left_out = self.lost_anyway(job, facts)?;
+    fn describe_omissions(&self, job: &Job, facts: &MemberFacts) -> Result<Vec<String>> {
+        let mut left_out = self.uncopyable_parts(job, facts)?;
         left_out.extend(
             DAMAGE
                 .of_member(self.number)
@@ -289,7 +297,7 @@ impl CollectionCopy<'_> {
 
 /// Returns the verdict on the rejected objects, and adds their reasons to `notes`. `gone` is the number of them that
 /// the source has deleted since, which do not count.
-fn judge_rejects(rejects: &[Reject], gone: u64, notes: &mut Vec<String>) -> Verdict {
+fn reject_verdict(rejects: &[Reject], gone: u64, notes: &mut Vec<String>) -> Verdict {
     if gone > 0 {
         notes.push(format!(
             "not copied: {} deleted from the source in the meantime",
@@ -311,7 +319,7 @@ fn judge_rejects(rejects: &[Reject], gone: u64, notes: &mut Vec<String>) -> Verd
 
 /// Returns the verdict on the remaining differences between source and target, and describes them in `notes`.
 /// Differences in tenants and properties alone make only a live migration incomplete.
-fn judge_changes(changes: &Changes, is_move: bool, notes: &mut Vec<String>) -> Verdict {
+fn difference_verdict(changes: &Changes, is_move: bool, notes: &mut Vec<String>) -> Verdict {
     let incomplete = [
         (
             changes.added,

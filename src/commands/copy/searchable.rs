@@ -64,7 +64,7 @@ impl CopiedObjects<'_> {
             let now = member
                 .source_tenants(self.facts, &self.facts.followed_tenants())
                 .await?;
-            let mut tenants = member.copied(self.facts)?;
+            let mut tenants = member.copied_tenants(self.facts)?;
             tenants.retain(|it| {
                 now.active.binary_search(it).is_ok() || member.seen.to_activate.contains(it)
             });

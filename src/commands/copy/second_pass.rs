@@ -19,7 +19,7 @@ impl<'a> CollectionCopy<'a> {
     /// Returns the path of the file that lists the existing objects which the objects pass has not written. It holds
     /// keys, because positions in a live source change. A merge that an earlier release has begun has no such file, and
     /// overwrites in its objects pass.
-    fn left_path(&self) -> Result<PathBuf> {
+    fn deferred_keys_path(&self) -> Result<PathBuf> {
         let versions = self.target.folder.versions_path(self.number)?;
         Ok(versions.with_extension("left"))
     }
@@ -30,11 +30,11 @@ impl<'a> CollectionCopy<'a> {
         facts: &MemberFacts,
         versions: Arc<Versions>,
     ) -> Result<ConflictSink> {
-        let (target, path) = (&self.target, self.left_path()?);
+        let (target, path) = (&self.target, self.deferred_keys_path()?);
         let is_recorded = self.request.merge
             && self.has_references()
             && (path.exists() || !target.may_have_received_batches(job));
-        let sinks = self.sinks(
+        let sinks = self.sink_factory(
             &self.source_definition,
             &facts.creation_result()?.definition,
         )?;
@@ -61,8 +61,12 @@ impl<'a> CollectionCopy<'a> {
         &'a self,
         facts: &'a MemberFacts,
     ) -> Result<SecondPassMember<'a, PassSource>> {
-        let (path, rejected, rules) = (self.left_path()?, self.rejected(facts)?, self.target.rules);
-        let sinks = self.sinks(
+        let (path, rejected, rules) = (
+            self.deferred_keys_path()?,
+            self.rejected(facts)?,
+            self.target.rules,
+        );
+        let sinks = self.sink_factory(
             &self.source_definition,
             &facts.creation_result()?.definition,
         )?;
@@ -70,7 +74,7 @@ impl<'a> CollectionCopy<'a> {
         let left = left.transpose()?;
         let on_read = match &left {
             Some(left) if rules.may_overwrite_existing() => {
-                OnRead::RecordLeft(self.recorder()?, left.clone())
+                OnRead::RecordLeft(self.version_recorder()?, left.clone())
             }
             None if rules.may_keep_existing() => {
                 let existing = Box::new(sinks.existing_objects_reader(rules.with_vectors)?);
@@ -85,9 +89,9 @@ impl<'a> CollectionCopy<'a> {
         Ok(SecondPassMember {
             overwrites: left.is_some() && rules.may_overwrite_existing(),
             source: PassSource {
-                matched: self.matched()?,
+                matched: self.pattern_source()?,
                 source: self
-                    .source(&self.copied(facts)?, fields)
+                    .source(&self.copied_tenants(facts)?, fields)
                     .without_count_checks(),
                 on_read,
             },

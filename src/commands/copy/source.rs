@@ -38,7 +38,7 @@ impl Matched {
 
     /// Passes the result of a read on, but turns an error into an empty last page if the source was deleted. The stage
     /// that compares source and target reports the deletion.
-    async fn or_end(&self, read: Result<Page>, cursor: &Cursor) -> Result<Page> {
+    async fn end_lane_if_deleted(&self, read: Result<Page>, cursor: &Cursor) -> Result<Page> {
         match read {
             Err(error) if Box::pin(self.is_deleted(&error)).await => Ok(Page {
                 keys: Vec::new(),
@@ -91,7 +91,7 @@ pub(super) struct PassSource {
 }
 
 impl PassSource {
-    async fn show(&self, mut page: Page) -> Result<Page> {
+    async fn process_page(&self, mut page: Page) -> Result<Page> {
         match &self.on_read {
             OnRead::Record(versions, sent) => {
                 versions.record(&page)?;
@@ -105,9 +105,9 @@ impl PassSource {
                 let tenants = Vec::from_iter(page.keys.iter().map(|key| key.tenant.clone()));
                 let _in_use = Box::pin(inactive.activate_and_hold_tenants(&tenants))
                     .await
-                    .map_err(of_target)?;
+                    .map_err(as_target_failure)?;
                 let lacking = Box::pin(existing.keys_lacking_references(&page)).await;
-                let lacking = lacking.map_err(of_target)?;
+                let lacking = lacking.map_err(as_target_failure)?;
                 let shown = page.keys.iter().map(|key| lacking.contains(key));
                 page.objects = Arc::new(Masked(page.objects, PropertiesOf(shown.collect())));
             }
@@ -119,7 +119,7 @@ impl PassSource {
 
 /// Turns a transient error of the target into a plain one, so that the engine does not skip an object of the source as
 /// unreadable.
-fn of_target(error: Error) -> Error {
+fn as_target_failure(error: Error) -> Error {
     match error.is_transient() {
         true => Error::transient(error.message()),
         false => error,
@@ -135,13 +135,13 @@ impl Source for PassSource {
 
     async fn fetch(&self, lane: &Lane, cursor: &Cursor, budget: Budget) -> Result<Page> {
         let read = self.source.fetch(lane, cursor, budget).await;
-        let page = self.matched.or_end(read, cursor).await?;
-        self.show(page).await
+        let page = self.matched.end_lane_if_deleted(read, cursor).await?;
+        self.process_page(page).await
     }
 
     async fn again(&self, lane: &Lane, intent: &Intent, keys: &[Key]) -> Result<Page> {
         let page = self.source.again(lane, intent, keys).await?;
-        self.show(page).await
+        self.process_page(page).await
     }
 
     async fn split_point(&self, lane: &Lane, page: &Page) -> Result<Option<Cursor>> {

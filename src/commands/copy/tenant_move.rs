@@ -14,7 +14,7 @@ use crate::pipe::TenantMove;
 impl CopyOptions {
     /// Returns the options with `moved` set, if `--tenant-for-all` or the schema patch puts the objects of this
     /// `source` into another tenant or into none.
-    pub(super) fn with_move(&self, source: &Definition) -> Result<CopyOptions> {
+    pub(super) fn with_tenant_move(&self, source: &Definition) -> Result<CopyOptions> {
         let (name, mut request) = (self.tenant_for_all.as_deref(), self.clone());
         if name.is_none() && !(self.reshape.disables_multi_tenancy() && source.has_tenants()?) {
             return Ok(request);
@@ -42,7 +42,7 @@ impl CopyOptions {
     }
 
     /// Returns the target's tenants that get the objects of these tenants of the source.
-    pub(super) fn in_target(&self, tenants: &[Tenant]) -> BTreeSet<Tenant> {
+    pub(super) fn tenants_in_target(&self, tenants: &[Tenant]) -> BTreeSet<Tenant> {
         tenants.iter().map(|it| self.tenant_in_target(it)).collect()
     }
 

@@ -25,7 +25,7 @@ pub(super) struct SourceTenants {
 
 impl SourceTenants {
     /// Sets in `changes` the numbers of new, deactivated and deleted tenants, whose objects cannot be compared.
-    pub fn count_in(&self, changes: &mut Changes) {
+    pub fn count_uncompared_tenants(&self, changes: &mut Changes) {
         changes.new_tenants = self.new.len() as u64;
         changes.closed_tenants = self.closed.len() as u64;
         changes.deleted_tenants = self.deleted.len() as u64;
@@ -35,7 +35,7 @@ impl SourceTenants {
 impl CollectionCopy<'_> {
     /// Returns the current state of the single tenant that is copied under another name. Fails if it was deleted from
     /// the source.
-    async fn state_of_moved(&self, tenant: &Tenant) -> Result<SourceTenants> {
+    async fn renamed_tenant_state(&self, tenant: &Tenant) -> Result<SourceTenants> {
         let (name, mut found) = (&self.request.collection, SourceTenants::default());
         let all = self.source.tenants(name).await?;
         match all
@@ -67,7 +67,10 @@ impl CollectionCopy<'_> {
             self.compare_tenants(facts, followed).await?,
             &self.target.inactive,
         );
-        let (mut needed, is_move) = (self.request.in_target(&found.active), self.is_move()?);
+        let (mut needed, is_move) = (
+            self.request.tenants_in_target(&found.active),
+            self.is_live_migration()?,
+        );
         needed.retain(|it| is_move || !inactive.is_borrowed(it));
         inactive
             .activate_for_rest_of_job(&Vec::from_iter(needed))
@@ -87,7 +90,7 @@ impl CollectionCopy<'_> {
             });
         }
         if let Some(tenant) = self.request.moved_tenant() {
-            return self.state_of_moved(tenant).await;
+            return self.renamed_tenant_state(tenant).await;
         }
         let created = facts.created()?;
         // Each copied tenant, with whether it was active when it was copied.

@@ -25,12 +25,12 @@ impl CollectionCopy<'_> {
     /// target.
     pub(super) fn source_training(&self, facts: &MemberFacts) -> Result<SourceTraining> {
         let (folder, name) = (self.target.folder.clone(), self.request.collection.clone());
-        let (tenants, meaning) = (self.copied(facts)?, self.training_in_target()?);
+        let (tenants, meaning) = (self.copied_tenants(facts)?, self.training_in_target()?);
         let in_target = Vec::from_iter(tenants.iter().map(|it| self.request.tenant_in_target(it)));
         Ok(Box::new(move || {
             let states = quantizers::recorded_training_states(&folder, &name, &tenants)?;
             let states = in_target.iter().cloned().zip(states.into_values());
-            Ok(meaning.part_of_source_training_that_applies(Training::of(states.collect())))
+            Ok(meaning.applicable_training(Training::of(states.collect())))
         }))
     }
 
@@ -42,7 +42,7 @@ impl CollectionCopy<'_> {
 
     /// Wraps the sink of the objects pass, so that it has the server train the target's vector compression once a
     /// tenant has enough objects.
-    pub(super) fn training<K: Sink>(
+    pub(super) fn wrap_training_sink<K: Sink>(
         &self,
         sink: K,
         job: &Job,
@@ -56,7 +56,7 @@ impl CollectionCopy<'_> {
             self.source_training(facts)?,
         );
         self.target
-            .wrap_sink_to_train_and_activate_tenants(sink, job, made, source, &totals)
+            .wrap_first_pass_sink(sink, job, made, source, &totals)
     }
 
     /// Trains the vector compression in those of these tenants of a standby in which the source has trained it. They
@@ -75,7 +75,7 @@ impl CollectionCopy<'_> {
         let states: BTreeMap<Tenant, Option<bool>> = states.await?;
         let source = self
             .training_in_target()?
-            .part_of_source_training_that_applies(Training::of(states));
+            .applicable_training(Training::of(states));
         let outcome =
             trainer.train_tenants_that_are_due(&source, Some(&tenants), FillProgress::Earlier);
         for note in Box::pin(outcome).await?.notes {

@@ -19,7 +19,10 @@ use crate::model::{CollectionName, Definition};
 use crate::weaviate::Client;
 
 /// Returns what the unfinished job has recorded about the source and the target of each request.
-pub(super) fn known(earlier: &Earlier, requests: &[CopyOptions]) -> Result<Vec<RecordedEnds>> {
+pub(super) fn recorded_ends(
+    earlier: &Earlier,
+    requests: &[CopyOptions],
+) -> Result<Vec<RecordedEnds>> {
     let mut definitions = match earlier.folder.definition()?.filter(|_| earlier.continues()) {
         Some(text) => decode_definitions(text, &earlier.state.spec.identity)?.into_iter(),
         None => Vec::new().into_iter(),
@@ -38,7 +41,7 @@ pub(super) fn known(earlier: &Earlier, requests: &[CopyOptions]) -> Result<Vec<R
 impl CopyOperation<'_> {
     /// Checks that one source is still the collection of the unfinished job, and undoes the job's temporary changes in
     /// it, such as blocked writes and activated tenants.
-    pub(super) async fn recognise_one_source(
+    pub(super) async fn check_resumed_source(
         &self,
         member: Member,
         request: &CopyOptions,
@@ -154,7 +157,7 @@ pub(super) async fn check_in_dry_run(
 
 /// Checks that each target is still the collection of the unfinished job, and returns whether that job continues or is
 /// replaced.
-pub(super) async fn recognise_targets(
+pub(super) async fn check_resumed_targets(
     session: &Session,
     group: &[CollectionPlan],
     earlier: &Earlier,

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::commands::copy::{CopyOptions, attempt};
+use crate::commands::copy::{CopyOptions, try_copy};
 use crate::commands::driver::Driver;
 use crate::commands::live::lookup;
 use crate::commands::request::{LeftOut, Work};
@@ -32,7 +32,7 @@ pub(in crate::commands) async fn copy_what_loads(
             request: &request,
             ..driver.clone()
         };
-        let error = match attempt(&driver, source, target, &all).await {
+        let error = match try_copy(&driver, source, target, &all).await {
             (Err(error), true) if is_divisible && all.len() > 1 && error.unloaded().is_some() => {
                 error
             }
@@ -73,10 +73,10 @@ async fn find_left_out(
                 .unloaded()
                 .is_some_and(|it| it.server == client.address() && it.collection == name.as_str());
             if is_first {
-                found = Some(part_for(request, first));
+                found = Some(left_out_part(request, first));
             } else if found.is_none() {
-                let error = unloaded_end(client, name, request).await;
-                found = error.map(|it| part_for(request, &it));
+                let error = unloaded_error(client, name, request).await;
+                found = error.map(|it| left_out_part(request, &it));
             }
         }
         match found {
@@ -115,7 +115,7 @@ async fn find_left_out(
 
 /// Returns the error if the server has not loaded the selected part of a collection. Any other error gives `None`,
 /// because the job will report it.
-async fn unloaded_end(
+async fn unloaded_error(
     client: &Client,
     name: &CollectionName,
     request: &CopyOptions,
@@ -130,7 +130,7 @@ async fn unloaded_end(
     error.unloaded().is_some().then_some(error)
 }
 
-fn part_for(request: &CopyOptions, error: &Error) -> LeftOut {
+fn left_out_part(request: &CopyOptions, error: &Error) -> LeftOut {
     let name = request.collection.as_str();
     let next = match request.sync {
         Some(_) => format!("until it is back, --exclude {name} spares each sync the wait"),

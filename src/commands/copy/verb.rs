@@ -47,11 +47,11 @@ impl Copy<'_> {
     async fn run_stage(&self, stage: Stage, job: &Job, facts: &mut CopyFacts) -> Result<()> {
         let mut group = self
             .receiver
-            .prepare_stage_and_list_its_collections(stage, job, &mut facts.members)
+            .prepare_stage_collections(stage, job, &mut facts.members)
             .await?;
         group.retain(|(_, facts)| !facts.is_source_deleted);
         match stage {
-            Stage::Create => create(group).await?,
+            Stage::Create => create_targets(group).await?,
             Stage::CheckStandbys => sync::check_standbys(&group).await?,
             Stage::Sync => {
                 sync::sync(&mut group).await?;
@@ -89,11 +89,11 @@ impl Copy<'_> {
     }
 
     /// Returns the outcome of each collection that the job has finished and handed over to the user.
-    fn judge(&self, job: &Job, facts: &CopyFacts) -> Result<Vec<Judged>> {
+    fn finished_outcomes(&self, job: &Job, facts: &CopyFacts) -> Result<Vec<Judged>> {
         let (mut finished, mut all) = (Vec::new(), Vec::new());
         for (member, facts) in self.receiver.members.iter().zip(&facts.members) {
             if facts.shared.is_released {
-                let judged = member.judge(job, facts)?;
+                let judged = member.collection_outcome(job, facts)?;
                 finished.push(FinishedTarget {
                     name: member.target.name.clone(),
                     verdict: judged.summary.verdict,
@@ -191,8 +191,8 @@ impl Verb for Copy<'_> {
         while let Err(error) = Box::pin(self.run_stage(stage, job, &mut facts)).await {
             let mut has_lost = false;
             for (member, facts) in self.receiver.members.iter().zip(&mut facts.members) {
-                if !facts.is_source_deleted && member.matched()?.is_deleted(&error).await {
-                    member.leave_deleted(facts).await?;
+                if !facts.is_source_deleted && member.pattern_source()?.is_deleted(&error).await {
+                    member.abandon_deleted_source(facts).await?;
                     has_lost = true;
                 }
             }
@@ -201,7 +201,7 @@ impl Verb for Copy<'_> {
             }
         }
         if matches!(stage, Stage::Release) && !self.is_sync() {
-            self.judge(job, &facts)?;
+            self.finished_outcomes(job, &facts)?;
         }
         Ok(facts)
     }
@@ -209,14 +209,14 @@ impl Verb for Copy<'_> {
     async fn ends(&self, pass: Pass, job: &Job, facts: &CopyFacts) -> Result<Ends> {
         let open = self
             .receiver
-            .prepare_pass_and_list_its_collections(pass, job, &facts.members)
+            .prepare_pass_collections(pass, job, &facts.members)
             .await?;
         if pass == Pass::Objects {
             let mut ends = Vec::new();
             for (member, facts) in &open {
                 let opened = member.object_ends(job, facts).await;
                 let (source, sink) = opened.map_err(|error| error.of_member(member.number))?;
-                let sink = member.training(sink, job, facts)?;
+                let sink = member.wrap_training_sink(sink, job, facts)?;
 
                 ends.push((member.number, (source, sink)));
             }
@@ -236,7 +236,7 @@ impl Verb for Copy<'_> {
     }
 
     fn summary(&self, job: &Job, facts: &CopyFacts) -> Result<Summary> {
-        let all = self.judge(job, facts)?;
+        let all = self.finished_outcomes(job, facts)?;
         let tally = Tally {
             accepted: all.iter().map(|it| it.summary.tally.accepted).sum(),
             rejected: all.iter().map(|it| it.summary.tally.rejected).sum(),
@@ -248,7 +248,7 @@ impl Verb for Copy<'_> {
     }
 }
 
-async fn create(mut group: Vec<Participant<'_>>) -> Result<()> {
+async fn create_targets(mut group: Vec<Participant<'_>>) -> Result<()> {
     for (member, facts) in &mut group {
         facts.shared.is_released = member.is_standby;
     }
@@ -259,7 +259,7 @@ async fn create(mut group: Vec<Participant<'_>>) -> Result<()> {
         recorded.map_err(|error| error.of_member(member.number))?;
         targets.push((
             &member.target,
-            member.request.in_target(&member.seen.chosen),
+            member.request.tenants_in_target(&member.seen.chosen),
         ));
     }
     let all = create_or_check_targets(targets).await?;
@@ -287,7 +287,7 @@ impl Supplier for CollectionCopy<'_> {
     }
 
     fn tenants_with_objects(&self, facts: &MemberFacts) -> Result<BTreeSet<Tenant>> {
-        Ok(self.request.in_target(&self.copied(facts)?))
+        Ok(self.request.tenants_in_target(&self.copied_tenants(facts)?))
     }
 
     fn merge_command(&self, tenant: &Tenant) -> String {
@@ -342,7 +342,7 @@ impl Supplier for CollectionCopy<'_> {
                     facts.distinct_ids = Some(self.count_distinct_ids(facts).await?);
                 }
                 Stage::CheckReplicas if self.target.has_replicas() => {
-                    self.spread_written(job, facts).await?;
+                    self.replicate_copied_objects(job, facts).await?;
                 }
                 Stage::MakeSearchable if !has_record => self.make_searchable(job, facts).await?,
                 Stage::Compare => {

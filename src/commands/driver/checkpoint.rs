@@ -78,10 +78,7 @@ pub(crate) fn set_checkpoint_encryption_key(
 /// Gives the checkpoint the protection that the request asks for its archives, as far as possible. The checkpoint
 /// becomes append-only if it lies at an append-only destination, and the user is warned if the archives are encrypted
 /// but the checkpoint is not.
-pub(crate) fn set_append_only_and_warn_if_unencrypted(
-    session: &Session,
-    request: &Request,
-) -> Result<()> {
+pub(crate) fn protect_checkpoint(session: &Session, request: &Request) -> Result<()> {
     let Some(checkpoint) = session.state.checkpoint() else {
         return Ok(());
     };
@@ -233,7 +230,7 @@ pub(crate) fn job_in_use_error(what: &str, holder: &Holder) -> Error {
 
 /// Replaces `error` by its real cause, if another process has taken the job over or the checkpoint's store is lost.
 /// Both show up as other errors, such as an interruption. Any other error is returned unchanged.
-pub(crate) fn replace_error_if_job_ownership_lost(session: &Session, error: Error) -> Error {
+pub(crate) fn explain_lost_ownership(session: &Session, error: Error) -> Error {
     // A process that was suspended may fail on its successor's changes before it notices the takeover, so the store is
     // asked.
     let is_stop = matches!(error.kind(), Kind::Interrupted | Kind::Exhausted);

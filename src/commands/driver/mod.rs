@@ -213,7 +213,7 @@ impl<'a> Driver<'a> {
                 }
                 _ => error,
             };
-            checkpoint::replace_error_if_job_ownership_lost(self.session, error)
+            checkpoint::explain_lost_ownership(self.session, error)
         })
     }
 
@@ -230,7 +230,7 @@ impl<'a> Driver<'a> {
         let Some(checkpoint) = session.state.checkpoint().filter(|_| !session.is_dry_run) else {
             return Ok(None);
         };
-        let log = checkpoint.log_of(&key.key());
+        let log = checkpoint.log_name(&key.key());
         if checkpoint.holds(&log) {
             return Ok(None);
         }
@@ -310,7 +310,7 @@ impl<'a> Driver<'a> {
             && let Some(outcome) =
                 Box::pin(operation.outcome_if_already_done(&plan, &finished)).await?
         {
-            return self.add_roles_and_users_to_target().await.map(|()| outcome);
+            return self.add_roles_and_users().await.map(|()| outcome);
         }
         if session.is_dry_run {
             Box::pin(operation.dry_run(&plan, earlier.as_ref())).await?;
@@ -343,7 +343,7 @@ impl<'a> Driver<'a> {
             (Err(error), Some(access)) => Err(access.explain(error)),
             (Err(error), None) => Err(error),
             // Most jobs have already added the roles and users before their first object.
-            (Ok(outcome), _) => self.add_roles_and_users_to_target().await.map(|()| outcome),
+            (Ok(outcome), _) => self.add_roles_and_users().await.map(|()| outcome),
         }
     }
 
@@ -375,7 +375,7 @@ impl<'a> Driver<'a> {
     }
 
     /// Adds the requested roles and users to the target server. Does nothing in a dry run.
-    async fn add_roles_and_users_to_target(&self) -> Result<()> {
+    async fn add_roles_and_users(&self) -> Result<()> {
         match self.access.filter(|_| !self.session.is_dry_run) {
             Some(access) => access.apply().await,
             None => Ok(()),
@@ -459,7 +459,7 @@ impl<'a> Driver<'a> {
         let runs = RESUME_COUNT.of(&folder.state()?)?.unwrap_or(0) + 1;
         let state = folder.update_state(|state| {
             RESUME_COUNT.set(state, &runs);
-            self.record_run_id_and_no_index_wait_flag(state);
+            self.record_command_notes(state);
         })?;
         Ok(ClaimedJob {
             folder,
@@ -489,7 +489,7 @@ impl<'a> Driver<'a> {
             .await?;
         let inherited = earlier
             .as_ref()
-            .map(inheritance::read_files_inherited_from_earlier_job)
+            .map(inheritance::read_inherited_files)
             .transpose()?;
         let discard = |earlier: Earlier| {
             for owed in earlier.folder.obligations()? {
@@ -497,8 +497,7 @@ impl<'a> Driver<'a> {
                     earlier.folder.discharge(&owed)?;
                 }
             }
-            operation
-                .delete_earlier_job(take_job_folder_out_of_arc(earlier.folder)?, &earlier.state)
+            operation.delete_earlier_job(unshare_job_folder(earlier.folder)?, &earlier.state)
         };
         // What the new job inherits must be recorded in one of the two jobs at all times, so a job with such records is
         // deleted only after the new one exists. Any other job is deleted first, because its files may fill the disk.
@@ -548,7 +547,7 @@ impl<'a> Driver<'a> {
 
     /// Records in a job's state which run the job belongs to, and whether the current command has
     /// `--no-wait-for-index`.
-    fn record_run_id_and_no_index_wait_flag(&self, state: &mut State) {
+    fn record_command_notes(&self, state: &mut State) {
         SKIPS_INDEX_WAIT.remove(state);
         if self.request.limits.skips_index_wait && self.request.work.may_skip_index_wait() {
             SKIPS_INDEX_WAIT.set(state, &true);
@@ -590,7 +589,7 @@ impl NewJob<'_> {
         let note = |state: &mut State| {
             state.reached.clone_from(&session.reached);
             LOCAL_START_TIME.set(state, &jiff::Timestamp::now().as_millisecond());
-            self.driver.record_run_id_and_no_index_wait_flag(state);
+            self.driver.record_command_notes(state);
             if let Some(partition) = &self.driver.request.partition {
                 RUN_ID.set(state, &partition.run_id);
                 SHARES.set(state, &partition.count);
@@ -633,7 +632,7 @@ pub(crate) fn starting_over_message(job: &State) -> String {
 
 /// Takes a job's folder out of its `Arc`, so that the job can be deleted. Fails if another part of this process still
 /// uses the folder.
-pub(super) fn take_job_folder_out_of_arc(folder: Arc<JobFolder>) -> Result<JobFolder> {
+pub(super) fn unshare_job_folder(folder: Arc<JobFolder>) -> Result<JobFolder> {
     Arc::try_unwrap(folder)
         .map_err(|folder| Error::new(Kind::Locked, format!("job {} is still in use", folder.id())))
 }

@@ -34,7 +34,7 @@ const PARTITIONED_FOLDER: &str = "partitioned";
 
 /// The name of the checkpoint log that holds the whole partitioned job with this `--run-id`, as opposed to the logs of
 /// its shares.
-pub(crate) fn log_name_of_whole_partitioned_job(run_id: &str) -> String {
+pub(crate) fn whole_job_log_name(run_id: &str) -> String {
     format!("{PARTITIONED_FOLDER}/{run_id}/whole")
 }
 
@@ -43,7 +43,7 @@ pub(crate) fn list_logs_of_partitioned_jobs(checkpoint: &Checkpoint) -> Result<V
     let listed = checkpoint.storage().list(PARTITIONED_FOLDER)?;
     Ok(listed
         .iter()
-        .map(|(name, _)| log_name_of_whole_partitioned_job(name))
+        .map(|(name, _)| whole_job_log_name(name))
         .collect())
 }
 
@@ -123,7 +123,7 @@ impl<'a> PartitionedJobShares<'a> {
 
     /// Takes a snapshot of the whole job, from which each share starts. It omits the archive's working files that only
     /// the end of the job reads. The log of the whole job must be in focus.
-    pub fn snapshot_job_as_seed_for_shares(&self) -> Seed {
+    pub fn snapshot_for_shares(&self) -> Seed {
         let skipped = Workspace::lists_for_the_end().map(|name| format!("archive/{name}"));
         self.checkpoint.seed(&skipped)
     }
@@ -154,7 +154,7 @@ impl<'a> PartitionedJobShares<'a> {
 
     /// Adds the batches, notes and witnesses of all shares to the whole job, whose log must be in focus and held by
     /// this process. Fails if a share is not finished. Safe to repeat.
-    pub fn merge_share_results_into_whole_job(&self, session: &Session) -> Result<()> {
+    pub fn merge_share_results(&self, session: &Session) -> Result<()> {
         let folder = session.state.open_job(&self.job)?;
         let before = folder.state()?;
         if JOINED.is_in(&before) {
@@ -171,14 +171,14 @@ impl<'a> PartitionedJobShares<'a> {
             let share = self
                 .read_share_record(index)?
                 .filter(|it| SHARE_DONE.is_in(&it.state));
-            let share = share.ok_or_else(|| self.done_share_missing_from_log_error(index))?;
+            let share = share.ok_or_else(|| self.missing_share_error(index))?;
             let part = PartOfPartitionedJob::from_job_state(&share.state)?;
             let count = self.count;
             let is_in_share =
                 |lane: &Lane| PartOfPartitionedJob::Share { index, count }.owns_lane(lane.id);
             if !matches!(part, Some(PartOfPartitionedJob::Share { index: own, .. }) if own == index)
             {
-                return Err(self.done_share_missing_from_log_error(index));
+                return Err(self.missing_share_error(index));
             }
             if job.open_lanes().any(is_in_share) {
                 job = share.add_to(&folder, &mut *store, job)?;
@@ -196,7 +196,7 @@ impl<'a> PartitionedJobShares<'a> {
             }
         }
         if let Some(lane) = job.open_lanes().next() {
-            return Err(self.done_share_missing_from_log_error(lane.id % self.count));
+            return Err(self.missing_share_error(lane.id % self.count));
         }
         for (name, all) in names.iter().zip(witnesses).filter(|it| !it.1.is_empty()) {
             let mut marks = IdentityMarks::read(&folder, &before, name)?;
@@ -214,7 +214,7 @@ impl<'a> PartitionedJobShares<'a> {
 
     /// The error for a share that is marked as done, although its log at the checkpoint does not hold the finished
     /// share.
-    fn done_share_missing_from_log_error(&self, index: u32) -> Error {
+    fn missing_share_error(&self, index: u32) -> Error {
         let storage = self.checkpoint.storage();
         let log = self.checkpoint_log_name_of_share(index);
         let message = format!(
@@ -243,11 +243,7 @@ impl<'a> PartitionedJobShares<'a> {
 
     /// Takes over the shares that have begun and are not done, which stops their processes, and undoes their temporary
     /// changes on the server. Afterwards the log of the whole job is in focus again.
-    pub async fn stop_unfinished_shares_and_undo_changes(
-        &self,
-        session: &Session,
-        server: &Server,
-    ) -> Result<()> {
+    pub async fn cancel_unfinished_shares(&self, session: &Session, server: &Server) -> Result<()> {
         let begun = self.list_share_numbers_in_folder("", "share-")?;
         let checkpoint = self.checkpoint;
         for index in self
@@ -274,7 +270,7 @@ impl<'a> PartitionedJobShares<'a> {
                 .await?;
             }
         }
-        checkpoint.focus(&log_name_of_whole_partitioned_job(&self.run_id))
+        checkpoint.focus(&whole_job_log_name(&self.run_id))
     }
 }
 

@@ -227,7 +227,7 @@ impl<'a> Chooser<'a> {
             .into_iter()
             .map(|it| it.1)
             .partition(|it| matches!(it.absence, Some(Absence::Deleted { .. })));
-        present.retain(|it| it.absence.is_none() && !choice.has_name_moved_to_other_collection(it));
+        present.retain(|it| it.absence.is_none() && !choice.has_name_moved(it));
         let left_out = format!("not in {}", describe(run));
         chosen
             .warnings

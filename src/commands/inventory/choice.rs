@@ -179,8 +179,7 @@ impl Chooser<'_> {
             for (name, chosen) in choice.selected_collections(&self.selector) {
                 if chosen.archives.is_empty() {
                     unsaved.push(chosen);
-                } else if !(self.selector.all && choice.has_name_moved_to_other_collection(chosen))
-                {
+                } else if !(self.selector.all && choice.has_name_moved(chosen)) {
                     if self.replacement([name].into_iter()).is_none() {
                         self.stock.check_readable(self.holdings, chosen)?;
                     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::catalog::{
-    self, Absence, Choice, CollectionChoice, is_over_an_hour_in_future, runs_not_superseded,
+    self, Absence, Choice, CollectionChoice, is_far_in_future, runs_not_superseded,
 };
 use crate::commands::inventory::archived::Archived;
 use crate::commands::inventory::listing::no_archives_error;
@@ -121,7 +121,7 @@ pub(crate) fn check_collections(
     let (mut all, mut files) = (BTreeMap::new(), BTreeSet::new());
     for choice in &choices {
         let mut selected = choice.selected_collections(&selector);
-        selected.retain(|it| !(selector.all && choice.has_name_moved_to_other_collection(it.1)));
+        selected.retain(|it| !(selector.all && choice.has_name_moved(it.1)));
         for (name, chosen) in &selected {
             stock.check_readable(holdings, chosen)?;
             let archives = choice.archives_by_name_or_alias(name).into_iter();
@@ -149,7 +149,7 @@ pub(crate) fn check_collections(
             group.warn_of_sources(session);
         }
     }
-    let mut losses = Vec::from_iter(holdings.losses.losses_whose_archives_prune_must_keep());
+    let mut losses = Vec::from_iter(holdings.losses.losses_protected_from_prune());
     losses.dedup_by_key(|it| it.before);
     for shrinkage in losses.into_iter().map(|it| Shrinkage::of(holdings, it)) {
         if files.contains(&shrinkage.later.file) {
@@ -170,7 +170,7 @@ pub(crate) fn check_collections(
 
 pub(in crate::commands) fn is_recent(start: Timestamp, max_age: Duration, now: Timestamp) -> bool {
     let age = now.duration_since(start);
-    !is_over_an_hour_in_future(start, now) && (age.is_negative() || age.unsigned_abs() <= max_age)
+    !is_far_in_future(start, now) && (age.is_negative() || age.unsigned_abs() <= max_age)
 }
 
 /// Decides for each of the `selected` collections whether its last archive is at most `max_age` old, and whether a run

@@ -137,7 +137,7 @@ impl Listing {
             .archives
             .sort_by_cached_key(|Archived { entry, .. }| {
                 let as_full = match catalog::is_differential_archive_name(&entry.file) {
-                    true => catalog::swap_full_and_diff_in_name(&entry.file),
+                    true => catalog::swap_full_and_diff(&entry.file),
                     false => entry.file.clone(),
                 };
                 (entry.collection.clone(), entry.timestamp, as_full)

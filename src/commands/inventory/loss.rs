@@ -35,8 +35,8 @@ impl Shrinkage {
     pub(in crate::commands) fn of(holdings: &Holdings, loss: OpenLoss) -> Self {
         let [before, after] = [loss.before, loss.proof].map(|at| holdings.point_size(at));
         Shrinkage {
-            later: holdings.entry_with_restore_point_object_count(loss.proof),
-            earlier: holdings.entry_with_restore_point_object_count(loss.before),
+            later: holdings.restore_point_entry(loss.proof),
+            earlier: holdings.restore_point_entry(loss.before),
             halving: before.halving(&after).unwrap_or(Halving {
                 noun: "object",
                 before: before.at_least,
@@ -82,7 +82,7 @@ pub(super) fn warn_of_earlier_losses(
     holdings: &Holdings,
     taken: usize,
 ) {
-    for loss in holdings.losses.main_unaccepted_losses_up_to_archive(taken) {
+    for loss in holdings.losses.main_losses_until(taken) {
         let shrinkage = Shrinkage::before(holdings, loss, taken);
         let flag = Flag::use_archive(&storage.path(&shrinkage.earlier.file));
         session.warn(&format!(
@@ -184,11 +184,11 @@ pub(crate) fn accept_losses(
     let choices = catalog::choose_archives_for_each_server(holdings);
     for file in &files {
         let named = catalog::find_archive_named_by_user(holdings, file)?;
-        let mut places = holdings.losses.archives_to_mark_when_accepting_loss(named);
+        let mut places = holdings.losses.archives_to_mark_accepted(named);
         places.extend(
             holdings
                 .losses_in_read_tenants
-                .archives_to_mark_when_accepting_loss(named),
+                .archives_to_mark_accepted(named),
         );
         places.extend(
             choices

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::archive::encryption::Recipients;
-use crate::catalog::{is_differential_archive_name, swap_full_and_diff_in_name};
+use crate::catalog::{is_differential_archive_name, swap_full_and_diff};
 use crate::commands::inventory::archived::Archived;
 use crate::commands::inventory::listing::Outlines;
 use crate::error::Error;
@@ -64,7 +64,7 @@ pub(super) fn needed_bases<'a>(
         .map(|it| &it.0)
         .filter(|it| is_differential_archive_name(it));
     let guessed = unreadable.filter_map(|file| {
-        let mut before = outlines.range(..=swap_full_and_diff_in_name(file));
+        let mut before = outlines.range(..=swap_full_and_diff(file));
         Some((before.rfind(|it| it.1.features.is_base())?.0, file))
     });
     let all = guessed.chain(known);

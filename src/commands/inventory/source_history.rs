@@ -5,9 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::catalog::{
-    ArchivesBySource, Entry, Group, accepted_loss_file_name, is_over_an_hour_in_future,
-};
+use crate::catalog::{ArchivesBySource, Entry, Group, accepted_loss_file_name, is_far_in_future};
 use crate::commands::inventory::accept_command;
 use crate::commands::inventory::listing::Listing;
 use crate::commands::inventory::protected::Reasons;
@@ -45,7 +43,7 @@ impl<'a> GroupHistory<'a> {
             groups.entry(entry(at).group()).or_default().push(at);
         }
         let history = |places: Vec<usize>| {
-            let is_misdated = |at: &usize| is_over_an_hour_in_future(entry(*at).timestamp, now);
+            let is_misdated = |at: &usize| is_far_in_future(entry(*at).timestamp, now);
             let (misdated, dated): (Vec<usize>, Vec<usize>) =
                 places.into_iter().partition(is_misdated);
             let with_traits = dated.iter().map(|&at| {

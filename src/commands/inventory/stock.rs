@@ -306,7 +306,7 @@ impl Stock {
                 .into_iter()
                 .map(|at| (file(at), why.to_owned())),
         );
-        let losses = holdings.losses.losses_whose_archives_prune_must_keep();
+        let losses = holdings.losses.losses_protected_from_prune();
         for loss in &losses {
             let why = format!("it shows the loss since `{}`", file(loss.before));
             needed.insert(file(loss.proof), why);

@@ -177,7 +177,7 @@ impl<'a> Chooser<'a> {
         }
         let error = match obstacle {
             Obstacle::Shrunk { intact, chosen } => {
-                let losses = holdings.losses.main_unaccepted_losses_up_to_archive(chosen);
+                let losses = holdings.losses.main_losses_until(chosen);
                 let loss = losses
                     .iter()
                     .find(|it| it.before == intact)

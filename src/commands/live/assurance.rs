@@ -170,9 +170,7 @@ impl<'a> ReadCompletenessCheck<'a> {
         let policy = self.policy.apart();
         if let Some(presence) = self.presence {
             return policy
-                .run("count objects", || {
-                    presence.count_objects_or_none_per_tenant(&self.tenants)
-                })
+                .run("count objects", || presence.counts_if_active(&self.tenants))
                 .await;
         }
         let counts = ServerHandle::new(&policy, self.client).counts_of(self.name, &self.tenants);
@@ -313,7 +311,7 @@ impl<'a> StaleReplicaCheck<'a> {
 
     /// Prepares the check for one read, by taking the server's time and the object counts where they are needed. Call
     /// this before each read of all tenants.
-    pub async fn take_time_and_counts_before_read(&mut self) -> Result<()> {
+    pub async fn prepare_for_read(&mut self) -> Result<()> {
         let ReadCompletenessCheck {
             policy,
             client,
@@ -361,9 +359,7 @@ impl<'a> StaleReplicaCheck<'a> {
 
     /// Judges the read that has just ended. Returns `Break` with how certain it is that the read saw every object, or
     /// `Continue` if the caller must read again, after any wait for a stale replica.
-    pub async fn accept_read_or_ask_for_another(
-        &mut self,
-    ) -> Result<ControlFlow<Option<Assurance>>> {
+    pub async fn accept_or_repeat_read(&mut self) -> Result<ControlFlow<Option<Assurance>>> {
         let client = self.counts.client;
         let name = self.counts.name;
         match self.counts.judge_whether_read_is_complete().await? {
@@ -563,7 +559,7 @@ impl AssuranceRecord<'_> {
 
 /// Lists the ids of `source` again and again until no replica is seen to be stale. The listing also makes the server
 /// repair the replicas. Does nothing if replicas are not compared, or if every read has the ids of all replicas anyway.
-pub(crate) async fn list_ids_until_no_replica_is_stale(
+pub(crate) async fn list_until_replicas_agree(
     session: &Session,
     client: &Client,
     name: &CollectionName,
@@ -579,9 +575,9 @@ pub(crate) async fn list_ids_until_no_replica_is_stale(
     let waiting = session.context().policy.apart();
     let mut check = StaleReplicaCheck::new(session, &waiting, client, name, tenants);
     loop {
-        check.take_time_and_counts_before_read().await?;
+        check.prepare_for_read().await?;
         reconcile::count(&policy, source, 0).await?;
-        if check.accept_read_or_ask_for_another().await?.is_break() {
+        if check.accept_or_repeat_read().await?.is_break() {
             return Ok(());
         }
     }

@@ -50,7 +50,7 @@ pub(crate) async fn connect_and_check_version(
 /// until the server is ready.
 async fn make_first_contact(session: &Session, client: &Client) -> Result<Meta> {
     let is_awaited = session.policy.wait_for_server.is_some();
-    let policy = session.retry_policy_for_first_server_contact();
+    let policy = session.first_contact_policy();
     let meeting = policy.run("reach the server", async || {
         let meta = client.meta().await?;
         if is_awaited {
@@ -61,17 +61,14 @@ async fn make_first_contact(session: &Session, client: &Client) -> Result<Meta> 
     let met = with_first_contact_timeout(session, client, meeting).await;
     session.policy.progress.begin();
     client.repeat_limited_requests(session.context().policy);
-    met.map_err(|error| {
-        match (
-            error.kind(),
-            session.short_timeout_for_first_server_contact(),
-        ) {
+    met.map_err(
+        |error| match (error.kind(), session.first_contact_timeout()) {
             (Kind::Exhausted, Some(_)) => error.with_hint(
                 "start the server or check --url; --wait-for-server 5m waits until it is up",
             ),
             _ => error,
-        }
-    })
+        },
+    )
 }
 
 /// Runs `contact`, a first request to a server, under the short time limit of commands that change nothing: for them, a
@@ -81,7 +78,7 @@ async fn with_first_contact_timeout<T>(
     client: &Client,
     contact: impl Future<Output = Result<T>>,
 ) -> Result<T> {
-    let Some(look) = session.short_timeout_for_first_server_contact() else {
+    let Some(look) = session.first_contact_timeout() else {
         return contact.await;
     };
     // The last try may start just before the time is up.
@@ -102,14 +99,13 @@ async fn with_first_contact_timeout<T>(
 /// Checks and returns the server's version like [`connect_and_check_version`], and also connects to gRPC, for commands
 /// that move objects. If gRPC fails, warns and uses REST, unless `--transport` demands gRPC.
 pub(crate) async fn connect_rest_and_grpc(session: &Session, client: &Client) -> Result<String> {
-    let (version, ()) =
-        connect_grpc_while_running_rest_work(session, client, async { Ok(()) }).await?;
+    let (version, ()) = connect_grpc_during(session, client, async { Ok(()) }).await?;
     Ok(version)
 }
 
 /// Checks the server's version, then connects to gRPC while `work` runs over REST. Returns the version and the result
 /// of `work`.
-pub(crate) async fn connect_grpc_while_running_rest_work<T>(
+pub(crate) async fn connect_grpc_during<T>(
     session: &Session,
     client: &Client,
     work: impl Future<Output = Result<T>>,
@@ -123,7 +119,7 @@ pub(crate) async fn connect_grpc_while_running_rest_work<T>(
 /// Connects the client to the server's gRPC port. If that fails or the server is too old, the client uses REST, unless
 /// `--transport` demands gRPC.
 async fn connect_grpc_or_use_rest(session: &Session, client: &Client, meta: &Meta) -> Result<()> {
-    let policy = session.retry_policy_for_first_server_contact();
+    let policy = session.first_contact_policy();
     if !Capability::CurrentApi.is_in(meta.version_numbers()) {
         return use_rest_for_old_server(client, meta);
     }
@@ -180,13 +176,12 @@ pub(crate) async fn check_grpc_is_same_server(
     name: &CollectionName,
     tenant: &Tenant,
 ) -> Result<()> {
-    check_grpc_is_same_server_among_tenants(session, client, name, std::slice::from_ref(tenant))
-        .await
+    check_grpc_among_tenants(session, client, name, std::slice::from_ref(tenant)).await
 }
 
 /// Checks that gRPC leads to the same server as REST, by reading over both from the first of `tenants` that is still
 /// active. If the check fails, warns and uses REST, unless `--transport` demands gRPC.
-pub(crate) async fn check_grpc_is_same_server_among_tenants(
+pub(crate) async fn check_grpc_among_tenants(
     session: &Session,
     client: &Client,
     name: &CollectionName,
@@ -381,7 +376,7 @@ pub(crate) async fn wait_for_shard_names(
         };
         match look.await {
             Ok(seen) => {
-                replicas::warn_of_missing_or_slow_replicas(session, client);
+                replicas::warn_of_replica_problems(session, client);
                 return Ok(seen);
             }
             Err(error) => {
@@ -536,7 +531,7 @@ pub(crate) fn sort_by_path<T>(all: &mut [T], path: fn(&T) -> &PathBuf) -> Result
 
 /// Fails if a job is to cover all tenants of a collection, because `chosen` is empty, and the API key may not see all
 /// of them.
-pub(crate) async fn check_api_key_sees_all_tenants(
+pub(crate) async fn check_all_tenants_visible(
     session: &Session,
     client: &Client,
     name: &CollectionName,

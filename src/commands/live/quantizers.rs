@@ -146,7 +146,7 @@ impl TrainingRecord {
         loop {
             let part = part_name(name, parts.len());
             let read = || TRAINED_QUANTIZERS.in_folder(folder, &part).read();
-            let part = folder.parsed(&JobFolder::file_about(TOPIC, &part), read)?;
+            let part = folder.parsed(&JobFolder::collection_file_name(TOPIC, &part), read)?;
             if part.is_none() {
                 return Ok(TrainingRecord(parts));
             }

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::commands::live::tenants::undo;
 use crate::commands::receiver::stage::{Stage, TargetFacts};
-use crate::commands::receiver::target::creation::PreparedCollection;
+use crate::commands::receiver::target_setup::creation::PreparedCollection;
 use crate::commands::receiver::{Target, TargetRules};
 use crate::commands::session::{
     Running, Session, is_missing_permission_error, is_permanent_refusal,
@@ -155,17 +155,13 @@ impl<'a, M: Supplier> Receiver<'a, M> {
 
     /// Looks up the inactive tenants that the job must activate for a while, in its targets and in the collections that
     /// the targets refer to.
-    async fn look_up_inactive_tenants_job_needs(
-        &self,
-        job: &Job,
-        facts: &[M::Facts],
-    ) -> Result<()> {
+    async fn look_up_needed_tenants(&self, job: &Job, facts: &[M::Facts]) -> Result<()> {
         let mut known = BTreeSet::from_iter(self.targets().map(|it| &it.name));
         for (member, facts) in self.members.iter().zip(facts) {
             let target = member.target();
             if facts.creation_result().is_ok()
                 && !target.is_set_aside_after_failure(job)
-                && target.may_need_to_activate_existing_tenants()?
+                && target.may_borrow_tenants()?
             {
                 let found = target
                     .inactive
@@ -187,13 +183,13 @@ impl<'a, M: Supplier> Receiver<'a, M> {
 
     /// Prepares a pass by looking up inactive tenants and the server's uptime. Returns the collections that take part
     /// in the pass, each with its facts.
-    pub async fn prepare_pass_and_list_its_collections<'s>(
+    pub async fn prepare_pass_collections<'s>(
         &'s self,
         pass: Pass,
         job: &Job,
         facts: &'s [M::Facts],
     ) -> Result<Vec<(&'s M, &'s M::Facts)>> {
-        Box::pin(self.look_up_inactive_tenants_job_needs(job, facts)).await?;
+        Box::pin(self.look_up_needed_tenants(job, facts)).await?;
         let mut open = self.collections_still_being_written(job, facts);
         for (member, _) in &open {
             member.target().remember_server_uptime().await?;
@@ -208,14 +204,14 @@ impl<'a, M: Supplier> Receiver<'a, M> {
 
     /// Prepares a stage, for which inactive tenants may have to be looked up. Returns the collections that have not
     /// failed and still need the stage, each with its facts.
-    pub async fn prepare_stage_and_list_its_collections<'s>(
+    pub async fn prepare_stage_collections<'s>(
         &'s self,
         stage: Stage,
         job: &Job,
         facts: &'s mut [M::Facts],
     ) -> Result<Vec<(&'s M, &'s mut M::Facts)>> {
         if stage > Stage::Create && !self.knows_tenants.load(Ordering::Relaxed) {
-            Box::pin(self.look_up_inactive_tenants_job_needs(job, facts)).await?;
+            Box::pin(self.look_up_needed_tenants(job, facts)).await?;
         }
         let mut due = Vec::from_iter(self.members.iter().zip(facts));
         due.retain(|(it, facts)| {
@@ -267,7 +263,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
             Stage::CreateTenants => {
                 let tenants = member.tenants_to_create(facts)?;
                 target
-                    .create_tenants_or_defer_inactive_ones(facts.creation_result()?, tenants)
+                    .create_or_defer_tenants(facts.creation_result()?, tenants)
                     .await?;
             }
             Stage::Verify => {
@@ -379,17 +375,15 @@ impl<'a, M: Supplier> Receiver<'a, M> {
 
     /// Cleans up after a failed attempt, and returns the error to report. If some collections are finished, the error
     /// says which are complete and how to resume the others. A job that was refused and has changed nothing is deleted.
-    pub async fn clean_up_and_explain_failed_attempt(self, error: Error) -> Error {
+    pub async fn close_failed_attempt(self, error: Error) -> Error {
         self.clean_up_after_failure(&error).await;
         let finished = std::mem::take(&mut *self.finished.lock());
         let all = self.members.len();
         if finished.is_empty() {
             drop(self.members);
-            return self.session.delete_job_if_refused_before_any_change(
-                self.folder,
-                error,
-                |folder, _| folder.remove(),
-            );
+            return self
+                .session
+                .discard_refused_job(self.folder, error, |folder, _| folder.remove());
         }
         // A job that is done cannot be resumed.
         let Some(state) = self.folder.state().ok().filter(|it| !it.is_done) else {

@@ -14,7 +14,7 @@ mod plan;
 mod progress;
 mod schema;
 mod stage;
-mod target;
+mod target_setup;
 mod writing;
 
 use std::collections::BTreeSet;
@@ -36,8 +36,8 @@ pub(super) use conflicts::content_hashes::{ContentHasher, Contents, HashedConten
 pub(super) use conflicts::lookup::TargetObjectReader;
 pub(super) use conflicts::policy::STAYS_DELETED;
 pub(super) use conflicts::{
-    ConflictSink, MergeOutcomeCounts, OTHER_WRITERS_PLAN_LINE, conflict_error,
-    path_of_keys_found_in_target, path_of_update_times_read_by_replace,
+    ConflictSink, MergeOutcomeCounts, OTHER_WRITERS_PLAN_LINE, conflict_error, seen_keys_path,
+    surveyed_times_path,
 };
 pub(super) use group::{
     FinishedTarget, Receiver, Supplier, create_or_check_targets, join_collection_names_for_display,
@@ -46,8 +46,8 @@ pub(super) use indexes::searchable::IndexStageJob;
 pub(super) use indexes::state::IndexingState;
 pub(super) use indexes::training::QuantizerLikenessToSource;
 pub(super) use plan::checks::{
-    check_reference_properties_of_targets, error_if_fewer_nodes_than_replicas,
-    find_reference_property_server_refuses, plan_tenant_activation_for_all_targets,
+    check_reference_properties_of_targets, find_node_shortage,
+    find_reference_property_server_refuses, plan_all_tenant_activations,
     refuse_unconfirmed_vectorization, vectorization_cost_question,
 };
 pub(super) use plan::curl_command::curl_put_command;
@@ -56,7 +56,7 @@ pub(super) use plan::missing_modules::{
     find_missing_modules, non_vectorizer_modules, patch_removing_module_settings,
 };
 pub(super) use plan::server_compatibility::{
-    adapt_schema_to_server_version, warning_that_blob_hashes_stay_empty,
+    adapt_schema_to_server_version, empty_blob_hashes_warning,
 };
 pub(super) use plan::time_to_live::TimeToLiveRule;
 pub(super) use schema::computed_vectors::{
@@ -70,18 +70,17 @@ pub(super) use schema::reshape::WantedSchema;
 pub(super) use schema::validation::{check_all_distance_metrics, check_handwritten_schema};
 pub(super) use schema::vectorizer::{inherit_vectorizer_settings, is_ref2vec_module};
 pub(super) use stage::{CommonTargetFacts, Stage, TargetFacts};
-pub(super) use target::created_collection::CreatedCollection;
-pub(super) use target::creation::PreparedCollection;
-pub(super) use target::finished_target::{
-    are_targets_as_finished_job_left_them, report_job_already_done,
+pub(super) use target_setup::created_collection::CreatedCollection;
+pub(super) use target_setup::creation::PreparedCollection;
+pub(super) use target_setup::finished_target::{
+    are_finished_targets_unchanged, report_job_already_done,
 };
-pub(super) use target::life_cycle::{
-    are_all_written_targets_gone, cancel_restore_or_copy, check_cancel_is_safe,
-    delete_targets_on_restart_and_check_writable, questions_before_restart,
-    refuse_earlier_job_if_targets_in_use, state_initializer_for_new_job,
-    undo_earlier_nudges_and_activations,
+pub(super) use target_setup::life_cycle::{
+    are_all_written_targets_gone, cancel_restore_or_copy, check_cancel_is_safe, check_writable,
+    delete_restarted_targets, questions_before_restart, refuse_targets_in_use,
+    state_initializer_for_new_job, undo_earlier_nudges_and_activations,
 };
-pub(super) use target::tenants::{
+pub(super) use target_setup::tenants::{
     SkippedAliases, refuse_collection_named_like_alias, version_supports_aliases,
 };
 pub(super) use writing::dangling_references::{DanglingReferenceFinder, dangling_references_note};
@@ -165,13 +164,13 @@ impl Caution {
 
     /// True if the caution describes an effect that the user has asked for: converted or dropped data, or vectors that
     /// are computed.
-    fn is_about_effect_user_asked_for(&self) -> bool {
+    fn is_requested_effect(&self) -> bool {
         [Caution::CONVERTED, Caution::DROPPED, Caution::COMPUTED].contains(&self.topic)
     }
 
     /// Adds the caution as a line to the plan that the user sees.
     pub fn add_to_plan(&self, plan: &mut Plan) {
-        if self.is_about_effect_user_asked_for() {
+        if self.is_requested_effect() {
             plan.field(self.topic, &self.text);
         } else {
             plan.words(self.topic, &self.text);
@@ -181,7 +180,7 @@ impl Caution {
     /// Reports the caution as a warning. An effect that the user has asked for is only a note, which a dry run leaves
     /// out.
     pub fn emit_warning_or_note(&self, session: &Session) {
-        if !self.is_about_effect_user_asked_for() {
+        if !self.is_requested_effect() {
             session.warn(&self.text);
         } else if !session.is_dry_run {
             session.reporter.event(&Event::Note(&self.text));

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::commands::compare::verify::stage::Verification;
-use crate::commands::receiver::target::creation::PreparedCollection;
+use crate::commands::receiver::target_setup::creation::PreparedCollection;
 use crate::commands::session::facts::require_stage_result;
 use crate::count::some_of;
 use crate::engine;
@@ -145,11 +145,7 @@ impl CommonTargetFacts {
 
     /// Returns the target's verdict as far as deleted tenants and, if `is_verified`, the result of `--verify` decide
     /// it. Adds a sentence for each finding to `notes`.
-    pub fn verdict_from_verify_and_deleted_tenants(
-        &self,
-        is_verified: bool,
-        notes: &mut Vec<String>,
-    ) -> Result<Verdict> {
+    pub fn content_verdict(&self, is_verified: bool, notes: &mut Vec<String>) -> Result<Verdict> {
         let mut verdict = Verdict::Complete;
         if !self.deleted_tenants.is_empty() {
             let names = Vec::from_iter(self.deleted_tenants.iter().map(Tenant::as_str));
@@ -166,7 +162,7 @@ impl CommonTargetFacts {
     }
 
     /// The digests that `--verify` has computed of the source and the target; `None` if there are none.
-    pub fn source_and_target_digests_from_verify(&self) -> Option<&[String; 2]> {
+    pub fn verified_digests(&self) -> Option<&[String; 2]> {
         self.verification.as_ref()?.digests.as_ref()
     }
 }

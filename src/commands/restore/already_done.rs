@@ -6,7 +6,7 @@ use crate::commands::compare::diff::{self, Comparison, RestoredPart};
 use crate::commands::compare::verify::stage;
 use crate::commands::inventory::read_marks;
 use crate::commands::listing::reconcile;
-use crate::commands::receiver::{are_targets_as_finished_job_left_them, report_job_already_done};
+use crate::commands::receiver::{are_finished_targets_unchanged, report_job_already_done};
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::missing_tenants::warn_of_missing_tenants;
 use crate::commands::session::{Outcome, Session, add_to_report, outcome_of_finished_job};
@@ -27,7 +27,7 @@ pub(super) async fn outcome_if_unchanged(
 ) -> Result<Option<Outcome>> {
     let (is_merge, different) = (state.spec.identity.merge, Verdict::Different.exit_code());
     if is_merge && state.exit_code == Some(different)
-        || !are_targets_as_finished_job_left_them(session, &super::targets(group), state).await?
+        || !are_finished_targets_unchanged(session, &super::targets(group), state).await?
     {
         return Ok(None);
     }
@@ -98,7 +98,7 @@ pub(super) async fn compare_finished_target(
         selection.left_out_properties.extend(
             target
                 .rules
-                .target_properties_job_does_not_write(&target.fitted.definition, found)?,
+                .target_only_properties(&target.fitted.definition, found)?,
         );
         if stage::WANTED.is_in(state) && found.has_tenants()? {
             // The job itself has compared the tenants that are inactive now.

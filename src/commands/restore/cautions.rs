@@ -14,9 +14,7 @@ impl ArchivePlan {
     pub(super) async fn add_cautions(&mut self, session: &Session) -> Result<()> {
         let mut lacking = Vec::new();
         self.target.cautions = self.find_cautions(session, &mut lacking).await?;
-        self.target
-            .add_cautions_for_data_lost_by_overwrite(session, lacking)
-            .await
+        self.target.add_overwrite_cautions(session, lacking).await
     }
 
     /// The cautions about this restore. Also adds to `lacking` each vector of the target that some archived objects
@@ -33,7 +31,7 @@ impl ArchivePlan {
         }
         let (precheck, there) = (self.precheck(session), self.target.schema_to_merge_into());
         let target = there.unwrap_or(&self.target.fitted.definition);
-        all.extend(rules.warning_that_ref2vec_vectors_are_lost(target)?);
+        all.extend(rules.lost_ref2vec_warning(target)?);
         all.extend(
             rules
                 .caution_about_new_timestamps(target)?

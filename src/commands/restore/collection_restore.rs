@@ -241,7 +241,7 @@ impl CollectionRestore<'_> {
         let target = &self.target;
         let to_activate = Some(TenantsToActivate {
             visitor,
-            ..target.inactive_tenants_for_reader_to_activate().await?
+            ..target.tenants_reader_must_activate().await?
         });
         let mut rejected = reconcile::read_rejected(&self.target.folder, self.number)?;
         let missing = self.target.objects_recorded_as_missing()?.count;
@@ -256,10 +256,9 @@ impl CollectionRestore<'_> {
         if !self.request.replace {
             selection
                 .left_out_properties
-                .extend(target.target_properties_job_does_not_write(facts.creation_result()?)?);
+                .extend(target.target_only_properties(facts.creation_result()?)?);
         }
-        let unread =
-            &target.inactive.inactive_tenants_job_does_not_fill() | &facts.shared.deleted_tenants;
+        let unread = &target.inactive.unfilled_inactive_tenants() | &facts.shared.deleted_tenants;
         if !unread.is_empty() {
             selection.tenants = Some(&self.tenants_with_objects(facts)? - &unread);
         }

@@ -101,9 +101,7 @@ pub(super) async fn count_dangling(
                 .await?;
             let part = page.only(|key| tenant.contains(&key.tenant));
             let (ours, theirs) = policy
-                .run("read objects", || {
-                    existing.hash_source_page_and_target_objects(&part)
-                })
+                .run("read objects", || existing.hash_both_sides(&part))
                 .await?;
             count += dangling
                 .objects_lacking_only_dangling_references(&ours, &theirs)

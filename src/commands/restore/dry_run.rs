@@ -38,9 +38,7 @@ pub(super) async fn dry_run(
     let objects = selected.unwrap_or_else(|| planned.expected_object_count());
     estimate::add_restore_estimate_to_plan(session, &mut plan, archive, selection, objects).await;
     session.show_plan(&plan);
-    decided?.map_or(Ok(()), |it| {
-        it.refuse_differences_if_on_conflict_fail(&planned.target)
-    })
+    decided?.map_or(Ok(()), |it| it.check_conflict_policy(&planned.target))
 }
 
 /// Refuses what the real run would refuse before its first write. Returns the counts of conflicts for a merge of
@@ -56,10 +54,7 @@ async fn run_checks(
     if earlier.is_some() || planned.survey.is_some() {
         return Ok(None);
     }
-    planned
-        .target
-        .check_target_is_new_or_mergeable(session, None)
-        .await?;
+    planned.target.check_new_or_mergeable(session, None).await?;
     if let Some(retry) = &planned.request.retry {
         let folder = session.state.open_job(&retry.job)?;
         identify_retry_target(session, identity, &folder, planned).await?;
@@ -76,7 +71,7 @@ async fn run_checks(
     target.check_schema_allows_merge(session, found)?;
     let unwritten = target
         .rules
-        .target_properties_job_does_not_write(&target.fitted.definition, found)?;
+        .target_only_properties(&target.fitted.definition, found)?;
     taken.selection.left_out_properties.extend(unwritten);
     if !planned.request.moves_objects(&planned.archive) {
         return Ok(None);

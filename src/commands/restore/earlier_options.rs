@@ -31,7 +31,7 @@ impl EarlierRestore {
             ..Identity::of(JobKind::Restore, "", "")
         };
         if let Some(checkpoint) = session.state.checkpoint() {
-            checkpoint.fetch(&checkpoint.log_of(&identity.key()))?;
+            checkpoint.fetch(&checkpoint.log_name(&identity.key()))?;
         }
         let mut jobs = session
             .state

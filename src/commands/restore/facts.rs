@@ -177,10 +177,7 @@ mod tests {
             facts.selected_part().err(),
             facts.creation_result().err(),
             facts.final_count().err(),
-            facts
-                .shared
-                .verdict_from_verify_and_deleted_tenants(true, &mut Vec::new())
-                .err(),
+            facts.shared.content_verdict(true, &mut Vec::new()).err(),
             facts.skipped_aliases().err(),
         ];
         for error in missing {

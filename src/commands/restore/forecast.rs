@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use crate::archive::Archive;
 use crate::commands::receiver::{
-    TargetPlan, adapt_schema_to_server_version, find_reference_property_server_refuses,
-    incompatible_error, warning_that_blob_hashes_stay_empty,
+    TargetPlan, adapt_schema_to_server_version, empty_blob_hashes_warning,
+    find_reference_property_server_refuses, incompatible_error,
 };
 use crate::commands::request::RestoreOptions;
 use crate::commands::restore::group::Group;
@@ -91,7 +91,7 @@ impl<'a> Forecaster<'a> {
             self.forecast
                 .costs
                 .extend(possible_cost(&planned)?.map(named));
-            let omitted = warning_that_blob_hashes_stay_empty(&planned.target.fitted.definition)?;
+            let omitted = empty_blob_hashes_warning(&planned.target.fitted.definition)?;
             self.forecast.omissions.extend(omitted.map(named));
             self.targets.push(planned.target);
         }

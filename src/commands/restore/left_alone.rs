@@ -67,10 +67,7 @@ impl ExistingTenants {
         place: usize,
     ) -> Result<BTreeSet<String>> {
         let holdings = &stock.holdings;
-        let mut losses = holdings
-            .losses
-            .losses_whose_archives_prune_must_keep()
-            .into_iter();
+        let mut losses = holdings.losses.losses_protected_from_prune().into_iter();
         let mut merged = BTreeSet::new();
         if self.adds_to_all && !self.states.is_empty() {
             let mut awaited = stock.awaited_tenants(&session.state)?;

@@ -443,8 +443,7 @@ impl<'a> RestoreOperation<'a> {
             }
             Ok(found)
         });
-        let (version, found) =
-            lookup::connect_grpc_while_running_rest_work(self.session, client, find_all).await?;
+        let (version, found) = lookup::connect_grpc_during(self.session, client, find_all).await?;
         group.plans(&self.requests, client, &version, found)
     }
 }
@@ -577,11 +576,7 @@ impl Operation for RestoreOperation<'_> {
                 planned.target.filled = Box::pin(planned.tenants_to_fill(self.session)).await?;
             }
             let targets = group.iter_mut().map(|it| &mut it.target).collect();
-            Box::pin(receiver::plan_tenant_activation_for_all_targets(
-                self.session,
-                targets,
-            ))
-            .await?;
+            Box::pin(receiver::plan_all_tenant_activations(self.session, targets)).await?;
         }
         self.take_surveys(&mut group, earlier).await?;
         Ok(group)
@@ -606,7 +601,7 @@ impl Operation for RestoreOperation<'_> {
     }
 
     async fn dry_run(&self, group: &Vec<ArchivePlan>, earlier: Option<&Earlier>) -> Result<()> {
-        receiver::refuse_earlier_job_if_targets_in_use(self.session, &self.client, earlier).await?;
+        receiver::refuse_targets_in_use(self.session, &self.client, earlier).await?;
         for planned in plans_with_work(group) {
             let shown = dry_run::dry_run(self.session, self.job_key(), planned, earlier).await;
             shown.map_err(|error| error.of_member(planned.target.member))?;
@@ -655,7 +650,7 @@ impl Operation for RestoreOperation<'_> {
             .in_use
             .insert(ArchivesInUse::of_restore(&self.group.identity, archives)?);
         in_use.warnings.iter().for_each(|why| session.warn(why));
-        receiver::refuse_earlier_job_if_targets_in_use(session, &self.client, earlier).await?;
+        receiver::refuse_targets_in_use(session, &self.client, earlier).await?;
         for planned in plans_with_work(group) {
             session.show_plan(&plan(planned));
             planned.check(session, earlier).await?;
@@ -705,14 +700,14 @@ impl Operation for RestoreOperation<'_> {
                 .with_restart_hint(Restart::pass_to("see and confirm the plan")));
         }
         let open = group.iter_mut().filter(|it| it.request.has_work());
-        let targets = open.map(|it| &mut it.target).collect();
-        receiver::delete_targets_on_restart_and_check_writable(
-            self.session,
-            &self.client,
-            targets,
-            earlier,
-        )
-        .await
+        let mut targets = Vec::from_iter(open.map(|it| &mut it.target));
+        let deletion =
+            receiver::delete_restarted_targets(self.session, &self.client, &mut targets, earlier);
+        if let Some(inherited) = deletion.await? {
+            return Ok(inherited);
+        }
+        receiver::check_writable(self.session, &targets, earlier).await?;
+        Ok(Vec::new())
     }
 
     fn options_to_record(&self) -> Work {
@@ -794,10 +789,7 @@ impl Operation for RestoreOperation<'_> {
             verb: &verb,
             access: self.driver.and_then(|it| it.access),
         };
-        let error = match session
-            .run_job_or_its_partition_part(&job, claimed, &subject)
-            .await
-        {
+        let error = match session.run_job_or_share(&job, claimed, &subject).await {
             Ok(None) => return Ok(Outcome::default()),
             Ok(Some(summary)) => return verb.complete_report(&summary).map(|()| summary.into()),
             Err(error) => error,
@@ -809,10 +801,7 @@ impl Operation for RestoreOperation<'_> {
         {
             session.warn(&format!("the report is missing: {failed}"));
         }
-        Err(verb
-            .receiver
-            .clean_up_and_explain_failed_attempt(error)
-            .await)
+        Err(verb.receiver.close_failed_attempt(error).await)
     }
 }
 

@@ -35,7 +35,7 @@ pub(super) fn plan_with(planned: &ArchivePlan, conflicts: &str, selected: Option
         ),
     });
     let header = archive.header();
-    planned.target.add_server_and_existence_to_plan(&mut plan);
+    planned.target.add_target_to_plan(&mut plan);
     plan.field(
         "archive of",
         format!(
@@ -51,7 +51,7 @@ pub(super) fn plan_with(planned: &ArchivePlan, conflicts: &str, selected: Option
         plan.words("column", column);
     }
     let subset = &request.subset;
-    subset.add_selection_and_count_to_plan(&mut plan, planned.expected_object_count(), selected);
+    subset.add_selection_to_plan(&mut plan, planned.expected_object_count(), selected);
     planned.target.add_schema_lines_to_plan(&mut plan);
     plan.typed(
         "tenants",

@@ -91,7 +91,7 @@ impl CollectionRestore<'_> {
         verdict = verdict.max(
             facts
                 .shared
-                .verdict_from_verify_and_deleted_tenants(self.is_to_be_verified()?, notes)?,
+                .content_verdict(self.is_to_be_verified()?, notes)?,
         );
         verdict = verdict.max(self.verdict_on_alias_switch(facts, notes)?);
         let with_tenants = verdict
@@ -270,7 +270,7 @@ impl CollectionRestore<'_> {
             // The earlier job has reported everything else.
             return Ok(Vec::new());
         }
-        let mut remarks = self.target.notes_on_expiry_and_skipped_references()?;
+        let mut remarks = self.target.expected_effect_notes()?;
         let unreadable = self
             .archive
             .trailer()

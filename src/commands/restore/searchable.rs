@@ -37,7 +37,7 @@ impl CollectionRestore<'_> {
             let state = recorded.is_trained(&moved.from);
             recorded = Training::of([(moved.to.clone(), state)].into());
         }
-        Ok(likeness.part_of_source_training_that_applies(recorded))
+        Ok(likeness.applicable_training(recorded))
     }
 
     /// A note that the target is not compressed like the archived collection, if an application and not the restore has
@@ -73,13 +73,13 @@ impl CollectionRestore<'_> {
         let source = Box::new(move || Ok(source.clone()));
         Ok(self
             .target
-            .wrap_sink_to_train_and_activate_tenants(sink, job, sinks.made, source, totals)?
+            .wrap_first_pass_sink(sink, job, sinks.made, source, totals)?
             .with_expected_objects_per_tenant(totals))
     }
 
     /// Returns once every replica has the objects, and searches find them.
     pub(super) async fn make_searchable(&self, job: &Job, facts: &MemberFacts) -> Result<()> {
-        if !self.has_objects() || self.target.has_run_make_searchable_in_this_attempt() {
+        if !self.has_objects() || self.target.has_run_search_stage() {
             return Ok(());
         }
         let (target, keys) = (&self.target, OnceCell::new());

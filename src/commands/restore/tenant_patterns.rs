@@ -185,7 +185,7 @@ fn search_older_archives(session: &Session, misfits: &[Misfit]) -> Result<Vec<In
     for misfit in chosen {
         let earlier = stock
             .place_of(&misfit.archive)
-            .map(|at| stock.holdings.earlier_archives_that_may_hold_tenants(at));
+            .map(|at| stock.holdings.holder_candidates(at));
         let mut words = misfit.words.clone();
         for holding in earlier
             .iter()

@@ -151,7 +151,7 @@ impl RestoreOperation<'_> {
             Collection::Alias(_) => {
                 return planned
                     .target
-                    .check_target_is_new_or_mergeable(session, None)
+                    .check_new_or_mergeable(session, None)
                     .await
                     .map(|()| Triage::Create);
             }
@@ -198,7 +198,7 @@ impl RestoreOperation<'_> {
             // Another job may be filling the collection, and then the hint says how to finish that job.
             let refusal = planned
                 .target
-                .check_target_is_new_or_mergeable(session, None)
+                .check_new_or_mergeable(session, None)
                 .await
                 .err();
             if let Some(error) = refusal.filter(|it| it.remedy() == Some(&Remedy::FinishOtherJob)) {

@@ -21,7 +21,7 @@ use crate::commands::restore::precheck::tenants::{foreign_tenants, status_of};
 use crate::commands::restore::replace::deletion::delete_surplus;
 use crate::commands::session::notes::{DELETED_OBJECTS, REPLACING_OBJECTS, SERVER_START_TIME};
 use crate::commands::session::report::{self, TIMES_NOT_RESTORED};
-use crate::commands::session::shares::lane_and_share_counts_to_plan;
+use crate::commands::session::shares::planned_lanes_and_shares;
 use crate::commands::session::{Running, add_to_report};
 use crate::engine::{Ends, FarSource, Verb};
 use crate::error::{Error, Result};
@@ -158,7 +158,7 @@ impl Restore<'_> {
                 "accepted": tally.accepted,
                 "rejected": tally.rejected,
                 "references_rejected": references.rejected,
-                "digests": facts.shared.source_and_target_digests_from_verify(),
+                "digests": facts.shared.verified_digests(),
                 "notes": notes,
             }));
             finished.extend(verdict.map(|verdict| FinishedTarget {
@@ -260,9 +260,7 @@ impl Verb for Restore<'_> {
     async fn run(&self, stage: Stage, job: &Job, mut facts: RestoreFacts) -> Result<RestoreFacts> {
         let (receiver, all) = (&self.receiver, &mut facts.members);
         all.resize_with(receiver.members.len(), MemberFacts::default);
-        let due = receiver
-            .prepare_stage_and_list_its_collections(stage, job, all)
-            .await?;
+        let due = receiver.prepare_stage_collections(stage, job, all).await?;
         match stage {
             Stage::Create => self.create(job, &mut facts).await?,
             Stage::Switch => Box::pin(self.switch_aliases(job, &mut facts)).await?,
@@ -297,7 +295,7 @@ impl Verb for Restore<'_> {
     async fn ends(&self, pass: Pass, job: &Job, facts: &RestoreFacts) -> Result<Ends> {
         let mut open = self
             .receiver
-            .prepare_pass_and_list_its_collections(pass, job, &facts.members)
+            .prepare_pass_collections(pass, job, &facts.members)
             .await?;
         if open.iter().all(|it| it.0.request.everything.is_some()) {
             // After a disaster, small collections should not wait for a large one.
@@ -322,7 +320,7 @@ impl Verb for Restore<'_> {
                 facts.selected_part()?.expected,
             );
             if let Some((lanes, _)) =
-                lane_and_share_counts_to_plan(&state, &member.session.tuning, objects)?
+                planned_lanes_and_shares(&state, &member.session.tuning, objects)?
             {
                 let lanes = source.even_lanes(lanes).into_iter();
                 let lanes = lanes.map(|range| (member.number, range));

@@ -330,9 +330,7 @@ async fn take_over_job(session: &Session, server: &Server, id: &JobId) -> Result
         return Ok(None);
     }
     if let Some(shares) = PartitionedJobShares::of_job(checkpoint, &job)? {
-        shares
-            .stop_unfinished_shares_and_undo_changes(session, &server)
-            .await?;
+        shares.cancel_unfinished_shares(session, &server).await?;
     }
     take_over_log(session, checkpoint, &log).await
 }
@@ -439,7 +437,7 @@ fn folder_of(jobs: &StateDir, id: &JobId) -> PathBuf {
 
 fn folder_of_run(jobs: &StateDir, run: &RunState) -> PathBuf {
     match jobs.checkpoint() {
-        Some(checkpoint) => checkpoint.storage().path(&checkpoint.log_of(&run.key)),
+        Some(checkpoint) => checkpoint.storage().path(&checkpoint.log_name(&run.key)),
         None => jobs.run_folder(&run.id),
     }
 }

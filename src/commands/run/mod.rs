@@ -88,7 +88,7 @@ impl Caller {
             let ran = async {
                 if session.state.checkpoint().is_some() {
                     request.check_for_checkpoint()?;
-                    checkpoint::set_append_only_and_warn_if_unencrypted(&session, request)?;
+                    checkpoint::protect_checkpoint(&session, request)?;
                 }
                 match &request.partition {
                     Some(_) if session.is_dry_run => {
@@ -105,7 +105,7 @@ impl Caller {
             };
             if let Err(error) = ran.await {
                 let subject = request.work.kind().to_string();
-                let error = checkpoint::replace_error_if_job_ownership_lost(&session, error);
+                let error = checkpoint::explain_lost_ownership(&session, error);
                 outcomes.add(&*session.reporter, &subject, Err(error));
             }
 
@@ -251,8 +251,8 @@ impl Caller {
                 Some(run) => run.has_lost_the_server().await,
                 None => false,
             };
-            let outcome = outcome
-                .map_err(|error| checkpoint::replace_error_if_job_ownership_lost(session, error));
+            let outcome =
+                outcome.map_err(|error| checkpoint::explain_lost_ownership(session, error));
             let is_last = is_last || checkpoint::lost_ownership_error(session).is_some();
             let has_vanished =
                 deleted_collections::has_vanished(&driver, server, names[number], &outcome).await;

@@ -269,7 +269,7 @@ async fn hold_checkpoint(
     let Some(checkpoint) = session.state.checkpoint() else {
         return Ok(None);
     };
-    let log = checkpoint.log_of(key);
+    let log = checkpoint.log_name(key);
     if let Some((holder, options)) = checkpoint.active_holder(&log).zip(options) {
         let last = last_runs(session, key)?.pop();
         let is_other = last.is_some_and(|run| run.options != *options);

@@ -12,9 +12,7 @@ use crate::commands::driver::Driver;
 use crate::commands::driver::checkpoint::{
     server_checking_lease_before_writes, take_over_log, wait_for_previous_owner,
 };
-use crate::commands::driver::partitioned::{
-    PartitionedJobShares, log_name_of_whole_partitioned_job,
-};
+use crate::commands::driver::partitioned::{PartitionedJobShares, whole_job_log_name};
 use crate::commands::live::identity::check_server_address_unchanged;
 use crate::commands::request::{Partition, Request, Task, Work};
 use crate::commands::session::notes::ARCHIVE;
@@ -101,7 +99,7 @@ impl<'a> TaskOfJob<'a> {
         let shares = PartitionedJobShares::of_job(self.checkpoint, &whole)?
             .ok_or_else(|| self.cancelled_error())?;
         let (seed, mut missing) = (
-            shares.snapshot_job_as_seed_for_shares(),
+            shares.snapshot_for_shares(),
             shares.numbers_of_unfinished_shares()?,
         );
         let mut own = missing.clone();
@@ -173,10 +171,7 @@ impl<'a> TaskOfJob<'a> {
 
     /// Waits until the whole job `is_ready`, or until this process holds it. `doing` is what is left to do.
     async fn await_whole(&self, is_ready: fn(&State) -> bool, doing: &str) -> Result<Whole> {
-        let (session, log) = (
-            self.session(),
-            log_name_of_whole_partitioned_job(&self.partition.run_id),
-        );
+        let (session, log) = (self.session(), whole_job_log_name(&self.partition.run_id));
         let (mut pause, mut has_said) = (Duration::from_millis(100), false);
         loop {
             self.checkpoint.focus(&log)?;
@@ -311,7 +306,7 @@ impl<'a> TaskOfJob<'a> {
         outcomes.is_step = false;
         self.job()?.ok_or_else(|| self.cancelled_error())?;
         self.note("all shares are committed; this process finishes the job");
-        shares.merge_share_results_into_whole_job(self.session())?;
+        shares.merge_share_results(self.session())?;
         let finished = self
             .caller
             .run_jobs(&self.driver, self.named, outcomes)
@@ -331,7 +326,7 @@ impl<'a> TaskOfJob<'a> {
     fn repeat_result(&self, job: &State, outcomes: &mut Outcomes) -> Result<()> {
         let (session, mut archive) = (self.session(), None);
         if let Work::Backup(all) = &self.driver.request.work {
-            let log = log_name_of_whole_partitioned_job(&self.partition.run_id);
+            let log = whole_job_log_name(&self.partition.run_id);
             if let Some((options, name)) = all.first().zip(ARCHIVE.of(job)?) {
                 let storage = options.storage(session)?;
                 // The process that has finished the job may still be writing its report.

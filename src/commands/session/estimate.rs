@@ -68,7 +68,7 @@ pub(in crate::commands) struct RequestCost {
 
 /// Reads a sample from `source`, and adds the estimated size and number of requests to the plan of a job that moves
 /// `objects` objects in `tenants` tenants.
-pub(in crate::commands) async fn add_size_and_requests_to_plan<S: Source>(
+pub(in crate::commands) async fn add_estimates_to_plan<S: Source>(
     session: &Session,
     plan: &mut Plan,
     (source, spelling): (&S, SampleEncoding),
@@ -132,11 +132,7 @@ pub(in crate::commands) async fn estimate_read_time<S: Source>(
 
 /// Adds to a plan for about how long and `when` the job will block writes, and a caution about auto-schema during the
 /// block. The time is in whole seconds, at least one, because an estimate is not more precise.
-pub(in crate::commands) fn add_write_block_duration_to_plan(
-    plan: &mut Plan,
-    time: Duration,
-    when: &str,
-) {
+pub(in crate::commands) fn add_block_estimate(plan: &mut Plan, time: Duration, when: &str) {
     let (words, seconds) = round_up_to_seconds(time);
     plan.words("writes refused", format!("for about {words}, {when}"))
         .member("blocked_seconds_estimate", seconds);
@@ -169,7 +165,7 @@ pub(in crate::commands) async fn add_restore_estimate_to_plan(
     let all = archive.tenants().len();
     let tenants = selection.tenants.as_ref().map_or(all, BTreeSet::len) as u64;
     let source = archive.source().only(selection.clone());
-    add_size_and_requests_to_plan(
+    add_estimates_to_plan(
         session,
         plan,
         (&source, UNCOMPRESSED_JSON),

@@ -173,12 +173,9 @@ impl Session {
 
     /// The retry policy for the first contact with a server. Commands that change nothing wait only briefly, because
     /// the address may be wrong; `--wait-for-server` overrides that.
-    pub(super) fn retry_policy_for_first_server_contact(&self) -> Policy {
+    pub(super) fn first_contact_policy(&self) -> Policy {
         let policy = &self.policy;
-        let patience = match (
-            policy.wait_for_server,
-            self.short_timeout_for_first_server_contact(),
-        ) {
+        let patience = match (policy.wait_for_server, self.first_contact_timeout()) {
             (Some(asked), _) => (!asked.is_zero()).then_some(asked),
             (None, Some(look)) => Some(policy.patience.map_or(look, |patience| patience.min(look))),
             (None, None) => policy.patience,
@@ -206,7 +203,7 @@ impl Session {
 
     /// The short time limit for the first contact with a server, which applies to commands that change nothing. `None`
     /// for other commands, and if `--wait-for-server` is given.
-    pub(super) fn short_timeout_for_first_server_contact(&self) -> Option<Duration> {
+    pub(super) fn first_contact_timeout(&self) -> Option<Duration> {
         let policy = &self.policy;
         let look = policy
             .first_contact
@@ -231,9 +228,7 @@ impl Session {
         identity: &Identity,
     ) -> Result<Option<(JobFolder, State)>> {
         for listed in self.state.unsettled_jobs()? {
-            let Some(state) =
-                self.warn_and_skip_if_job_state_unreadable(listed.state, &listed.id)?
-            else {
+            let Some(state) = self.state_or_warning(listed.state, &listed.id)? else {
                 continue;
             };
             if state.is_done || !state.spec.identity.is_about_the_same(identity) {
@@ -251,11 +246,7 @@ impl Session {
 
     /// Turns the failure to read a job's state into a warning and `None`, because nobody can tell what that job is
     /// about. A lack of open files says nothing about the job, so it stays an error.
-    fn warn_and_skip_if_job_state_unreadable(
-        &self,
-        state: Result<State>,
-        id: &JobId,
-    ) -> Result<Option<State>> {
+    fn state_or_warning(&self, state: Result<State>, id: &JobId) -> Result<Option<State>> {
         match state {
             Err(error) if error.kind() != Kind::Exhausted => {
                 self.warn(&format!("job {id} cannot be read and is ignored: {error}"));
@@ -266,16 +257,14 @@ impl Session {
     }
 
     /// Runs a locked job in the engine to its end, and replaces its journal by its report. An error says what is kept
-    /// and how to continue. Fails for a part of a partitioned job, which needs `run_job_or_its_partition_part`.
+    /// and how to continue. Fails for a part of a partitioned job, which needs `run_job_or_share`.
     pub(super) async fn run_job<V: Verb>(
         &self,
         verb: &V,
         claimed: ClaimedJob,
         subject: &str,
     ) -> Result<Summary> {
-        let summary = self
-            .run_job_or_its_partition_part(verb, claimed, subject)
-            .await?;
+        let summary = self.run_job_or_share(verb, claimed, subject).await?;
         summary.ok_or_else(|| Error::new(Kind::JournalDamaged, "this kind of job has no shares"))
     }
 
@@ -284,7 +273,7 @@ impl Session {
     ///
     /// Returns `None` if the part (the planning or one share) is done but the job is not. The job is then left as after
     /// an interruption, with a flag in its state that says that the part is done.
-    pub(super) async fn run_job_or_its_partition_part<V: Verb>(
+    pub(super) async fn run_job_or_share<V: Verb>(
         &self,
         verb: &V,
         claimed: ClaimedJob,
@@ -340,14 +329,14 @@ impl Session {
                 });
                 Ok(Some(summary))
             }
-            Err(error) => Err(self.add_progress_and_resume_hint_to_error(error, &folder)),
+            Err(error) => Err(self.add_resume_advice(error, &folder)),
         }
     }
 
     /// Deletes a job with `discard` if `error` is a permanent refusal or a missing permission, and the job has changed
     /// nothing yet. A job that still has obligations, or whose shares are planned, is kept. Returns the error, which
     /// says so if the job was deleted.
-    pub(super) fn delete_job_if_refused_before_any_change(
+    pub(super) fn discard_refused_job(
         &self,
         folder: Arc<JobFolder>,
         error: Error,
@@ -381,7 +370,7 @@ impl Session {
 
     /// Adds to the error of a stopped job what the job has kept so far and, if a later attempt may succeed, how to
     /// continue it.
-    fn add_progress_and_resume_hint_to_error(&self, error: Error, folder: &JobFolder) -> Error {
+    fn add_resume_advice(&self, error: Error, folder: &JobFolder) -> Error {
         let Ok(state) = folder.state() else {
             return error;
         };
@@ -409,7 +398,7 @@ pub(super) fn with_resume_hint(error: Error, id: &JobId) -> Error {
 }
 
 /// True if the job is a backup whose finished archive already has its final name.
-pub(super) fn has_archive_got_its_final_name(state: &State) -> bool {
+pub(super) fn has_published_archive(state: &State) -> bool {
     PUBLISHED.is_in(state)
 }
 
@@ -441,7 +430,7 @@ pub(super) fn describe_source_and_target(identity: &Identity) -> String {
 /// Describes for an error message what an unfinished job has done so far, such as the number of objects in the target
 /// collection.
 pub(super) fn describe_work_done_so_far(state: &State, tally: &Tally) -> String {
-    if has_archive_got_its_final_name(state) {
+    if has_published_archive(state) {
         let archive = state.archives.first().map_or("", String::as_str);
         return format!("the archive `{archive}` is finished");
     }

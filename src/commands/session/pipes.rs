@@ -22,7 +22,7 @@ const UNUSED_FILE_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 /// Copies an archive from `input` into the state directory. The same archive always gets the same path, so that its job
 /// can be resumed with the same command.
 pub fn receive(session: &Session, input: &mut dyn Read) -> Result<PathBuf> {
-    let folder = create_pipes_folder_and_delete_leftovers(session)?;
+    let folder = prepare_pipes_folder(session)?;
     session.state.check_space()?;
     let unfinished = folder.join(format!("copy-{}", JobId::random()));
     let hash = copy_to_file_and_hash(input, &unfinished).inspect_err(|_| {
@@ -107,7 +107,7 @@ pub fn outgoing(session: &Session) -> Result<PathBuf> {
     if session.is_dry_run {
         return Ok(session.state.pipes().join(name));
     }
-    let folder = create_pipes_folder_and_delete_leftovers(session)?.join(name);
+    let folder = prepare_pipes_folder(session)?.join(name);
     disk::make_folders(&folder).doing(|| format!("cannot create `{}`", folder.display()))?;
     Ok(folder)
 }
@@ -127,7 +127,7 @@ pub fn release(session: &Session, folder: &Path) -> Result<()> {
 
 /// Creates the folder of the state directory that holds the archives from standard input and for standard output, and
 /// returns its path. Also deletes the old entries that killed commands have left there and that no job needs.
-fn create_pipes_folder_and_delete_leftovers(session: &Session) -> Result<PathBuf> {
+fn prepare_pipes_folder(session: &Session) -> Result<PathBuf> {
     let folder = session.state.pipes();
     let doing = || format!("cannot create `{}`", folder.display());
     disk::make_folders(&folder).doing(doing)?;

@@ -132,11 +132,7 @@ pub(in crate::commands) fn add_archive_details_to_report(
         .collect();
     let told = json!({"count": rejects.count, "first": rejects.first, "by_reason": by_reason});
     set_member(&mut report, &["rejects"], told)?;
-    set_member(
-        &mut report,
-        &["not_restored"],
-        list_what_restore_omits_as_json(account),
-    )?;
+    set_member(&mut report, &["not_restored"], not_restored_json(account))?;
     let archive = json!({
         "objects": account.objects,
         "unreadable": integrity.map(|integrity| integrity.rejected),
@@ -202,7 +198,7 @@ pub(in crate::commands) const TIMES_NOT_RESTORED: &str =
     "creation and update times: the server sets new ones; the archive keeps the old ones";
 
 /// The `not_restored` member of a job's report: a list of sentences on what a restore does not bring back.
-fn list_what_restore_omits_as_json(account: &ArchiveDetails<'_>) -> Value {
+fn not_restored_json(account: &ArchiveDetails<'_>) -> Value {
     let mut lost = vec![json!(TIMES_NOT_RESTORED)];
     lost.extend(account.left_out.iter().map(|left_out| json!(left_out)));
     lost.into()

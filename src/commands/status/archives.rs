@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::StatusRequest;
 use super::context::StatusContext;
-use super::finding::{Finding, format_rough_duration, join_first_names_and_count_rest, time_since};
+use super::finding::{Finding, abridged_names, format_rough_duration, time_since};
 use crate::catalog::{DrillMark, Entry};
 use crate::commands::inventory::{CheckedCollection, Status};
 use crate::count::counted;
@@ -21,17 +21,17 @@ impl StatusContext<'_> {
     pub fn destination_findings(&self) -> Vec<Finding> {
         let checked = self.freshness_checks_by_name();
         let mut expected = self.names_needing_backup();
-        let (mut all, to_restore) = self.find_data_lost_since_last_backup();
+        let (mut all, to_restore) = self.find_recent_losses();
         all.extend(self.deleted_collection_problems());
         all.extend(self.problems_of_losses_between_archives());
         all.extend(self.problems_of_collections_restore_skipped(&all));
         // Awaited tenants come first: their command adds all tenants at once, which may also undo the other losses.
         all.splice(..0, self.tenants_missing_after_restore_problems());
-        self.keep_backup_command_only_in_last_remedy(&mut all);
+        self.drop_repeated_backup_advice(&mut all);
         all.extend(self.vanished_tenants_note(&all));
         let obstacles = [
             self.restore_obstacle_findings(&expected),
-            self.alias_target_not_backed_up_problems(&expected),
+            self.unsaved_alias_target_problems(&expected),
         ]
         .concat();
         expected.retain(|it| !self.is_target_of_unfinished_job(it) && !to_restore.contains(it));
@@ -45,7 +45,7 @@ impl StatusContext<'_> {
                 &cold.map(|it| it.collections).unwrap_or_default(),
             ),
         );
-        all.extend(self.findings_from_forecast_of_restore_all());
+        all.extend(self.forecast_findings());
         all.extend(self.findings_on_due_tenants());
         let mut last: BTreeMap<&str, &DrillMark> = BTreeMap::new();
         for (name, it) in expected
@@ -86,7 +86,7 @@ impl StatusContext<'_> {
         let names = Vec::from_iter(cold.iter().map(|it| needed[it.0]));
         let message = format!(
             "a restore of {} would fail: {error}",
-            join_first_names_and_count_rest(&names)
+            abridged_names(&names)
         );
         let remedy = format!(
             "`{}`, and let the lifecycle rule of the bucket spare the newest archives \
@@ -167,7 +167,7 @@ impl StatusContext<'_> {
             let finding = match fault {
                 Some(UNKNOWN) => Finding::problem(
                     "backups",
-                    format!("{UNKNOWN}: {}", join_first_names_and_count_rest(&names)),
+                    format!("{UNKNOWN}: {}", abridged_names(&names)),
                     format!(
                         "check the name; `{}` lists the collections",
                         PrintedCommand::new(Verb::List)
@@ -175,7 +175,7 @@ impl StatusContext<'_> {
                 ),
                 Some(OFFLOADED) => Finding::problem(
                     "backups",
-                    format!("{OFFLOADED}: {}", join_first_names_and_count_rest(&names)),
+                    format!("{OFFLOADED}: {}", abridged_names(&names)),
                     format!(
                         "`{command}`; give scheduled backups --skip-inactive, too, or set \
                          `skip_inactive` in the profile"
@@ -183,7 +183,7 @@ impl StatusContext<'_> {
                 ),
                 Some(fault) => Finding::problem(
                     "backups",
-                    format!("{fault}: {}", join_first_names_and_count_rest(&names)),
+                    format!("{fault}: {}", abridged_names(&names)),
                     format!("`{command}`"),
                 ),
                 None => Finding::good_news(
@@ -243,7 +243,7 @@ impl StatusContext<'_> {
                 let age = format_rough_duration(time_since(oldest));
                 let message = format!(
                     "`{place}` can restore {}: {objects}, at most {age} old",
-                    join_first_names_and_count_rest(&names)
+                    abridged_names(&names)
                 );
                 Finding {
                     remedy: Some(format!(
@@ -279,7 +279,7 @@ impl StatusContext<'_> {
         if !unreadable.is_empty() {
             let message = format!(
                 "not counted, because they cannot be opened: {}",
-                join_first_names_and_count_rest(&unreadable)
+                abridged_names(&unreadable)
             );
             all.push(Finding::neutral_note("destination", message));
         }
@@ -324,7 +324,7 @@ fn drill_findings(
             all.push(
                 Finding::problem(
                     "drill",
-                    format!("{fault}: {}", join_first_names_and_count_rest(&names)),
+                    format!("{fault}: {}", abridged_names(&names)),
                     &remedy,
                 )
                 .with_collections(&names),

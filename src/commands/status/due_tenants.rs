@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use super::context::StatusContext;
-use super::finding::{Finding, format_rough_duration, join_first_names_and_count_rest, time_since};
+use super::finding::{Finding, abridged_names, format_rough_duration, time_since};
 use crate::archive::short_name;
 use crate::catalog::{CatalogArchive, DroppedBackup, PointRecord, RestoreMark, TenantHash};
 use crate::count::counted;
@@ -121,7 +121,7 @@ impl StatusContext<'_> {
         if !changed.is_empty() {
             let message = format!(
                 "a restore has changed inactive tenants of `{name}`, and no backup has read them since: {}",
-                join_first_names_and_count_rest(&changed)
+                abridged_names(&changed)
             );
             findings.push(Finding::problem(
                 "backups",
@@ -207,7 +207,7 @@ impl StatusContext<'_> {
         };
         let message = format!(
             "a backup that was to activate tenants has stopped at {}, and one that activates none has replaced it",
-            join_first_names_and_count_rest(&names)
+            abridged_names(&names)
         );
         (!names.is_empty()).then(|| {
             Finding::problem("backups", message, format!("`{backup}`")).with_collections(&names)

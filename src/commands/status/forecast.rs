@@ -11,7 +11,7 @@ impl StatusContext<'_> {
     /// The findings about what `col restore --all` would do with each chosen archive: the collections that it would
     /// refuse, the vectors that the server may have to compute, and the data or inactive tenants that it would leave
     /// out.
-    pub fn findings_from_forecast_of_restore_all(&self) -> Vec<Finding> {
+    pub fn forecast_findings(&self) -> Vec<Finding> {
         let forecast = &self.recovery.forecast;
         let mut findings = Vec::new();
         for chosen in self
@@ -39,7 +39,7 @@ impl StatusContext<'_> {
                 findings
                     .push(Finding::neutral_note("destination", message).with_collections(&[name]));
             }
-            findings.extend(self.findings_on_tenants_archive_left_out(chosen));
+            findings.extend(self.skipped_tenant_findings(chosen));
         }
         findings
     }

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use super::context::StatusContext;
-use super::finding::{Finding, join_first_names_and_count_rest};
+use super::finding::{Finding, abridged_names};
 use super::job_history::JobStart;
 use crate::catalog::Absence;
 use crate::commands::inventory::accept_command;
@@ -35,7 +35,7 @@ impl StatusContext<'_> {
             }
             let held = self.history.held_back.get(name);
             match (
-                held.and_then(|start| self.last_archive_before_restore_skipped_it(name, *start)),
+                held.and_then(|start| self.last_archive_before_skip(name, *start)),
                 self.server,
             ) {
                 (Some(place), Some(server)) if server.has_collection_or_alias(name) => {
@@ -51,7 +51,7 @@ impl StatusContext<'_> {
             let names = Vec::from_iter(gone.iter().map(|it| it.collection.as_str()));
             let message = format!(
                 "held back by a restore of everything, and not on the server: {}",
-                join_first_names_and_count_rest(&names)
+                abridged_names(&names)
             );
             let restore = self.recovery.suggested_restore_command_for(&names);
             let accept = accept_command(storage, gone);
@@ -64,11 +64,7 @@ impl StatusContext<'_> {
     /// The index of the last usable archive of the collection `name` that was finished before the start of the
     /// restore that held the collection back. `None` if there is none, or if the user has accepted the loss of its
     /// objects.
-    fn last_archive_before_restore_skipped_it(
-        &self,
-        name: &str,
-        restore: JobStart,
-    ) -> Option<usize> {
+    fn last_archive_before_skip(&self, name: &str, restore: JobStart) -> Option<usize> {
         let archives = &self.choice.holdings.archives;
         let mut own = self.choice.collections.get(name)?.archives.iter().copied();
         let last = own.rfind(|at| {

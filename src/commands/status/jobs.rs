@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::StatusRequest;
-use super::finding::{Finding, format_rough_duration, join_first_names_and_count_rest, time_since};
+use super::finding::{Finding, abridged_names, format_rough_duration, time_since};
 use super::server::ServerState;
 use crate::commands::copy::StandbyLag;
 use crate::commands::live::identity::IdentityMarks;
@@ -89,8 +89,7 @@ impl StateDirFindings {
                 self.unfinished_targets
                     .extend(identity.targets().map(str::to_owned));
                 let server = server.filter(|_| !it.is_running && !identity.is_drill());
-                lost = server
-                    .and_then(|server| find_deleted_target_collection_of_job(state, job, server));
+                lost = server.and_then(|server| find_deleted_target(state, job, server));
             }
             let run = run_of(job).and_then(|id| reported.get(&id).copied());
             if let Some(name) = lost {
@@ -110,7 +109,7 @@ impl StateDirFindings {
                 );
             }
             for obligation in state.obligations_of(&it.id)? {
-                self.add_finding_for_change_not_undone(
+                self.add_obligation_finding(
                     job,
                     &obligation,
                     address,
@@ -134,7 +133,7 @@ impl StateDirFindings {
         names: &[&str],
         is_running: bool,
     ) {
-        let what = format!("{noun} {id} of {}", join_first_names_and_count_rest(names));
+        let what = format!("{noun} {id} of {}", abridged_names(names));
         let finding = if is_running {
             Finding::good_news("jobs", format!("{what} is running"))
         } else {
@@ -150,7 +149,7 @@ impl StateDirFindings {
     /// Adds the finding for a temporary change that `job` has not undone: blocked writes on the server at `address`, or
     /// tenants that a stopped job has left active. Blocked writes are no problem while the job runs, or if they were
     /// meant to outlast it. Their collection is added to `blocked_collections` in any case.
-    fn add_finding_for_change_not_undone(
+    fn add_obligation_finding(
         &mut self,
         job: &State,
         obligation: &Obligation,
@@ -170,9 +169,7 @@ impl StateDirFindings {
                 tenants,
                 ..
             } if !is_running && !tenants.is_empty() => {
-                let tenants = join_first_names_and_count_rest(&Vec::from_iter(
-                    tenants.iter().map(String::as_str),
-                ));
+                let tenants = abridged_names(&Vec::from_iter(tenants.iter().map(String::as_str)));
                 (
                     "tenants",
                     collection,
@@ -235,7 +232,7 @@ impl StateDirFindings {
 
 /// Finds a target collection of the unfinished `job` that has been deleted: the job has recorded its identity, but the
 /// server no longer has it. The objects that the job wrote to that collection are gone.
-fn find_deleted_target_collection_of_job<'a>(
+fn find_deleted_target<'a>(
     state: &StateDir,
     job: &'a State,
     server: &ServerState,

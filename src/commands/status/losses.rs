@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 
 use super::context::StatusContext;
-use super::finding::{Finding, join_first_names_and_count_rest};
+use super::finding::{Finding, abridged_names};
 use crate::catalog::{
     Absence, CollectionChoice, Obstacle, OpenLoss, PointSize, is_half_or_more_lost,
 };
@@ -64,7 +64,7 @@ impl<'a> StatusContext<'a> {
 
     /// Compares the server with the newest archives, and reports the collections that are missing or have lost half of
     /// their objects or more. Also returns the names of the collections that must be restored before the next backup.
-    pub fn find_data_lost_since_last_backup(&self) -> (Vec<Finding>, BTreeSet<String>) {
+    pub fn find_recent_losses(&self) -> (Vec<Finding>, BTreeSet<String>) {
         let Some(server) = self.server else {
             return Default::default();
         };
@@ -107,7 +107,7 @@ impl<'a> StatusContext<'a> {
                 } else {
                     "empty or not on"
                 },
-                join_first_names_and_count_rest(&names)
+                abridged_names(&names)
             );
             let restore = self.recovery.suggested_restore_all_command();
             let backup = self.backup_after_merge();
@@ -146,12 +146,8 @@ impl<'a> StatusContext<'a> {
             .partition(|it| named.contains(it.name) || is_large && it.chosen.absence.is_none());
         let [wanted, routine] =
             [wanted, routine].map(|all| Vec::from_iter(all.iter().map(|it| it.name)));
-        let message = |names: &[&str]| {
-            format!(
-                "archived, but not on the server: {}",
-                join_first_names_and_count_rest(names)
-            )
-        };
+        let message =
+            |names: &[&str]| format!("archived, but not on the server: {}", abridged_names(names));
         let mut findings = Vec::new();
         if !wanted.is_empty() {
             let restore = self.return_of_missing(&wanted);
@@ -183,11 +179,7 @@ impl<'a> StatusContext<'a> {
                     counted(halving.after, halving.noun),
                     grouped(halving.before)
                 );
-                let loss = self.split_loss_into_deleted_and_unexplained(
-                    it.place,
-                    count(it),
-                    Timestamp::MAX,
-                );
+                let loss = self.break_down_loss(it.place, count(it), Timestamp::MAX);
                 findings.push(self.shrunk_collection_problem(
                     name,
                     &loss,
@@ -202,7 +194,7 @@ impl<'a> StatusContext<'a> {
 
     /// Rewrites the remedies of `losses` so that only the last one that suggests a backup keeps the backup command. An
     /// earlier backup would save the collections that the other remedies have not repaired yet.
-    pub fn keep_backup_command_only_in_last_remedy(&self, losses: &mut [Finding]) {
+    pub fn drop_repeated_backup_advice(&self, losses: &mut [Finding]) {
         let backup = format!("`{}`", self.backup_after_merge());
         let remedies = losses.iter_mut().flat_map(|it| &mut it.remedy);
         for remedy in remedies.filter(|it| it.contains(&backup)).rev().skip(1) {
@@ -260,7 +252,7 @@ impl<'a> StatusContext<'a> {
         );
         let mut findings = Vec::new();
         let mut seen = BTreeSet::new();
-        for loss in holdings.losses.losses_whose_archives_prune_must_keep() {
+        for loss in holdings.losses.losses_protected_from_prune() {
             let shrinkage = Shrinkage::of(holdings, loss);
             let Shrinkage { later, earlier, .. } = &shrinkage;
             let name = later.alias_used_for_backup().unwrap_or(&later.collection);
@@ -278,7 +270,7 @@ impl<'a> StatusContext<'a> {
             {
                 let until = holdings.archives[loss.proof].finished;
                 let left = self.objects_left_after(loss);
-                let loss = self.split_loss_into_deleted_and_unexplained(loss.before, left, until);
+                let loss = self.break_down_loss(loss.before, left, until);
                 let chosen = self.choice.collection_by_name_or_alias(name);
                 let newest = chosen.and_then(|it| it.newest);
                 let is_still_small = newest.is_some_and(|at| {
@@ -315,7 +307,7 @@ impl<'a> StatusContext<'a> {
                     accept = format!("`{}`, and {accept}", self.backup_after_merge());
                 }
                 accept += ", which lets retention delete that archive";
-                let regrown = self.problem_if_size_recovered_after_loss(name, &loss, &accept);
+                let regrown = self.recovered_loss_problem(name, &loss, &accept);
                 findings.push(regrown.unwrap_or_else(|| {
                     self.shrunk_collection_problem(name, &loss, shrinkage.to_string(), &accept)
                 }));
@@ -327,7 +319,7 @@ impl<'a> StatusContext<'a> {
     /// The problem for an unaccepted loss whose collection again has at least as many objects as before it;
     /// otherwise `None`. Only the number of objects is known, not whether they are the lost ones. So the remedy still
     /// offers the merge, after the commands in `accept` that end the alarm.
-    fn problem_if_size_recovered_after_loss(
+    fn recovered_loss_problem(
         &self,
         name: &str,
         loss: &LossBreakdown,
@@ -386,7 +378,7 @@ impl<'a> StatusContext<'a> {
             let accept = accept_command(storage, [self.catalog_entry_of_archive_at(last)]);
             let message = format!(
                 "half of the server's objects or more were lost with {}",
-                join_first_names_and_count_rest(&names)
+                abridged_names(&names)
             );
             let remedy = format!("{restore}; or, if the deletion is intended, `{accept}`");
             findings.push(Finding::problem("shrunk", message, remedy).with_collections(&names));
@@ -396,16 +388,8 @@ impl<'a> StatusContext<'a> {
 
     /// Works out how many objects were lost since the archive at index `before`, given that `left` objects, if that is known, remained at
     /// the time `until`, and how many of them restores with `--replace` have deleted.
-    fn split_loss_into_deleted_and_unexplained(
-        &self,
-        before: usize,
-        left: Option<u64>,
-        until: Timestamp,
-    ) -> LossBreakdown {
-        let point = self
-            .choice
-            .holdings
-            .entry_with_restore_point_object_count(before);
+    fn break_down_loss(&self, before: usize, left: Option<u64>, until: Timestamp) -> LossBreakdown {
+        let point = self.choice.holdings.restore_point_entry(before);
         // There is a loss, even if encrypted archives hide its size.
         let (size, left) = (self.choice.holdings.point_size(before), left.unwrap_or(0));
         let gone = size.estimate.saturating_sub(left).max(1);
@@ -448,7 +432,7 @@ impl<'a> StatusContext<'a> {
                 before.collection
             )
         } else {
-            loss.advice_to_restore_or_accept_loss(
+            loss.loss_remedy(
                 &self.suggested_restore_command_with_merge(loss.before),
                 accept,
             )
@@ -474,7 +458,7 @@ impl LossBreakdown {
     /// The remedy for a loss, which offers two choices and says what each does: the `merge` command that brings the
     /// objects back, and the `accept` command that gives them up. The merge comes first, unless it would mostly undo a
     /// `--replace`.
-    fn advice_to_restore_or_accept_loss(&self, merge: &str, accept: &str) -> String {
+    fn loss_remedy(&self, merge: &str, accept: &str) -> String {
         let afterwards = format!(
             "after it has exited with 0, or if the loss is intended, clear this problem with {accept}"
         );

@@ -46,7 +46,7 @@ use context::StatusContext;
 pub(crate) use finding::Finding;
 use job_history::JobHistory;
 use jobs::StateDirFindings;
-use recovery::{RestoreAllForecast, empty_server_may_replace_other_problem};
+use recovery::{RestoreAllForecast, empty_server_problem};
 use server::ServerState;
 
 /// The options of `status`: which destination and collections it checks, and how old a backup, a drill or the last sync
@@ -202,7 +202,7 @@ pub(crate) async fn collect_status_findings(
                             .run_restore_checks(session, stock, server, target()?)
                             .await,
                     );
-                    all.push(empty_server_may_replace_other_problem(&recovery));
+                    all.push(empty_server_problem(&recovery));
                 }
             }
             let failure = |it| {

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::access::run_with_access;
-use super::finding::{Finding, join_first_names_and_count_rest};
+use super::finding::{Finding, abridged_names};
 use super::server::ServerState;
 use super::{RemedyFlags, StatusRequest};
 use crate::archive::Archive;
@@ -38,7 +38,7 @@ pub(super) struct CheckedRestorePoint {
 impl CheckedRestorePoint {
     /// Searches the older archives for the tenants that `archive` has left out. `place` is its index in the holdings of
     /// `stock`. Returns `None` if the archive has left out no tenant, or hides even the hashes of their names.
-    fn find_older_archives_for_skipped_tenants(
+    fn find_skipped_tenant_holders(
         session: &Session,
         stock: &Stock,
         place: usize,
@@ -130,7 +130,7 @@ impl<'a> RestoreAllForecast<'a> {
                 let name = &holdings.entry_of_archive(some[nth]).collection;
                 match archive {
                     Ok(archive) => {
-                        let point = CheckedRestorePoint::find_older_archives_for_skipped_tenants(
+                        let point = CheckedRestorePoint::find_skipped_tenant_holders(
                             session, stock, some[nth], &archive,
                         )?;
                         self.points.extend(point.map(|it| (name.clone(), it)));
@@ -233,7 +233,7 @@ impl<'a> RestoreAllForecast<'a> {
 
 /// The problem that the checked server is empty and has no backups, while the destination has archives of the `other`
 /// server. The checked server may be its replacement, so the remedy suggests restoring those archives.
-pub(super) fn empty_server_may_replace_other_problem(other: &RestoreAllForecast<'_>) -> Finding {
+pub(super) fn empty_server_problem(other: &RestoreAllForecast<'_>) -> Finding {
     let selected = other
         .choice
         .selected_collections(&other.request.selector)
@@ -247,7 +247,7 @@ pub(super) fn empty_server_may_replace_other_problem(other: &RestoreAllForecast<
     let restore = other.suggested_restore_all_command();
     let message = format!(
         "the server is empty and was never backed up, and there are archives of {server}: {}",
-        join_first_names_and_count_rest(&names)
+        abridged_names(&names)
     );
     let remedy = format!(
         "if it takes the place of that server, run {restore}; otherwise back it up once it has \

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::context::StatusContext;
-use super::finding::{Finding, join_first_names_and_count_rest};
+use super::finding::{Finding, abridged_names};
 use crate::catalog::Obstacle;
 use crate::commands::inventory::quoted;
 use crate::error::Error;
@@ -101,7 +101,7 @@ impl StatusContext<'_> {
         for group in &self.choice.mixed {
             let message = format!(
                 "they refer to each other, and are not saved by one run: {}",
-                join_first_names_and_count_rest(group)
+                abridged_names(group)
             );
             findings.push(Finding::neutral_note("backups", message).with_collections(group));
         }
@@ -110,7 +110,7 @@ impl StatusContext<'_> {
 
     /// The problems about backups that still save an old collection, although its alias now points to another
     /// collection that is not backed up. Applications that use the alias write to the unsaved one.
-    pub fn alias_target_not_backed_up_problems(&self, expected: &BTreeSet<String>) -> Vec<Finding> {
+    pub fn unsaved_alias_target_problems(&self, expected: &BTreeSet<String>) -> Vec<Finding> {
         let Some(server) = self.server else {
             return Vec::new();
         };
@@ -180,7 +180,7 @@ impl StatusContext<'_> {
         let names = Vec::from_iter(changed.map(|it| it.0.as_str()));
         let message = format!(
             "until the next backup, a restore would not set these aliases as they are now: {}",
-            join_first_names_and_count_rest(&names)
+            abridged_names(&names)
         );
         (!names.is_empty()).then(|| Finding::neutral_note("backups", message))
     }

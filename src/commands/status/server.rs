@@ -10,7 +10,7 @@ use futures_util::{StreamExt as _, stream};
 
 use super::StatusRequest;
 use super::counts::{LiveCount, TenantStates, count_collection};
-use super::finding::{Finding, join_first_names_and_count_rest};
+use super::finding::{Finding, abridged_names};
 use crate::catalog::Halving;
 use crate::commands::inventory::Stock;
 use crate::commands::inventory::quoted;
@@ -321,7 +321,7 @@ pub(super) fn server_health_finding(client: &Client, state: &Result<ServerState>
             )
         }
         Ok(state) => {
-            let nodes = join_first_names_and_count_rest(&Vec::from_iter(
+            let nodes = abridged_names(&Vec::from_iter(
                 state.unhealthy_nodes.iter().map(String::as_str),
             ));
             Finding::problem(

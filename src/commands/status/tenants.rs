@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::context::StatusContext;
-use super::finding::{Finding, format_rough_duration, join_first_names_and_count_rest, time_since};
+use super::finding::{Finding, abridged_names, format_rough_duration, time_since};
 use crate::catalog::{CollectionChoice, TenantHash};
 use crate::commands::inventory::accept_command;
 use crate::commands::inventory::points::{AwaitedTenants, Gap, GapCause, TenantRestore};
@@ -17,10 +17,7 @@ use crate::weaviate::TenantStatus;
 impl StatusContext<'_> {
     /// The findings about the tenants that the chosen archive of a collection has left out: how old the archives are
     /// from which a restore would take them, and which tenants it would lack or get only in an outdated copy.
-    pub fn findings_on_tenants_archive_left_out(
-        &self,
-        chosen: &CollectionChoice<'_>,
-    ) -> Vec<Finding> {
+    pub fn skipped_tenant_findings(&self, chosen: &CollectionChoice<'_>) -> Vec<Finding> {
         let name = chosen.collection;
         let Some(point) = self.recovery.points.get(name) else {
             return Vec::new();
@@ -59,9 +56,7 @@ impl StatusContext<'_> {
             if point.shows_names {
                 which += &format!(
                     " ({})",
-                    join_first_names_and_count_rest(&Vec::from_iter(
-                        tenants.iter().map(String::as_str)
-                    ))
+                    abridged_names(&Vec::from_iter(tenants.iter().map(String::as_str)))
                 );
             }
             let fate = match cause {
@@ -77,13 +72,11 @@ impl StatusContext<'_> {
             let message = format!("a restore of `{name}` will exit with 3: {fate}");
             let backup = self.due_backup_command();
             findings.push(match cause {
-                GapCause::NoCopy if !self.should_backups_have_saved_any_tenant(name, tenants) => {
-                    Finding {
-                        remedy: Some(format!("to save the inactive ones, run {backup}")),
-                        is_always_shown: true,
-                        ..Finding::neutral_note("destination", message)
-                    }
-                }
+                GapCause::NoCopy if !self.is_any_tenant_expected(name, tenants) => Finding {
+                    remedy: Some(format!("to save the inactive ones, run {backup}")),
+                    is_always_shown: true,
+                    ..Finding::neutral_note("destination", message)
+                },
                 GapCause::NoCopy | GapCause::ChangedByRestore => {
                     Finding::problem("backups", message, backup)
                 }
@@ -102,7 +95,7 @@ impl StatusContext<'_> {
 
     /// True if the profile's backups should have saved at least one of these `tenants` of the collection `name`: the
     /// tenant is inactive but not offloaded, and the profile does not skip inactive tenants.
-    fn should_backups_have_saved_any_tenant(&self, name: &str, tenants: &[String]) -> bool {
+    fn is_any_tenant_expected(&self, name: &str, tenants: &[String]) -> bool {
         let states = self.server.and_then(|it| it.tenants.get(name));
         let inactive = states
             .into_iter()
@@ -176,9 +169,7 @@ impl StatusContext<'_> {
         } else {
             message += &format!(
                 ": {}",
-                join_first_names_and_count_rest(&Vec::from_iter(
-                    tenants.iter().map(|it| it.as_str())
-                ))
+                abridged_names(&Vec::from_iter(tenants.iter().map(|it| it.as_str())))
             );
         }
         let accept = accept_command(&*stock.storage, entries.into_values());

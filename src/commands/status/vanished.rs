@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::context::StatusContext;
-use super::finding::{Finding, join_first_names_and_count_rest};
+use super::finding::{Finding, abridged_names};
 use crate::catalog::{CollectionChoice, TenantHash};
 use crate::commands::inventory::points::{AwaitedTenants, MAX_PRINTED_TENANTS, TenantRestore};
 use crate::count::counted;
@@ -103,7 +103,7 @@ impl StatusContext<'_> {
         let mut message = format!(
             "{} of {} vanished since the backup before the last",
             counted(all.len() as u64, "tenant"),
-            join_first_names_and_count_rest(&collections)
+            abridged_names(&collections)
         );
         let mut flags = TenantRestore::merge_flags();
         flags.extend(
@@ -124,7 +124,7 @@ impl StatusContext<'_> {
             } else {
                 "them"
             };
-            message += &format!(": {}", join_first_names_and_count_rest(&names));
+            message += &format!(": {}", abridged_names(&names));
             format!("only if that was not intended, bring {which} back with {commands}")
         };
         let note = Finding {

@@ -87,8 +87,8 @@ impl Work {
             let mut closing = None;
             for message in std::iter::once(first).chain(messages.try_iter()) {
                 match message {
-                    Message::Commit(request) => self.sort_in(request, &mut group),
-                    Message::Serve { barrier, origin } => self.serve(barrier, origin),
+                    Message::Commit(request) => self.enqueue_request(request, &mut group),
+                    Message::Serve { barrier, origin } => self.register_sink(barrier, origin),
                     Message::Abandon => self.abandon(),
                     Message::Show(reply) => {
                         let _ = reply.send(self.job.clone());
@@ -96,7 +96,7 @@ impl Work {
                     Message::Close { stopped, done } => closing = Some((stopped, done)),
                 }
             }
-            self.take_waiting(&mut group);
+            self.take_ready_batches(&mut group);
             self.commit(group);
             if let Some((stopped, done)) = closing {
                 self.close(stopped);
@@ -108,7 +108,7 @@ impl Work {
         }
     }
 
-    fn serve(&mut self, barrier: Barrier, origin: Option<u64>) {
+    fn register_sink(&mut self, barrier: Barrier, origin: Option<u64>) {
         self.barrier = Some(barrier);
         if origin.is_some() && self.place.is_some_and(|place| origin != Some(place)) {
             // No batch could ever be the next one, so report an error instead of waiting forever.
@@ -129,7 +129,7 @@ impl Work {
 
     /// Adds a request to the `group` that is committed next. A batch with bytes in a single-file archive is held back
     /// instead, until the bytes before it are committed.
-    fn sort_in(&mut self, request: Request, group: &mut Vec<Request>) {
+    fn enqueue_request(&mut self, request: Request, group: &mut Vec<Request>) {
         match place_of(&request.ask) {
             Some(place) if place.length > 0 && self.poison.is_none() => {
                 self.waiting.insert(place.offset, request);
@@ -138,7 +138,7 @@ impl Work {
         }
     }
 
-    fn take_waiting(&mut self, group: &mut Vec<Request>) {
+    fn take_ready_batches(&mut self, group: &mut Vec<Request>) {
         let Some(mut next) = self.place else {
             return;
         };
@@ -158,14 +158,14 @@ impl Work {
         let phase = std::mem::discriminant(&self.job.phase);
         match self.make_durable(&mut group) {
             Ok(halves) => {
-                self.publish(phase);
-                self.tell(group, halves);
+                self.publish_progress(phase);
+                self.answer_requests(group, halves);
             }
             Err(error) => {
                 self.poison
                     .get_or_insert_with(|| (error.kind(), error.message().to_owned()));
                 for request in group {
-                    let _ = request.reply.send(Err(copy_of(&error)));
+                    let _ = request.reply.send(Err(copy_error(&error)));
                 }
             }
         }
@@ -186,11 +186,11 @@ impl Work {
         self.record_rejects(group)?;
         let (mut entries, mut halves) = (Vec::new(), Vec::new());
         for request in group.iter() {
-            let entry = entry(&request.ask, &self.job);
+            let entry = entry_for_request(&request.ask, &self.job);
             // Moved, not cloned, because the state grows with the job. After an error it is not used any more.
             self.job = std::mem::take(&mut self.job)
                 .next(entry.step.clone())
-                .map_err(defect)?;
+                .map_err(illegal_step_error)?;
             if let Step::Split { parent, child, .. } = entry.step
                 && let (Some(parent), Some(child)) = (self.job.lane(parent), self.job.lane(child))
             {
@@ -234,7 +234,7 @@ impl Work {
         }
     }
 
-    fn publish(&mut self, phase_before: std::mem::Discriminant<Phase>) {
+    fn publish_progress(&mut self, phase_before: std::mem::Discriminant<Phase>) {
         let is_phase_new = phase_before != std::mem::discriminant(&self.job.phase);
         self.progress.touch();
         if is_phase_new || self.state_written.elapsed() >= MAX_STATE_AGE {
@@ -242,7 +242,7 @@ impl Work {
         }
     }
 
-    fn tell(&mut self, group: Vec<Request>, halves: Vec<(Lane, Lane)>) {
+    fn answer_requests(&mut self, group: Vec<Request>, halves: Vec<(Lane, Lane)>) {
         let mut halves = halves.into_iter();
         for request in group {
             for reject in &request.rejects {
@@ -284,7 +284,7 @@ impl Work {
             state.retries = self.before.0 + self.progress.retries() - self.retries_elsewhere;
             state.repeats = self.before.1 + self.repeats.load(Ordering::Relaxed);
             if self.poison.is_none() {
-                self.summarise(state);
+                self.fill_state(state);
             }
         });
         if let Err(error) = written {
@@ -294,7 +294,7 @@ impl Work {
         }
     }
 
-    fn summarise(&self, state: &mut State) {
+    fn fill_state(&self, state: &mut State) {
         state.stage = phase_name(&self.job.phase).to_owned();
         state.is_done = self.job.is_done();
         state.exit_code = match &self.job.phase {
@@ -332,7 +332,7 @@ fn is_batch(ask: &Ask) -> bool {
     )
 }
 
-fn entry(ask: &Ask, job: &Job) -> Entry {
+fn entry_for_request(ask: &Ask, job: &Job) -> Entry {
     match ask {
         Ask::Entry(entry) => entry.clone(),
         Ask::Split { parent, end, .. } => Step::Split {
@@ -355,7 +355,7 @@ fn phase_name(phase: &Phase) -> &'static str {
     }
 }
 
-fn defect(cause: crate::job::IllegalStep) -> Error {
+fn illegal_step_error(cause: crate::job::IllegalStep) -> Error {
     Error::new(
         Kind::Failed,
         "a journal record is out of order; it was not written",
@@ -364,6 +364,6 @@ fn defect(cause: crate::job::IllegalStep) -> Error {
 }
 
 /// Copies the kind, message and hint of an error, so that each request of a failed group can get it.
-fn copy_of(error: &Error) -> Error {
+fn copy_error(error: &Error) -> Error {
     Error::new(error.kind(), error.message()).with_hint_of(error)
 }

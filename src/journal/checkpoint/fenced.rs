@@ -27,7 +27,7 @@ pub(super) struct Fenced {
 impl Fenced {
     /// Fails if another process has taken the job over. With `always`, asks the checkpoint even if the lease is still
     /// valid. Other errors are ignored here, because they stop the job at its next step.
-    fn check(&self, always: bool) -> Result<()> {
+    fn check_still_owner(&self, always: bool) -> Result<()> {
         match self.checkpoint.check_leases(always) {
             Err(error) if error.kind() == Kind::Locked => Err(error),
             _ => Ok(()),
@@ -35,13 +35,13 @@ impl Fenced {
     }
 
     /// Returns the storage for a change, after the checkpoint has confirmed that this process still owns the job.
-    fn changing(&self) -> Result<&dyn Storage> {
-        self.check(true).map(|()| &*self.inner)
+    fn storage_for_change(&self) -> Result<&dyn Storage> {
+        self.check_still_owner(true).map(|()| &*self.inner)
     }
 
     /// Deletes a part that this process has written after another one took the job over. The part stays if the finished
     /// archive lists it, if the archive is still being written, or if the destination is append-only.
-    fn take_back(&self, key: &str) -> Result<()> {
+    fn remove_late_part(&self, key: &str) -> Result<()> {
         let (Some((archive, _)), Some((_, name))) = (key.split_once('/'), key.rsplit_once('/'))
         else {
             return Ok(());
@@ -60,7 +60,7 @@ impl Fenced {
 impl Storage for Fenced {
     fn put(&self, key: &str, bytes: &[u8]) -> Result<()> {
         if !matches!(key.rsplit_once('/'), Some((_, MANIFEST | METADATA))) {
-            return self.changing()?.put(key, bytes);
+            return self.storage_for_change()?.put(key, bytes);
         }
         let before = read_bytes(&*self.inner, key, LONGEST)?;
         // A process that takes over and finds this file also needs the job's files that were made for it, so record
@@ -73,7 +73,7 @@ impl Storage for Fenced {
             Swapped::Yes => Ok(()),
             Swapped::Unsupported => self.inner.put(key, bytes),
             Swapped::No(_) => {
-                self.check(true)?;
+                self.check_still_owner(true)?;
                 let path = self.path(key);
                 let message = format!("another process has just written `{}`", path.display());
                 Err(Error::transient(message))
@@ -82,10 +82,10 @@ impl Storage for Fenced {
     }
 
     fn write(&self, key: &str, bytes: &[u8]) -> Result<Box<dyn Written>> {
-        self.check(false)?;
+        self.check_still_owner(false)?;
         let written = self.inner.write(key, bytes);
-        self.check(true)
-            .or_else(|fenced| self.take_back(key).and(Err(fenced)))?;
+        self.check_still_owner(true)
+            .or_else(|fenced| self.remove_late_part(key).and(Err(fenced)))?;
         written
     }
 
@@ -101,36 +101,36 @@ impl Storage for Fenced {
     }
 
     fn make_folder(&self, key: &str) -> Result<()> {
-        self.check(false)?;
+        self.check_still_owner(false)?;
         self.inner.make_folder(key)
     }
 
     fn create(&self, key: &str, bytes: &[u8]) -> Result<bool> {
-        self.changing()?.create(key, bytes)
+        self.storage_for_change()?.create(key, bytes)
     }
 
     fn swap(&self, key: &str, from: Option<&[u8]>, to: &[u8]) -> Result<Swapped> {
-        self.changing()?.swap(key, from, to)
+        self.storage_for_change()?.swap(key, from, to)
     }
 
     fn append_file(&self, key: &str) -> Result<Box<dyn AppendFile>> {
-        self.changing()?.append_file(key)
+        self.storage_for_change()?.append_file(key)
     }
 
     fn rename(&self, from: &str, to: &str) -> Result<()> {
-        self.changing()?.rename(from, to)
+        self.storage_for_change()?.rename(from, to)
     }
 
     fn replace(&self, from: &str, to: &str) -> Result<()> {
-        self.changing()?.replace(from, to)
+        self.storage_for_change()?.replace(from, to)
     }
 
     fn remove(&self, key: &str) -> Result<()> {
-        self.changing()?.remove(key)
+        self.storage_for_change()?.remove(key)
     }
 
     fn remove_file(&self, key: &str) -> Result<()> {
-        self.changing()?.remove_file(key)
+        self.storage_for_change()?.remove_file(key)
     }
 
     fn remove_empty(&self, folder: &str) -> Result<()> {

@@ -28,7 +28,7 @@ impl Hold {
         let own = log.clone();
         let beat = move || {
             match own.push() {
-                Ok(()) => own.tidy(),
+                Ok(()) => own.delete_old_records(),
                 Err(error) if matches!(error.kind(), Kind::Locked | Kind::Exhausted) => {
                     on_fenced.iter().for_each(|tell| tell());
                     return ControlFlow::Break(());
@@ -60,7 +60,10 @@ impl Hold {
     /// The ids of the jobs or runs in the log.
     pub fn ids(&self) -> Vec<crate::job::JobId> {
         let names = self.log.folder_names();
-        names.iter().filter_map(|name| super::id_of(name)).collect()
+        names
+            .iter()
+            .filter_map(|name| super::id_of_folder(name))
+            .collect()
     }
 }
 

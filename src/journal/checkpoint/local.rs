@@ -7,7 +7,7 @@ use std::io::{ErrorKind, Write as _};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
-use super::record::{Change, Folder, History, Segment, is_plain};
+use super::record::{Change, Folder, History, Segment, is_plain_name};
 use super::shelf::Shelf;
 use crate::disk;
 use crate::error::{Error, IoContext as _, Kind, Result};
@@ -53,7 +53,7 @@ impl LocalFolder {
     }
 
     /// Returns the prefix of the names of the blobs that hold this folder's history.
-    pub fn history_blobs(&self) -> String {
+    pub fn history_blob_prefix(&self) -> String {
         format!("{}-history-", self.id)
     }
 
@@ -81,7 +81,7 @@ impl LocalFolder {
         let (mut entries, mut files) = (Vec::new(), BTreeMap::new());
         let mut rejects = Rejects::open(&self.path.join(REJECTS))?;
         rejects.truncate(0)?;
-        for change in changes(shelf, log, history, false)? {
+        for change in history_changes(shelf, log, history, false)? {
             match change {
                 Change::Step(step) => entries.push(Entry::from(step)),
                 Change::Rejects(lines) => drop(append_lines(&mut rejects, &lines)?),
@@ -170,7 +170,7 @@ impl LocalFolder {
         let Some(History { last, .. }) = &mut folder.history else {
             return Ok(());
         };
-        let of_history = self.history_blobs();
+        let of_history = self.history_blob_prefix();
         for subfolder in SUBFOLDERS {
             for (name, now) in files_in(&self.path.join(subfolder))? {
                 let name = format!("{subfolder}/{name}");
@@ -196,7 +196,7 @@ impl LocalFolder {
 
 /// Returns the changes in a job's history, oldest first. With `since_branch`, returns only those that a share has made
 /// itself.
-pub(super) fn changes(
+pub(super) fn history_changes(
     shelf: &Shelf,
     log: &str,
     history: &History,
@@ -224,7 +224,7 @@ pub(super) fn append_lines(rejects: &mut Rejects, lines: &[u8]) -> Result<u64> {
 /// Returns a file's path from a recorded history if it lies directly in one of [`SUBFOLDERS`], and fails otherwise.
 pub(super) fn checked_path(name: &str) -> Result<&str> {
     match name.split_once('/') {
-        Some((folder, file)) if SUBFOLDERS.contains(&folder) && is_plain(file) => Ok(name),
+        Some((folder, file)) if SUBFOLDERS.contains(&folder) && is_plain_name(file) => Ok(name),
         _ => Err(Error::new(
             Kind::JournalDamaged,
             "the checkpoint names a file outside of its job",
@@ -255,7 +255,7 @@ fn files_in(folder: &Path) -> Result<Vec<(String, Stamp)>> {
             let entry = entry?;
             let name = entry.file_name().to_string_lossy().into_owned();
             match entry.metadata() {
-                Ok(about) if about.is_file() && is_plain(&name) && !name.ends_with(".tmp") => {
+                Ok(about) if about.is_file() && is_plain_name(&name) && !name.ends_with(".tmp") => {
                     files.push((name, stamp(&about)));
                 }
                 Err(cause) if cause.kind() != ErrorKind::NotFound => return Err(cause),

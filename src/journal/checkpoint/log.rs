@@ -60,7 +60,7 @@ impl Common {
             .with_hint("run `elysiactl jobs ls` to see how far it has come"))
     }
 
-    fn fence(&self, by: Option<Writer>) -> Result<()> {
+    fn note_takeover(&self, by: Option<Writer>) -> Result<()> {
         let name = || by.map_or("another process".to_owned(), |it| it.holder.to_string());
         self.successor.get_or_init(name);
         self.check_not_fenced()
@@ -134,7 +134,7 @@ impl Log {
     pub fn read(&self) -> Result<()> {
         let (shelf, mut known) = (&self.common.shelf, self.known());
         for _ in 0..TRIES {
-            let numbers = shelf.numbers(&self.name)?;
+            let numbers = shelf.record_numbers(&self.name)?;
             let record = match numbers.last().copied().unwrap_or(0) {
                 last if last == known.head.number => return Ok(()),
                 0 => Some(Default::default()),
@@ -146,10 +146,10 @@ impl Log {
                 return Ok(());
             }
         }
-        Err(self.too_busy())
+        Err(self.busy_log_error())
     }
 
-    fn too_busy(&self) -> Error {
+    fn busy_log_error(&self) -> Error {
         let path = self.common.shelf.storage().path(&self.name);
         let message = format!("another process keeps writing `{}`", path.display());
         Error::new(Kind::Locked, message).with_hint("wait until that process ends, or stop it")
@@ -194,7 +194,7 @@ impl Log {
     }
 
     /// Deletes the local copies of the log's folders. The checkpoint is not changed.
-    pub fn forget(&self) -> Result<()> {
+    pub fn delete_local_folders(&self) -> Result<()> {
         let mut known = self.known();
         known.local.values_mut().try_for_each(LocalFolder::remove)
     }
@@ -211,14 +211,14 @@ impl Log {
         }
         // Record the files anew, because the log that the folders come from may delete its blobs.
         known.folders.values_mut().for_each(|it| it.files.clear());
-        prepared.and_then(|()| self.push_as(&mut known, true))
+        prepared.and_then(|()| self.push_locked(&mut known, true))
     }
 
     /// Returns the other process that holds the log, if its last record is at most [`SILENCE`] old. That age depends on
     /// the clocks of both machines.
     pub fn active_holder(&self) -> Option<Holder> {
         let head = self.head();
-        let rival = head.rival(&self.common.writer);
+        let rival = head.other_holder(&self.common.writer);
         let active = rival.filter(|_| head.age() <= SILENCE);
         active.map(|it| it.holder.clone())
     }
@@ -228,7 +228,7 @@ impl Log {
     pub fn awaited_holder(&self) -> Option<Holder> {
         let known = self.known();
         let is_silent = known.since.elapsed() > SILENCE || known.head.age() > CLOCK_ERROR;
-        let rival = known.head.rival(&self.common.writer);
+        let rival = known.head.other_holder(&self.common.writer);
         rival.filter(|_| !is_silent).map(|it| it.holder.clone())
     }
 
@@ -240,7 +240,7 @@ impl Log {
                 return Ok(());
             }
         }
-        Err(self.too_busy())
+        Err(self.busy_log_error())
     }
 
     /// Tries to make this process the owner of the log. Returns false if another process has added a record since the
@@ -276,7 +276,7 @@ impl Log {
         let (shelf, own) = (&self.common.shelf, &self.common.writer);
         self.common.check_not_fenced()?;
         let (began, last) = (Instant::now(), &known.head);
-        let has_rival = last.rival(own).is_some();
+        let has_rival = last.other_holder(own).is_some();
         let is_recent = last.age() < last.write_timeout.saturating_add(LEASE + CLOCK_ERROR);
         let is_contested = (has_rival || last.is_contested) && is_recent;
         let mut head = Head {
@@ -305,7 +305,7 @@ impl Log {
             known.obsolete.extend(known.head.number..head.number);
         } else {
             // The number may have been free because a faster process has deleted its old records.
-            let numbers = shelf.numbers(&self.name)?;
+            let numbers = shelf.record_numbers(&self.name)?;
             if numbers.iter().any(|number| *number > head.number) {
                 return Ok(false);
             }
@@ -320,10 +320,10 @@ impl Log {
 
     /// Writes a record with the current content of the local folders. It is durable on return.
     pub fn push(&self) -> Result<()> {
-        self.push_as(&mut self.known(), self.is_held())
+        self.push_locked(&mut self.known(), self.is_held())
     }
 
-    fn push_as(&self, known: &mut Known, is_held: bool) -> Result<()> {
+    fn push_locked(&self, known: &mut Known, is_held: bool) -> Result<()> {
         let shelf = &self.common.shelf;
         self.common.check_not_fenced()?;
         let mut folders = known.local.values_mut().zip(known.folders.values_mut());
@@ -338,9 +338,9 @@ impl Log {
         if written? {
             return Ok(());
         }
-        let taken = shelf.glance(&self.name, known.head.number + 1);
+        let taken = shelf.read_head(&self.name, known.head.number + 1);
         self.common
-            .fence(taken.ok().flatten().and_then(|it| it.writer))
+            .note_takeover(taken.ok().flatten().and_then(|it| it.writer))
     }
 
     /// Adds the new local folder `name` to the log, removes the `finished` ones from it, and writes a record.
@@ -354,7 +354,7 @@ impl Log {
         let local = LocalFolder::new(&self.common.root, name)?;
         known.folders.insert(name.into(), Folder { files, history });
         known.local.insert(name.into(), local);
-        self.push_as(&mut known, self.is_held())
+        self.push_locked(&mut known, self.is_held())
     }
 
     /// Removes a job's or a run's folder from the log, and writes a record.
@@ -362,7 +362,7 @@ impl Log {
         let mut known = self.known();
         known.folders.remove(name);
         known.local.remove(name);
-        self.push_as(&mut known, self.is_held())
+        self.push_locked(&mut known, self.is_held())
     }
 
     /// Removes the history of a job whose journal is deleted from the log, and writes a record.
@@ -371,7 +371,7 @@ impl Log {
         if let Some(folder) = known.folders.get_mut(name) {
             folder.history = None;
         }
-        self.push_as(&mut known, self.is_held())
+        self.push_locked(&mut known, self.is_held())
     }
 
     /// Adds journal entries to the history of the job in the folder `name`, and writes a record. Receipts, splits and
@@ -393,7 +393,7 @@ impl Log {
         };
         match entries.iter().all(may_wait) {
             true => self.common.check_not_fenced(),
-            false => self.push_as(known, self.is_held()),
+            false => self.push_locked(known, self.is_held()),
         }
     }
 
@@ -406,10 +406,10 @@ impl Log {
             return Ok(());
         };
         let began = Instant::now();
-        if let Some(next) = self.common.shelf.glance(&self.name, number + 1)?
+        if let Some(next) = self.common.shelf.read_head(&self.name, number + 1)?
             && next.writer.as_ref() != Some(&self.common.writer)
         {
-            return self.common.fence(next.writer);
+            return self.common.note_takeover(next.writer);
         }
         if let Some((_, at)) = self.lease.lock().as_mut().filter(|it| it.0 == number) {
             *at = began;
@@ -418,7 +418,7 @@ impl Log {
     }
 
     /// Deletes the log's old records. After the store has refused one deletion, no other is tried.
-    pub fn tidy(&self) {
+    pub fn delete_old_records(&self) {
         let obsolete = std::mem::take(&mut self.known().obsolete);
         let remove = |number| self.common.shelf.remove(&self.name, number);
         if !self.keeps_all.load(Ordering::Relaxed) {
@@ -430,14 +430,14 @@ impl Log {
     /// Gives the log up: writes a last record, after which any process may take it at once, and deletes the blobs that
     /// this record does not need.
     pub fn release(&self) -> Result<()> {
-        let (shelf, data) = (&self.common.shelf, shelf::data(&self.name));
+        let (shelf, data) = (&self.common.shelf, shelf::blob_folder(&self.name));
         // List the blobs before the release, because a blob that appears later may belong to the next owner.
         let listed = self
             .common
             .check_not_fenced()
             .and_then(|()| shelf.names(&data));
         let mut known = self.known();
-        let pushed = listed.and_then(|blobs| self.push_as(&mut known, false).map(|()| blobs));
+        let pushed = listed.and_then(|blobs| self.push_locked(&mut known, false).map(|()| blobs));
         *self.lease.lock() = None;
         let mut blobs = pushed?;
         for (local, folder) in known.local.values().zip(known.folders.values()) {
@@ -445,12 +445,12 @@ impl Log {
                 let mut files = folder.files.values();
                 files.any(|it| matches!(it, Content::Blob(blob) if blob.key.ends_with(name)))
             };
-            let history = folder.history.as_ref().map(|_| local.history_blobs());
+            let history = folder.history.as_ref().map(|_| local.history_blob_prefix());
             let is_history = |name: &str| history.as_ref().is_some_and(|it| name.starts_with(it));
             blobs.retain(|name| !is_file(name) && !is_history(name));
         }
         drop(known);
-        self.tidy();
+        self.delete_old_records();
         let remove = |name: &String| shelf.discard(&format!("{data}/{name}"));
         blobs.iter().try_for_each(remove)
     }

@@ -164,13 +164,13 @@ impl Checkpoint {
         *self.common.write_timeout.lock() = write_timeout;
         let is_first = self.on_fenced.lock().replace(on_fenced).is_none();
         match is_first {
-            true => self.common.shelf.retry_as(policy),
+            true => self.common.shelf.set_retry_policy(policy),
             false => Ok(()),
         }
     }
 
     /// Returns the name of the log that stores the jobs or the runs with this key.
-    pub fn log_of(&self, key: &str) -> String {
+    pub fn log_name(&self, key: &str) -> String {
         let focus = self.focus.lock().clone();
         let known = focus.or_else(|| self.unfinished.lock().get(key).cloned());
         known.unwrap_or_else(|| format!("{JOBS}/{key}"))
@@ -178,14 +178,14 @@ impl Checkpoint {
 
     /// Returns the name of the log that stores this job; `None` if no fetched log has it.
     pub fn log_of_job(&self, id: &JobId) -> Option<String> {
-        let log = self.home_of(&self.folder_of(id))?;
+        let log = self.log_of_folder(&self.folder_of(id))?;
         Some(log.name.clone())
     }
 
     /// The names of the logs of all jobs and runs that are not partitioned.
     pub fn plain_logs(&self) -> Result<Vec<String>> {
         let names = self.common.shelf.names(JOBS)?.into_iter();
-        let names = names.filter(|name| record::is_plain(name));
+        let names = names.filter(|name| record::is_plain_name(name));
         Ok(names.map(|name| format!("{JOBS}/{name}")).collect())
     }
 
@@ -203,7 +203,7 @@ impl Checkpoint {
         self.logs.lock().values().cloned().collect()
     }
 
-    fn home_of(&self, folder: &Path) -> Option<Arc<Log>> {
+    fn log_of_folder(&self, folder: &Path) -> Option<Arc<Log>> {
         self.homes.lock().get(folder).cloned()
     }
 
@@ -222,7 +222,10 @@ impl Checkpoint {
         if !log.is_held() {
             log.fetch()?;
             self.note_folders(&log);
-            let ids = log.folder_names().into_iter().filter_map(|it| id_of(&it));
+            let ids = log
+                .folder_names()
+                .into_iter()
+                .filter_map(|it| id_of_folder(&it));
             let jobs = ids.filter_map(|id| read_state(&self.folder_of(&id), &id).ok());
             for job in jobs.filter(|job| !job.is_done && name.starts_with(JOBS)) {
                 self.unfinished
@@ -238,7 +241,7 @@ impl Checkpoint {
     pub fn focus(&self, name: &str) -> Result<()> {
         *self.focus.lock() = Some(name.to_owned());
         for log in self.all_logs().iter().filter(|log| log.name != name) {
-            log.forget()?;
+            log.delete_local_folders()?;
             self.logs.lock().remove(&log.name);
         }
         self.homes.lock().retain(|_, log| log.name == name);
@@ -334,15 +337,15 @@ impl Checkpoint {
 impl Checkpoint {
     /// Writes a record into the log of a folder in which a file has changed.
     pub(super) fn changed(&self, folder: &Path) -> Result<()> {
-        self.home_of(folder).map_or(Ok(()), |log| log.push())
+        self.log_of_folder(folder).map_or(Ok(()), |log| log.push())
     }
 
     /// Adds a new job to its log, and removes the finished jobs from that log, except the latest one and those that
     /// have something to undo.
     pub(super) fn add_job(&self, key: &str, id: &JobId) -> Result<()> {
-        let log = self.log(&self.log_of(key));
+        let log = self.log(&self.log_name(key));
         let finished = |name: String| {
-            let id = id_of(&name)?;
+            let id = id_of_folder(&name)?;
             let folder = self.folder_of(&id);
             let state = read_state(&folder, &id).ok()?;
             let is_over = state.is_done && read_obligations(&folder).ok()?.is_empty();
@@ -362,7 +365,7 @@ impl Checkpoint {
     }
 
     pub(super) fn add_run(&self, key: &str, id: &JobId) -> Result<()> {
-        let log = self.log(&self.log_of(key));
+        let log = self.log(&self.log_name(key));
         let added = log.add(&format!("runs/{id}"), None, &[]);
         self.note_folders(&log);
         added
@@ -371,25 +374,28 @@ impl Checkpoint {
     /// Removes a job's or a run's folder from its log. Call it before the local folder is deleted.
     pub(super) fn remove(&self, folder: &Path) -> Result<()> {
         let log = self.homes.lock().remove(folder);
-        log.map_or(Ok(()), |log| log.remove(&self.name_of(folder)))
+        log.map_or(Ok(()), |log| log.remove(&self.relative_folder_name(folder)))
     }
 
     /// Removes a job's history from its log. Call it before the local journal is deleted.
     pub(super) fn remove_history(&self, folder: &Path) -> Result<()> {
-        let log = self.home_of(folder);
-        log.map_or(Ok(()), |log| log.remove_history(&self.name_of(folder)))
+        let log = self.log_of_folder(folder);
+        log.map_or(Ok(()), |log| {
+            log.remove_history(&self.relative_folder_name(folder))
+        })
     }
 
     /// Rebuilds a job's local journal from its log. Call it before the journal is opened.
     pub(super) fn unpack(&self, folder: &Path) -> Result<()> {
-        self.home_of(folder).map_or(Ok(()), |log| log.unpack())
+        self.log_of_folder(folder)
+            .map_or(Ok(()), |log| log.unpack())
     }
 
     /// Wraps the journal of the job in `folder`, so that each commit also goes into the job's log.
     pub(super) fn mirror(&self, folder: &Path, store: Box<dyn Store>) -> Box<dyn Store> {
-        match self.home_of(folder) {
+        match self.log_of_folder(folder) {
             Some(log) => Box::new(Mirrored {
-                folder: self.name_of(folder),
+                folder: self.relative_folder_name(folder),
                 store,
                 log,
             }),
@@ -399,11 +405,11 @@ impl Checkpoint {
 
     /// Returns the other process that works on the job or the run in `folder`, as far as the checkpoint shows one.
     pub(super) fn holder(&self, folder: &Path) -> Option<Holder> {
-        let holder = self.home_of(folder)?.active_holder();
+        let holder = self.log_of_folder(folder)?.active_holder();
         holder.or_else(|| self.sharers.lock().get(folder).cloned())
     }
 
-    fn name_of(&self, folder: &Path) -> String {
+    fn relative_folder_name(&self, folder: &Path) -> String {
         let name = folder.strip_prefix(self.path()).unwrap_or(folder);
         name.to_string_lossy().into_owned()
     }
@@ -419,7 +425,7 @@ pub(crate) fn is_of_one_log(error: &Error) -> bool {
     )
 }
 
-fn id_of(folder: &str) -> Option<JobId> {
+fn id_of_folder(folder: &str) -> Option<JobId> {
     JobId::parse(folder.split_once('/')?.1).ok()
 }
 

@@ -60,7 +60,7 @@ impl Head {
     }
 
     /// The process that holds the log, unless that is `own` or known to have ended.
-    pub fn rival(&self, own: &Writer) -> Option<&Writer> {
+    pub fn other_holder(&self, own: &Writer) -> Option<&Writer> {
         let is_rival = |it: &&Writer| self.is_held && *it != own && !it.process.has_ended();
         self.writer.as_ref().filter(is_rival)
     }
@@ -181,7 +181,7 @@ pub(super) fn unseal(
     let is_sound = |(name, folder): (&String, &Folder)| {
         let id = name.strip_prefix("jobs/").or(name.strip_prefix("runs/"));
         id.is_some_and(|id| JobId::parse(id).is_ok())
-            && folder.files.keys().all(|file| is_plain(file))
+            && folder.files.keys().all(|file| is_plain_name(file))
     };
     match folders.iter().all(is_sound) {
         true => Ok((head, folders)),
@@ -190,7 +190,7 @@ pub(super) fn unseal(
 }
 
 /// True for a file name that is not empty, not hidden, and cannot lead into another folder.
-pub(super) fn is_plain(name: &str) -> bool {
+pub(super) fn is_plain_name(name: &str) -> bool {
     !name.is_empty() && !name.starts_with('.') && !name.contains(['/', '\0'])
 }
 

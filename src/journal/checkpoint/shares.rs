@@ -6,10 +6,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::local::{append_lines, changes, checked_path, write_file};
+use super::local::{append_lines, checked_path, history_changes, write_file};
 use super::log::Log;
 use super::record::{Change, Folder, Folders};
-use super::{Checkpoint, id_of};
+use super::{Checkpoint, id_of_folder};
 use crate::error::{Error, Kind, Result};
 use crate::job::{Job, Step};
 use crate::journal::folder::identity_file;
@@ -62,7 +62,9 @@ impl Checkpoint {
             return Ok(None);
         };
         let (shelf, file) = (&self.common.shelf, folder.files.get("state.json"));
-        let (id, file) = id_of(&id).zip(file).ok_or_else(|| lacks(name, "state"))?;
+        let (id, file) = id_of_folder(&id)
+            .zip(file)
+            .ok_or_else(|| incomplete_share_error(name, "state"))?;
         Ok(Some(ShareRecord {
             state: State::parse(&shelf.bytes(name, file)?, &id)?,
             checkpoint: self,
@@ -98,10 +100,10 @@ impl ShareRecord<'_> {
     pub fn add_to(&self, folder: &JobFolder, store: &mut dyn Store, mut job: Job) -> Result<Job> {
         let (shelf, name) = (&self.checkpoint.common.shelf, &self.log.name);
         let history = self.folder.history.as_ref();
-        let history = history.ok_or_else(|| lacks(name, "batches"))?;
+        let history = history.ok_or_else(|| incomplete_share_error(name, "batches"))?;
         let (mut rejects, mut entries) = (folder.rejects()?, Vec::new());
         rejects.truncate(job.rejects_length)?;
-        for change in changes(shelf, name, history, true)? {
+        for change in history_changes(shelf, name, history, true)? {
             match change {
                 Change::Rejects(lines) => drop(append_lines(&mut rejects, &lines)?),
                 Change::File(file, content) => {
@@ -118,13 +120,15 @@ impl ShareRecord<'_> {
         }
         for entry in &entries {
             let next = job.next(entry.step.clone());
-            job = next.map_err(|cause| lacks(name, "place in the job").with_cause(cause))?;
+            job = next.map_err(|cause| {
+                incomplete_share_error(name, "place in the job").with_cause(cause)
+            })?;
         }
         store.append(&entries).map(|()| job)
     }
 }
 
-fn lacks(log: &str, what: &str) -> Error {
+fn incomplete_share_error(log: &str, what: &str) -> Error {
     let message = format!("`{log}` in the checkpoint has no {what}");
     Error::new(Kind::JournalDamaged, message)
 }

@@ -64,7 +64,7 @@ impl Shelf {
         })
     }
 
-    pub fn retry_as(&self, policy: &Policy) -> Result<()> {
+    pub fn set_retry_policy(&self, policy: &Policy) -> Result<()> {
         *self.storage.lock() = storage::open_bare(&self.place, policy, false)?;
         Ok(())
     }
@@ -80,7 +80,7 @@ impl Shelf {
     }
 
     /// The numbers of the records of a log, in order.
-    pub fn numbers(&self, log: &str) -> Result<Vec<u64>> {
+    pub fn record_numbers(&self, log: &str) -> Result<Vec<u64>> {
         let names = self.names(log)?;
         let mut numbers: Vec<u64> = names.iter().filter_map(|it| it.parse().ok()).collect();
         numbers.sort_unstable();
@@ -103,7 +103,7 @@ impl Shelf {
             }
             Err(error) => Err(error),
             Ok(plain) => {
-                self.found_keys.lock().insert(job_of(log), folders.key);
+                self.found_keys.lock().insert(job_prefix(log), folders.key);
                 decode(&plain)
             }
         }
@@ -117,7 +117,8 @@ impl Shelf {
     /// Encrypts bytes for a log, and returns the name of the key with the result; `None` if the log is not encrypted.
     fn encrypt(&self, log: &str, plain: &[u8]) -> Result<Option<(KeyName, Vec<u8>)>> {
         let own = self.keys.lock().as_ref().and_then(|it| it.own.clone());
-        let Some(key) = own.or_else(|| self.found_keys.lock().get(&job_of(log)).cloned()) else {
+        let Some(key) = own.or_else(|| self.found_keys.lock().get(&job_prefix(log)).cloned())
+        else {
             return Ok(None);
         };
         let stored = self.cipher()?.encrypt(&key, plain)?;
@@ -132,7 +133,7 @@ impl Shelf {
 
     /// Reads only the head of a record, which needs no encryption key; `None` if there is no such record. It gives up
     /// on the store after [`LOOK`].
-    pub fn glance(&self, log: &str, number: u64) -> Result<Option<Head>> {
+    pub fn read_head(&self, log: &str, number: u64) -> Result<Option<Head>> {
         let hasty = match self.hasty.get() {
             Some(hasty) => hasty,
             None => {
@@ -156,17 +157,17 @@ impl Shelf {
         number: u64,
         decrypt: impl FnOnce(EncryptedFolders) -> Result<Folders>,
     ) -> Result<Option<(Head, Folders)>> {
-        let key = key(log, number);
+        let key = record_key(log, number);
         let bytes = read_bytes(storage, &key, LONGEST)?;
         let record = bytes.map(|bytes| record::unseal(&bytes, log, number, decrypt));
         record
             .transpose()
-            .map_err(|error| self.unusable(log, &key, error))
+            .map_err(|error| self.unusable_file_error(log, &key, error))
     }
 
     /// Stores a new record under the number in `head`. Returns false if a record with that number exists.
     pub fn create(&self, head: &Head, folders: &Folders) -> Result<bool> {
-        let (storage, key) = (self.storage(), key(&head.log, head.number));
+        let (storage, key) = (self.storage(), record_key(&head.log, head.number));
         let bytes = match self.encrypt(&head.log, &encode(folders)?)? {
             Some((key, stored)) => {
                 let are_finished = folders.values().all(Folder::is_finished);
@@ -231,7 +232,7 @@ impl Shelf {
     }
 
     pub fn remove(&self, log: &str, number: u64) -> Result<()> {
-        self.discard(&key(log, number))
+        self.discard(&record_key(log, number))
     }
 
     /// Deletes a file or a folder of the checkpoint that is no longer needed. It does nothing if the checkpoint is
@@ -245,7 +246,7 @@ impl Shelf {
 
     /// Writes a blob whose name begins with `start`.
     pub fn put_blob(&self, log: &str, start: &str, bytes: &[u8]) -> Result<Blob> {
-        let (storage, folder) = (self.storage(), data(log));
+        let (storage, folder) = (self.storage(), blob_folder(log));
         let key = format!("{folder}/{start}{}", uuid::Uuid::new_v4().simple());
         storage.make_folder(&folder)?;
         let encrypted = self
@@ -278,16 +279,17 @@ impl Shelf {
     pub fn bytes(&self, log: &str, content: &Content) -> Result<Vec<u8>> {
         match content {
             Content::Inline(bytes) => Ok(bytes.clone()),
-            Content::Blob(blob) => self.blob(log, blob),
+            Content::Blob(blob) => self.read_blob(log, blob),
         }
     }
 
     pub fn segment(&self, log: &str, blob: &Blob) -> Result<Segment> {
-        decode(&self.blob(log, blob)?).map_err(|error| self.unusable(log, &blob.key, error))
+        decode(&self.read_blob(log, blob)?)
+            .map_err(|error| self.unusable_file_error(log, &blob.key, error))
     }
 
-    fn blob(&self, log: &str, Blob { key, hash }: &Blob) -> Result<Vec<u8>> {
-        let is_inside = key.split('/').all(record::is_plain);
+    fn read_blob(&self, log: &str, Blob { key, hash }: &Blob) -> Result<Vec<u8>> {
+        let is_inside = key.split('/').all(record::is_plain_name);
         let bytes = is_inside.then(|| read_bytes(&*self.storage(), key, LONGEST));
         let plain = |stored: Vec<u8>| {
             if !key.ends_with(ENCRYPTED) {
@@ -297,16 +299,16 @@ impl Shelf {
             self.cipher()?.decrypt(&name, &stored)
         };
         let bytes = bytes.transpose()?.flatten().map(plain).transpose();
-        let why = match bytes.map_err(|error| self.unusable(log, key, error))? {
+        let why = match bytes.map_err(|error| self.unusable_file_error(log, key, error))? {
             Some(bytes) if blake3::hash(&bytes).as_bytes() == hash => return Ok(bytes),
             Some(_) => "it does not match its checksum",
             None => "it is missing",
         };
-        Err(self.unusable(log, key, Error::new(Kind::JournalDamaged, why)))
+        Err(self.unusable_file_error(log, key, Error::new(Kind::JournalDamaged, why)))
     }
 
     /// Adds to an error which file of the checkpoint cannot be used, and how to start its job over.
-    pub fn unusable(&self, log: &str, key: &str, error: Error) -> Error {
+    pub fn unusable_file_error(&self, log: &str, key: &str, error: Error) -> Error {
         let storage = self.storage();
         let start_over = format!(
             "to start over, delete `{}`; blocked writes and activated tenants of its job are then not undone",
@@ -322,15 +324,15 @@ impl Shelf {
 }
 
 /// The folder with the blobs of a log.
-pub(super) fn data(log: &str) -> String {
+pub(super) fn blob_folder(log: &str) -> String {
     format!("{log}/data")
 }
 
-fn key(log: &str, number: u64) -> String {
+fn record_key(log: &str, number: u64) -> String {
     format!("{log}/{number:010}")
 }
 
 /// Returns the prefix that the names of the logs of a job and of its shares have in common.
-fn job_of(log: &str) -> String {
+fn job_prefix(log: &str) -> String {
     log.split_inclusive('/').take(2).collect()
 }

@@ -149,7 +149,7 @@ impl Ended {
     pub fn new(exit_code: u8, error: Option<&str>) -> Self {
         Ended {
             exit_code,
-            error: error.map(short),
+            error: error.map(truncate_text),
             hint: None,
         }
     }
@@ -161,9 +161,9 @@ impl Shown {
         if plans.len() < MAX_PLANS {
             let fields = fields
                 .iter()
-                .map(|(name, value)| (short(name), short(value)));
+                .map(|(name, value)| (truncate_text(name), truncate_text(value)));
             plans.push(Shown {
-                title: short(title),
+                title: truncate_text(title),
                 fields: fields.collect(),
             });
         }
@@ -174,11 +174,11 @@ impl History {
     /// Reads `history.json`. `None` if it is damaged or of another version: a report can do without.
     pub fn parse(bytes: &[u8]) -> Option<Self> {
         let history: History = serde_json::from_slice(bytes).ok()?;
-        (history.version == VERSION && history.is_possible()).then_some(history)
+        (history.version == VERSION && history.has_plausible_numbers()).then_some(history)
     }
 
     /// True if the history's times and counts are so small that no sum and no difference of them can overflow.
-    fn is_possible(&self) -> bool {
+    fn has_plausible_numbers(&self) -> bool {
         let is_time = |millis: i64| jiff::Timestamp::from_millisecond(millis).is_ok();
         let is_count = |count: u64| u32::try_from(count).is_ok();
         let is_outage = |it: &Outage| is_time(it.from) && is_time(it.to) && is_count(it.retries);
@@ -207,7 +207,7 @@ impl History {
 
     /// Adds a warning to the history, unless it has the same one or [`MAX_WARNINGS`] already.
     pub fn warn(&mut self, text: &str) {
-        let text = short(text);
+        let text = truncate_text(text);
         if self.warnings.len() < MAX_WARNINGS && !self.warnings.contains(&text) {
             self.warnings.push(text);
         }
@@ -229,15 +229,20 @@ impl History {
         }
         history.dropped_runs += excess as u64;
         let runs = &mut history.runs;
-        reduce(runs, MAX_SAMPLES, |run| &mut run.samples, thin);
-        reduce(runs, MAX_OUTAGES, |run| &mut run.outages, join_closest);
+        shorten_longest_lists(runs, MAX_SAMPLES, |run| &mut run.samples, halve_samples);
+        shorten_longest_lists(
+            runs,
+            MAX_OUTAGES,
+            |run| &mut run.outages,
+            merge_closest_outages,
+        );
         history
     }
 }
 
 /// Calls `shorten` on the longest `list` of any attempt, until the lists of all attempts together have at most `max`
 /// items.
-fn reduce<T>(
+fn shorten_longest_lists<T>(
     runs: &mut [RunRecord],
     max: usize,
     list: impl Fn(&mut RunRecord) -> &mut Vec<T>,
@@ -250,7 +255,7 @@ fn reduce<T>(
 }
 
 /// Removes every second sample, but neither the first nor the last. Of two samples, the higher memory is kept.
-fn thin(samples: &mut Vec<Sample>) {
+fn halve_samples(samples: &mut Vec<Sample>) {
     let last = samples.len().saturating_sub(1);
     let (mut kept, mut memory) = (Vec::new(), None);
     for (at, Sample(time, done, used)) in samples.drain(..).enumerate() {
@@ -263,7 +268,7 @@ fn thin(samples: &mut Vec<Sample>) {
 }
 
 /// Replaces the two outages with the shortest time between them by one.
-fn join_closest(outages: &mut Vec<Outage>) {
+fn merge_closest_outages(outages: &mut Vec<Outage>) {
     let gaps = outages.windows(2).map(|two| two[1].from - two[0].to);
     let Some((at, _)) = gaps.enumerate().min_by_key(|(_, gap)| *gap) else {
         return;
@@ -309,7 +314,7 @@ impl RunRecord {
     pub fn stage(&mut self, now: i64, doing: &str) {
         self.advance(now);
         self.counted = None;
-        let doing = short(doing);
+        let doing = truncate_text(doing);
         if self.doing() == Some(&doing) {
             return;
         }
@@ -321,7 +326,7 @@ impl RunRecord {
                 let named = (0..self.spent.len()).filter(|at| self.spent[*at].0 != OTHER_STAGES);
                 let shortest = named.min_by_key(|at| self.spent[*at].1).unwrap_or(0);
                 let (_, millis) = self.spent.remove(shortest);
-                spend(&mut self.spent, OTHER_STAGES, millis);
+                add_stage_time(&mut self.spent, OTHER_STAGES, millis);
             }
             self.spent.push((name, 0));
         }
@@ -343,7 +348,7 @@ impl RunRecord {
         let passed = (now - self.last).max(0);
         self.last += passed;
         if let Some((_, doing)) = self.stages.last() {
-            spend(&mut self.spent, &without_counts(doing), passed);
+            add_stage_time(&mut self.spent, &without_counts(doing), passed);
         }
     }
 
@@ -359,14 +364,14 @@ impl RunRecord {
     /// Thins the samples out until at most `most` are left. The first and the last one always stay.
     pub fn thin_to(&mut self, most: usize) {
         while self.samples.len() > most.max(2) {
-            thin(&mut self.samples);
+            halve_samples(&mut self.samples);
         }
     }
 
     /// Records that a request has failed and is retried after `delay` milliseconds. That starts an outage or extends
     /// the last one.
     pub fn retry(&mut self, now: i64, delay: i64, doing: &str, error: &str) {
-        let (doing, error) = (short(doing), short(error));
+        let (doing, error) = (truncate_text(doing), truncate_text(error));
         let until = now + delay;
         if let Some(last) = self.outages.last_mut()
             && (!last.is_over || now - last.noticed < CLOSE)
@@ -387,7 +392,7 @@ impl RunRecord {
             is_over: false,
         });
         if self.outages.len() > MAX_OUTAGES {
-            join_closest(&mut self.outages);
+            merge_closest_outages(&mut self.outages);
         }
     }
 
@@ -420,7 +425,7 @@ impl RunRecord {
         }
         self.samples.push(Sample(at, self.done, memory()));
         if self.samples.len() > MAX_SAMPLES {
-            thin(&mut self.samples);
+            halve_samples(&mut self.samples);
         }
     }
 }
@@ -435,7 +440,7 @@ fn without_counts(stage: &str) -> String {
 }
 
 /// Adds milliseconds to the total of a stage in `spent`, or appends the stage if it is new.
-fn spend(spent: &mut Vec<(String, i64)>, stage: &str, millis: i64) {
+fn add_stage_time(spent: &mut Vec<(String, i64)>, stage: &str, millis: i64) {
     match spent.iter_mut().find(|it| it.0 == stage) {
         Some((_, sum)) => *sum += millis,
         None => spent.push((stage.to_owned(), millis)),
@@ -443,7 +448,7 @@ fn spend(spent: &mut Vec<(String, i64)>, stage: &str, millis: i64) {
 }
 
 /// Cuts a text to [`LONGEST`] characters, and marks the cut with an ellipsis.
-fn short(text: &str) -> String {
+fn truncate_text(text: &str) -> String {
     match text.char_indices().nth(LONGEST) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text.to_owned(),
@@ -501,7 +506,7 @@ mod tests {
         assert_eq!(samples.last().map(|last| last.1), Some(999_999));
         let mut samples: Vec<Sample> = (0..9).map(|at| Sample(at, 0, Some(at as u64))).collect();
         samples[3].2 = Some(99);
-        thin(&mut samples);
+        halve_samples(&mut samples);
         assert_eq!(
             samples.iter().map(|sample| sample.0).collect::<Vec<_>>(),
             [0, 2, 4, 6, 8]

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{History, Outage, RunRecord, spend};
+use super::{History, Outage, RunRecord, add_stage_time};
 use crate::job::Verdict;
 
 impl History {
@@ -30,7 +30,7 @@ impl History {
     pub fn stages(&self) -> Vec<(String, i64)> {
         let mut all = Vec::new();
         for (stage, millis) in self.runs.iter().flat_map(|it| &it.spent) {
-            spend(&mut all, stage, *millis);
+            add_stage_time(&mut all, stage, *millis);
         }
         all
     }

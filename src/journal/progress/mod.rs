@@ -86,7 +86,7 @@ struct VoidMarks {
 }
 
 impl VoidMarks {
-    fn cover(&self, line: u64, keys: &Bounds) -> bool {
+    fn invalidates_step(&self, line: u64, keys: &Bounds) -> bool {
         let (first, last) = match keys {
             Bounds::Keys { after, until } if !keys.is_empty() => (after.as_ref(), until.as_ref()),
             _ => (None, None),
@@ -239,7 +239,7 @@ impl StageProgress {
         self.read_lines(|number, own, line| {
             if let Some(Line::Step { stage, keys, found }) = line
                 && stage == own.stage
-                && !marks.cover(number, &keys)
+                && !marks.invalidates_step(number, &keys)
                 // The findings of another release may have another form. Their keys are then worked on again.
                 && let Ok(found) = serde_json::from_str(found.get())
             {

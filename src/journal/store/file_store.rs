@@ -52,18 +52,18 @@ impl FileMedium {
         Ok(FileMedium { file, path })
     }
 
-    fn doing(&self, what: &str) -> String {
+    fn failure_text(&self, what: &str) -> String {
         format!("cannot {what} `{}`", self.path.display())
     }
 
     /// Writes the header of a new file, or checks that of an existing one.
-    fn begin(&mut self) -> Result<()> {
+    fn prepare_header(&mut self) -> Result<()> {
         let mut start = Vec::new();
         (&self.file)
             .take(HEADER_BYTES as u64)
             .read_to_end(&mut start)
-            .doing(|| self.doing("read"))?;
-        match version_of(&start) {
+            .doing(|| self.failure_text("read"))?;
+        match header_version(&start) {
             Some(VERSION) => Ok(()),
             Some(version) => Err(other_version("journal files", version.into(), VERSION)),
             // A file that ends within its header has no acknowledged commits.
@@ -76,24 +76,24 @@ impl FileMedium {
     }
 
     fn write_header(&mut self) -> Result<()> {
-        self.cut(0)?;
-        self.put(&header(VERSION))?;
+        self.truncate_at(0)?;
+        self.append_bytes(&header(VERSION))?;
         self.sync_data()
     }
 
-    fn put(&mut self, bytes: &[u8]) -> Result<()> {
+    fn append_bytes(&mut self, bytes: &[u8]) -> Result<()> {
         self.file
             .write_all(bytes)
             .doing(|| format!("cannot write `{}`", self.path.display()))
     }
 
     fn length(&self) -> Result<u64> {
-        let metadata = self.file.metadata().doing(|| self.doing("read"))?;
+        let metadata = self.file.metadata().doing(|| self.failure_text("read"))?;
         Ok(metadata.len())
     }
 
     /// Truncates the file at `end` and continues there.
-    fn cut(&mut self, end: u64) -> Result<()> {
+    fn truncate_at(&mut self, end: u64) -> Result<()> {
         self.file
             .set_len(end)
             .and_then(|()| self.file.seek(SeekFrom::Start(end)))
@@ -106,7 +106,7 @@ impl FileMedium {
     fn read_frames(&self, take: &mut Take<'_>) -> Result<u64> {
         let (mut end, length) = (HEADER_BYTES as u64, self.length()?);
         let mut reader = BufReader::new(&self.file);
-        let mut next = || read_frame(&mut reader).doing(|| self.doing("read"));
+        let mut next = || read_frame(&mut reader).doing(|| self.failure_text("read"));
         while end < length
             && let Some(payload) = next()?
         {
@@ -122,10 +122,11 @@ impl FileMedium {
     fn check_tail(&self, end: u64) -> Result<()> {
         let (mut at, mut window) = (end + 1, vec![0; SCAN_BYTES]);
         loop {
-            let count = read_some(&self.file, &mut window, at).doing(|| self.doing("read"))?;
+            let count =
+                read_some(&self.file, &mut window, at).doing(|| self.failure_text("read"))?;
             let starts = window[..count].windows(FRAME_HEADER_BYTES);
             for (offset, start) in starts.enumerate() {
-                if length_of(start).is_some() && self.is_frame(at + offset as u64) {
+                if payload_length(start).is_some() && self.is_frame(at + offset as u64) {
                     return Err(damaged(format!(
                         "commits follow after damage at byte {end} of `{}`",
                         self.path.display()
@@ -156,13 +157,13 @@ impl Drop for FileMedium {
 
 impl Medium for FileMedium {
     fn load(&mut self, take: &mut Take<'_>) -> Result<()> {
-        self.begin()?;
+        self.prepare_header()?;
         let end = self.read_frames(take)?;
         let is_torn = end < self.length()?;
         if is_torn {
             self.check_tail(end)?;
         }
-        self.cut(end)?;
+        self.truncate_at(end)?;
         match is_torn {
             true => self.sync_data(),
             false => Ok(()),
@@ -177,7 +178,7 @@ impl Medium for FileMedium {
             .zip(values)
             .map(|(address, value)| Change(Bytes(address), value))
             .collect();
-        self.put(&frame(&encode(&changes)?)?)
+        self.append_bytes(&frame(&encode(&changes)?)?)
     }
 
     /// Does nothing, because `write` has already passed everything to the operating system.
@@ -215,7 +216,7 @@ fn header(version: u8) -> [u8; HEADER_BYTES] {
 }
 
 /// The version in the header, if the header is intact.
-fn version_of(start: &[u8]) -> Option<u8> {
+fn header_version(start: &[u8]) -> Option<u8> {
     let version = *start.get(8)?;
     (start == header(version)).then_some(version)
 }
@@ -234,7 +235,7 @@ fn frame(payload: &[u8]) -> Result<Vec<u8>> {
 }
 
 /// The payload length in a frame header, if the header is intact.
-fn length_of(start: &[u8]) -> Option<u32> {
+fn payload_length(start: &[u8]) -> Option<u32> {
     let (length, rest) = start.split_first_chunk::<4>()?;
     let (sum, _) = rest.split_first_chunk::<4>()?;
     (crc32fast::hash(length) == u32::from_le_bytes(*sum)).then_some(u32::from_le_bytes(*length))
@@ -246,7 +247,7 @@ fn read_frame(reader: &mut impl Read) -> std::io::Result<Option<Vec<u8>>> {
     reader
         .take(FRAME_HEADER_BYTES as u64)
         .read_to_end(&mut start)?;
-    let (Some(length), Some(sum)) = (length_of(&start), start.last_chunk::<4>()) else {
+    let (Some(length), Some(sum)) = (payload_length(&start), start.last_chunk::<4>()) else {
         return Ok(None);
     };
     let mut payload = Vec::new();

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::Result;
 use crate::job::{Cursor, JobId, LaneId};
 use crate::journal::store::record::{
-    Bytes, RECORD_BYTES, RunningHash, damaged, decode, encode, link,
+    Bytes, RECORD_BYTES, RunningHash, damaged, decode, encode, extend_hash,
 };
 use crate::model::{Key, ObjectId, Tenant};
 
@@ -44,7 +44,7 @@ pub(in crate::journal) struct Part {
 
 /// Returns the running hash with which a lane starts, before its first batch.
 pub(in crate::journal) fn seed(job: &JobId, lane: LaneId) -> RunningHash {
-    link(
+    extend_hash(
         blake3::hash(job.as_str().as_bytes()).as_bytes(),
         &lane.to_be_bytes(),
     )
@@ -58,7 +58,7 @@ pub(in crate::journal) fn pack(
     before: RunningHash,
 ) -> Result<(Vec<Vec<u8>>, RunningHash)> {
     let (mut bodies, mut running) = (Vec::new(), before);
-    for (part, keys) in split(keys, cursor).into_iter().enumerate() {
+    for (part, keys) in split_into_records(keys, cursor).into_iter().enumerate() {
         let ids: Vec<u8> = keys.iter().flat_map(|key| key.id.0).collect();
         let mut body = encode(&Packed {
             lane,
@@ -66,17 +66,17 @@ pub(in crate::journal) fn pack(
             part: crate::journal::store::record::part_number(part)?,
             cursor: cursor.clone(),
             count: keys.len() as u32, // at most RECORD_IDS
-            runs: runs(keys),
+            runs: tenant_runs(keys),
             ids: Bytes(&ids),
         })?;
-        running = link(&running, &body);
+        running = extend_hash(&running, &body);
         body.extend_from_slice(&running);
         bodies.push(body);
     }
     Ok((bodies, running))
 }
 
-fn split<'a>(keys: &'a [Key], cursor: &Cursor) -> Vec<&'a [Key]> {
+fn split_into_records<'a>(keys: &'a [Key], cursor: &Cursor) -> Vec<&'a [Key]> {
     let named = match cursor {
         Cursor::After(key) => key.tenant.as_str().len(),
         _ => 0,
@@ -84,11 +84,11 @@ fn split<'a>(keys: &'a [Key], cursor: &Cursor) -> Vec<&'a [Key]> {
     let room = RECORD_BYTES.saturating_sub(OVERHEAD_BYTES + named);
     let (mut parts, mut start, mut size) = (Vec::new(), 0, 0);
     for at in 0..keys.len() {
-        let mut cost = cost(keys, start, at);
+        let mut cost = encoded_key_size(keys, start, at);
         if at > start && (at - start == RECORD_IDS || size + cost > room) {
             parts.push(&keys[start..at]);
             (start, size) = (at, 0);
-            cost = self::cost(keys, start, at);
+            cost = self::encoded_key_size(keys, start, at);
         }
         size += cost;
     }
@@ -97,7 +97,7 @@ fn split<'a>(keys: &'a [Key], cursor: &Cursor) -> Vec<&'a [Key]> {
 }
 
 /// The number of bytes that the key at `at` adds to a part that starts at `start`.
-fn cost(keys: &[Key], start: usize, at: usize) -> usize {
+fn encoded_key_size(keys: &[Key], start: usize, at: usize) -> usize {
     let begins_run = at == start || keys[at].tenant != keys[at - 1].tenant;
     // Each change of tenant stores the name, its length and a count. The two numbers take at most 3 bytes each below 64
     // KB.
@@ -108,7 +108,7 @@ fn cost(keys: &[Key], start: usize, at: usize) -> usize {
     }
 }
 
-fn runs(keys: &[Key]) -> Vec<(Tenant, u32)> {
+fn tenant_runs(keys: &[Key]) -> Vec<(Tenant, u32)> {
     keys.chunk_by(|one, other| one.tenant == other.tenant)
         .map(|run| (run[0].tenant.clone(), run.len() as u32)) // chunks are never empty
         .collect()
@@ -116,8 +116,8 @@ fn runs(keys: &[Key]) -> Vec<(Tenant, u32)> {
 
 /// Returns the running hash at the end of a record's `body`. Fails if it does not continue the chain after `before`.
 pub(in crate::journal) fn check_link(before: &RunningHash, body: &[u8]) -> Result<RunningHash> {
-    let (packed, running) = parts_of(body)?;
-    match link(before, packed) == *running {
+    let (packed, running) = split_off_hash(body)?;
+    match extend_hash(before, packed) == *running {
         true => Ok(*running),
         false => Err(damaged(
             "the ids of a worker are incomplete or out of order",
@@ -127,7 +127,7 @@ pub(in crate::journal) fn check_link(before: &RunningHash, body: &[u8]) -> Resul
 
 /// Decodes the body of a journal record with ids, and checks that its counts agree.
 pub(in crate::journal) fn unpack(body: &[u8]) -> Result<Part> {
-    let packed: Packed<'_> = decode(parts_of(body)?.0)?;
+    let packed: Packed<'_> = decode(split_off_hash(body)?.0)?;
     let in_runs: u64 = packed.runs.iter().map(|run| u64::from(run.1)).sum();
     let (ids, rest) = packed.ids.0.as_chunks::<16>();
     if !rest.is_empty() || in_runs != ids.len() as u64 || in_runs != u64::from(packed.count) {
@@ -150,7 +150,7 @@ pub(in crate::journal) fn unpack(body: &[u8]) -> Result<Part> {
     })
 }
 
-fn parts_of(body: &[u8]) -> Result<(&[u8], &RunningHash)> {
+fn split_off_hash(body: &[u8]) -> Result<(&[u8], &RunningHash)> {
     body.split_last_chunk()
         .ok_or_else(|| damaged("a record of ids is truncated"))
 }

@@ -88,7 +88,7 @@ impl<M: Medium> Ledger<M> {
         for (address, value) in records.into_iter().chain(step) {
             changes.insert(address, Some(value));
         }
-        self.head.chain = record::link(&self.head.chain, &bytes);
+        self.head.chain = record::extend_hash(&self.head.chain, &bytes);
         self.head.steps += 1;
         Ok(())
     }

@@ -88,7 +88,7 @@ impl Loader {
     fn step(&mut self, bytes: &[u8]) -> Result<()> {
         let (step, mark) = record::decode_step(bytes)?;
         self.lanes.apply(&step, mark).map_err(into_damage)?;
-        self.chain = record::link(&self.chain, bytes);
+        self.chain = record::extend_hash(&self.chain, bytes);
         self.steps += 1;
         self.fold(step)
     }

@@ -162,7 +162,7 @@ pub(in crate::journal) struct Mark {
 }
 
 /// Returns the running hash that results from appending `bytes` to the chain that ends in `before`.
-pub(in crate::journal) fn link(before: &RunningHash, bytes: &[u8]) -> RunningHash {
+pub(in crate::journal) fn extend_hash(before: &RunningHash, bytes: &[u8]) -> RunningHash {
     *blake3::Hasher::new()
         .update(before)
         .update(bytes)

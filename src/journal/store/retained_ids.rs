@@ -145,20 +145,20 @@ fn collect_lane(
 ) -> Result<LaneIds> {
     let (mut running, mut batches) = (chain.before, VecDeque::new());
     for (seq, mark) in chain.batches() {
-        let bodies = take(kept_addresses(lane, seq, mark), found)?;
-        running = check(running, mark, &bodies)?;
+        let bodies = take_records(kept_addresses(lane, seq, mark), found)?;
+        running = check_hash_chain(running, mark, &bodies)?;
         batches.push_back((seq, bodies));
     }
     let mut pending = None;
     if let Some(mark) = chain.pending {
-        let bodies = take(pending_addresses(lane, Some(mark)), found)?;
-        check(running, mark, &bodies)?;
+        let bodies = take_records(pending_addresses(lane, Some(mark)), found)?;
+        check_hash_chain(running, mark, &bodies)?;
         pending = Some((chain.next, bodies));
     }
     Ok(LaneIds { batches, pending })
 }
 
-fn take(
+fn take_records(
     addresses: impl Iterator<Item = Address>,
     found: &mut BTreeMap<Address, Vec<u8>>,
 ) -> Result<Vec<Vec<u8>>> {
@@ -168,7 +168,7 @@ fn take(
         .collect()
 }
 
-fn check(before: RunningHash, mark: Mark, bodies: &[Vec<u8>]) -> Result<RunningHash> {
+fn check_hash_chain(before: RunningHash, mark: Mark, bodies: &[Vec<u8>]) -> Result<RunningHash> {
     let running = bodies
         .iter()
         .try_fold(before, |before, body| ids::check_link(&before, body))?;

@@ -124,7 +124,7 @@ impl SledMedium {
     }
 
     /// Runs an operation of sled and turns a panic into an error.
-    fn guarded<T>(&self, work: impl FnOnce(&sled::Db) -> sled::Result<T>) -> Result<T> {
+    fn catching_panics<T>(&self, work: impl FnOnce(&sled::Db) -> sled::Result<T>) -> Result<T> {
         let Some(db) = &self.db else {
             return Err(Error::new(Kind::Failed, "the journal is closed"));
         };
@@ -137,8 +137,8 @@ impl SledMedium {
 
 impl Medium for SledMedium {
     fn load(&mut self, take: &mut Take<'_>) -> Result<()> {
-        let mut records = self.guarded(|db| Ok(db.iter()))?;
-        while let Some((address, value)) = self.guarded(|_| records.next().transpose())? {
+        let mut records = self.catching_panics(|db| Ok(db.iter()))?;
+        while let Some((address, value)) = self.catching_panics(|_| records.next().transpose())? {
             take(&address, Some(&value))?;
         }
         Ok(())
@@ -152,11 +152,13 @@ impl Medium for SledMedium {
                 None => batch.remove(address.to_bytes()),
             }
         }
-        self.guarded(|db| db.apply_batch(batch))
+        self.catching_panics(|db| db.apply_batch(batch))
     }
 
     fn flush(&mut self) -> Result<()> {
-        repeated_while_silent(FLUSH_PATIENCE, || self.guarded(|db| db.flush()).map(drop))
+        flush_until_answered(FLUSH_PATIENCE, || {
+            self.catching_panics(|db| db.flush()).map(drop)
+        })
     }
 
     fn sync_data(&mut self) -> Result<()> {
@@ -169,7 +171,7 @@ impl Medium for SledMedium {
 /// Calls `flush` on a thread, and returns its first result. While no call has returned, it starts another at growing
 /// intervals. That is needed because sled does not always wake a flush when a background write fails; a later flush
 /// sees the error and wakes it.
-fn repeated_while_silent(
+fn flush_until_answered(
     mut patience: Duration,
     flush: impl Fn() -> Result<()> + Sync,
 ) -> Result<()> {
@@ -225,13 +227,13 @@ fn from_sled(error: sled::Error, dir: &Path) -> Error {
                 format!("the journal in `{}` is open already", dir.display()),
             )
         }
-        sled::Error::Io(cause) if is_of_the_system(&cause) => system_failed(cause, dir),
+        sled::Error::Io(cause) if is_system_error(&cause) => system_failure_error(cause, dir),
         error => damaged(&error).with_cause(error),
     }
 }
 
-fn system_failed(cause: std::io::Error, dir: &Path) -> Error {
-    let outcome: std::io::Result<Error> = Err(original_of(&cause).unwrap_or(cause));
+fn system_failure_error(cause: std::io::Error, dir: &Path) -> Error {
+    let outcome: std::io::Result<Error> = Err(recover_os_error(&cause).unwrap_or(cause));
     outcome
         .doing(|| format!("cannot use the journal in `{}`", dir.display()))
         .unwrap_or_else(|error| error)
@@ -239,14 +241,14 @@ fn system_failed(cause: std::io::Error, dir: &Path) -> Error {
 
 /// Recovers the operating system's error from sled's copy of it, which has only a debug text that is not meant for
 /// people.
-fn original_of(copy: &std::io::Error) -> Option<std::io::Error> {
+fn recover_os_error(copy: &std::io::Error) -> Option<std::io::Error> {
     let text = copy.to_string();
     let (code, _) = text.split_once("Os { code: ")?.1.split_once(',')?;
     Some(std::io::Error::from_raw_os_error(code.parse().ok()?))
 }
 
 /// True if the operating system failed; false if the data that sled read is invalid.
-fn is_of_the_system(cause: &std::io::Error) -> bool {
+fn is_system_error(cause: &std::io::Error) -> bool {
     use std::io::ErrorKind::{InvalidData, InvalidInput, Other, UnexpectedEof};
     // sled copies errors, and a copy has no error number.
     cause.raw_os_error().is_some()
@@ -305,7 +307,7 @@ mod tests {
             }
             Err(Error::new(Kind::Exhausted, "the disk is full"))
         };
-        let error = repeated_while_silent(Duration::from_millis(1), flush).unwrap_err();
+        let error = flush_until_answered(Duration::from_millis(1), flush).unwrap_err();
         assert_eq!(error.kind(), Kind::Exhausted);
     }
 
@@ -313,7 +315,7 @@ mod tests {
     fn a_panic_in_sled_becomes_an_error() {
         let dir = tempfile::tempdir().unwrap();
         let medium = SledMedium::open(dir.path()).unwrap();
-        let error = medium.guarded::<()>(|_| panic!("page 3 is gone"));
+        let error = medium.catching_panics::<()>(|_| panic!("page 3 is gone"));
         let error = error.unwrap_err();
         assert_eq!(error.kind(), Kind::JournalDamaged);
         assert!(error.message().contains("page 3 is gone"), "{error}");

@@ -10,7 +10,7 @@ use crate::journal::{Checkpoint, StateDir, StoreKind};
 /// Takes the log of the sample job, as a process with a new scratch state directory does.
 fn take(folder: &Path) -> (StateDir, Hold) {
     let checkpoint = Checkpoint::open(&folder.join("checkpoint"), folder, folder).unwrap();
-    let log = checkpoint.log_of(&spec(JobKind::Restore).identity.key());
+    let log = checkpoint.log_name(&spec(JobKind::Restore).identity.key());
     let dir = StateDir::open(checkpoint.path()).unwrap();
     let hold = checkpoint.hold(&log).unwrap();
     (dir.with_checkpoint(Some(checkpoint)), hold)

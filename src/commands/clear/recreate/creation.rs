@@ -29,7 +29,7 @@ impl Recreation {
     /// Deletes the collection and creates it again although applications write to it all the time. If auto-schema
     /// creates it first, that collection is deleted, too: all its objects were written during the deletion, and the user
     /// has asked for new objects to be deleted. True if the collection is created.
-    pub(super) async fn replace(&self, kept: &SavedSchema) -> Result<bool> {
+    pub(super) async fn replace_despite_writers(&self, kept: &SavedSchema) -> Result<bool> {
         for _ in 0..MAX_RACES {
             if self.delete_and_create(kept).await? {
                 return Ok(true);
@@ -82,19 +82,19 @@ impl Recreation {
             Err(error) if error.is_transient() => return Err(error),
             // The reply to an earlier try may have been lost, or another client created the collection first.
             Err(error) => match self.client.collection(&self.name).await? {
-                Collection::Found(found) => match self.owner(kept, &found).await? {
-                    Owner::Ours => return self.finish(kept, found).await,
-                    _ => return Err(self.created_by_others()),
+                Collection::Found(found) => match self.find_creator(kept, &found).await? {
+                    Owner::Ours => return self.finish_recreation(kept, found).await,
+                    _ => return Err(self.foreign_collection_error()),
                 },
-                Collection::Alias(_) => return Err(self.created_by_others()),
-                Collection::Missing => return Err(self.cannot_recreate(error)),
+                Collection::Alias(_) => return Err(self.foreign_collection_error()),
+                Collection::Missing => return Err(self.recreation_refused_error(error)),
             },
         };
-        self.finish(kept, made).await
+        self.finish_recreation(kept, made).await
     }
 
     /// The error for a server that accepted the schema during the check and refuses it now.
-    fn cannot_recreate(&self, error: Error) -> Error {
+    fn recreation_refused_error(&self, error: Error) -> Error {
         let path = self.folder.path().join("definition.json");
         error
             .within(format!("collection `{}` is deleted and cannot be re-created now", self.name))
@@ -104,7 +104,7 @@ impl Recreation {
 
     /// Gives the re-created collection its remaining settings and its tenants, and removes the obligation to re-create
     /// it. Returns the first setting that differs from the recorded schema, if any.
-    pub(super) async fn finish(
+    pub(super) async fn finish_recreation(
         &self,
         kept: &SavedSchema,
         made: Definition,
@@ -115,16 +115,23 @@ impl Recreation {
         let shards = now.to_text();
         self.folder
             .update_state(|state| CREATED.set(state, &shards))?;
-        let finished = self.complete(kept, made).await;
-        finished.map_err(|error| self.not_recreated(error))
+        let finished = self.restore_settings_and_tenants(kept, made).await;
+        finished.map_err(|error| self.explain_missing_collection(error))
     }
 
-    async fn complete(&self, kept: &SavedSchema, made: Definition) -> Result<Option<String>> {
+    async fn restore_settings_and_tenants(
+        &self,
+        kept: &SavedSchema,
+        made: Definition,
+    ) -> Result<Option<String>> {
         let creatable = creatable(&kept.definition)?;
-        let made = match (&creatable.then_update, self.shape(kept, &made)?) {
+        let made = match (
+            &creatable.then_update,
+            self.compare_with_saved(kept, &made)?,
+        ) {
             (Some(update), Shape::Half) => {
                 self.client.update(&self.name, update).await?;
-                self.look().await?
+                self.read_created_schema().await?
             }
             _ => made,
         };
@@ -147,7 +154,7 @@ impl Recreation {
         Ok(differences.first().map(ToString::to_string))
     }
 
-    pub(super) async fn look(&self) -> Result<Definition> {
+    pub(super) async fn read_created_schema(&self) -> Result<Definition> {
         match self.client.collection(&self.name).await? {
             Collection::Found(made) => Ok(made),
             _ => Err(Error::transient(

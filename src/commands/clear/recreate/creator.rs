@@ -6,10 +6,10 @@ use std::sync::atomic::Ordering;
 
 use crate::commands::clear::ClearInactive;
 use crate::commands::clear::compression::creatable;
-use crate::commands::clear::recreate::{CREATED, DELETED, Recreation, owes_a_collection};
+use crate::commands::clear::recreate::{CREATED, DELETED, Recreation, must_recreate_collection};
 use crate::commands::live::identity::{
-    CollectionAge, IdentityDoubt, IsSameCollection, identify_existing_collection,
-    search_collection_for_object_older_than_job,
+    CollectionAge, IdentityDoubt, IsSameCollection, check_collection_age,
+    identify_existing_collection,
 };
 use crate::commands::live::obligations::definition::{SavedSchema, active_tenants_among};
 use crate::error::Result;
@@ -39,7 +39,11 @@ pub(super) enum Shape {
 }
 
 impl Recreation {
-    pub(super) async fn owner(&self, kept: &SavedSchema, found: &Definition) -> Result<Owner> {
+    pub(super) async fn find_creator(
+        &self,
+        kept: &SavedSchema,
+        found: &Definition,
+    ) -> Result<Owner> {
         let state = self.folder.state()?;
         let now = Incarnation::of(&self.client, &self.name, found).await?;
         let is_made = |made: String| !now.shards.is_empty() && made == now.to_text();
@@ -54,15 +58,15 @@ impl Recreation {
                 IsSameCollection::Yes(_) => return Ok(Owner::Old),
                 // Another client created it, for example by auto-schema.
                 IsSameCollection::Unknown(_)
-                    if owes_a_collection(&self.folder)?
-                        && self.shape(kept, found)? == Shape::Other =>
+                    if must_recreate_collection(&self.folder)?
+                        && self.compare_with_saved(kept, found)? == Shape::Other =>
                 {
                     return Ok(Owner::Others);
                 }
                 // `--moved` counts only if no deletion was sent, because nobody can vouch that a sent deletion did not
                 // happen.
                 IsSameCollection::Unknown(_)
-                    if self.is_vouched_for && !owes_a_collection(&self.folder)? =>
+                    if self.is_vouched_for && !must_recreate_collection(&self.folder)? =>
                 {
                     return Ok(Owner::Old);
                 }
@@ -72,9 +76,7 @@ impl Recreation {
                 ) if self.is_first_deletion()? => {
                     return Ok(Owner::Old);
                 }
-                same if same.is_unknown_as_no_witness_was_compared()
-                    && self.is_older_than_job().await? =>
-                {
+                same if same.has_no_comparable_witness() && self.is_older_than_job().await? => {
                     return Ok(Owner::Old);
                 }
                 // Inactive tenants may hide objects, so this could be the old collection or one that an earlier attempt
@@ -88,18 +90,18 @@ impl Recreation {
                 IsSameCollection::Unknown(_) | IsSameCollection::No(_) => {}
             }
         }
-        let may_be_ours = is_deleted || owes_a_collection(&self.folder)?;
+        let may_be_ours = is_deleted || must_recreate_collection(&self.folder)?;
         let is_ours = may_be_ours
-            && self.shape(kept, found)? != Shape::Other
+            && self.compare_with_saved(kept, found)? != Shape::Other
             && match self.is_empty(found).await? {
                 true => self.inactive_tenants_are_ours(kept, found).await?,
                 // A collection with objects is the job's only if applications have filled it since the deletion, and
                 // nothing is left to create.
                 false => {
-                    (is_deleted || self.is_written_all_the_time())
+                    (is_deleted || self.deletes_new_objects())
                         && self.is_same_server()?
                         && !self.has_inactive_tenants(found).await?
-                        && self.is_as_kept(kept, found).await?
+                        && self.matches_saved_schema(kept, found).await?
                 }
             };
         Ok(if is_ours { Owner::Ours } else { Owner::Others })
@@ -110,7 +112,7 @@ impl Recreation {
         let may_activate = ClearInactive::Activate
             .setting()
             .is_some_and(|it| settings.contains(&it));
-        let found = Box::pin(search_collection_for_object_older_than_job(
+        let found = Box::pin(check_collection_age(
             &self.client,
             &self.name,
             &self.folder,
@@ -124,7 +126,7 @@ impl Recreation {
         let Some(planned) = &self.planned else {
             return Ok(false);
         };
-        Ok(planned.is_sent.load(Ordering::Relaxed) || !owes_a_collection(&self.folder)?)
+        Ok(planned.is_sent.load(Ordering::Relaxed) || !must_recreate_collection(&self.folder)?)
     }
 
     /// True if the collection's inactive tenants could come from this job's re-creation, which makes only those
@@ -163,7 +165,11 @@ impl Recreation {
         Ok(self.client.count_in(&self.name, &tenants).await? == 0)
     }
 
-    pub(super) fn shape(&self, kept: &SavedSchema, found: &Definition) -> Result<Shape> {
+    pub(super) fn compare_with_saved(
+        &self,
+        kept: &SavedSchema,
+        found: &Definition,
+    ) -> Result<Shape> {
         if definitions_match(&kept.definition, found)?.is_empty() {
             return Ok(Shape::Equal);
         }

@@ -2,8 +2,8 @@
 
 use std::collections::{HashMap, HashSet};
 
+use crate::commands::clear::new_plan_hint;
 use crate::commands::clear::recreate::Recreation;
-use crate::commands::clear::see_new_plan;
 use crate::commands::live::obligations::definition::{SavedSchema, active_tenants_among};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
@@ -32,14 +32,14 @@ impl Recreation {
         let planned_tenants: HashSet<_> = planned.tenants.iter().collect();
         for tenant in &tenants {
             if !planned_tenants.contains(tenant) {
-                return Err(self.changed(&format!(
+                return Err(self.changed_collection_error(&format!(
                     "tenant `{}` was created, or its state changed",
                     tenant.name
                 )));
             }
         }
         if tenants.len() < planned.tenants.len() {
-            return Err(self.changed("some of its tenants were deleted"));
+            return Err(self.changed_collection_error("some of its tenants were deleted"));
         }
         if planned.archive.is_some() && self.client.counts_one_replica(&self.name) {
             // The counts of single replicas differ without any write, and the archive was just seen to hold every
@@ -56,7 +56,7 @@ impl Recreation {
             let then = planned_counts.get(&tenant).copied().unwrap_or(0);
             if count > then {
                 let whose = tenant.name().map(|name| format!("tenant `{name}` of "));
-                return Err(self.changed(&format!(
+                return Err(self.changed_collection_error(&format!(
                     "{}it held {} and now holds {}",
                     whose.unwrap_or_default(),
                     counted(then, "object"),
@@ -76,14 +76,14 @@ impl Recreation {
         let compared: HashSet<Tenant> = active_tenants_among(&kept.tenants).into_iter().collect();
         let now = active_tenants_among(&self.client.tenants(&self.name).await?);
         match now.iter().find(|it| !compared.contains(it)) {
-            Some(tenant) => Err(self.changed(&format!(
+            Some(tenant) => Err(self.changed_collection_error(&format!(
                 "tenant `{tenant}` was created, or its state changed"
             ))),
             None => Ok(()),
         }
     }
 
-    pub(super) fn changed(&self, what: &str) -> Error {
+    pub(super) fn changed_collection_error(&self, what: &str) -> Error {
         let planned = self.planned.as_ref();
         let delete_schema = planned.is_some_and(|planned| planned.delete_schema);
         Error::new(
@@ -94,6 +94,6 @@ impl Recreation {
             ),
         )
         .with_kept("nothing was deleted")
-        .with_hint(see_new_plan(delete_schema))
+        .with_hint(new_plan_hint(delete_schema))
     }
 }

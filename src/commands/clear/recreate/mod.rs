@@ -69,7 +69,7 @@ pub(in crate::commands) enum Undone {
 }
 
 impl Recreation {
-    pub(in crate::commands) fn kept(&self) -> Result<SavedSchema> {
+    pub(in crate::commands) fn saved_schema(&self) -> Result<SavedSchema> {
         SavedSchema::read(&self.folder)?.ok_or_else(|| {
             Error::new(
                 Kind::JournalDamaged,
@@ -82,7 +82,7 @@ impl Recreation {
         })
     }
 
-    fn owed(&self, shards: Vec<String>) -> Obligation {
+    fn recreation_obligation(&self, shards: Vec<String>) -> Obligation {
         Obligation::DroppedCollection {
             url: self.client.address().to_owned(),
             name: self.name.to_string(),
@@ -108,12 +108,12 @@ impl Recreation {
         }
         if is_recreated {
             self.folder
-                .save_obligation(&self.owed(self.marks()?.shards))?;
+                .save_obligation(&self.recreation_obligation(self.marks()?.shards))?;
         }
-        if is_recreated && self.is_written_all_the_time() {
-            if self.replace(kept).await? {
+        if is_recreated && self.deletes_new_objects() {
+            if self.replace_despite_writers(kept).await? {
                 self.note_deletion()?;
-                return self.look().await.map(Some);
+                return self.read_created_schema().await.map(Some);
             }
         } else {
             self.client.delete(&self.name).await?;
@@ -123,13 +123,13 @@ impl Recreation {
                 .await?
                 .is_yes()
         {
-            return Err(still_there(&self.name));
+            return Err(not_deleted_error(&self.name));
         }
         self.note_deletion()?;
         Ok(None)
     }
 
-    fn is_written_all_the_time(&self) -> bool {
+    fn deletes_new_objects(&self) -> bool {
         self.planned
             .as_ref()
             .is_some_and(|planned| planned.with_new)
@@ -139,10 +139,10 @@ impl Recreation {
     /// differs afterwards. Without `is_checked` (the check ran on another server version, or not at all) the schema is
     /// checked before anything is deleted.
     pub async fn recreate(&self, is_checked: bool) -> Result<Option<String>> {
-        let kept = self.kept()?;
+        let kept = self.saved_schema()?;
         let found = match self.client.collection(&self.name).await? {
             Collection::Found(found) => found,
-            Collection::Missing if owes_a_collection(&self.folder)? => {
+            Collection::Missing if must_recreate_collection(&self.folder)? => {
                 return self.create_again(&kept).await;
             }
             Collection::Missing => {
@@ -151,13 +151,13 @@ impl Recreation {
                     format!("another program deleted collection `{}`", self.name),
                 ));
             }
-            Collection::Alias(_) => return Err(self.created_by_others()),
+            Collection::Alias(_) => return Err(self.foreign_collection_error()),
         };
-        match self.owner(&kept, &found).await? {
+        match self.find_creator(&kept, &found).await? {
             Owner::Old => {}
-            Owner::Ours => return self.finish(&kept, found).await,
-            Owner::Others => return Err(self.created_by_others()),
-            Owner::Unknown(why) => return Err(self.not_identified(&why)),
+            Owner::Ours => return self.finish_recreation(&kept, found).await,
+            Owner::Others => return Err(self.foreign_collection_error()),
+            Owner::Unknown(why) => return Err(self.unidentified_error(&why)),
         }
         let is_original =
             identify_existing_collection(&self.client, &self.name, &found, &self.marks()?)
@@ -167,7 +167,7 @@ impl Recreation {
             // An earlier attempt recorded the deletion but did not carry it out.
             self.discharge_deletion()?;
         }
-        let (kept, is_changed) = match owes_a_collection(&self.folder)? && !is_original {
+        let (kept, is_changed) = match must_recreate_collection(&self.folder)? && !is_original {
             // The collection may be a re-created one, so keep the recorded schema, which may be the only copy.
             true => (kept, false),
             false => {
@@ -179,7 +179,7 @@ impl Recreation {
             self.check_with_scratch().await?;
         }
         match self.delete_planned(&kept, true).await? {
-            Some(made) => self.finish(&kept, made).await,
+            Some(made) => self.finish_recreation(&kept, made).await,
             None => self.create_again(&kept).await,
         }
     }
@@ -196,7 +196,7 @@ impl Recreation {
             .folder
             .obligations()?
             .iter()
-            .filter(|it| is_dropped(it))
+            .filter(|it| is_recreation_obligation(it))
         {
             self.folder.discharge(owed)?;
         }
@@ -204,7 +204,7 @@ impl Recreation {
     }
 
     /// Adds to an error after the deletion what state the collection is in, unless the error says so itself.
-    fn not_recreated(&self, error: Error) -> Error {
+    fn explain_missing_collection(&self, error: Error) -> Error {
         if error.is_transient() || error.kept().is_some() {
             return error;
         }
@@ -228,7 +228,7 @@ impl Recreation {
             true => self.client.tenants(&self.name).await?,
             false => Vec::new(),
         };
-        check_states(&self.name, &tenants)?;
+        refuse_offloaded_tenants(&self.name, &tenants)?;
         let is_changed = found.value()? != kept.definition.value()?;
         if !is_changed && tenants == kept.tenants {
             return Ok((kept, false));
@@ -244,17 +244,19 @@ impl Recreation {
 
     /// Deletes the collection, if it is still the planned one.
     pub async fn delete_for_good(&self) -> Result<()> {
-        let kept = self.kept()?;
+        let kept = self.saved_schema()?;
         match self.client.collection(&self.name).await? {
-            Collection::Found(found) => match self.owner(&kept, &found).await? {
+            Collection::Found(found) => match self.find_creator(&kept, &found).await? {
                 Owner::Old => self.delete_planned(&kept, false).await.map(drop),
-                Owner::Unknown(why) => Err(self.not_identified(&why)),
+                Owner::Unknown(why) => Err(self.unidentified_error(&why)),
                 // Whatever is there now, the planned collection is gone.
                 _ if self.has_sent_deletion() => {
                     self.note_deletion()?;
-                    Err(self.created_after_deletion())
+                    Err(self.reappeared_collection_error())
                 }
-                _ => Err(self.changed("another program deleted and re-created it")),
+                _ => {
+                    Err(self.changed_collection_error("another program deleted and re-created it"))
+                }
             },
             Collection::Alias(_) | Collection::Missing => self.note_deletion(),
         }
@@ -265,16 +267,16 @@ impl Recreation {
         let Collection::Found(found) = self.client.collection(&self.name).await? else {
             return self.note_deletion();
         };
-        if found.value()? != self.kept()?.definition.value()? {
-            return Err(self.changed("it has another schema"));
+        if found.value()? != self.saved_schema()?.definition.value()? {
+            return Err(self.changed_collection_error("it has another schema"));
         }
         match self.client.expect_loaded(&self.name, None).await {
-            Ok(()) => return Err(self.changed("the server has loaded it")),
+            Ok(()) => return Err(self.changed_collection_error("the server has loaded it")),
             Err(error) if error.unloaded().is_none() => return Err(error),
             Err(_) => self.client.delete(&self.name).await?,
         }
         match self.client.collection(&self.name).await? {
-            Collection::Found(_) => Err(still_there(&self.name)),
+            Collection::Found(_) => Err(not_deleted_error(&self.name)),
             _ => self.note_deletion(),
         }
     }
@@ -311,16 +313,19 @@ impl Recreation {
     }
 
     async fn recreate_deleted(&self) -> Result<Undone> {
-        let kept = self.kept()?;
+        let kept = self.saved_schema()?;
         match self.client.collection(&self.name).await? {
             Collection::Missing => self.create_again(&kept).await.map(|_| Undone::Deletion),
-            Collection::Alias(_) => Err(self.created_by_others()),
-            Collection::Found(found) => match self.owner(&kept, &found).await? {
+            Collection::Alias(_) => Err(self.foreign_collection_error()),
+            Collection::Found(found) => match self.find_creator(&kept, &found).await? {
                 Owner::Old => Ok(Undone::Nothing),
-                Owner::Ours => self.finish(&kept, found).await.map(|_| Undone::Deletion),
+                Owner::Ours => self
+                    .finish_recreation(&kept, found)
+                    .await
+                    .map(|_| Undone::Deletion),
                 // Whoever created this collection, it has the schema and tenants of the deleted one.
                 Owner::Unknown(IdentityDoubt::NoMarks(_) | IdentityDoubt::Inactive(_))
-                    if self.is_as_kept(&kept, &found).await? =>
+                    if self.matches_saved_schema(&kept, &found).await? =>
                 {
                     Ok(Undone::Nothing)
                 }
@@ -328,30 +333,30 @@ impl Recreation {
                 Owner::Others | Owner::Unknown(_)
                     if self.is_vouched_for && self.is_same_server()? =>
                 {
-                    Ok(match self.shape(&kept, &found)? {
+                    Ok(match self.compare_with_saved(&kept, &found)? {
                         Shape::Equal => Undone::Nothing,
                         _ => Undone::Replaced,
                     })
                 }
-                Owner::Unknown(why) => Err(self.not_identified(&why).with_hint(format!(
+                Owner::Unknown(why) => Err(self.unidentified_error(&why).with_hint(format!(
                     "to keep the collection as it is, run `elysiactl jobs cancel {} --moved`",
                     self.folder.id()
                 ))),
-                Owner::Others => Err(self.created_by_others()),
+                Owner::Others => Err(self.foreign_collection_error()),
             },
         }
     }
 
-    async fn is_as_kept(&self, kept: &SavedSchema, found: &Definition) -> Result<bool> {
+    async fn matches_saved_schema(&self, kept: &SavedSchema, found: &Definition) -> Result<bool> {
         let tenants = match found.has_tenants()? {
             true => self.client.tenants(&self.name).await?,
             false => Vec::new(),
         };
-        Ok(self.shape(kept, found)? == Shape::Equal && tenants == kept.tenants)
+        Ok(self.compare_with_saved(kept, found)? == Shape::Equal && tenants == kept.tenants)
     }
 
     /// The error for a collection that another client created during the re-creation.
-    pub fn created_by_others(&self) -> Error {
+    pub fn foreign_collection_error(&self) -> Error {
         let path = self.folder.path().join("definition.json");
         Error::new(
             Kind::TargetRefused,
@@ -377,7 +382,7 @@ impl Recreation {
     }
 
     /// The error for a collection that another client created after it was deleted for good.
-    pub fn created_after_deletion(&self) -> Error {
+    pub fn reappeared_collection_error(&self) -> Error {
         Error::new(
             Kind::TargetRefused,
             format!("collection `{}` was deleted, and another program has created a new one", self.name),
@@ -389,7 +394,7 @@ impl Recreation {
     /// True if the client's address is that of the server on which the job has deleted the collection.
     fn is_same_server(&self) -> Result<bool> {
         let owed = self.folder.obligations()?;
-        let mut places = owed.iter().filter(|it| is_dropped(it));
+        let mut places = owed.iter().filter(|it| is_recreation_obligation(it));
         Ok(places.any(|it| {
             it.place()
                 .is_some_and(|(url, _)| url == self.client.address())
@@ -397,8 +402,8 @@ impl Recreation {
     }
 
     /// The error for a collection that is not identified as that of the job.
-    fn not_identified(&self, why: &IdentityDoubt) -> Error {
-        let hint = match owes_a_collection(&self.folder) {
+    fn unidentified_error(&self, why: &IdentityDoubt) -> Error {
+        let hint = match must_recreate_collection(&self.folder) {
             // `--moved` is not offered, because nobody can vouch that a sent deletion did not happen.
             Ok(true) => {
                 "pass --restart to see and confirm a new plan for the collection that is there"
@@ -433,20 +438,20 @@ impl Recreation {
 
 /// True if the job has deleted the collection or was about to: the collection with its name may be a new one.
 pub(in crate::commands) fn may_have_deleted(folder: &JobFolder) -> Result<bool> {
-    Ok(DELETED.is_in(&folder.state()?) || owes_a_collection(folder)?)
+    Ok(DELETED.is_in(&folder.state()?) || must_recreate_collection(folder)?)
 }
 
 /// True if the job has deleted a collection, or was about to, and has not re-created it.
-pub(in crate::commands) fn owes_a_collection(folder: &JobFolder) -> Result<bool> {
-    Ok(folder.obligations()?.iter().any(is_dropped))
+pub(in crate::commands) fn must_recreate_collection(folder: &JobFolder) -> Result<bool> {
+    Ok(folder.obligations()?.iter().any(is_recreation_obligation))
 }
 
-fn is_dropped(owed: &Obligation) -> bool {
+fn is_recreation_obligation(owed: &Obligation) -> bool {
     matches!(owed, Obligation::DroppedCollection { .. })
 }
 
 /// Fails if a tenant is offloaded, because only active and inactive tenants can be re-created.
-pub(in crate::commands) fn check_states(
+pub(in crate::commands) fn refuse_offloaded_tenants(
     name: &CollectionName,
     tenants: &[TenantState],
 ) -> Result<()> {
@@ -465,7 +470,7 @@ pub(in crate::commands) fn check_states(
     }
 }
 
-pub(in crate::commands) fn still_there(name: &CollectionName) -> Error {
+pub(in crate::commands) fn not_deleted_error(name: &CollectionName) -> Error {
     Error::transient(format!(
         "the server still shows collection `{name}` after its deletion"
     ))

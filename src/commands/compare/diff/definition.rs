@@ -27,12 +27,12 @@ pub(super) fn compare(
             found.notes.push(note.to_owned());
             Vec::new()
         }
-        false => settings(one, two, names, &mut found.notes)?,
+        false => setting_differences(one, two, names, &mut found.notes)?,
     };
     found.counts.settings += differences.len() as u64;
-    let tenants = tenants(one, two, scope, found);
+    let tenants = tenant_differences(one, two, scope, found);
     found.counts.tenants += tenants.len() as u64;
-    let aliases = aliases(one, two, found)?;
+    let aliases = alias_differences(one, two, found)?;
     found.counts.aliases += aliases.len() as u64;
     differences.extend(tenants);
     differences.extend(aliases);
@@ -44,7 +44,7 @@ pub(super) fn compare(
 /// Returns the differences between the schemas of two ends. If one schema is less detailed, a setting that only the
 /// other has is taken for a default: newer servers have more settings, and files of other programs omit defaults. A
 /// setting that the newer server has dropped, and that only tunes its speed, is added to the `notes`.
-fn settings(
+fn setting_differences(
     one: &Seen,
     two: &Seen,
     names: &Renames,
@@ -59,13 +59,16 @@ fn settings(
     };
     let mut differences = match (is_less_detailed(one, two), is_less_detailed(two, one)) {
         (true, false) => in_newer(ours, theirs)?,
-        (false, true) => in_newer(theirs, ours)?.into_iter().map(swapped).collect(),
+        (false, true) => in_newer(theirs, ours)?
+            .into_iter()
+            .map(swap_sides)
+            .collect(),
         _ => definitions_match(ours, theirs)?,
     };
-    differences.extend(automation(ours, theirs)?);
+    differences.extend(tenant_flag_differences(ours, theirs)?);
     let releases = [one, two].map(|it| it.version.as_str().into());
     differences.extend(SettingDifference::in_repair(ours, theirs, &releases)?);
-    let mut details: Vec<String> = differences.iter().map(sentence).collect();
+    let mut details: Vec<String> = differences.iter().map(describe_difference).collect();
     let (left, right) = (creatable(ours)?.left_out, creatable(theirs)?.left_out);
     details.extend(left.iter().filter(|it| !right.contains(it)).cloned());
     details.extend(right.iter().filter(|it| !left.contains(it)).cloned());
@@ -78,23 +81,23 @@ fn is_less_detailed(one: &Seen, two: &Seen) -> bool {
     if one.is_ours() != two.is_ours() {
         return !one.is_ours();
     }
-    match (numbers(&one.version), numbers(&two.version)) {
+    match (major_and_minor(&one.version), major_and_minor(&two.version)) {
         (Some(one), Some(two)) => one < two,
         (one, two) => one.is_none() && two.is_some(),
     }
 }
 
-fn numbers(version: &str) -> Option<(u32, u32)> {
+fn major_and_minor(version: &str) -> Option<(u32, u32)> {
     let mut numbers = version.split(['.', '-']);
     Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
 }
 
-fn sentence(difference: &SettingDifference) -> String {
+fn describe_difference(difference: &SettingDifference) -> String {
     let SettingDifference { path, one, two } = difference;
     format!("{path}: A has {one}, B has {two}")
 }
 
-fn swapped(difference: SettingDifference) -> SettingDifference {
+fn swap_sides(difference: SettingDifference) -> SettingDifference {
     let SettingDifference { path, one, two } = difference;
     SettingDifference {
         path,
@@ -105,7 +108,7 @@ fn swapped(difference: SettingDifference) -> SettingDifference {
 
 /// Returns the differences in `autoTenantCreation` and `autoTenantActivation`. They are compared separately, because a
 /// restore creates a collection without them and sets them at its end.
-fn automation(one: &Definition, two: &Definition) -> Result<Vec<SettingDifference>> {
+fn tenant_flag_differences(one: &Definition, two: &Definition) -> Result<Vec<SettingDifference>> {
     let (one, two) = (one.value()?, two.value()?);
     let paths = ["autoTenantCreation", "autoTenantActivation"]
         .map(|flag| format!("/multiTenancyConfig/{flag}"));
@@ -126,7 +129,12 @@ fn automation(one: &Definition, two: &Definition) -> Result<Vec<SettingDifferenc
     Ok(differing.collect())
 }
 
-fn tenants(one: &Seen, two: &Seen, scope: &Scope, found: &mut Comparison) -> Vec<Difference> {
+fn tenant_differences(
+    one: &Seen,
+    two: &Seen,
+    scope: &Scope,
+    found: &mut Comparison,
+) -> Vec<Difference> {
     let (Some(ours), Some(theirs)) = (&one.tenants, &two.tenants) else {
         found.notes.push(
             "tenant states were not compared: the archive of another program has none".to_owned(),
@@ -149,7 +157,7 @@ fn tenants(one: &Seen, two: &Seen, scope: &Scope, found: &mut Comparison) -> Vec
 
 /// Returns the aliases that only one end has. Ends with different names are not compared, because an alias belongs to
 /// one collection of a server.
-fn aliases(one: &Seen, two: &Seen, found: &mut Comparison) -> Result<Vec<Difference>> {
+fn alias_differences(one: &Seen, two: &Seen, found: &mut Comparison) -> Result<Vec<Difference>> {
     if one.definition.name()? != two.definition.name()? {
         if [one, two]
             .iter()
@@ -206,7 +214,7 @@ mod tests {
         };
         for (one, two) in [("1.27.0", "1.32.0"), ("1.32.0", "1.27.0")] {
             let (names, notes) = (Renames::default(), &mut Vec::new());
-            let found = settings(&end(one, 1), &end(two, 2), &names, notes).unwrap();
+            let found = setting_differences(&end(one, 1), &end(two, 2), &names, notes).unwrap();
             let detail = "/setting: A has 1, B has 2".to_owned();
             assert_eq!(found, [Difference::Setting { detail }], "{one} and {two}");
         }

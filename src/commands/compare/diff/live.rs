@@ -67,7 +67,7 @@ pub(crate) async fn verify_cluster(
     // written.
     let _in_use = ArchivesInUse::of_comparison([&archive])?;
     let one = Seen::of_archive(archive.clone());
-    let mut two = Seen::look(session, &request.two, replicas).await?;
+    let mut two = Seen::inspect(session, &request.two, replicas).await?;
     let policy = session.context().policy;
     two.select_like(&one, None, &policy).await?;
     let wanted = Wanted {
@@ -297,7 +297,7 @@ impl Judge for Replaced<'_> {
         self.is_repeated.store(true, Ordering::Relaxed);
     }
 
-    fn meet(&self, key: &Key, times: Times) {
+    fn note_common(&self, key: &Key, times: Times) {
         if let Some(common) = &self.common {
             common.lock().add(key, self.version(times));
         }
@@ -372,7 +372,7 @@ pub(crate) struct SinceBackup {
 }
 
 /// The error for a collection that was deleted or re-created after the backup: a comparison would prove nothing.
-pub(crate) fn another_life(why: &str) -> Error {
+pub(crate) fn recreated_source_error(why: &str) -> Error {
     Error::new(Kind::SourceRefused, why.to_owned())
 }
 

@@ -42,7 +42,7 @@ pub(super) trait Judge: Sync {
     fn repeat(&self) {}
 
     /// Tells the judge that both ends have this object. `times` are those at the second end.
-    fn meet(&self, _key: &Key, _times: Times) {}
+    fn note_common(&self, _key: &Key, _times: Times) {}
 
     /// Tells the judge that both ends have this object with the same contents. `times` are those at the second end.
     fn note_equal(&self, _key: &Key, _times: Times) {}
@@ -247,8 +247,8 @@ impl<'a> Merge<'a> {
             }
             if let Some(key) = page_end {
                 // Finish the objects of this page now, because reading the next object drops it.
-                self.decide()?;
-                self.explain()?;
+                self.classify_undecided()?;
+                self.add_differing_parts()?;
                 let (one, two) = self.sides.streams();
                 let read = [one.tallies.count(), two.tallies.count()];
                 for (end, sum) in self.progress.read.iter().enumerate() {
@@ -276,7 +276,7 @@ impl<'a> Merge<'a> {
 
     fn compare(&mut self, key: Key, pair: Pair<HashedObject, HashedObject>) {
         if let Pair::Both(_, two) = &pair {
-            self.judge.meet(&key, two.times);
+            self.judge.note_common(&key, two.times);
         }
         let (change, times) = match pair {
             Pair::First(one) if one.is_copy && self.judge.allows_copies() => {
@@ -307,13 +307,13 @@ impl<'a> Merge<'a> {
         {
             self.undecided.insert(key, times);
         } else {
-            self.note(change, key, times);
+            self.count_difference(change, key, times);
         }
     }
 
     /// Decides for each differing object on the current pages whether only computed vectors differ, and counts it as
     /// explained or as different.
-    fn decide(&mut self) -> Result<()> {
+    fn classify_undecided(&mut self) -> Result<()> {
         let undecided = std::mem::take(&mut self.undecided);
         let Some(computed) = self.judge.computed().filter(|_| !undecided.is_empty()) else {
             return Ok(());
@@ -325,7 +325,7 @@ impl<'a> Merge<'a> {
             if parts.get(&key).is_some_and(are_computed) {
                 *self.counts.explained.entry(Computed::WHY).or_default() += 1;
             } else {
-                self.note(Change::Different, key, times);
+                self.count_difference(Change::Different, key, times);
             }
         }
         Ok(())
@@ -344,18 +344,18 @@ impl<'a> Merge<'a> {
         Ok(compared.collect())
     }
 
-    fn note(&mut self, change: Change, key: Key, times: [Option<Times>; 2]) {
+    fn count_difference(&mut self, change: Change, key: Key, times: [Option<Times>; 2]) {
         match self.judge.judge_both(change, &key, times) {
             Judgement::Ignored => {}
             Judgement::Explained(why) => *self.counts.explained.entry(why).or_default() += 1,
             Judgement::Differs => {
                 self.counts.count(change);
-                self.show(change, key);
+                self.list_difference(change, key);
             }
         }
     }
 
-    fn show(&mut self, change: Change, key: Key) {
+    fn list_difference(&mut self, change: Change, key: Key) {
         if self.shown.len() >= self.limit {
             return;
         }
@@ -371,7 +371,7 @@ impl<'a> Merge<'a> {
     }
 
     /// Adds to each listed difference on the current pages the properties and vectors that differ.
-    fn explain(&mut self) -> Result<()> {
+    fn add_differing_parts(&mut self) -> Result<()> {
         if self.pending.is_empty() {
             return Ok(());
         }

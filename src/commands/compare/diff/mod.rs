@@ -41,8 +41,8 @@ pub(crate) use late_writes::{LATE, Lacking, LackingPart, SLOWEST_WRITE};
 pub(crate) use live::verify_cluster;
 pub use live::verify_live;
 pub(crate) use live::{
-    BackupComparison, DELETED_SINCE, RestoredPart, SinceBackup, another_life, find_surplus,
-    is_part_of, of_target, verify_backup, verify_restore, verify_restore_activating,
+    BackupComparison, DELETED_SINCE, RestoredPart, SinceBackup, find_surplus, is_part_of,
+    of_target, recreated_source_error, verify_backup, verify_restore, verify_restore_activating,
 };
 pub use report::{Change, Comparison, Counts, Difference, EndTally, MAX_LISTED_PARTS};
 pub(crate) use surplus::Surveyed;
@@ -78,8 +78,8 @@ pub(crate) async fn diff_clusters(
     request: &DiffRequest,
     replicas: [&Replicas; 2],
 ) -> Result<Comparison> {
-    let mut one = Seen::look(session, &request.one, replicas[0]).await?;
-    let mut two = Seen::look(session, &request.two, replicas[1]).await?;
+    let mut one = Seen::inspect(session, &request.one, replicas[0]).await?;
+    let mut two = Seen::inspect(session, &request.two, replicas[1]).await?;
     let policy = session.context().policy;
     one.select_like(&two, None, &policy).await?;
     two.select_like(&one, None, &policy).await?;
@@ -173,11 +173,11 @@ async fn plan_and_compare(
     }
     let names = match &wanted.renames {
         Some(renames) => renames.clone(),
-        None => renamed_references::names(&one.definition, &two.definition)?,
+        None => renamed_references::derive_renames(&one.definition, &two.definition)?,
     };
     found
         .notes
-        .extend(renamed_references::notes(&one.definition, &names)?);
+        .extend(renamed_references::rename_notes(&one.definition, &names)?);
     if wanted.is_definition_compared {
         definition::compare((&one, &two), &names, &scope, wanted.limit, &mut found)?;
     }
@@ -204,7 +204,9 @@ async fn plan_and_compare(
     for (seen, read) in [(&ends.one, &found.one), (&ends.two, &found.two)] {
         let is_empty = seen.archive().is_some_and(|it| it.object_count() == 0);
         if !(may_match_nothing || wanted.may_be_empty && is_empty) {
-            found.left_out.extend(ends.scope.unread(seen, read));
+            found
+                .left_out
+                .extend(ends.scope.unread_archive_note(seen, read));
         }
     }
     let replicas = [&ends.one, &ends.two]
@@ -217,7 +219,9 @@ async fn plan_and_compare(
         .extend(replicas.collect::<BTreeSet<String>>());
     if wanted.is_change_told && found.counts.unreadable == 0 {
         for (seen, read) in [(&ends.one, &found.one), (&ends.two, &found.two)] {
-            found.notes.extend(seen.changes(session, read).await?);
+            found
+                .notes
+                .extend(seen.concurrent_change_note(session, read).await?);
         }
     }
     Ok(found)

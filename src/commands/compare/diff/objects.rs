@@ -69,12 +69,12 @@ impl Ends {
         }
         'again: loop {
             for (_, check) in &mut checks {
-                check.take_time_and_counts_before_read().await?;
+                check.prepare_for_read().await?;
             }
             let (mut found, mut unproven) = (before.clone(), Vec::new());
             self.merge_in_any_order(&rounds, &mut found).await?;
             for (end, check) in &mut checks {
-                match check.accept_read_or_ask_for_another().await? {
+                match check.accept_or_repeat_read().await? {
                     ControlFlow::Continue(()) => {
                         judge.repeat();
                         rounds.iter().try_for_each(|it| it.progress.start_over())?;
@@ -171,10 +171,10 @@ impl Ends {
             })
         };
         let reaches = Vec::from_iter(recorders.iter().filter_map(reach));
-        let ones = self.sides(round, &self.one, &self.names, &reaches, &listed[0]);
+        let ones = self.open_sides(round, &self.one, &self.names, &reaches, &listed[0]);
         let ones = ones.await?;
         let same_names = Renames::default();
-        let twos = self.sides(round, &self.two, &same_names, &reaches, &listed[1]);
+        let twos = self.open_sides(round, &self.two, &same_names, &reaches, &listed[1]);
         let twos = twos.await?;
         let progress = Progress {
             reporter: &*round.session.reporter,
@@ -204,7 +204,7 @@ impl Ends {
     }
 
     /// Starts to read one end, and returns a stream of its objects for each of the `reaches`.
-    async fn sides(
+    async fn open_sides(
         &self,
         round: &Round<'_>,
         end: &Seen,

@@ -198,11 +198,11 @@ impl Merge {
             heads: BinaryHeap::new(),
             runs,
         };
-        (0..merge.runs.len()).try_for_each(|run| merge.look_at(run))?;
+        (0..merge.runs.len()).try_for_each(|run| merge.read_next_key(run))?;
         Ok(merge)
     }
 
-    fn look_at(&mut self, run: usize) -> Result<()> {
+    fn read_next_key(&mut self, run: usize) -> Result<()> {
         let reader = &mut self.runs[run];
         let mut head = [0; 24];
         let is_over = read_or_end(reader, &mut head).doing(|| READING.to_owned())?;
@@ -230,7 +230,7 @@ impl Merge {
             return Ok(None);
         };
         let line = read_text(&mut self.runs[run], self.lengths[run])?;
-        self.look_at(run)?;
+        self.read_next_key(run)?;
         Ok(Some((key, line)))
     }
 }

@@ -37,7 +37,7 @@ impl SortedTenants {
             .flat_map(|it| &it.integrity.tenants);
         let selected = entries.filter(|it| selection.has(&it.tenant) && range.touches(&it.tenant));
         SortedTenants {
-            waiting: in_groups(selected.map(|it| (&it.tenant, it.count))),
+            waiting: group_tenants(selected.map(|it| (&it.tenant, it.count))),
             session: session.clone(),
             archive: archive.clone(),
             selection,
@@ -68,7 +68,9 @@ impl SortedTenants {
 }
 
 /// Divides sorted tenants with their numbers of objects into consecutive groups.
-fn in_groups<'a>(counts: impl Iterator<Item = (&'a Tenant, u64)>) -> VecDeque<BTreeSet<Tenant>> {
+fn group_tenants<'a>(
+    counts: impl Iterator<Item = (&'a Tenant, u64)>,
+) -> VecDeque<BTreeSet<Tenant>> {
     let mut groups = VecDeque::<BTreeSet<Tenant>>::new();
     let mut objects = OBJECTS_AT_ONCE;
     for (tenant, count) in counts {
@@ -94,7 +96,7 @@ mod tests {
     fn a_group_ends_with_the_tenant_that_fills_it() {
         let tenants = ["a", "b", "c", "d", "e"].map(Tenant::named);
         let counts = [1, OBJECTS_AT_ONCE - 1, u64::MAX, 0, 7];
-        let groups = in_groups(tenants.iter().zip(counts));
+        let groups = group_tenants(tenants.iter().zip(counts));
         let names = |it: &BTreeSet<Tenant>| String::from_iter(it.iter().map(Tenant::as_str));
         assert_eq!(Vec::from_iter(groups.iter().map(names)), ["ab", "c", "de"]);
     }

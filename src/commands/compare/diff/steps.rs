@@ -197,7 +197,7 @@ impl From<ObjectCounts> for Counts {
             repeated: counts.repeated,
             unreadable: counts.unreadable,
             explained: explained
-                .map(|(why, it)| (lasting_reason(why), it))
+                .map(|(why, it)| (intern_reason(why), it))
                 .collect(),
             ..Counts::default()
         }
@@ -206,7 +206,7 @@ impl From<ObjectCounts> for Counts {
 
 /// Turns a recorded explanation into the static text that [`Counts`] needs. Each text is leaked once, which is safe
 /// because the program has only about a dozen.
-fn lasting_reason(why: String) -> &'static str {
+fn intern_reason(why: String) -> &'static str {
     static REASONS: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
     let mut reasons = REASONS.lock();
     if let Some(known) = reasons.get(why.as_str()) {

@@ -66,7 +66,8 @@ pub(crate) fn complete_report(folder: &JobFolder) -> Result<()> {
     let Some(text) = folder.verification()? else {
         return Ok(());
     };
-    let found: Value = serde_json::from_str(&text).map_err(|cause| unreadable(&cause))?;
+    let found: Value =
+        serde_json::from_str(&text).map_err(|cause| unreadable_verification_error(&cause))?;
     add_to_report(folder, "verification", found)
 }
 
@@ -80,7 +81,8 @@ pub(crate) fn unarchived(folder: &JobFolder) -> Result<u64> {
     let Some(text) = folder.verification()? else {
         return Ok(0);
     };
-    let found: Found = serde_json::from_str(&text).map_err(|cause| unreadable(&cause))?;
+    let found: Found =
+        serde_json::from_str(&text).map_err(|cause| unreadable_verification_error(&cause))?;
     let explained = found.explained.iter();
     Ok(explained
         .filter(|(why, _)| why.as_str() != DELETED_SINCE)
@@ -88,7 +90,7 @@ pub(crate) fn unarchived(folder: &JobFolder) -> Result<u64> {
         .sum())
 }
 
-fn unreadable(cause: &serde_json::Error) -> Error {
+fn unreadable_verification_error(cause: &serde_json::Error) -> Error {
     Error::new(
         Kind::JournalDamaged,
         format!("cannot read the verification of the job: {cause}"),

@@ -41,7 +41,7 @@ impl Copier {
     ) -> Result<Self> {
         let has_references =
             !member.request.skip_references && !now.target.references()?.is_empty();
-        let sinks = member.sinks(&now.source, &now.target)?;
+        let sinks = member.sink_factory(&now.source, &now.target)?;
         let references = has_references.then(|| sinks.reference_sink());
         Ok(Copier {
             comparison,
@@ -80,7 +80,10 @@ impl Copier {
         if self.verifies && !written.is_empty() {
             let mut keys: Vec<Key> = written.iter().map(|(key, _)| key.clone()).collect();
             keys.sort();
-            let altered = self.comparison.altered(&page, &keys, self.has_ttl).await?;
+            let altered = self
+                .comparison
+                .find_altered_objects(&page, &keys, self.has_ttl)
+                .await?;
             written.retain(|(key, _)| altered.binary_search(key).is_err());
             refused.extend(altered.into_iter().map(|key| Reject {
                 key,

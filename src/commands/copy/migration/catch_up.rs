@@ -120,7 +120,7 @@ impl<'a> CatchUp<'a> {
         }
         self.current.writes_blocked = writes_blocked;
         let (began, mut restarts) = (Instant::now(), 0);
-        while let Err(error) = self.pass_over().await {
+        while let Err(error) = self.try_pass().await {
             if restarts == MAX_RESTARTS || !self.has_lost_tenants().await? {
                 return Err(error);
             }
@@ -137,18 +137,23 @@ impl<'a> CatchUp<'a> {
         self.rejected
             .retain(|key, _| !deleted.contains(key.tenant.as_str()));
         let mut keys: Vec<Key> = self.rejected.keys().cloned().collect();
-        keys.retain(|key| self.compares(key));
+        keys.retain(|key| self.is_tenant_compared(key));
         if keys.is_empty() {
             return Ok(());
         }
-        let (began, copier) = (Instant::now(), self.follow_definition().await?);
+        let (began, copier) = (Instant::now(), self.add_new_properties().await?);
         self.copied.set(&keys, Version::Uncertain)?;
-        for some in keys.chunks(copier.comparison.group()) {
-            let unreadable = copier.comparison.source.readable(some).await?.unreadable;
+        for some in keys.chunks(copier.comparison.group_size()) {
+            let unreadable = copier
+                .comparison
+                .source
+                .read_listing_unreadable(some)
+                .await?
+                .unreadable;
             let mut readable = some.to_vec();
             readable.retain(|key| unreadable.iter().all(|it| it.key != *key));
             self.is_stuck |= !unreadable.is_empty();
-            self.reject(unreadable);
+            self.add_rejects(unreadable);
             self.copy_again(&copier, &readable).await?;
         }
         self.current.milliseconds += millis(began.elapsed());
@@ -163,7 +168,7 @@ impl<'a> CatchUp<'a> {
     }
 
     /// True if the last pass compared the tenant of this object.
-    fn compares(&self, key: &Key) -> bool {
+    fn is_tenant_compared(&self, key: &Key) -> bool {
         let tenant = self.member.request.tenant_in_source(&key.tenant);
         self.compared.binary_search(tenant).is_ok()
     }
@@ -179,7 +184,7 @@ impl<'a> CatchUp<'a> {
         Ok(self.compared.iter().any(is_lost))
     }
 
-    async fn pass_over(&mut self) -> Result<()> {
+    async fn try_pass(&mut self) -> Result<()> {
         let session = self.member.session;
         session.stop.check()?;
         let doing = "copy what was changed in the source";
@@ -196,7 +201,7 @@ impl<'a> CatchUp<'a> {
         let tenants = self.follow_tenants().await?;
         let created = &self.done.tenants.created - &before;
         self.left = Changes::default();
-        tenants.count_in(&mut self.left);
+        tenants.count_uncompared_tenants(&mut self.left);
         // A tenant that was inactive during the last pass may have older changes.
         if tenants.active.iter().any(|tenant| {
             self.compared.binary_search(tenant).is_err() && !created.contains(tenant.as_str())
@@ -204,7 +209,7 @@ impl<'a> CatchUp<'a> {
             self.knows_target = false;
         }
         self.compared = tenants.active;
-        let (copier, member) = (self.follow_definition().await?, self.member);
+        let (copier, member) = (self.add_new_properties().await?, self.member);
         let (name, waiting) = (&member.request.collection, policy.apart());
         if self.current.writes_blocked {
             let mut counts =
@@ -225,9 +230,9 @@ impl<'a> CatchUp<'a> {
             self.compared.clone(),
         );
         loop {
-            check.take_time_and_counts_before_read().await?;
+            check.prepare_for_read().await?;
             self.handle_changes(&copier).await?;
-            if check.accept_read_or_ask_for_another().await?.is_break() {
+            if check.accept_or_repeat_read().await?.is_break() {
                 return Ok(());
             }
         }
@@ -246,7 +251,7 @@ impl<'a> CatchUp<'a> {
     }
 
     /// Adds the source's new properties to the target, and returns a copier for the current schemas.
-    async fn follow_definition(&mut self) -> Result<Copier> {
+    async fn add_new_properties(&mut self) -> Result<Copier> {
         let member = self.member;
         let mut now = member.definitions().await?;
         if now.has_other_vectors_than(&self.definition)? {
@@ -270,7 +275,7 @@ impl<'a> CatchUp<'a> {
     async fn pass_over_both(&mut self, copier: &Copier) -> Result<()> {
         let mut differences = copier.comparison.differences();
         while let Some(found) = differences.next().await? {
-            self.record(found.equal)?;
+            self.record_versions(found.equal)?;
             let (mut changed, mut deleted) = (Vec::new(), Vec::new());
             for (key, change) in found.changed {
                 match change {
@@ -288,9 +293,9 @@ impl<'a> CatchUp<'a> {
     /// Finds the changes by listing only the source and comparing it with the recorded versions, and applies them to
     /// the target. This takes half the time of listing both, which matters while writes are blocked.
     async fn pass_over_source(&mut self, copier: &Copier) -> Result<()> {
-        let parts = parts_of(&self.compared).into_iter();
+        let parts = parallel_key_ranges(&self.compared).into_iter();
         let lists = parts.map(|part| self.list_changed(&copier.comparison, part));
-        let (parts, group) = (try_join_all(lists).await?, copier.comparison.group());
+        let (parts, group) = (try_join_all(lists).await?, copier.comparison.group_size());
         for some in parts.iter().flat_map(|part| part.changed.chunks(group)) {
             self.copy_again(copier, some).await?;
         }
@@ -322,7 +327,7 @@ impl<'a> CatchUp<'a> {
         while let Some((key, pair)) = keys.next().await? {
             match pair {
                 // Deleted tenants are gone from the target, too.
-                Pair::First(_) if !self.compares(&key) => {}
+                Pair::First(_) if !self.is_tenant_compared(&key) => {}
                 Pair::First(_) => found.deleted.push(key),
                 Pair::Both(version, now) if version == Version::Updated(now.updated) => {}
                 _ if comparison.rejected.contains(&key) => {}
@@ -333,7 +338,7 @@ impl<'a> CatchUp<'a> {
     }
 
     /// Records that the target has these objects, each with its update time in the source.
-    fn record(&self, objects: Vec<(Key, i64)>) -> Result<()> {
+    fn record_versions(&self, objects: Vec<(Key, i64)>) -> Result<()> {
         let version = |(key, updated)| (key, Version::read_after(updated, self.started));
         self.copied.add(objects.into_iter().map(version))
     }
@@ -387,8 +392,8 @@ impl<'a> CatchUp<'a> {
         for key in keys {
             self.rejected.remove(key);
         }
-        self.reject(copied.refused);
-        self.reject(copied.unlinked);
+        self.add_rejects(copied.refused);
+        self.add_rejects(copied.unlinked);
         if self.current.writes_blocked {
             let mut others = keys.to_vec();
             others.retain(|key| !self.rejected.contains_key(key));
@@ -398,10 +403,10 @@ impl<'a> CatchUp<'a> {
                 return Ok(());
             }
         }
-        self.record(copied.written)
+        self.record_versions(copied.written)
     }
 
-    fn reject(&mut self, rejects: Vec<Reject>) {
+    fn add_rejects(&mut self, rejects: Vec<Reject>) {
         self.rejected
             .extend(rejects.into_iter().map(|it| (it.key, it.reason)));
     }
@@ -463,7 +468,7 @@ struct ChangedKeys {
 
 /// Divides a collection into ranges that are listed in parallel: by ids without tenants, and otherwise into groups of
 /// whole tenants.
-fn parts_of(tenants: &[Tenant]) -> Vec<Part> {
+fn parallel_key_ranges(tenants: &[Tenant]) -> Vec<Part> {
     let borders: Vec<Key> = if tenants == [Tenant::NONE] {
         let id = |part: u128| ObjectId::from_u128((u128::MAX / PARTS as u128 + 1) * part - 1);
         (1..PARTS as u128).map(|part| Key::of(id(part))).collect()

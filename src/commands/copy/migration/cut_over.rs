@@ -49,7 +49,7 @@ pub(in crate::commands::copy) async fn cut_over(
     let Some(asked) = block_writes(&first.target.folder.state()?)? else {
         return Ok(());
     };
-    let outcome = move_the_rest(job, group, asked.at_most).await;
+    let outcome = cut_over_remaining(job, group, asked.at_most).await;
     let stays = asked.stays
         && outcome
             .as_ref()
@@ -94,7 +94,7 @@ pub(in crate::commands::copy) async fn cut_over(
 
 /// Runs the cut-over for the collections whose aliases an earlier attempt has not switched yet. Returns the results of
 /// all collections, in order.
-async fn move_the_rest(
+async fn cut_over_remaining(
     job: &Job,
     group: &[Participant<'_>],
     at_most: Duration,
@@ -102,7 +102,7 @@ async fn move_the_rest(
     let mut earlier = Vec::new();
     for (member, facts) in group {
         earlier.push(match member.alias_leads_to_target().await? {
-            true => member.last_result(facts)?,
+            true => member.recorded_last_pass(facts)?,
             false => None,
         });
     }
@@ -111,7 +111,7 @@ async fn move_the_rest(
     for ((member, facts), earlier) in group.iter().zip(&mut earlier) {
         if has_moved && member.alias()?.is_none() {
             // This collection has no alias, so applications reach it through references from those that were switched.
-            *earlier = member.last_result(facts)?;
+            *earlier = member.recorded_last_pass(facts)?;
         }
         if earlier.is_none() {
             // The long wait for the index comes before the passes and the block.
@@ -140,8 +140,11 @@ async fn copy_last_changes(
     let mut is_incomplete = false;
     for passes in &rounds.members {
         is_incomplete |= !passes.member.target.has_passed_search_check()?;
-        is_incomplete |=
-            passes.is_stuck || !passes.member.lost_anyway(job, passes.facts)?.is_empty();
+        is_incomplete |= passes.is_stuck
+            || !passes
+                .member
+                .uncopyable_parts(job, passes.facts)?
+                .is_empty();
     }
     if is_incomplete && switches_aliases(&first.target.folder.state()?) {
         return compare_without_blocking(job, &rounds).await;
@@ -150,7 +153,7 @@ async fn copy_last_changes(
     for member in &members {
         member
             .write_block()
-            .warn_of_shards_blocked_by_others(&member.session.context().policy)
+            .warn_of_foreign_blocks(&member.session.context().policy)
             .await?;
         member.prepare_for_applications().await?;
         drain_time = drain_time.max(member.drain_time().await?);
@@ -161,7 +164,7 @@ async fn copy_last_changes(
         let target_time = first.target.client.server_time().await?.unwrap_or_default();
         left_blocked::start_clock(&first.target.folder)?;
         let began = Instant::now();
-        let Some(unproven) = last_round(&members, &mut rounds, at_most).await? else {
+        let Some(unproven) = run_blocked_rounds(&members, &mut rounds, at_most).await? else {
             break (source_time, target_time, began);
         };
         attempts += 1;
@@ -174,7 +177,7 @@ async fn copy_last_changes(
         for member in &members {
             member.allow_writes().await?;
         }
-        rounds.until_small().await?;
+        rounds.run_until_few_changes().await?;
     };
     if switches_aliases(&first.target.folder.state()?) {
         let indexed = tokio::time::timeout(
@@ -182,9 +185,9 @@ async fn copy_last_changes(
             index_last_changes(job, &rounds),
         );
         let late = |_| {
-            too_slow(&format!(
+            too_slow_error(&format!(
                 "the last changes were not indexed within {}",
-                words(at_most)
+                format_millis(at_most)
             ))
         };
         indexed.await.map_err(late)??;
@@ -197,7 +200,7 @@ async fn copy_last_changes(
     }
     let mut results = Vec::new();
     for passes in &mut rounds.members {
-        passes.left.uncounted = passes.member.uncounted()?;
+        passes.left.uncounted = passes.member.mismatched_tenant_count()?;
         results.push(CutOver {
             caught_up: passes.result(),
             changes: passes.left,
@@ -220,7 +223,7 @@ async fn copy_last_changes(
         rounds: &mut Rounds<'_>,
         at_most: Duration,
     ) -> Result<()> {
-        rounds.until_small().await?;
+        rounds.run_until_few_changes().await?;
         let caught_up = Instant::now();
         rounds.make_searchable(job).await?;
         if rounds.took > at_most || caught_up.elapsed() > at_most / 2 {
@@ -229,9 +232,9 @@ async fn copy_last_changes(
             rounds.make_searchable(job).await?;
         }
         if rounds.took > at_most {
-            return Err(too_slow(&format!(
+            return Err(too_slow_error(&format!(
                 "a pass over the changes takes {}",
-                words(rounds.took)
+                format_millis(rounds.took)
             )));
         }
         Ok(())
@@ -243,12 +246,12 @@ async fn copy_last_changes(
         for CatchUp { member, .. } in &rounds.members {
             member
                 .target
-                .is_alias_switched(&member.policy_for(at_most))
+                .is_alias_switched(&member.policy_with_patience(at_most))
                 .await?;
         }
         for CatchUp { member, facts, .. } in &rounds.members {
             member
-                .record_inactive_tenants(facts, &member.policy_for(at_most))
+                .record_inactive_tenants(facts, &member.policy_with_patience(at_most))
                 .await?;
         }
         Ok(())
@@ -293,7 +296,7 @@ async fn compare_without_blocking(job: &Job, rounds: &Rounds<'_>) -> Result<Vec<
 
 /// Blocks writes and copies the remaining changes. It starts again, within `at_most`, if the source has accepted writes
 /// in the meantime. Returns the reason if the pass is not proven to have seen every replica, and `None` if it is.
-async fn last_round(
+async fn run_blocked_rounds(
     members: &[&CollectionCopy<'_>],
     rounds: &mut Rounds<'_>,
     at_most: Duration,
@@ -310,19 +313,21 @@ async fn last_round(
             // later.
             member
                 .write_block()
-                .block(&member.policy_for(at_most))
+                .block(&member.policy_with_patience(at_most))
                 .await?;
         }
         let Ok(handled) = tokio::time::timeout_at(deadline, rounds.run(true)).await else {
-            return Err(too_slow(&format!(
+            return Err(too_slow_error(&format!(
                 "the last changes were not copied within {}",
-                words(at_most)
+                format_millis(at_most)
             )));
         };
         let handled = handled?;
         let mut is_exact = true;
         for member in members {
-            is_exact &= member.is_still_blocked(&member.policy_for(at_most)).await?;
+            is_exact &= member
+                .is_still_blocked(&member.policy_with_patience(at_most))
+                .await?;
         }
         if !is_exact {
             continue;
@@ -349,14 +354,14 @@ async fn switch_if_complete(
     for (member, done) in members.iter().zip(results) {
         done.is_switched = member.alias()?.map(|_| is_complete);
         if is_complete {
-            member.record(done)?;
+            member.record_last_pass(done)?;
         }
     }
     if is_complete {
         for member in members {
             member
                 .target
-                .switch_alias(&member.policy_for(at_most))
+                .switch_alias(&member.policy_with_patience(at_most))
                 .await?;
         }
     }
@@ -376,14 +381,12 @@ pub(in crate::commands::copy) async fn switch_aliases(
             .await?;
         let changes = facts.changes()?;
         is_complete &= changes.are_none() && member.rejected(facts)?.len() as u64 <= changes.gone;
-        is_complete &= member.lost_anyway(job, facts)?.is_empty();
+        is_complete &= member.uncopyable_parts(job, facts)?.is_empty();
         is_complete &= member.target.has_passed_search_check()?;
         is_complete &= member.assurance().verdict_on_read_completeness()? == Verdict::Complete;
         let verifies = member.is_to_be_verified()?;
-        is_complete &= facts
-            .shared
-            .verdict_from_verify_and_deleted_tenants(verifies, &mut Vec::new())?
-            == Verdict::Complete;
+        is_complete &=
+            facts.shared.content_verdict(verifies, &mut Vec::new())? == Verdict::Complete;
     }
     for (member, facts) in group {
         if is_complete {
@@ -400,7 +403,7 @@ pub(in crate::commands::copy) async fn switch_aliases(
 }
 
 impl CollectionCopy<'_> {
-    fn policy_for(&self, at_most: Duration) -> Policy {
+    fn policy_with_patience(&self, at_most: Duration) -> Policy {
         Policy {
             patience: Some(at_most),
             ..self.session.context().policy.apart()
@@ -452,7 +455,7 @@ impl CollectionCopy<'_> {
         if let Some(time) = asked.and_then(|asked| asked.drain) {
             return Ok(time);
         }
-        let policy = self.session.retry_policy_for_first_server_contact();
+        let policy = self.session.first_contact_policy();
         let is_single = ServerHandle::new(&policy, &self.source)
             .is_single_node()
             .await?;
@@ -536,7 +539,7 @@ impl CollectionCopy<'_> {
     }
 
     /// The result of an earlier attempt that has switched an alias.
-    fn last_result(&self, facts: &MemberFacts) -> Result<Option<CutOver>> {
+    fn recorded_last_pass(&self, facts: &MemberFacts) -> Result<Option<CutOver>> {
         let state = self.target.folder.state()?;
 
         let Some(passed) = PASSED.of_member(self.number).of(&state)? else {
@@ -556,7 +559,7 @@ impl CollectionCopy<'_> {
     }
 
     /// Records the result of the last pass.
-    fn record(&self, done: &CutOver) -> Result<()> {
+    fn record_last_pass(&self, done: &CutOver) -> Result<()> {
         let text = serde_json::to_string(done).map_err(|cause| {
             Error::new(Kind::Failed, "cannot record the result of the last pass").with_cause(cause)
         })?;
@@ -566,12 +569,12 @@ impl CollectionCopy<'_> {
     }
 }
 
-fn too_slow(what: &str) -> Error {
+fn too_slow_error(what: &str) -> Error {
     Error::new(Kind::Exhausted, format!("{what}, and --block-writes-at-most does not allow that"))
         .with_kept("the source accepts writes, and no alias was changed")
         .with_hint("run the command again with --resume and a higher --block-writes-at-most, or when applications write less")
 }
 
-fn words(time: Duration) -> humantime::FormattedDuration {
+fn format_millis(time: Duration) -> humantime::FormattedDuration {
     humantime::format_duration(Duration::from_millis(millis(time)))
 }

@@ -24,7 +24,7 @@ pub(in crate::commands::copy) async fn catch_up(group: &mut [Participant<'_>]) -
     for (member, facts) in &*group {
         rounds.members.push(CatchUp::new(member, facts)?);
     }
-    rounds.until_small().await?;
+    rounds.run_until_few_changes().await?;
     let results: Vec<_> = rounds.members.iter().map(CatchUp::result).collect();
     for ((_, facts), done) in group.iter_mut().zip(results) {
         facts.catch_up(done);
@@ -43,11 +43,11 @@ pub(super) struct Rounds<'a> {
 impl Rounds<'_> {
     /// Runs rounds until one has at most [`SMALL`] changes, or no fewer than the one before. In the second case it
     /// first turns `--rate` off and continues.
-    pub async fn until_small(&mut self) -> Result<()> {
+    pub async fn run_until_few_changes(&mut self) -> Result<()> {
         let mut before = u64::MAX;
         for _ in 0..MAX_ROUNDS {
             let handled = self.run(false).await?;
-            if handled <= SMALL || handled >= before && !self.give_up_rate() {
+            if handled <= SMALL || handled >= before && !self.lift_rate_limits() {
                 break;
             }
             // The first round without `--rate` has all that was written during the last slow one, so it is not compared
@@ -58,7 +58,7 @@ impl Rounds<'_> {
     }
 
     /// Turns `--rate` off for the catch-up, with a warning. Returns false if there was no rate limit.
-    fn give_up_rate(&self) -> bool {
+    fn lift_rate_limits(&self) -> bool {
         let is_limited = self.rates().any(|it| !it.is_off());
         if is_limited {
             self.rates().for_each(RateLimiter::lift);

@@ -60,13 +60,13 @@ pub(in crate::commands::copy) async fn with_heartbeat<T>(
     record()?;
     tokio::select! {
         outcome = run => outcome,
-        never = repeat(session, record) => match never {},
+        never = record_periodically(session, record) => match never {},
     }
 }
 
 /// Calls `record` every [`INTERVAL`] for ever. A failure is only a warning, because ending the job here could leave
 /// writes blocked.
-async fn repeat(session: &Session, record: impl Fn() -> Result<()>) -> Infallible {
+async fn record_periodically(session: &Session, record: impl Fn() -> Result<()>) -> Infallible {
     loop {
         tokio::time::sleep(INTERVAL).await;
         if let Err(error) = record() {
@@ -105,7 +105,7 @@ pub(in crate::commands::copy) async fn check_targets_unused(
         let count = count_written(session, planned, since).await?;
         if count > 0 {
             let what = format!("others have written {}", counted(count, "object"));
-            return Err(in_use(planned, state, &what));
+            return Err(target_in_use_error(planned, state, &what));
         }
     }
     Ok(())
@@ -129,7 +129,7 @@ async fn count_written(session: &Session, planned: &CollectionPlan, since: i64) 
     Ok(count)
 }
 
-fn in_use(planned: &CollectionPlan, state: &State, what: &str) -> Error {
+fn target_in_use_error(planned: &CollectionPlan, state: &State, what: &str) -> Error {
     let (name, job) = (&planned.request.name, &state.job);
     let message =
         format!("{what} to `{name}` since job {job} was interrupted, and the job may undo that");

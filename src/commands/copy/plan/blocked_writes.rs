@@ -7,7 +7,7 @@ use crate::commands::live::assurance::check_complete_read_is_provable;
 use crate::commands::live::handle::Fields;
 use crate::commands::session::Session;
 use crate::commands::session::estimate::{
-    add_write_block_duration_to_plan, check_write_block_within_limit, estimate_read_time,
+    add_block_estimate, check_write_block_within_limit, estimate_read_time,
 };
 use crate::error::Result;
 use crate::event::Plan;
@@ -53,7 +53,7 @@ pub(super) fn describe(plan: &mut Plan, planned: &CollectionPlan) {
     let request = &planned.request;
     if let (Some(block), Some(time)) = (&request.block_writes, planned.blocked_for) {
         let limit = humantime::format_duration(block.at_most);
-        add_write_block_duration_to_plan(
+        add_block_estimate(
             plan,
             time,
             &format!("at most {limit}, at the end of the copy"),

@@ -34,7 +34,7 @@ impl CollectionPlan {
         );
         let there = self.target.schema_to_merge_into();
         let target = there.unwrap_or(&self.target.fitted.definition);
-        let centroids = rules.warning_that_ref2vec_vectors_are_lost(target)?;
+        let centroids = rules.lost_ref2vec_warning(target)?;
         let models = VectorModelChange::find_between_source_and_target(
             source,
             &self.target.fitted.definition,
@@ -75,7 +75,7 @@ impl CollectionPlan {
     fn describe_computed(&mut self, models: &[VectorModelChange]) -> Result<()> {
         if self.request.revectorize && !self.is_standby {
             let keeps_vectors = !self.request.skip_vectors;
-            let said = self.computing(|it, objects| {
+            let said = self.with_vector_computation(|it, objects| {
                 it.plan_cautions_for_revectorize_flag(models, keeps_vectors, objects)
             })?;
             self.target.cautions.extend(said);
@@ -85,11 +85,11 @@ impl CollectionPlan {
 
     /// Describes the vectors that the target's server would compute for every object, so that the user can confirm the
     /// cost. Returns `None` if there are none, or if that is confirmed already.
-    pub fn cost(&self) -> Result<Option<String>> {
+    pub fn unconfirmed_vector_cost(&self) -> Result<Option<String>> {
         if self.request.revectorize || self.is_standby && !self.request.skip_vectors {
             return Ok(None);
         }
-        self.computing(|it, objects| {
+        self.with_vector_computation(|it, objects| {
             it.describe_vectors_server_will_compute("would compute", objects)
         })
     }
@@ -97,7 +97,7 @@ impl CollectionPlan {
     /// Calls `ask` with the schemas that decide which vectors the target computes, and returns its result. The second
     /// argument of `ask` gives, for the names of a vector, words for the number of objects that need it, or `None` if
     /// the vector is copied.
-    pub fn computing<T>(
+    pub fn with_vector_computation<T>(
         &self,
         ask: impl FnOnce(&VectorComputation<'_>, &dyn Fn(&[String]) -> Option<String>) -> Result<T>,
     ) -> Result<T> {
@@ -122,7 +122,7 @@ impl CollectionPlan {
 
     /// Adds a caution to the plan if objects that are alive in the source have expired by the target's time to live. It
     /// counts only active tenants.
-    pub async fn find_expired(&mut self, session: &Session) -> Result<()> {
+    pub async fn warn_of_expired_objects(&mut self, session: &Session) -> Result<()> {
         let (source, rules) = (&self.ends.found.definition, self.request.rules());
         let there = self.target.schema_to_merge_into();
         let target = there.unwrap_or(&self.target.fitted.definition);

@@ -39,7 +39,7 @@ pub(in crate::commands::copy) async fn dry_run(
         .seen
         .count_matching_objects(session, &planned.selection)
         .await?;
-    let decided = decide(session, planned, group, earlier, selected).await;
+    let decided = check_and_count_conflicts(session, planned, group, earlier, selected).await;
     let conflicts = match &decided {
         Ok(Some(conflicts)) => conflicts.clone(),
         _ => planned.target.describe_possible_conflicts().to_owned(),
@@ -66,10 +66,10 @@ pub(in crate::commands::copy) async fn dry_run(
         per_tenant: 4,
     };
     let size = (selected.unwrap_or(seen.count), seen.chosen.len() as u64);
-    if seen.only_inactive_tenants_may_have_objects() {
+    if seen.is_size_unknown() {
         estimate::add_unknown_size_to_plan(&mut plan);
     } else {
-        estimate::add_size_and_requests_to_plan(
+        estimate::add_estimates_to_plan(
             session,
             &mut plan,
             (&source, UNCOMPRESSED_JSON),
@@ -84,7 +84,7 @@ pub(in crate::commands::copy) async fn dry_run(
 
 /// Runs the checks that the real copy makes before its first write, and fails where it would. For a merge, returns the
 /// plan's text about the conflicts.
-async fn decide(
+async fn check_and_count_conflicts(
     session: &Session,
     planned: &CollectionPlan,
     group: &[CollectionPlan],
@@ -100,10 +100,7 @@ async fn decide(
         ));
     }
 
-    planned
-        .target
-        .check_target_is_new_or_mergeable(session, None)
-        .await?;
+    planned.target.check_new_or_mergeable(session, None).await?;
     let Collection::Found(found) = &planned.target.current_collection else {
         return Ok(None);
     };
@@ -117,7 +114,7 @@ async fn decide(
         equal: all.saturating_sub(changes.changed + new),
         new,
     };
-    counts.refuse_differences_if_on_conflict_fail(&planned.target)?;
+    counts.check_conflict_policy(&planned.target)?;
     Ok(Some(counts.describe_counts_for_plan(request.on_conflict)))
 }
 
@@ -147,6 +144,6 @@ async fn count_conflicts(
     let TargetPlan { rules, fitted, .. } = &planned.target;
     comparison
         .hidden
-        .extend(rules.target_properties_job_does_not_write(&fitted.definition, found)?);
+        .extend(rules.target_only_properties(&fitted.definition, found)?);
     session.stop.cuts_short(comparison.count()).await
 }

@@ -38,8 +38,8 @@ pub(in crate::commands::copy) fn plan_with(
         ends.found.version
     );
     plan.field("source", source);
-    planned.target.add_server_and_existence_to_plan(&mut plan);
-    request.subset.add_selection_to_plan_with_inactive_tenants(
+    planned.target.add_target_to_plan(&mut plan);
+    request.subset.add_partly_counted_selection(
         &mut plan,
         seen.count,
         selected,

@@ -27,12 +27,15 @@ pub(in crate::commands::copy) async fn questions(
     }
     let mut questions = Vec::new();
     for planned in group.iter().filter(|_| !is_confirmed) {
-        questions.extend(about_collection(session, planned).await?);
+        questions.extend(questions_for_collection(session, planned).await?);
     }
     Ok(questions)
 }
 
-async fn about_collection(session: &Session, planned: &CollectionPlan) -> Result<Vec<Question>> {
+async fn questions_for_collection(
+    session: &Session,
+    planned: &CollectionPlan,
+) -> Result<Vec<Question>> {
     let (request, mut questions) = (&planned.request, Vec::new());
     if request.merge {
         planned.check_not_in_use()?;
@@ -41,7 +44,7 @@ async fn about_collection(session: &Session, planned: &CollectionPlan) -> Result
         .target
         .aliased
         .as_ref()
-        .filter(|it| request.is_third(it))
+        .filter(|it| request.is_third_collection(it))
     {
         let mut plan = plan(planned);
         plan.field(
@@ -50,7 +53,7 @@ async fn about_collection(session: &Session, planned: &CollectionPlan) -> Result
         );
         questions.push(Risk::DataLoss(third.clone()).into_question(plan));
     }
-    if let Some(cost) = planned.cost()? {
+    if let Some(cost) = planned.unconfirmed_vector_cost()? {
         questions.push(vectorization_cost_question(plan(planned), cost));
     }
     let version = &planned.ends.found.version;

@@ -22,9 +22,7 @@ use crate::commands::listing::versions::{Version, VersionReader};
 use crate::commands::live::identity::replicas;
 use crate::commands::live::source::Inactive;
 use crate::commands::live::tenants::inactive::TENANTS_CREATED_AT_ONCE;
-use crate::commands::receiver::{
-    Contents, DanglingReferenceFinder, warning_that_blob_hashes_stay_empty,
-};
+use crate::commands::receiver::{Contents, DanglingReferenceFinder, empty_blob_hashes_warning};
 use crate::count::{counted, some_of};
 use crate::error::{Kind, Result};
 use crate::event::Event;
@@ -53,14 +51,14 @@ pub(super) struct Follower<'a> {
 
 /// Copies and deletes the objects of all standbys. Those of one tenant are handled together, because they may refer to each
 /// other.
-pub(super) async fn follow_objects(group: &mut [Follower<'_>]) -> Result<()> {
+pub(super) async fn sync_objects(group: &mut [Follower<'_>]) -> Result<()> {
     let tenants = group.iter().flat_map(|it| &it.scan.tenants).cloned();
     let wakes = |tenant: &Tenant| {
         let mut pairs = group.iter().filter_map(|it| it.standby.tenants.get(tenant));
-        pairs.any(|it| it.wakes_source() || it.is_inactive_in_standby())
+        pairs.any(|it| it.needs_source_activation() || it.is_inactive_in_standby())
     };
     for window in windows(tenants.collect(), wakes) {
-        while let Err(error) = follow_activated(group, &window).await {
+        while let Err(error) = sync_activated_window(group, &window).await {
             let mut has_lost = false;
             for follower in &mut *group {
                 has_lost |= follower.standby.notice_lost_tenants(&error).await?;
@@ -77,19 +75,19 @@ pub(super) async fn follow_objects(group: &mut [Follower<'_>]) -> Result<()> {
     Ok(())
 }
 
-async fn follow_activated(group: &[Follower<'_>], window: &Window) -> Result<()> {
+async fn sync_activated_window(group: &[Follower<'_>], window: &Window) -> Result<()> {
     let has_references = group.iter().any(|it| it.copier.writes_references());
     let mut activated: Vec<Activated> = group.iter().map(|_| Activated::default()).collect();
     let outcome = async {
         for (follower, done) in group.iter().zip(&mut activated) {
             follower.activate(window, has_references, done).await?;
         }
-        follow_window(group, window).await?;
+        sync_group_window(group, window).await?;
         for follower in group {
             follower.make_searchable(window).await?;
             let (standby, changed) = (&follower.standby, &follower.scan.tenants);
             let woken = standby.tenants_in(window, |tenant, it| {
-                changed.contains(tenant) && it.wakes_source()
+                changed.contains(tenant) && it.needs_source_activation()
             });
             Box::pin(follower.member.train_standby(&standby.now.target, woken)).await?;
         }
@@ -102,13 +100,13 @@ async fn follow_activated(group: &[Follower<'_>], window: &Window) -> Result<()>
     outcome
 }
 
-async fn follow_window(group: &[Follower<'_>], window: &Window) -> Result<()> {
+async fn sync_group_window(group: &[Follower<'_>], window: &Window) -> Result<()> {
     // Standbys with centroid vectors come last, because a centroid is computed from the vectors that the standby has at
     // that moment.
     let mut ordered = Vec::from_iter(group);
     ordered.sort_by_key(|it| it.has_centroids());
     for follower in ordered {
-        follower.follow_window(window).await?;
+        follower.apply_window_changes(window).await?;
     }
     // An object may refer to one that was copied after it, and tenants refuse a reference to a missing object.
     let mut before = usize::MAX;
@@ -174,7 +172,7 @@ impl<'a> Follower<'a> {
             let pair = standby.tenants.entry(tenant.clone());
             pair.and_modify(|it| it.standby = Some(TenantStatus::Hot));
         }
-        if member.target.must_still_search_for_earlier_writes()? {
+        if member.target.must_check_earlier_writes()? {
             scan.tenants
                 .extend(standby.tenants_where(|it| it.treatment == Treatment::Follow));
         }
@@ -200,10 +198,10 @@ impl<'a> Follower<'a> {
         let (target, standby) = (&self.member.target, &self.standby);
         let tenants = standby.tenants_in(window, |tenant, _| self.scan.tenants.contains(tenant));
         let has_written = self.done.lock().copied > 0 || !self.rejected.lock().is_empty();
-        if tenants.is_empty() || !has_written && !target.must_still_search_for_earlier_writes()? {
+        if tenants.is_empty() || !has_written && !target.must_check_earlier_writes()? {
             return Ok(());
         }
-        let keys = if target.must_still_search_for_earlier_writes()? {
+        let keys = if target.must_check_earlier_writes()? {
             &standby.record.standby
         } else {
             &self.scan.changed
@@ -220,7 +218,7 @@ impl<'a> Follower<'a> {
 
     fn batch_size(&self) -> usize {
         let asked = self.member.session.tuning.batch_size;
-        (asked.unwrap_or(u32::MAX) as usize).clamp(1, self.copier.comparison.group())
+        (asked.unwrap_or(u32::MAX) as usize).clamp(1, self.copier.comparison.group_size())
     }
 
     /// Activates the window's inactive tenants that have changes, in source and standby. With `has_references` it
@@ -234,7 +232,7 @@ impl<'a> Follower<'a> {
     ) -> Result<()> {
         let (standby, changed) = (&self.standby, &self.scan.tenants);
         let source = standby.tenants_in(window, |tenant, it| {
-            (has_references || changed.contains(tenant)) && it.wakes_source()
+            (has_references || changed.contains(tenant)) && it.needs_source_activation()
         });
         let inactive = standby.tenants_in(window, |tenant, it| {
             (has_references || changed.contains(tenant)) && it.is_inactive_in_standby()
@@ -242,7 +240,7 @@ impl<'a> Follower<'a> {
         standby.activate(&source, &inactive, done).await
     }
 
-    async fn follow_window(&self, window: &Window) -> Result<()> {
+    async fn apply_window_changes(&self, window: &Window) -> Result<()> {
         let (after, until) = (&window.after, &window.until);
         let mut deleted = self.scan.deleted.between(after.clone(), until.clone());
         while let Some(keys) = self.next_batch(&mut deleted).await? {
@@ -322,10 +320,10 @@ impl<'a> Follower<'a> {
     async fn copy(&self, keys: &[Key]) -> Result<Vec<Key>> {
         let (standby, comparison) = (&self.standby, &self.copier.comparison);
         self.member.session.stop.check()?;
-        let page = comparison.source.readable(keys).await?;
+        let page = comparison.source.read_listing_unreadable(keys).await?;
         let mut ours = standby.contents(&comparison.source, &page)?;
         let theirs = standby.read_own(comparison, keys).await?;
-        let dangling = self.only_dangling(&ours, &theirs).await?;
+        let dangling = self.find_dangling_objects(&ours, &theirs).await?;
         ours.retain(|key, _| !dangling.contains(key));
         let mut rejects = page.unreadable.clone();
         rejects.extend(self.write(page, &ours, &theirs).await?);
@@ -362,7 +360,7 @@ impl<'a> Follower<'a> {
 
     /// Returns the keys of the objects that the standby has in full, except for references to objects that the source
     /// does not have either. It also records them for the next sync.
-    async fn only_dangling(&self, ours: &Contents, theirs: &Contents) -> Result<Vec<Key>> {
+    async fn find_dangling_objects(&self, ours: &Contents, theirs: &Contents) -> Result<Vec<Key>> {
         let policy = &self.copier.comparison.policy;
         let mut dangling = DanglingReferenceFinder::new(
             &self.member.source,
@@ -470,8 +468,9 @@ impl<'a> Follower<'a> {
         let member = self.member;
         member.source_guard.require_same_collection().await?;
         member.target.guard.require_same_collection().await?;
-        self.follow_states().await?;
-        let is_active = |it: TenantPair| it.treatment == Treatment::Follow && !it.wakes_source();
+        self.sync_tenant_states().await?;
+        let is_active =
+            |it: TenantPair| it.treatment == Treatment::Follow && !it.needs_source_activation();
         let active = self.standby.tenants_where(is_active);
         Box::pin(member.train_standby(&self.standby.now.target, active)).await?;
         replicas::record_missing_replicas(member.session, &member.source, &member.target.folder)?;
@@ -483,10 +482,8 @@ impl<'a> Follower<'a> {
         member
             .assurance()
             .record_and_warn_if_unproven(self.scan.assurance)?;
-        let mut left_out = self.follow_aliases().await?;
-        left_out.extend(warning_that_blob_hashes_stay_empty(
-            &self.standby.now.target,
-        )?);
+        let mut left_out = self.sync_aliases().await?;
+        left_out.extend(empty_blob_hashes_warning(&self.standby.now.target)?);
         let is_wanted = |it: TenantPair| {
             it.source == Some(TenantStatus::Cold) && member.request.inactive == Inactive::Skip
         };
@@ -496,7 +493,7 @@ impl<'a> Follower<'a> {
         let unread = self
             .standby
             .tenants_where(|it| it.treatment == Treatment::Skip && !is_wanted(it));
-        left_out.extend(not_synced(
+        left_out.extend(unsynced_tenants_note(
             &unread,
             "inactive or offloaded tenant",
             "cannot be read",
@@ -504,7 +501,7 @@ impl<'a> Follower<'a> {
         let hidden = self
             .standby
             .tenants_where(|it| it.treatment == Treatment::Hidden);
-        left_out.extend(not_synced(
+        left_out.extend(unsynced_tenants_note(
             &hidden,
             "tenant",
             "the key may not see in the source",
@@ -532,7 +529,7 @@ impl<'a> Follower<'a> {
     }
 
     /// Activates each tenant of the standby that is active in the source, and deactivates the others.
-    async fn follow_states(&self) -> Result<()> {
+    async fn sync_tenant_states(&self) -> Result<()> {
         let is_active = |status: Option<TenantStatus>| status == Some(TenantStatus::Hot);
         for status in [TenantStatus::Hot, TenantStatus::Cold] {
             let wanted = is_active(Some(status));
@@ -549,7 +546,7 @@ impl<'a> Follower<'a> {
 
     /// Gives the standby the aliases of its source, if both have the same name. Returns one sentence for each reason
     /// why some are missing.
-    async fn follow_aliases(&self) -> Result<Vec<String>> {
+    async fn sync_aliases(&self) -> Result<Vec<String>> {
         let (member, name) = (self.member, &self.member.request.collection);
         if *name != member.request.name {
             return Ok(Vec::new());
@@ -603,7 +600,7 @@ impl<'a> Follower<'a> {
 }
 
 /// Builds the sentence that names tenants which could not be synced, with the reason `which`; `None` if there are none.
-fn not_synced(tenants: &[Tenant], noun: &str, which: &str) -> Option<String> {
+fn unsynced_tenants_note(tenants: &[Tenant], noun: &str, which: &str) -> Option<String> {
     let names: Vec<&str> = tenants.iter().map(Tenant::as_str).collect();
     let count = counted(names.len() as u64, noun);
     (!names.is_empty()).then(|| format!("not synced: {count}, which {which}: {}", some_of(&names)))

@@ -19,7 +19,7 @@ use crate::weaviate::SKEW;
 impl Standby<'_> {
     /// Returns the rule that says which objects of the source may have expired by now; `None` if it had no time to live
     /// at the last sync.
-    pub fn expiry(&self) -> Result<Option<TimeToLiveRule<'_>>> {
+    pub fn expiry_rule(&self) -> Result<Option<TimeToLiveRule<'_>>> {
         let passed = (Timestamp::now().as_second() - self.started) * 1_000;
         TimeToLiveRule::from_schema_at_time(
             self.source_time + passed + SKEW,
@@ -29,7 +29,7 @@ impl Standby<'_> {
 
     /// How many of these objects, which are sorted and only in the standby, have expired in the source.
     pub async fn count_expired(&self, comparison: &Comparison, keys: &[Key]) -> Result<u64> {
-        let Some(expiry) = self.expiry()? else {
+        let Some(expiry) = self.expiry_rule()? else {
             return Ok(0);
         };
         let record = &self.record;

@@ -69,7 +69,7 @@ impl KeyStream for OwnObjects<'_> {
 
     async fn next(&mut self) -> Next<Version, Error> {
         while let Some((key, pair)) = self.keys.next().await? {
-            if self.suspects.len() >= self.comparison.group() {
+            if self.suspects.len() >= self.comparison.group_size() {
                 self.check_suspects().await?;
             }
             let version = match pair {

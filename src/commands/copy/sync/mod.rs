@@ -98,10 +98,10 @@ pub(super) async fn check_not_promoted(
         if let Some(sent) = Sent::open(folder, member, &comparison)?
             && let Some(key) = session
                 .stop
-                .cuts_short(sent.first_of_others(&comparison.target))
+                .cuts_short(sent.first_foreign_object(&comparison.target))
                 .await?
         {
-            let error = standby::promoted(
+            let error = standby::promotion_error(
                 &request.name,
                 target,
                 &format!("object {key} was added or changed"),
@@ -135,7 +135,8 @@ pub(super) async fn record_standby(
     // A power failure may have lost some recorded versions. If none is lost, an object without a version was written by
     // another program.
     let has_lost_versions = count < job.tally_of(member.number).accepted;
-    let comparison = member.comparison(&member.definitions().await?, &member.copied(facts)?)?;
+    let comparison =
+        member.comparison(&member.definitions().await?, &member.copied_tenants(facts)?)?;
 
     let size = comparison.source.keys.keys_at_once();
     let target = &member.target;
@@ -144,7 +145,7 @@ pub(super) async fn record_standby(
         comparison.target.keys,
         &comparison.target.live,
         &target.folder,
-        &member.copied(facts)?,
+        &member.copied_tenants(facts)?,
         &inactive,
     )
     .without_count_checks();
@@ -240,7 +241,7 @@ async fn sync_once(members: &[&CollectionCopy<'_>], results: &mut [Synced]) -> R
     for ((member, standby, scan), done) in scanned.into_iter().zip(results) {
         followers.push(Follower::begin(member, standby, scan, done).await?);
     }
-    apply::follow_objects(&mut followers).await?;
+    apply::sync_objects(&mut followers).await?;
     let is_stale = followers.iter().any(Follower::has_stale_tenant);
     for follower in followers {
         follower.finish().await?;

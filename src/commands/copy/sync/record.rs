@@ -77,7 +77,7 @@ impl About {
             version: VERSION,
             source_address: source.address().to_owned(),
             standby_address: standby.address().to_owned(),
-            settings: settings(request)?,
+            settings: standby_settings(request)?,
             source_definition: source_definition.clone(),
             source_shards: Vec::new(),
             standby_shards: Vec::new(),
@@ -114,7 +114,7 @@ impl About {
         let unreadable = |why: String| {
             let path = folder.file("");
             let message = format!("cannot read the record in `{}`: {why}", path.display());
-            refused(message, "delete that folder, and pass --adopt")
+            mismatch_error(message, "delete that folder, and pass --adopt")
         };
         let about: About =
             serde_json::from_slice(&text).map_err(|why| unreadable(why.to_string()))?;
@@ -145,7 +145,7 @@ impl About {
 
 /// Returns the options that every sync of a standby must share. The choice of tenants is not among them, because each
 /// sync may select others.
-fn settings(request: &CopyOptions) -> Result<Identity> {
+fn standby_settings(request: &CopyOptions) -> Result<Identity> {
     job_settings::identity(&[CopyOptions {
         tenants: Vec::new(),
         inactive: Inactive::Refuse,
@@ -153,14 +153,17 @@ fn settings(request: &CopyOptions) -> Result<Identity> {
     }])
 }
 
-fn refused(message: String, hint: &str) -> Error {
+fn mismatch_error(message: String, hint: &str) -> Error {
     Error::new(Kind::Mismatch, message)
         .with_kept("nothing was changed")
         .with_hint(hint)
 }
 
 /// The records of the standbys with this name, at any server.
-fn all_named(session: &Session, name: &CollectionName) -> Result<Vec<(StandbyFolder, About)>> {
+fn standby_records(
+    session: &Session,
+    name: &CollectionName,
+) -> Result<Vec<(StandbyFolder, About)>> {
     let mut all = Vec::new();
     for folder in session.state.standbys(name)? {
         all.extend(About::read(&folder)?.map(|about| (folder, about)));
@@ -179,12 +182,12 @@ pub(in crate::commands::copy) fn check(
 
 /// Returns the description of the named collection on the server `standby`, if it is recorded as a standby of the
 /// server `source`.
-fn between(
+fn standby_between(
     session: &Session,
     name: &CollectionName,
     [source, standby]: [&Client; 2],
 ) -> Result<Option<About>> {
-    let mut all = all_named(session, name)?
+    let mut all = standby_records(session, name)?
         .into_iter()
         .map(|(_, about)| about);
     Ok(all.find(|it| {
@@ -198,7 +201,7 @@ pub(super) fn is_standby(
     name: &CollectionName,
     ends: [&Client; 2],
 ) -> Result<bool> {
-    Ok(between(session, name, ends)?.is_some())
+    Ok(standby_between(session, name, ends)?.is_some())
 }
 
 /// Warns before a first sync whose source is itself a standby of the target's server, as after a failover. Writes there
@@ -212,7 +215,7 @@ pub(in crate::commands::copy) fn warn_of_failback(
     let leads_back = |it: &About| {
         source.address() != target.address() || it.settings.source == request.name.as_str()
     };
-    if let Some(about) = between(session, name, [target, source])?.filter(leads_back) {
+    if let Some(about) = standby_between(session, name, [target, source])?.filter(leads_back) {
         let time = about
             .synced
             .and_then(|time| Timestamp::from_second(time).ok());
@@ -234,7 +237,7 @@ fn find(
     [source, standby]: [&Client; 2],
 ) -> Result<Option<(StandbyFolder, About)>> {
     let (name, address) = (&request.name, standby.address());
-    let mut all = all_named(session, name)?;
+    let mut all = standby_records(session, name)?;
     // After a failover, the source has a record with the same name.
     all.retain(|(_, it)| it.standby_address != source.address() || *name != request.collection);
     let position = all
@@ -254,13 +257,13 @@ fn find(
             ),
             _ => "pass the --state-dir of the earlier syncs".to_owned(),
         };
-        return Err(refused(
+        return Err(mismatch_error(
             message,
             &format!("{hint}, or --adopt to compare it with the source and keep it; {START_OVER}"),
         ));
     };
     let (folder, about) = all.swap_remove(position);
-    let differences = about.settings.differences(&settings(request)?);
+    let differences = about.settings.differences(&standby_settings(request)?);
     if !differences.is_empty() {
         session.reporter.event(&Event::Differences(&differences));
         let names: Vec<String> = differences
@@ -271,7 +274,7 @@ fn find(
             "standby `{name}` was created with different settings: {}",
             names.join(", ")
         );
-        return Err(refused(
+        return Err(mismatch_error(
             message,
             &format!("use the settings of the first sync; {START_OVER}"),
         ));
@@ -279,7 +282,7 @@ fn find(
     if about.source_address != source.address() && !session.is_moved {
         let (then, now) = (&about.source_address, source.address());
         let message = format!("standby `{name}` follows {then}, and this command reads from {now}");
-        return Err(refused(
+        return Err(mismatch_error(
             message,
             "pass --moved if the source has a new address",
         ));
@@ -330,7 +333,7 @@ impl Record {
     /// address. The new record counts once it is saved.
     pub fn create(member: &CollectionCopy<'_>, about: About) -> Result<Self> {
         let (session, request) = (member.session, &member.request);
-        for (folder, earlier) in all_named(session, &request.name)? {
+        for (folder, earlier) in standby_records(session, &request.name)? {
             if earlier.standby_address == about.standby_address {
                 let _claim = folder.claim(&session.state)?;
                 folder.remove()?;
@@ -381,7 +384,7 @@ impl Record {
         request: &CopyOptions,
         [source, target]: [&Client; 2],
     ) -> Result<Option<Self>> {
-        match between(session, &request.collection, [target, source])? {
+        match standby_between(session, &request.collection, [target, source])? {
             Some(about) if about.settings.source == request.name.as_str() => {
                 Record::at(session, &request.collection, source.address())
             }
@@ -391,7 +394,7 @@ impl Record {
 
     /// Opens the record of the standby with this name and address, whatever its source.
     pub fn at(session: &Session, name: &CollectionName, address: &str) -> Result<Option<Self>> {
-        let mut all = all_named(session, name)?.into_iter();
+        let mut all = standby_records(session, name)?.into_iter();
         let Some((folder, _)) = all.find(|(_, about)| about.standby_address == address) else {
             return Ok(None);
         };
@@ -506,7 +509,7 @@ impl Record {
     }
 
     /// Creates an empty temporary file for a set of keys. It has no name, so it is gone when the process ends.
-    pub fn scratch(&self) -> Result<Versions> {
+    pub fn temporary_keys(&self) -> Result<Versions> {
         let path = self.folder.file("scratch");
         let keys = Versions::open(&path)?;
         std::fs::remove_file(&path).doing(|| format!("cannot delete `{}`", path.display()))?;

@@ -76,10 +76,10 @@ impl ToRead {
     fn new(record: &Record) -> Result<Self> {
         Ok(ToRead {
             sample: Vec::new(),
-            contested: record.scratch()?,
-            rewritten: record.scratch()?,
+            contested: record.temporary_keys()?,
+            rewritten: record.temporary_keys()?,
             with_old_objects: BTreeSet::new(),
-            deleted: record.scratch()?,
+            deleted: record.temporary_keys()?,
         })
     }
 }
@@ -95,7 +95,7 @@ impl Standby<'_> {
             self.session.reporter.event(&Event::Stage { doing: &doing });
         }
         self.check_ends()?;
-        self.tidy_record().await?;
+        self.compact_record().await?;
         let scan = Box::pin(self.scan_windows()).await?;
         // A source with tenants has no shard names that identify it, so it counts as re-created if all its shared
         // objects are new.
@@ -121,8 +121,8 @@ impl Standby<'_> {
     async fn scan_windows(&mut self) -> Result<Scan> {
         let stride = self.record.source.count().await?.div_ceil(SAMPLE).max(1);
         let mut scan = Scan {
-            changed: self.record.scratch()?,
-            deleted: self.record.scratch()?,
+            changed: self.record.temporary_keys()?,
+            deleted: self.record.temporary_keys()?,
             tenants: BTreeSet::new(),
             counts: Counts {
                 unchanged: fastrand::u64(..stride),
@@ -134,11 +134,11 @@ impl Standby<'_> {
         let wakes_standby = |it: TenantPair| it.lists_standby && it.is_inactive_in_standby();
         let wakes = |tenant: &Tenant| {
             let pair = self.tenants.get(tenant);
-            pair.is_some_and(|it| it.wakes_source() || wakes_standby(*it))
+            pair.is_some_and(|it| it.needs_source_activation() || wakes_standby(*it))
         };
         for window in windows(self.tenants.keys().cloned().collect(), wakes) {
             loop {
-                let source = self.tenants_in(&window, |_, it| it.wakes_source());
+                let source = self.tenants_in(&window, |_, it| it.needs_source_activation());
                 let standby = self.tenants_in(&window, |_, it| wakes_standby(it));
                 let mut activated = Activated::default();
                 let outcome = async {
@@ -168,10 +168,10 @@ impl Standby<'_> {
         let (waiting, name) = (source.policy.apart(), &self.request.collection);
         let mut check = StaleReplicaCheck::new(self.session, &waiting, self.source, name, followed);
         loop {
-            check.take_time_and_counts_before_read().await?;
+            check.prepare_for_read().await?;
             let own = OwnObjects::new(self, window, &standby, &listed);
-            let (mut counts, to_read) = self.list(window, &source, own, scan).await?;
-            if let ControlFlow::Break(assurance) = check.accept_read_or_ask_for_another().await? {
+            let (mut counts, to_read) = self.list_window(window, &source, own, scan).await?;
+            if let ControlFlow::Break(assurance) = check.accept_or_repeat_read().await? {
                 Box::pin(self.read_contents(&source, &to_read, &scan.deleted, &mut counts)).await?;
                 if matches!(scan.assurance, None | Some(Assurance::Proven)) {
                     scan.assurance = assurance;
@@ -184,7 +184,7 @@ impl Standby<'_> {
 
     /// Lists one window in source and standby, and adds the changed keys to `scan`. Returns the scan's counts including
     /// this window, and the objects whose contents must be read.
-    async fn list(
+    async fn list_window(
         &self,
         window: &Window,
         source: &Comparison,
@@ -215,7 +215,7 @@ impl Standby<'_> {
         .map(Appender::to);
         let [changed, contested, rewritten, deleted, new_starts] = &mut files;
         let trusts_versions = !self.request.verify && !self.has_outdated_versions()?;
-        let expiry = self.expiry()?;
+        let expiry = self.expiry_rule()?;
         while let Some((key, pair)) = keys.next().await? {
             let (times, version) = match pair {
                 Pair::Both(times, version) => (Some(times), Some(version)),
@@ -307,26 +307,26 @@ impl Standby<'_> {
         to_delete: &Versions,
         counts: &mut Counts,
     ) -> Result<()> {
-        for keys in to_read.sample.chunks(comparison.group()) {
+        for keys in to_read.sample.chunks(comparison.group_size()) {
             let mut copied = self.record.source.around(keys);
-            for (key, ours) in self.differing(comparison, keys).await? {
+            for (key, ours) in self.find_differing(comparison, keys).await? {
                 counts.is_sample_different |=
                     copied.of(&key)? == Some(Version::Updated(ours.times.updated));
             }
         }
         let losses = &mut counts.losses;
         let mut contested = to_read.contested.between(None, None);
-        while let Some(keys) = next_keys(&mut contested, comparison.group()).await? {
-            let (differing, is_known) = self.overwritten(comparison, &keys).await?;
+        while let Some(keys) = next_keys(&mut contested, comparison.group_size()).await? {
+            let (differing, is_known) = self.find_overwritten(comparison, &keys).await?;
             counts.has_known_contents |= is_known;
             losses.overwritten += differing.len() as u64;
             if self.record.is_adopted && losses.unsynced.is_none() {
                 losses.unsynced = differing.into_iter().next();
             }
         }
-        losses.overwritten += self.rolled_back(comparison, to_read).await?;
+        losses.overwritten += self.count_rolled_back(comparison, to_read).await?;
         let mut deleted = to_read.deleted.between(None, None);
-        while let Some(keys) = next_keys(&mut deleted, comparison.group()).await? {
+        while let Some(keys) = next_keys(&mut deleted, comparison.group_size()).await? {
             losses.expired += self.count_expired(comparison, &keys).await?;
             to_delete.set(&keys, Version::Uncertain)?;
         }
@@ -335,14 +335,14 @@ impl Standby<'_> {
 
     /// Counts the objects that the sync would overwrite in tenants that were restored in the source. All objects of
     /// such a tenant are new, as after an import, but some have contents that the standby has or has had.
-    async fn rolled_back(&self, comparison: &Comparison, to_read: &ToRead) -> Result<u64> {
+    async fn count_rolled_back(&self, comparison: &Comparison, to_read: &ToRead) -> Result<u64> {
         let mut tenants = BTreeMap::<Tenant, (u64, bool)>::new();
         let mut rewritten = to_read.rewritten.between(None, None);
-        while let Some(mut keys) = next_keys(&mut rewritten, comparison.group()).await? {
+        while let Some(mut keys) = next_keys(&mut rewritten, comparison.group_size()).await? {
             keys.retain(|key| !to_read.with_old_objects.contains(&key.tenant));
             let runs = Vec::from_iter(keys.chunk_by(|one, two| one.tenant == two.tenant));
             for keys in runs {
-                let (differing, is_known) = self.overwritten(comparison, keys).await?;
+                let (differing, is_known) = self.find_overwritten(comparison, keys).await?;
                 let (count, is_restored) = tenants.entry(keys[0].tenant.clone()).or_default();
                 *count += differing.len() as u64;
                 *is_restored |= is_known;
@@ -356,8 +356,12 @@ impl Standby<'_> {
 
     /// Returns those of these objects that the sync would overwrite. The second value is true if the source has any of
     /// the objects with contents that the standby has or has had.
-    async fn overwritten(&self, comparison: &Comparison, keys: &[Key]) -> Result<(Vec<Key>, bool)> {
-        let differing = self.differing(comparison, keys).await?;
+    async fn find_overwritten(
+        &self,
+        comparison: &Comparison,
+        keys: &[Key],
+    ) -> Result<(Vec<Key>, bool)> {
+        let differing = self.find_differing(comparison, keys).await?;
         let (mut replaced, mut is_known) = (
             self.record.replaced.around(keys),
             differing.len() < keys.len(),
@@ -374,13 +378,15 @@ impl Standby<'_> {
 
     /// Returns those of these objects that source and standby both have with different contents, in order, each with
     /// its contents in the source.
-    async fn differing(
+    async fn find_differing(
         &self,
         comparison: &Comparison,
         keys: &[Key],
     ) -> Result<Vec<(Key, HashedContent)>> {
-        let mut ours =
-            self.contents(&comparison.source, &comparison.source.readable(keys).await?)?;
+        let mut ours = self.contents(
+            &comparison.source,
+            &comparison.source.read_listing_unreadable(keys).await?,
+        )?;
         let theirs = self.read(comparison, keys).await?;
         let differing = keys.iter().filter_map(|key| {
             let (ours, theirs) = ours.remove(key).zip(theirs.get(key))?;

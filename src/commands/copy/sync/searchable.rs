@@ -27,7 +27,7 @@ impl IndexStageJob for SyncedObjects<'_> {
     /// update times.
     fn before_reindexing<'s>(&'s self, keys: &'s [Key]) -> Running<'s, ()> {
         Box::pin(async move {
-            for some in keys.chunks(self.comparison.group()) {
+            for some in keys.chunks(self.comparison.group_size()) {
                 let found = self
                     .standby
                     .read_own(self.comparison, some)

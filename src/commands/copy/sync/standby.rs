@@ -106,11 +106,9 @@ impl<'a> Standby<'a> {
         let started = Timestamp::now();
         let source_time = session.server_handle(source).server_time();
         let source_time = source_time.await?.unwrap_or(started.as_millisecond());
-        let one = LiveEnd::look(session, source, &request.collection).await?;
-        let two = LiveEnd::look(session, target, &request.name).await?;
-        let selection = request
-            .subset
-            .check_against_schema_and_build_selection(&one.definition)?;
+        let one = LiveEnd::inspect(session, source, &request.collection).await?;
+        let two = LiveEnd::inspect(session, target, &request.name).await?;
+        let selection = request.subset.selection_for_schema(&one.definition)?;
         let record = match record {
             Some(record) => record,
             None => {
@@ -118,7 +116,7 @@ impl<'a> Standby<'a> {
                 Record::adopt(
                     session,
                     &request.name,
-                    two.adopted(request, renames, about)?,
+                    two.describe_adopted(request, renames, about)?,
                 )?
             }
         };
@@ -132,7 +130,7 @@ impl<'a> Standby<'a> {
                 source_time,
             )?,
             tenants: tenants::pair(request, [one.tenants, two.tenants], folder.is_some()),
-            is_source_new: are_different(&record.about.source_shards, &one.shards),
+            is_source_new: have_shards_changed(&record.about.source_shards, &one.shards),
             shards: [one.shards, two.shards],
             now: Definitions {
                 source: one.definition,
@@ -227,12 +225,12 @@ impl<'a> Standby<'a> {
     /// schema. Warns about settings that have changed in the source.
     pub fn check_ends(&self) -> Result<()> {
         let about = &self.record.about;
-        if are_different(&about.standby_shards, &self.shards[1]) {
-            return Err(self.promoted("it was deleted and re-created"));
+        if have_shards_changed(&about.standby_shards, &self.shards[1]) {
+            return Err(self.promotion_error("it was deleted and re-created"));
         }
         let mut existing = self.tenants.iter().filter(|(_, it)| it.standby.is_some());
         if let Some((tenant, _)) = existing.find(|(tenant, _)| !about.has(tenant)) {
-            return Err(self.promoted(&format!("it has the new tenant `{tenant}`")));
+            return Err(self.promotion_error(&format!("it has the new tenant `{tenant}`")));
         }
         let (source, name) = (&self.request.collection, &self.request.name);
         if let Some(what) = self.incompatible_change()? {
@@ -289,7 +287,7 @@ impl<'a> Standby<'a> {
     }
 
     /// Removes the deleted tenants from the standby's record, and compacts its files unless this is a dry run.
-    pub async fn tidy_record(&mut self) -> Result<()> {
+    pub async fn compact_record(&mut self) -> Result<()> {
         let about = &mut self.record.about;
         for tenant in &about.deleted_tenants {
             if self
@@ -358,7 +356,11 @@ impl<'a> Standby<'a> {
 
     /// Reads an object from the standby, and returns its hash as earlier releases recorded it in an intent, which
     /// includes computed vectors.
-    async fn released_intent(&self, comparison: &Comparison, key: &Key) -> Result<Option<Version>> {
+    async fn old_format_intent(
+        &self,
+        comparison: &Comparison,
+        key: &Key,
+    ) -> Result<Option<Version>> {
         let page = comparison.target.read(std::slice::from_ref(key)).await?;
         let found = self
             .hasher(&comparison.target)?
@@ -414,7 +416,7 @@ impl<'a> Standby<'a> {
                         == Some(Version::Updated(content.hash_without_references_as_i64()))
                         || self.request.revectorize
                             && expected.intent.is_some()
-                            && expected.intent == self.released_intent(comparison, key).await?
+                            && expected.intent == self.old_format_intent(comparison, key).await?
                 }
                 None => expected.intent == Some(Version::Uncertain) || expires,
             };
@@ -430,7 +432,7 @@ impl<'a> Standby<'a> {
                     (_, None) => "added",
                     _ => "changed",
                 };
-                return Err(self.promoted(&format!("object {key} was {what}")));
+                return Err(self.promotion_error(&format!("object {key} was {what}")));
             }
             late.push((key.clone(), version.unwrap_or(Version::Deleted)));
         }
@@ -442,7 +444,7 @@ impl<'a> Standby<'a> {
             for key in &rewritten {
                 let both = ours.get(key).zip(found.get(key));
                 if !both.is_some_and(|(ours, theirs)| ours.is_matched_by_existing_object(theirs)) {
-                    return Err(self.promoted(&format!("object {key} was changed")));
+                    return Err(self.promotion_error(&format!("object {key} was changed")));
                 }
             }
         }
@@ -453,19 +455,19 @@ impl<'a> Standby<'a> {
     }
 
     /// Builds the error for a standby that another program has written to, and notes that in its record for `status`.
-    fn promoted(&self, why: &str) -> Error {
+    fn promotion_error(&self, why: &str) -> Error {
         if !self.session.is_dry_run
             && let Err(error) = self.record.note_promotion()
         {
             self.session
                 .warn(&format!("`status` will not show this refusal: {error}"));
         }
-        promoted(&self.request.name, self.target, why)
+        promotion_error(&self.request.name, self.target, why)
     }
 }
 
 /// The error for a standby that another program has written to.
-pub(super) fn promoted(name: &CollectionName, client: &Client, why: &str) -> Error {
+pub(super) fn promotion_error(name: &CollectionName, client: &Client, why: &str) -> Error {
     let address = client.address();
     let message = format!(
         "`{name}` at {address} is no longer a standby, because another program has written to it: {why}"
@@ -479,7 +481,7 @@ pub(super) fn promoted(name: &CollectionName, client: &Client, why: &str) -> Err
 }
 
 /// True if the names of shards show that a collection was re-created.
-fn are_different(then: &[String], now: &[String]) -> bool {
+fn have_shards_changed(then: &[String], now: &[String]) -> bool {
     !then.is_empty() && !now.is_empty() && then != now
 }
 
@@ -504,7 +506,12 @@ async fn list_tenants(
 
 impl LiveEnd {
     /// Completes the description of this collection as an adopted standby.
-    fn adopted(&self, request: &CopyOptions, renames: &Renames, mut about: About) -> Result<About> {
+    fn describe_adopted(
+        &self,
+        request: &CopyOptions,
+        renames: &Renames,
+        mut about: About,
+    ) -> Result<About> {
         about.standby_shards.clone_from(&self.shards);
         about.tenants.extend(
             self.tenants
@@ -526,7 +533,7 @@ impl LiveEnd {
         Ok(about)
     }
 
-    async fn look(session: &Session, client: &Client, name: &CollectionName) -> Result<Self> {
+    async fn inspect(session: &Session, client: &Client, name: &CollectionName) -> Result<Self> {
         let definition = lookup::connect_and_find_collection(session, client, name)
             .await?
             .definition;

@@ -62,7 +62,7 @@ impl TenantPair {
     }
 
     /// True if the sync must activate the tenant in the source to read it.
-    pub fn wakes_source(self) -> bool {
+    pub fn needs_source_activation(self) -> bool {
         self.treatment == Treatment::Follow && self.source != Some(TenantStatus::Hot)
     }
 

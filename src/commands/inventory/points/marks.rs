@@ -9,7 +9,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 
 use crate::archive::{Archive, short_name};
-use crate::catalog::{RestoreMark, is_over_an_hour_in_future, split_collection_from_archive_name};
+use crate::catalog::{RestoreMark, is_far_in_future, split_collection_from_archive_name};
 use crate::commands::inventory::archived::{selection_by_user, stamp_of};
 use crate::commands::inventory::listing::Listing;
 use crate::commands::inventory::stock::Stock;
@@ -106,7 +106,7 @@ pub(in crate::commands) fn is_last_backup(
         || point_summary(archive).is_some_and(|it| it.backup.address == address);
     if !is_own_server
         || !selection_by_user(&header.options).is_empty()
-        || is_over_an_hour_in_future(header.started, Timestamp::now())
+        || is_far_in_future(header.started, Timestamp::now())
         || storage.path(file) != archive.path()
     {
         return Ok(false);

@@ -157,7 +157,7 @@ impl HolderSearch<'_> {
         let holdings = &self.stock.holdings;
         let mut search = TenantSearch::default();
         search.add_wanted_tenants(found.unnamed.iter().copied());
-        for at in holdings.earlier_archives_that_may_hold_tenants(place) {
+        for at in holdings.holder_candidates(place) {
             let holding = &holdings.archives[at];
             let begun = found
                 .to_replace
@@ -172,9 +172,7 @@ impl HolderSearch<'_> {
                 Ok(Some(archive)) => Arc::new(tenants(archive)),
                 _ => self.stock.tenants_of(at)?,
             };
-            let held = search
-                .look_for_wanted_tenants_in_archive(&shown, &holding.restored)
-                .held;
+            let held = search.search_next_archive(&shown, &holding.restored).held;
             if held.is_empty() {
                 continue;
             }

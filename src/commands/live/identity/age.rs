@@ -29,7 +29,7 @@ pub(crate) enum CollectionAge {
 /// With `may_activate`, also activates and searches the inactive tenants that the job has selected, a few at a time,
 /// until some of them have objects. The answer is unknown for a collection without tenants or at another address than
 /// the job's.
-pub(crate) async fn search_collection_for_object_older_than_job(
+pub(crate) async fn check_collection_age(
     client: &Client,
     name: &CollectionName,
     folder: &JobFolder,
@@ -45,9 +45,7 @@ pub(crate) async fn search_collection_for_object_older_than_job(
         let some = tenants.iter().filter(|it| it.status == status);
         Vec::from_iter(some.map(|it| it.name.clone()))
     };
-    let of_active =
-        search_tenants_for_object_older_than_job(client, name, &with(TenantStatus::Hot), &state)
-            .await?;
+    let of_active = check_age_in_tenants(client, name, &with(TenantStatus::Hot), &state).await?;
     if of_active == CollectionAge::OlderThanJob || !may_activate {
         return Ok(of_active);
     }
@@ -60,7 +58,7 @@ pub(crate) async fn search_collection_for_object_older_than_job(
     }
     for some in inactive.chunks(TENANTS_PER_WINDOW) {
         temporary_activation::record_and_activate_tenants(folder, client, name, some).await?;
-        let found = search_tenants_for_object_older_than_job(client, name, some, &state).await;
+        let found = check_age_in_tenants(client, name, some, &state).await;
         temporary_activation::undo_tenant_activations_of_job(folder, client, name, some).await?;
         if !matches!(found, Ok(CollectionAge::Empty)) {
             return found;
@@ -71,7 +69,7 @@ pub(crate) async fn search_collection_for_object_older_than_job(
 
 /// Searches the first objects of each of the given tenants, which must be active, for one that was created before the
 /// start of `job`.
-pub(crate) async fn search_tenants_for_object_older_than_job(
+pub(crate) async fn check_age_in_tenants(
     client: &Client,
     name: &CollectionName,
     tenants: &[String],

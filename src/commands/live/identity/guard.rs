@@ -177,21 +177,21 @@ impl IdentityGuard {
     }
 
     /// Asks the server whether the collection is still that of the job, without retries. If no witness matches, the
-    /// check is repeated with [`IdentityGuard::ask_if_same_with_own_writes_paused`].
+    /// check is repeated with [`IdentityGuard::identify_with_writes_paused`].
     pub async fn ask_if_same_collection(&self) -> Result<IsSameCollection> {
         let same =
             identify_without_retries(&self.client, &self.name, &self.current_identity_marks())
                 .await?;
         if matches!(same, IsSameCollection::Unknown(IdentityDoubt::NotFound(..))) {
-            return Box::pin(self.ask_if_same_with_own_writes_paused()).await;
+            return Box::pin(self.identify_with_writes_paused()).await;
         }
-        Ok(self.treat_deleted_tenants_as_lost_witnesses(same))
+        Ok(self.account_for_deleted_tenants(same))
     }
 
     /// Asks the server whether the collection is still that of the job, while the job's own writes are paused.
     /// Witnesses in inactive tenants are checked too, if the job may activate tenants. If all witnesses were rewritten
     /// and the job's [`WitnessRenewalRule`] allows it, their new creation times are saved and the answer is yes.
-    pub async fn ask_if_same_with_own_writes_paused(&self) -> Result<IsSameCollection> {
+    pub async fn identify_with_writes_paused(&self) -> Result<IsSameCollection> {
         // Another lane may have rewritten the witnesses without having recorded their new times yet.
         let _no_writes = self.writes.write().await;
         let client = &self.client;
@@ -224,12 +224,12 @@ impl IdentityGuard {
                 return Ok(IsSameCollection::Yes(Proof::Witness));
             }
         }
-        Ok(self.treat_deleted_tenants_as_lost_witnesses(same))
+        Ok(self.account_for_deleted_tenants(same))
     }
 
     /// Changes the answer "all witnesses are in inactive tenants" to "no witness was found" if all those tenants are
     /// known to be deleted. In a re-created collection, the tenants of all witnesses may seem merely deleted.
-    fn treat_deleted_tenants_as_lost_witnesses(&self, same: IsSameCollection) -> IsSameCollection {
+    fn account_for_deleted_tenants(&self, same: IsSameCollection) -> IsSameCollection {
         let witnesses = &self.lock_state().marks.witnesses;
         match (&same, &self.presence) {
             (IsSameCollection::Unknown(IdentityDoubt::Inactive(name)), Some(presence))

@@ -175,18 +175,16 @@ impl IdentityMarks {
     /// saved. The other marks of the job are those of its targets.
     pub fn read_for_copy_source(folder: &JobFolder, name: &CollectionName) -> Result<Self> {
         let job = folder.state()?.spec.identity;
-        let unknown = IdentityMarks::default().with_storage_key_of_copy_source(&job, name);
+        let unknown = IdentityMarks::default().keyed_as_copy_source(&job, name);
         match folder.identity(unknown.of.as_deref())? {
-            Some(text) => {
-                Ok(IdentityMarks::parse(&text)?.with_storage_key_of_copy_source(&job, name))
-            }
+            Some(text) => Ok(IdentityMarks::parse(&text)?.keyed_as_copy_source(&job, name)),
             None => Ok(unknown),
         }
     }
 
     /// Returns these marks with the storage key of the source collection `name` of a copy, so that saving them does not
     /// overwrite the marks of a target.
-    pub fn with_storage_key_of_copy_source(self, job: &Identity, name: &CollectionName) -> Self {
+    pub fn keyed_as_copy_source(self, job: &Identity, name: &CollectionName) -> Self {
         let of = match IdentityMarks::storage_key_in_job_folder(job, name) {
             Some(name) => format!("{SOURCE_KEY}-{name}"),
             None => SOURCE_KEY.to_owned(),

@@ -6,7 +6,7 @@
 //!
 //! - *Yes* needs proof: equal shard names, which are random at each creation, or a witness. A witness is an object that
 //!   the job read or wrote and that still has the same creation time. A job without witnesses can look for an object
-//!   that is older than the job; see [`search_collection_for_object_older_than_job`].
+//!   that is older than the job; see [`check_collection_age`].
 //! - *No* needs proof, too: other shard names, no such collection, or another schema than the job has recorded.
 //! - Everything else is *Unknown*, which is never treated as yes.
 //!
@@ -36,10 +36,7 @@ use crate::retry::Policy;
 use crate::weaviate::{Client, Collection, Incarnation, TenantStatus, definitions_match};
 pub(crate) use activation::identify_collection_activating_tenants;
 pub(crate) use address::{are_different_clusters, check_server_address_unchanged};
-pub(crate) use age::{
-    CollectionAge, search_collection_for_object_older_than_job,
-    search_tenants_for_object_older_than_job,
-};
+pub(crate) use age::{CollectionAge, check_age_in_tenants, check_collection_age};
 pub use copy_source::state_with_source_as_target;
 pub(crate) use copy_source::{record_source_address, record_source_address_if_moved};
 pub(crate) use guard::IdentityGuard;
@@ -132,7 +129,7 @@ impl IsSameCollection {
 
     /// True if the identity of the collection is unknown because no witness could be compared: the job has recorded
     /// none, or only some in inactive tenants.
-    pub fn is_unknown_as_no_witness_was_compared(&self) -> bool {
+    pub fn has_no_comparable_witness(&self) -> bool {
         matches!(
             self,
             IsSameCollection::Unknown(IdentityDoubt::NoMarks(_) | IdentityDoubt::Inactive(_))
@@ -203,7 +200,7 @@ pub(crate) async fn identify_existing_collection(
         &marks.last_deletion,
     ) {
         (IsSameCollection::Unknown(_), Some(last))
-            if has_schema_and_tenants_of_last_deletion(client, name, found, last).await? =>
+            if matches_last_deletion(client, name, found, last).await? =>
         {
             Ok(IsSameCollection::Yes(Proof::Emptied))
         }
@@ -212,7 +209,7 @@ pub(crate) async fn identify_existing_collection(
 }
 
 /// True if the collection has the same schema and tenant names as when the job was about to delete its last witnesses.
-async fn has_schema_and_tenants_of_last_deletion(
+async fn matches_last_deletion(
     client: &Client,
     name: &CollectionName,
     found: &Definition,
@@ -320,7 +317,7 @@ pub(crate) fn is_at_job_address(state: &State, client: &Client) -> bool {
 /// True if the user vouches for the collection with `--moved` (see [`moved_flag_vouches_for_collection`]) and the
 /// server still has the job's address. Callers use this where `--moved` takes the place of a confirmation: at a new
 /// address the user must see the plan.
-pub(crate) fn moved_flag_vouches_at_same_address(
+pub(crate) fn is_vouched_in_place(
     session: &Session,
     state: &State,
     client: &Client,
@@ -390,7 +387,7 @@ pub(crate) async fn record_server_address_if_moved(
     match same.is_yes() {
         true => Ok(()),
         false => {
-            record_current_collection_as_the_jobs(
+            adopt_current_collection(
                 session,
                 folder,
                 client,
@@ -404,7 +401,7 @@ pub(crate) async fn record_server_address_if_moved(
 
 /// Records the collection that is on the server now as that of the job, because the user vouches for it: saves `marks`
 /// with the current shard names and without the old witnesses.
-async fn record_current_collection_as_the_jobs(
+async fn adopt_current_collection(
     session: &Session,
     folder: &JobFolder,
     client: &Client,

@@ -15,7 +15,7 @@ const DEGRADED: Note<String> = Note::named("degraded");
 
 /// Warns about the missing replicas that the client has noticed, and about collections whose replicas are slow to
 /// compare. Each warning is given only once.
-pub(crate) fn warn_of_missing_or_slow_replicas(session: &Session, client: &Client) {
+pub(crate) fn warn_of_replica_problems(session: &Session, client: &Client) {
     for (name, why) in client.news_of_slow_comparisons() {
         session.warn(&format!(
             "{why}, comparing the replicas of `{name}` takes a request for each object, about \
@@ -35,7 +35,7 @@ pub(crate) fn record_missing_replicas(
     client: &Client,
     folder: &JobFolder,
 ) -> Result<()> {
-    warn_of_missing_or_slow_replicas(session, client);
+    warn_of_replica_problems(session, client);
     let Some(why) = client.degraded() else {
         return Ok(());
     };

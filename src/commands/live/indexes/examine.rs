@@ -30,14 +30,14 @@ const OBJECTS_PER_PROGRESS_STEP: usize = 200;
 const MAX_SCANNED_PER_WANTED_OBJECT: usize = 8;
 
 /// True if a single search that is filtered to the ids of a page shows which of those objects the index has.
-fn can_check_page_in_one_search(index: &VectorIndex) -> bool {
+fn can_search_whole_page(index: &VectorIndex) -> bool {
     index
         .looks_up_below
         .is_some_and(|cutoff| cutoff > IDS_PER_SEARCH as u64)
 }
 
 /// Divides sorted keys into pages that each belong to one tenant and fit into one search.
-fn split_keys_into_pages_per_tenant(keys: &[Key]) -> Vec<&[Key]> {
+fn split_into_search_pages(keys: &[Key]) -> Vec<&[Key]> {
     let tenants = keys.chunk_by(|one, two| one.tenant == two.tenant);
     tenants
         .flat_map(|of_tenant| of_tenant.chunks(IDS_PER_SEARCH))
@@ -64,10 +64,7 @@ fn group_small_pages<'k>(pages: Vec<&'k [Key]>) -> Vec<Vec<&'k [Key]>> {
 
 /// The objects that have a finite vector or coordinates for this index, each with that value. Only such objects can be
 /// searched for.
-fn objects_with_finite_vector_or_geo<'p>(
-    objects: &'p [Points],
-    index: &Index,
-) -> Vec<(&'p Points, &'p Embedding)> {
+fn indexable_objects<'p>(objects: &'p [Points], index: &Index) -> Vec<(&'p Points, &'p Embedding)> {
     let values = objects
         .iter()
         .filter_map(|it| Some((it, it.values.get(index)?)));
@@ -103,7 +100,7 @@ impl IndexCheck<'_> {
         found: &mut Findings,
     ) -> Result<()> {
         self.wait_for_indexes_to_settle().await?;
-        for pages in group_small_pages(split_keys_into_pages_per_tenant(keys)) {
+        for pages in group_small_pages(split_into_search_pages(keys)) {
             let is_examined = |tenant: &Tenant| pages.iter().any(|it| it[0].tenant == *tenant);
             self.probes.lock().retain(|key, _| is_examined(&key.0));
             self.reached.lock().retain(|tenant, _| is_examined(tenant));
@@ -122,15 +119,11 @@ impl IndexCheck<'_> {
     async fn examine_page(&self, page: &[Key], are_suspects: bool) -> Result<Findings> {
         let expires = self.live.definition.has_ttl()?;
         let mut found = Findings::default();
-        let mut stored =
-            self.new_stored_object_reader(self.keys_not_confirmed_by_page_search(page).await?);
+        let mut stored = self.new_stored_object_reader(self.keys_needing_closer_check(page).await?);
         while let Some(objects) = stored.next().await? {
             let mut misses = BTreeSet::new();
             for node in self.live.client.searchers(&self.live.name) {
-                misses.extend(
-                    self.objects_missing_from_indexes_of_node(node, &objects, expires)
-                        .await?,
-                );
+                misses.extend(self.find_misses_on_node(node, &objects, expires).await?);
             }
             found.misses.extend(misses);
         }
@@ -148,7 +141,7 @@ impl IndexCheck<'_> {
         for key in found.misses.iter().map(|it| &it.key).chain(&stored.absent) {
             suspects.remove(key);
         }
-        let graphs = self.graphs_that_must_reach_every_object();
+        let graphs = self.exhaustive_graphs();
         let unreachable = Box::pin(self.find_unreachable_objects_in_tenant(suspects, &graphs));
         found.misses.extend(unreachable.await?);
         found.absent = stored.absent;
@@ -163,7 +156,7 @@ impl IndexCheck<'_> {
 
     /// The keys of a page that need a closer check, because searches with the remembered probe vectors do not show them
     /// to be in every index. Returns all keys if a probe is missing or the collection has a geo index.
-    async fn keys_not_confirmed_by_page_search(&self, page: &[Key]) -> Result<BTreeSet<Key>> {
+    async fn keys_needing_closer_check(&self, page: &[Key]) -> Result<BTreeSet<Key>> {
         let probe = |it: &VectorIndex| {
             let index = Index::Vector(it.name.clone());
             let probe = self.remembered_probe(&page[0].tenant, &index)?;
@@ -180,7 +173,7 @@ impl IndexCheck<'_> {
         for node in self.live.client.searchers(&self.live.name) {
             for (index, probe) in &probes {
                 open.extend(
-                    self.keys_not_found_by_id_filter(node, (index, probe), page.to_vec())
+                    self.keys_failing_filtered_search(node, (index, probe), page.to_vec())
                         .await?,
                 );
             }
@@ -190,7 +183,7 @@ impl IndexCheck<'_> {
 
     /// Finds which of `objects`, all of one tenant, the indexes of one node lack. `expires` is true if the collection
     /// has a time to live.
-    async fn objects_missing_from_indexes_of_node(
+    async fn find_misses_on_node(
         &self,
         node: &Client,
         objects: &[Points],
@@ -201,19 +194,19 @@ impl IndexCheck<'_> {
         let mut not_by_id: BTreeSet<Key> = objects.iter().map(|it| it.key.clone()).collect();
         for vector in &self.indexes.vectors {
             let index = Index::Vector(vector.name.clone());
-            let values = objects_with_finite_vector_or_geo(objects, &index);
+            let values = indexable_objects(objects, &index);
             let keys = match values.first() {
-                Some((first, probe)) if can_check_page_in_one_search(vector) => {
+                Some((first, probe)) if can_search_whole_page(vector) => {
                     let place = (first.key.tenant.clone(), index.clone());
                     self.probes.lock().insert(place, (*probe).clone());
                     let keys: Vec<Key> = values.iter().map(|it| it.0.key.clone()).collect();
                     not_by_id.retain(|key| keys.binary_search(key).is_err());
-                    self.keys_not_found_by_id_filter(node, (&index, probe), keys)
+                    self.keys_failing_filtered_search(node, (&index, probe), keys)
                         .await?
                 }
                 _ => {
                     let trusts_ids = vector.looks_up_below.is_some();
-                    self.keys_not_found_by_own_vector_or_geo(node, &index, objects, trusts_ids)
+                    self.keys_failing_self_search(node, &index, objects, trusts_ids)
                         .await?
                 }
             };
@@ -222,14 +215,14 @@ impl IndexCheck<'_> {
         for property in &self.indexes.geo {
             let index = Index::Geo(property.clone());
             let keys = self
-                .keys_not_found_by_own_vector_or_geo(node, &index, objects, false)
+                .keys_failing_self_search(node, &index, objects, false)
                 .await?;
             lacked.push((index, keys));
         }
         if expires {
             not_by_id = lacked.iter().flat_map(|it| it.1.clone()).collect();
         }
-        let hidden = self.keys_not_found_by_id_filter(
+        let hidden = self.keys_failing_filtered_search(
             node,
             (&Index::Ids, &no_value),
             Vec::from_iter(not_by_id),
@@ -251,16 +244,16 @@ impl IndexCheck<'_> {
 
     /// The keys of those `objects` that a search for the object's own vector or coordinates does not find in `index`.
     /// With `trusts_ids`, an object also counts as found if a search that is filtered to its id returns it.
-    async fn keys_not_found_by_own_vector_or_geo(
+    async fn keys_failing_self_search(
         &self,
         node: &Client,
         index: &Index,
         objects: &[Points],
         trusts_ids: bool,
     ) -> Result<Vec<Key>> {
-        let values = objects_with_finite_vector_or_geo(objects, index);
+        let values = indexable_objects(objects, index);
         let finds = map_concurrently(&values, |(it, value)| {
-            self.is_found_by_own_vector_or_geo(node, &it.key, (index, value), trusts_ids)
+            self.passes_self_search(node, &it.key, (index, value), trusts_ids)
         });
         let finds = finds.await?;
         let missed = values.iter().zip(finds).filter(|(_, is_found)| !is_found);
@@ -275,7 +268,7 @@ impl IndexCheck<'_> {
         let mut found = BTreeSet::new();
         let keys = if graphs.is_empty() { &[] } else { keys };
         let mut counter = self.start_progress_counter("search for single objects", keys.len());
-        for page in split_keys_into_pages_per_tenant(keys)
+        for page in split_into_search_pages(keys)
             .into_iter()
             .flat_map(|it| it.chunks(OBJECTS_PER_PROGRESS_STEP))
             .collect::<Vec<_>>()
@@ -304,18 +297,15 @@ impl IndexCheck<'_> {
             for node in self.live.client.searchers(&self.live.name) {
                 for index in graphs {
                     let keys = self
-                        .keys_not_found_by_own_vector_or_geo(node, index, &objects, false)
+                        .keys_failing_self_search(node, index, &objects, false)
                         .await?;
-                    let mut values = objects_with_finite_vector_or_geo(&objects, index).into_iter();
+                    let mut values = indexable_objects(&objects, index).into_iter();
                     let Some((first, value)) = values.find(|it| keys.contains(&it.0.key)) else {
                         continue;
                     };
-                    let duplicates = Box::pin(self.size_of_largest_equal_vector_group(
-                        node,
-                        &first.key,
-                        (index, value),
-                    ))
-                    .await?;
+                    let duplicates =
+                        Box::pin(self.largest_duplicate_count(node, &first.key, (index, value)))
+                            .await?;
                     misses.extend(
                         build_search_misses_for_keys(&objects, index, &keys)
                             .into_iter()
@@ -334,7 +324,7 @@ impl IndexCheck<'_> {
     /// Returns those of the sorted `keys` whose objects were updated at or after `time`, by the server's clock.
     pub async fn keys_updated_since(&self, keys: &[Key], time: i64) -> Result<Vec<Key>> {
         let mut found = BTreeSet::new();
-        for page in split_keys_into_pages_per_tenant(keys) {
+        for page in split_into_search_pages(keys) {
             let mut stored = self.new_stored_object_reader(page.iter().cloned().collect());
             while let Some(objects) = stored.next().await? {
                 found.extend(
@@ -449,7 +439,7 @@ impl StoredObjectReader<'_> {
     /// Gives up on an object that the server cannot return, and notes that the check has left out such objects.
     fn skip_unreadable_object(&mut self, key: &Key) {
         if self.wanted.remove(key) {
-            self.check.add_note_on_what_was_not_checked(
+            self.check.add_unchecked_note(
                 "objects that the server cannot return were not searched for".to_owned(),
             );
         }

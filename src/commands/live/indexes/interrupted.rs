@@ -86,7 +86,7 @@ pub(crate) async fn undo_nudges(
     folder: &JobFolder,
 ) -> Result<()> {
     for (name, doubts) in targets_with_nudged_vectors(folder)? {
-        let policy = session.retry_policy_for_first_server_contact();
+        let policy = session.first_contact_policy();
         ServerHandle::new(&policy, client).meta().await?;
         let found = ServerHandle::new(&policy, client).collection(&name);
         let Collection::Found(definition) = found.await? else {

@@ -90,7 +90,7 @@ pub(crate) struct RepairRounds {
 impl RepairRounds {
     /// Records a round that has mended this many objects, and returns true if another round of checking and mending is
     /// worthwhile.
-    pub fn record_round_and_decide_to_continue(&mut self, mended: u64) -> bool {
+    pub fn continues_after_round(&mut self, mended: u64) -> bool {
         self.idle += 1;
         if self.fewest.is_none_or(|fewest| mended < fewest) {
             (self.fewest, self.idle) = (Some(mended), 0);
@@ -237,7 +237,7 @@ impl<'a> IndexCheck<'a> {
     }
 
     /// What the index check has been unable to verify so far, as sentences for the user.
-    pub fn notes_on_what_was_not_checked(&self) -> CheckGaps {
+    pub fn unchecked_notes(&self) -> CheckGaps {
         let mut gaps = self.gaps.lock().clone();
         if self.checked_key_count() > 0 && self.has_unchecked_replicas() {
             let note = "the indexes of the replicas were not checked one by one; \
@@ -256,7 +256,7 @@ impl<'a> IndexCheck<'a> {
     }
 
     /// Adds a sentence for the user about something that the index check could not verify.
-    pub fn add_note_on_what_was_not_checked(&self, sentence: String) {
+    pub fn add_unchecked_note(&self, sentence: String) {
         self.gaps.lock().notes.insert(sentence);
     }
 
@@ -514,10 +514,10 @@ mod tests {
         assert!(
             (5..50)
                 .rev()
-                .all(|mended| rounds.record_round_and_decide_to_continue(mended))
+                .all(|mended| rounds.continues_after_round(mended))
         );
         let idle = (0..100)
-            .take_while(|_| rounds.record_round_and_decide_to_continue(5))
+            .take_while(|_| rounds.continues_after_round(5))
             .count();
         assert_eq!(idle, MAX_ROUNDS_WITHOUT_PROGRESS - 1);
     }

@@ -72,7 +72,7 @@ impl IndexingQueueBacklog {
 impl IndexCheck<'_> {
     /// The state of the indexes in each replica of the shards of these tenants; `None` if the API key may not see that.
     /// The list is empty if the server is known to have no indexing queue.
-    async fn fetch_index_status_of_tenant_shards(
+    async fn fetch_shard_index_status(
         &self,
         tenants: &BTreeSet<Tenant>,
     ) -> Result<Option<Vec<ShardIndexes>>> {
@@ -118,7 +118,7 @@ impl IndexCheck<'_> {
             Err(error) if error.reaction() == Reaction::Forbidden => {
                 let note = "not checked whether the server still builds the index: the key lacks \
                     the permission read_nodes";
-                self.add_note_on_what_was_not_checked(note.to_owned());
+                self.add_unchecked_note(note.to_owned());
                 Ok(false)
             }
             answer => answer,
@@ -128,7 +128,7 @@ impl IndexCheck<'_> {
     /// How many vectors of these tenants wait in the server's indexing queues: `None` if none do, and `Some(0)` if some
     /// do but their number is unknown.
     pub async fn queued_vector_count(&self, tenants: &BTreeSet<Tenant>) -> Result<Option<u64>> {
-        let Some(shards) = self.fetch_index_status_of_tenant_shards(tenants).await? else {
+        let Some(shards) = self.fetch_shard_index_status(tenants).await? else {
             return Ok(self.is_server_still_indexing(tenants).await?.then_some(0));
         };
         let left = IndexingQueueBacklog::default().update_and_count_waiting_vectors(shards);
@@ -151,7 +151,7 @@ impl IndexCheck<'_> {
         let mut was_retried = false;
         loop {
             let retries = self.live.policy.progress.retries();
-            let shards = self.fetch_index_status_of_tenant_shards(tenants).await?;
+            let shards = self.fetch_shard_index_status(tenants).await?;
             let has_queue = shards.iter().flatten().any(|it| it.has_queue);
             let are_loaded = shards.iter().flatten().all(ShardIndexes::is_loaded);
             let left = shards.map(|it| backlog.update_and_count_waiting_vectors(it));
@@ -236,7 +236,7 @@ impl IndexCheck<'_> {
         };
         let is_refused = map_concurrently(tenants, flush).await?.contains(&false);
         if is_refused {
-            self.add_note_on_what_was_not_checked(format!(
+            self.add_unchecked_note(format!(
                 "the indexes were not flushed, which needs writable shards and the permission \
                  delete_data; if the server crashes before the next write, run \
                  `elysiactl col check {}`",
@@ -252,7 +252,7 @@ impl IndexCheck<'_> {
         if self.indexes.are_flushed_by_queue(&self.live.client) {
             return Ok(false);
         }
-        let shards = self.fetch_index_status_of_tenant_shards(tenants).await?;
+        let shards = self.fetch_shard_index_status(tenants).await?;
         Ok(shards.is_none_or(|all| all.iter().any(|it| it.has_queue)))
     }
 }

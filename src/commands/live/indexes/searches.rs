@@ -45,7 +45,7 @@ impl IndexCheck<'_> {
 
     /// Returns those of `keys`, all of one tenant, that a search filtered to their ids does not return. Their order is
     /// kept. Returns none if this node cannot search the index.
-    pub(super) async fn keys_not_found_by_id_filter(
+    pub(super) async fn keys_failing_filtered_search(
         &self,
         node: &Client,
         by: (&Index, &Embedding),
@@ -53,7 +53,7 @@ impl IndexCheck<'_> {
     ) -> Result<Vec<Key>> {
         let mut is_first = true;
         while let Some(key) = keys.first() {
-            let among = &ids_in_lower_and_optional_upper_case(&keys, !is_first);
+            let among = &id_spellings(&keys, !is_first);
             let limit = keys.len() as u32;
             let query = Query {
                 among,
@@ -76,7 +76,7 @@ impl IndexCheck<'_> {
     /// True if a search for an object's own vector or coordinates finds the object, or if the results prove nothing
     /// because near-duplicates fill them. `trusts_ids` says that a search filtered to one id asks the index, so that a
     /// hit there is enough. Also true if this node cannot search the index, which is recorded as a gap of the check.
-    pub(super) async fn is_found_by_own_vector_or_geo(
+    pub(super) async fn passes_self_search(
         &self,
         node: &Client,
         key: &Key,
@@ -103,7 +103,7 @@ impl IndexCheck<'_> {
         };
         let mut own = 0.0;
         if is_vector {
-            let among = &ids_in_lower_and_optional_upper_case(std::slice::from_ref(key), true);
+            let among = &id_spellings(std::slice::from_ref(key), true);
             match self
                 .search_node_with_retries(
                     node,
@@ -128,7 +128,7 @@ impl IndexCheck<'_> {
             || nearer.count() >= self.max_search_results().min(IDS_PER_SEARCH)
             || self.are_results_filled_by_duplicates(by, own, &others);
         if is_hidden {
-            self.add_note_on_what_was_not_checked(format!(
+            self.add_unchecked_note(format!(
                 "some objects could not be checked, because near-duplicates fill the results of \
                  searches by {}",
                 by.0
@@ -184,7 +184,7 @@ impl IndexCheck<'_> {
 
 /// The ids of `keys` as text for a search filter: in lower case, and with `with_upper_case` in upper case too. The
 /// server's index of ids keeps the spelling of an object's first write, which may be in upper case.
-fn ids_in_lower_and_optional_upper_case(keys: &[Key], with_upper_case: bool) -> Vec<String> {
+fn id_spellings(keys: &[Key], with_upper_case: bool) -> Vec<String> {
     let lower = keys.iter().map(|key| key.id.to_string());
     let upper = lower
         .clone()

@@ -225,7 +225,7 @@ impl CompressionTrainer {
             })
             .await?;
         if !spared.is_empty() {
-            self.ensure_witness_in_tenants_to_train(due).await?;
+            self.ensure_active_witness(due).await?;
         }
         let spared = Vec::from_iter(spared.iter().map(Tenant::to_string));
         let pause = || Box::pin(paused::pause_tenants(&self.folder, client, name, &spared));
@@ -245,7 +245,7 @@ impl CompressionTrainer {
 
     /// Makes sure that one of the `due` tenants, which stay active during the training, holds a witness. After a crash,
     /// the next attempt can identify the collection only by objects in active tenants.
-    async fn ensure_witness_in_tenants_to_train(&self, due: &BTreeSet<Tenant>) -> Result<()> {
+    async fn ensure_active_witness(&self, due: &BTreeSet<Tenant>) -> Result<()> {
         let marks = self.guard.current_identity_marks();
         if marks
             .witnesses

@@ -140,7 +140,7 @@ impl WriteBlock<'_> {
 
     /// Warns if the collection has read-only shards that this job has not blocked. Somebody else may have blocked them,
     /// such as a killed job with another state directory.
-    pub async fn warn_of_shards_blocked_by_others(&self, policy: &Policy) -> Result<()> {
+    pub async fn warn_of_foreign_blocks(&self, policy: &Policy) -> Result<()> {
         let name = self.name;
         let shards = ServerHandle::new(policy, self.client)
             .shard_states(name)
@@ -250,7 +250,7 @@ pub(crate) fn mark_blocks_as_temporary(folder: &JobFolder) -> Result<()> {
 
 /// Opens the folders of the backups that have ended with writes to the collection `name` still blocked, so that a clear
 /// can follow without losing a write.
-pub(crate) fn open_backups_that_left_writes_blocked(
+pub(crate) fn open_blocking_backups(
     session: &Session,
     client: &Client,
     name: &CollectionName,

@@ -93,7 +93,7 @@ async fn find_shard_no_longer_blocked(
     folder: &JobFolder,
     source: &Client,
 ) -> Result<Option<String>> {
-    let policy = session.retry_policy_for_first_server_contact();
+    let policy = session.first_contact_policy();
     for owed in folder.obligations()? {
         let Obligation::BlockedWrites {
             collection, shards, ..

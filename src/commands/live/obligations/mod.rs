@@ -13,13 +13,12 @@ pub(crate) mod drain;
 use std::collections::BTreeSet;
 
 use crate::commands::live::identity::{
-    CollectionAge, IdentityGuard, IdentityMarks, IsSameCollection, identify_collection,
-    is_at_job_address, moved_flag_vouches_at_same_address,
-    search_tenants_for_object_older_than_job, state_with_source_as_target,
+    CollectionAge, IdentityGuard, IdentityMarks, IsSameCollection, check_age_in_tenants,
+    identify_collection, is_at_job_address, is_vouched_in_place, state_with_source_as_target,
 };
 use crate::commands::live::tenants::presence::tenants_with_status;
 use crate::commands::live::tenants::temporary_activation::{
-    deactivate_tenants_not_used_by_others, tenants_to_deactivate,
+    deactivate_unused_tenants, tenants_to_deactivate,
 };
 use crate::commands::session::Session;
 use crate::count::counted;
@@ -83,7 +82,7 @@ pub(crate) async fn undo_changes_without_identity_check(
     client: &Client,
     name: &CollectionName,
 ) -> Result<()> {
-    let policy = session.retry_policy_for_first_server_contact();
+    let policy = session.first_contact_policy();
     let owed = obligations_in_collection(folder, client, name)?.into_iter();
     for owed in owed.filter(|owed| !owed.may_stay()) {
         if blocked_writes::is_write_block(&owed) {
@@ -139,7 +138,7 @@ async fn release_write_blocks(
     client: &Client,
     changes: &[Obligation],
 ) -> Result<()> {
-    let policy = session.retry_policy_for_first_server_contact();
+    let policy = session.first_contact_policy();
     let mut released = Vec::new();
     for owed in changes {
         let Obligation::BlockedWrites {
@@ -188,14 +187,14 @@ pub(crate) async fn check_identity_and_undo_changes(
     {
         return Ok(());
     }
-    let policy = session.retry_policy_for_first_server_contact();
+    let policy = session.first_contact_policy();
     let same = policy.run("check the collection", || guard.ask_if_same_collection());
     match same.await? {
         IsSameCollection::Yes(_) => {}
         // This attempt has just changed the collection, which has no objects to identify it by.
-        same if same.is_unknown_as_no_witness_was_compared() => {}
+        same if same.has_no_comparable_witness() => {}
         same => {
-            let state = job_state_seen_from_clients_server(&folder.state()?, client)?;
+            let state = state_for_server(&folder.state()?, client)?;
             return undo_changes_if_identified(session, (folder, &state), (client, name), &same)
                 .await;
         }
@@ -205,7 +204,7 @@ pub(crate) async fn check_identity_and_undo_changes(
 
 /// The job's state as the checks of address and identity need it for the server of `client`. For the source of a copy,
 /// the source takes the place of the target.
-fn job_state_seen_from_clients_server(state: &State, client: &Client) -> Result<State> {
+fn state_for_server(state: &State, client: &Client) -> Result<State> {
     match is_source_of_copy(state, client) {
         true => state_with_source_as_target(state),
         false => Ok(state.clone()),
@@ -249,7 +248,7 @@ pub(crate) async fn identity_allows_undoing_changes(
     (client, name): (&Client, &CollectionName),
     same: &IsSameCollection,
 ) -> Result<bool> {
-    if same.is_yes() || moved_flag_vouches_at_same_address(session, state, client, same) {
+    if same.is_yes() || is_vouched_in_place(session, state, client, same) {
         return Ok(true);
     }
     let is_other_change = |owed: &Obligation| {
@@ -258,10 +257,7 @@ pub(crate) async fn identity_allows_undoing_changes(
     let has_other_changes = obligations_in_collection(folder, client, name)?
         .iter()
         .any(is_other_change);
-    if !same.is_unknown_as_no_witness_was_compared()
-        || !is_at_job_address(state, client)
-        || has_other_changes
-    {
+    if !same.has_no_comparable_witness() || !is_at_job_address(state, client) || has_other_changes {
         return Ok(false);
     }
     let tenants = tenants_to_deactivate(folder, client, name)?;
@@ -272,13 +268,10 @@ pub(crate) async fn identity_allows_undoing_changes(
     }
     let look = || async {
         let active = tenants_with_status(client, name, &tenants, TenantStatus::Hot).await?;
-        Box::pin(search_tenants_for_object_older_than_job(
-            client, name, &active, state,
-        ))
-        .await
+        Box::pin(check_age_in_tenants(client, name, &active, state)).await
     };
     Ok(session
-        .retry_policy_for_first_server_contact()
+        .first_contact_policy()
         .run("check the collection", look)
         .await?
         != CollectionAge::Unknown)
@@ -324,13 +317,13 @@ pub(crate) async fn undo_changes_of_cancelled_job(
     job: (&JobFolder, &State),
     client: &Client,
 ) -> Result<()> {
-    undo_cancelled_job_except_in_collections(session, job, client, &[]).await
+    undo_cancelled_job_except(session, job, client, &[]).await
 }
 
 /// Undoes the temporary changes of a cancelled job like [`undo_changes_of_cancelled_job`], but in the collections
 /// `except` it only releases blocked writes. A collection that cannot be identified causes an error, but does not stop
 /// the work on the others.
-pub(crate) async fn undo_cancelled_job_except_in_collections(
+pub(crate) async fn undo_cancelled_job_except(
     session: &Session,
     (folder, state): (&JobFolder, &State),
     client: &Client,
@@ -345,20 +338,15 @@ pub(crate) async fn undo_cancelled_job_except_in_collections(
     .await?;
     blocked_writes::mark_blocks_as_temporary(folder)?;
     let changed = collections_with_changes_to_undo(&obligations_at_server(folder, client)?)?;
-    let at_end = job_state_seen_from_clients_server(state, client)?;
+    let at_end = state_for_server(state, client)?;
     let mut outcome = Ok(());
     for name in changed.iter().filter(|name| !except.contains(name)) {
         let marks = match is_source_of_copy(state, client) {
             true => IdentityMarks::read_for_copy_source(folder, name)?,
             false => IdentityMarks::read(folder, state, name)?,
         };
-        let same = identify_collection(
-            &session.retry_policy_for_first_server_contact(),
-            client,
-            name,
-            &marks,
-        )
-        .await?;
+        let same =
+            identify_collection(&session.first_contact_policy(), client, name, &marks).await?;
         outcome = outcome.and(
             undo_changes_if_identified(session, (folder, &at_end), (client, name), &same).await,
         );
@@ -402,8 +390,7 @@ async fn undo_one_change(
                     "collection `{name}` and its tenants no longer exist"
                 )));
             };
-            let count =
-                deactivate_tenants_not_used_by_others(folder, client, &name, tenants).await?;
+            let count = deactivate_unused_tenants(folder, client, &name, tenants).await?;
             Ok(Some(format!(
                 "deactivated {} of `{name}` again",
                 counted(count as u64, "tenant")

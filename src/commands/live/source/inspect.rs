@@ -99,7 +99,7 @@ impl InspectedSource {
         let mut tenants = Vec::new();
         let is_resumed = at_start.is_some();
         if found.definition.has_tenants()? {
-            lookup::check_api_key_sees_all_tenants(session, client, name, reads.tenants).await?;
+            lookup::check_all_tenants_visible(session, client, name, reads.tenants).await?;
             tenants = match at_start {
                 Some(tenants) => tenants,
                 None => session.server_handle(client).tenants(name).await?,
@@ -150,7 +150,7 @@ impl InspectedSource {
         active.retain(|tenant| presence.is_active(tenant));
         let filled = Vec::from_iter(counts.iter().filter(|it| it.1 > 0).map(|it| it.0.clone()));
         // A tenant with objects is preferred: only objects show whether gRPC leads to the same server as REST.
-        lookup::check_grpc_is_same_server_among_tenants(
+        lookup::check_grpc_among_tenants(
             session,
             client,
             name,
@@ -189,7 +189,7 @@ impl InspectedSource {
 
     /// True if no objects were counted but the job has inactive tenants to activate, so that all objects that it may
     /// find are in tenants that are not counted yet.
-    pub fn only_inactive_tenants_may_have_objects(&self) -> bool {
+    pub fn is_size_unknown(&self) -> bool {
         self.count == 0 && !self.to_activate.is_empty()
     }
 
@@ -239,7 +239,7 @@ impl InspectedSource {
 
     /// The tenants that a backup lists in its archive, which are all or those that `--tenant` selects, and the number
     /// of the collection's other tenants.
-    pub fn tenants_for_archive_and_count_of_others(&self) -> (Vec<&TenantState>, u64) {
+    pub fn tenants_for_archive(&self) -> (Vec<&TenantState>, u64) {
         let is_selected = |state: &&TenantState| {
             let selected = self.selected.as_ref();
             selected.is_none_or(|names| names.contains(&state.name))

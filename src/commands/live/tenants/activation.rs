@@ -240,7 +240,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         selection: &Selection,
     ) -> Self {
         for tally in receipts.iter().flat_map(|receipt| &receipt.tenants) {
-            self.add_to_read_count_of_tenant(&tally.tenant, tally.count);
+            self.add_read_count(&tally.tenant, tally.count);
         }
         self.selection = selection.selects_objects().then(|| selection.clone());
         self
@@ -249,7 +249,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
     /// Starts the numbers of objects read from the `counts` of earlier attempts.
     pub fn with_read_counts(self, counts: &BTreeMap<Tenant, u64>) -> Self {
         for (tenant, count) in counts {
-            self.add_to_read_count_of_tenant(tenant, *count);
+            self.add_read_count(tenant, *count);
         }
         self
     }
@@ -266,7 +266,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
     }
 
     /// Adds `count` to the number of objects that were read in a tenant, and to the total.
-    fn add_to_read_count_of_tenant(&self, tenant: &Tenant, count: u64) {
+    fn add_read_count(&self, tenant: &Tenant, count: u64) {
         let tenant = self.source.stored_tenant(tenant);
         let mut numbers = self.numbers.lock();
         *numbers.read.entry(tenant.clone()).or_default() += count;
@@ -276,7 +276,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
     /// Adds the objects of a page to the numbers of read and of unselected objects.
     fn add_page_to_read_counts(&self, page: &Page) {
         object_counts_by_tenant(page)
-            .for_each(|(tenant, count)| self.add_to_read_count_of_tenant(tenant, count));
+            .for_each(|(tenant, count)| self.add_read_count(tenant, count));
         for (tenant, count) in key_counts_by_tenant(&page.unselected) {
             let tenant = self.source.stored_tenant(tenant).clone();
             *self.numbers.lock().passed_over.entry(tenant).or_default() += count;
@@ -288,7 +288,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
     }
 
     /// The tenants that a lane has yet to read, wholly or in part, if it stands at the key `from` and ends at `until`.
-    fn tenants_left_to_read_in_lane(&self, from: Option<&Key>, until: Option<&Key>) -> &[Tenant] {
+    fn remaining_lane_tenants(&self, from: Option<&Key>, until: Option<&Key>) -> &[Tenant] {
         let is_read = |it: &Tenant| from.is_some_and(|from| last_possible_key(it) <= *from);
         let rest = &self.tenants[self.tenants.partition_point(is_read)..];
         &rest[..rest.partition_point(|it| until.is_none_or(|until| *it <= until.tenant))]
@@ -338,7 +338,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
     }
 
     /// Finds the next part of a lane, and activates its tenants. `page` is the number of objects in a page.
-    async fn activate_tenants_of_next_lane_part(
+    async fn activate_next_part(
         &self,
         lane: &Lane,
         cursor: &Cursor,
@@ -354,7 +354,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             (Bounds::Keys { after, until }, _) => (after.as_ref(), until.as_ref()),
             _ => return Ok(part),
         };
-        let mut ahead = self.tenants_left_to_read_in_lane(from, until);
+        let mut ahead = self.remaining_lane_tenants(from, until);
         while let [first, rest @ ..] = ahead
             && let Some(obstacle) = self.presence.obstacle_to_reading_tenant(first)
             && self.skips_tenant_with_obstacle(obstacle)
@@ -458,7 +458,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         window
             .tenants
             .iter()
-            .for_each(|tenant| self.add_to_read_count_of_tenant(tenant, 0));
+            .for_each(|tenant| self.add_read_count(tenant, 0));
         if self.is_counting && window.is_active {
             let mut tenants = window.tenants.clone();
             tenants.retain(|it| {
@@ -490,9 +490,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
                 .sum();
             self.numbers.lock().counted.insert(tenant.clone(), count);
             let read = self.objects_read_in_tenant(tenant) + in_last;
-            let is_whole = self
-                .has_read_all_objects_of_tenant(tenant, read, count)
-                .await?
+            let is_whole = self.has_read_whole_tenant(tenant, read, count).await?
                 || Box::pin(self.has_read_all_selected_objects(
                     tenant,
                     read - self.unselected_objects_read_in_tenant(tenant, last),
@@ -516,12 +514,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
     ///
     /// Replicas count the objects whose deletion they have missed, some for ever. So if the two numbers differ, a
     /// listing of the ids on each node decides, provided that the client can reach each node.
-    async fn has_read_all_objects_of_tenant(
-        &self,
-        tenant: &Tenant,
-        read: u64,
-        count: u64,
-    ) -> Result<bool> {
+    async fn has_read_whole_tenant(&self, tenant: &Tenant, read: u64, count: u64) -> Result<bool> {
         let CollectionHandle { client, name, .. } = &self.live;
         if count == read || !client.checks_replicas(name) || !client.lists_each_node() {
             return Ok(count == read);
@@ -571,7 +564,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         }
         Ok(selected == read
             && self
-                .has_read_all_objects_of_tenant(tenant, selected + others, count)
+                .has_read_whole_tenant(tenant, selected + others, count)
                 .await?)
     }
 
@@ -617,7 +610,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             self.presence.refresh_deactivations_and_deletions().await?;
         }
         let part = self
-            .activate_tenants_of_next_lane_part(lane, cursor, budget.objects)
+            .activate_next_part(lane, cursor, budget.objects)
             .await?;
         let counts = (self.windows.lock().await.get(&lane.id)).map(|it| it.counts.clone());
         let counts = counts.unwrap_or_default();
@@ -641,17 +634,13 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
                 guard.take_witnesses_from_page(&self.source.as_stored(&page))?;
             }
         }
-        self.count_page_and_end_finished_lane_part(part, page).await
+        self.into_lane_page(part, page).await
     }
 
     /// Turns a page that was read from a part of a lane into a page of the whole lane, and counts its objects. At the
     /// end of the part, the activated tenants are deactivated first, because after an error the page is requested
     /// again.
-    async fn count_page_and_end_finished_lane_part(
-        &self,
-        part: LanePart,
-        mut page: Page,
-    ) -> Result<Page> {
+    async fn into_lane_page(&self, part: LanePart, mut page: Page) -> Result<Page> {
         if page.is_last {
             self.check_counts_and_deactivate_tenants(&part.lane, Some(&page))
                 .await?;
@@ -702,7 +691,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         .await?;
         let page = self.source.again(lane, intent, &keys).await?;
         key_counts_by_tenant(&page.keys)
-            .for_each(|(tenant, count)| self.add_to_read_count_of_tenant(tenant, count));
+            .for_each(|(tenant, count)| self.add_read_count(tenant, count));
         Ok(page)
     }
 
@@ -713,18 +702,13 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         cursor: &Cursor,
         reason: &str,
     ) -> Result<Option<Page>> {
-        let part = self
-            .activate_tenants_of_next_lane_part(lane, cursor, 1)
-            .await?;
+        let part = self.activate_next_part(lane, cursor, 1).await?;
         match self
             .source
             .skip_unreadable(&part.lane, &part.cursor, reason)
             .await?
         {
-            Some(page) => self
-                .count_page_and_end_finished_lane_part(part, page)
-                .await
-                .map(Some),
+            Some(page) => self.into_lane_page(part, page).await.map(Some),
             None => Ok(None),
         }
     }

@@ -66,13 +66,11 @@ pub(super) fn read_borrowed_tenants_by_collection(
     folder: &JobFolder,
 ) -> Result<BTreeMap<String, BorrowedTenants>> {
     let entries = BORROWED_TENANTS.in_folder(folder).read()?;
-    entries.map_or_else(|| read_borrowed_tenants_in_old_format(folder), Ok)
+    entries.map_or_else(|| read_old_format(folder), Ok)
 }
 
 /// Reads the borrowed tenants that a copy of release 0.1.3 has recorded, by the names of their collections.
-fn read_borrowed_tenants_in_old_format(
-    folder: &JobFolder,
-) -> Result<BTreeMap<String, BorrowedTenants>> {
+fn read_old_format(folder: &JobFolder) -> Result<BTreeMap<String, BorrowedTenants>> {
     let job = &folder.shared_state()?.spec.identity;
     let mut entries = BTreeMap::<_, BorrowedTenants>::new();
     if job.kind != JobKind::Copy {
@@ -107,8 +105,7 @@ pub(super) fn update_borrowed_tenants_record(
     change: impl FnOnce(&mut BorrowedTenants),
 ) -> Result<()> {
     BORROWED_TENANTS.in_folder(folder).update(|entries| {
-        let mut entries =
-            entries.map_or_else(|| read_borrowed_tenants_in_old_format(folder), Ok)?;
+        let mut entries = entries.map_or_else(|| read_old_format(folder), Ok)?;
         change(entries.entry(name.to_string()).or_default());
         entries.retain(|_, entry| *entry != BorrowedTenants::default());
         Ok(Some(entries))

@@ -166,7 +166,7 @@ impl InactiveTenants {
     }
 
     /// The existing inactive tenants to which the job writes no objects.
-    pub fn inactive_tenants_job_does_not_fill(&self) -> BTreeSet<Tenant> {
+    pub fn unfilled_inactive_tenants(&self) -> BTreeSet<Tenant> {
         let existing = self.existing.lock();
         &existing.inactive - &existing.filled
     }
@@ -363,7 +363,7 @@ impl InactiveTenants {
         let existing = listed.iter().map(|state| Tenant::named(&state.name));
         let inactive = existing
             .filter(|tenant| self.manages_tenant(tenant) && !activated.contains_key(tenant));
-        Ok(&BTreeSet::from_iter(inactive) - &self.inactive_tenants_job_does_not_fill())
+        Ok(&BTreeSet::from_iter(inactive) - &self.unfilled_inactive_tenants())
     }
 
     /// Creates all recorded tenants that are still missing, in the inactive state. After one success in a job, it does

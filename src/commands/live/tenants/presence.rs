@@ -361,10 +361,7 @@ impl TenantStateTracker {
     }
 
     /// The number of objects in each of `tenants`, in their order, with `None` for a tenant that is not active.
-    pub async fn count_objects_or_none_per_tenant(
-        &self,
-        tenants: &[Tenant],
-    ) -> Result<Vec<Option<u64>>> {
+    pub async fn counts_if_active(&self, tenants: &[Tenant]) -> Result<Vec<Option<u64>>> {
         let counts = BTreeMap::from_iter(self.object_counts_of_active_tenants(tenants).await?);
         Ok(tenants.iter().map(|it| counts.get(it).copied()).collect())
     }

@@ -89,7 +89,7 @@ impl<K: Sink> ActivatingSink<K> {
     /// Counts the objects of `page` as written, and returns the tenants of its `window` that can now be deactivated.
     /// The tenant `last` stays active if the next batch may have more objects for it. In a share of a partitioned job,
     /// every tenant stays active until all its expected objects are written.
-    fn count_writes_and_list_finished_tenants(
+    fn tenants_finished_by_page(
         &self,
         mut window: Vec<Tenant>,
         page: &Page,
@@ -164,11 +164,8 @@ impl<K: Sink> Sink for ActivatingSink<K> {
                 }
                 if let Some((window, page)) = batch.windows.pop_front() {
                     self.record_writes_to_borrowed_tenants(&page, OwnWritesFile::record_write_end)?;
-                    batch.to_deactivate = self.count_writes_and_list_finished_tenants(
-                        window,
-                        &page,
-                        batch.last.as_ref(),
-                    );
+                    batch.to_deactivate =
+                        self.tenants_finished_by_page(window, &page, batch.last.as_ref());
                 }
             }
             for inactive in &self.collections {

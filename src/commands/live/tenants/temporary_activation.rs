@@ -143,7 +143,7 @@ pub(crate) async fn undo_tenant_activations_of_job(
     }
     let all = BTreeSet::from_iter(owed.concat()).into_iter();
     let (own, others): (Vec<String>, Vec<String>) = all.partition(|it| tenants.contains(it));
-    deactivate_tenants_not_used_by_others(folder, client, name, &own).await?;
+    deactivate_unused_tenants(folder, client, name, &own).await?;
     let obligation = |tenants| obligation_to_deactivate(client, name, tenants);
     let left = (!others.is_empty()).then(|| obligation(others));
     folder.exchange_obligations(&Vec::from_iter(owed.into_iter().map(obligation)), left)
@@ -160,7 +160,7 @@ pub(crate) fn tenants_to_deactivate(
 
 /// Deactivates tenants that the job has activated, and returns how many it has deactivated. A job that only reads at
 /// this server spares the tenants that other programs have written to.
-pub(in crate::commands::live) async fn deactivate_tenants_not_used_by_others(
+pub(in crate::commands::live) async fn deactivate_unused_tenants(
     folder: &JobFolder,
     client: &Client,
     name: &CollectionName,

@@ -97,7 +97,7 @@ pub(crate) struct OwnWritesFile(Versions);
 
 impl OwnWritesFile {
     fn path(folder: &JobFolder, name: &CollectionName) -> Result<PathBuf> {
-        let file = JobFolder::file_about("sent", name.as_str());
+        let file = JobFolder::collection_file_name("sent", name.as_str());
         Ok(folder.versions_path(0)?.with_file_name(file))
     }
 

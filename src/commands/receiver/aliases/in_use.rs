@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use crate::commands::live::identity::IdentityMarks;
 use crate::commands::receiver::Target;
 use crate::commands::receiver::aliases::switch::AliasSwitch;
-use crate::commands::receiver::target::created_collection::CreatedCollection;
+use crate::commands::receiver::target_setup::created_collection::CreatedCollection;
 use crate::commands::session::notes::{CATCH_UP, is_sync_job};
 use crate::commands::session::shares::SHARE;
 use crate::commands::session::{Session, is_missing_permission_error, is_permanent_refusal};
@@ -83,10 +83,7 @@ impl AliasToUnfinishedTarget {
 impl Target<'_> {
     /// Adds an alias to those that the job expects to lead to the target. The job calls this before it points the alias
     /// there, so that a resume does not take the alias for the work of somebody else.
-    pub(in crate::commands::receiver) fn record_that_job_points_alias_at_target(
-        &self,
-        alias: &str,
-    ) -> Result<()> {
+    pub(in crate::commands::receiver) fn record_expected_alias(&self, alias: &str) -> Result<()> {
         let note = EXPECTED_ALIASES.of_member(self.member);
         let all = note.of(&self.folder.state()?)?.unwrap_or_default() + " " + alias;
         self.folder
@@ -139,7 +136,7 @@ pub(in crate::commands::receiver) async fn refuse_if_used_through_alias(
         let switch = AliasSwitch::from_job_state(state, member)?;
         let name = CollectionName::parse(name)?;
         if let Some(it) = switch.as_ref().filter(|_| action == JobAction::Resume) {
-            it.is_switched_or_fail_if_led_elsewhere(
+            it.check_whether_switched(
                 &state.job,
                 name.as_str(),
                 aliases.get(it.alias.as_str()).map(String::as_str),
@@ -163,8 +160,7 @@ pub(in crate::commands::receiver) async fn refuse_if_used_through_alias(
                 Some(all) => all.split(' ').all(|it| it != alias),
                 // The job is from an earlier release, and has not recorded its aliases.
                 None if switch.is_some() => {
-                    action == JobAction::Resume
-                        && job_still_writes_objects_or_references(folder, &name)?
+                    action == JobAction::Resume && is_job_still_writing(folder, &name)?
                 }
                 None => follows && !COPIES_ALIASES.is_in(state),
             };
@@ -225,10 +221,7 @@ fn unchecked_aliases_error(state: &State, name: &CollectionName) -> Error {
 
 /// True if the job has not finished writing the objects and references of the collection `name`. A job switches its
 /// alias only after these passes, so such a job cannot have switched it yet.
-fn job_still_writes_objects_or_references(
-    folder: &JobFolder,
-    name: &CollectionName,
-) -> Result<bool> {
+fn is_job_still_writing(folder: &JobFolder, name: &CollectionName) -> Result<bool> {
     let job = folder.open_store()?.job;
     let marks = IdentityMarks::read(folder, &folder.state()?, name)?;
     let references = marks

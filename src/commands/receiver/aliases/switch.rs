@@ -7,7 +7,7 @@
 use crate::commands::live::permissions::{self, StepNeedingPermission};
 use crate::commands::live::server::ServerHandle;
 use crate::commands::receiver::aliases::locked_out_roles::locked_out_roles_warning;
-use crate::commands::receiver::target::tenants::version_supports_aliases;
+use crate::commands::receiver::target_setup::tenants::version_supports_aliases;
 use crate::commands::receiver::{Caution, Target, TargetPlan};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
@@ -41,7 +41,7 @@ pub(in crate::commands) struct AliasSwitch {
 
 /// The key in the job's state for the collection that a target's alias led to before the job. Restore and copy store it
 /// under different names.
-fn state_key_for_previous_alias_target(state: &State, member: Member) -> Note<String> {
+fn previous_target_note(state: &State, member: Member) -> Note<String> {
     let is_copy = state.spec.identity.kind == JobKind::Copy;
     Note::named(if is_copy { "aliased" } else { "alias led to" }).of_member(member)
 }
@@ -76,14 +76,14 @@ impl AliasSwitch {
         let source = job.collections.get(at).unwrap_or(&job.source);
         Ok(Some(AliasSwitch {
             alias: CollectionName::parse(alias)?,
-            previous: state_key_for_previous_alias_target(state, member).of(state)?,
+            previous: previous_target_note(state, member).of(state)?,
             source: noted.is_some().then(|| source.clone()),
         }))
     }
 
     /// True if the alias already leads to the target; `now` is the collection that it currently leads to. Fails if
     /// somebody has pointed the alias at a third collection, which is neither its previous one nor the source.
-    pub(super) fn is_switched_or_fail_if_led_elsewhere(
+    pub(super) fn check_whether_switched(
         &self,
         job: &JobId,
         target: &str,
@@ -186,12 +186,9 @@ impl TargetPlan {
 
     /// Records in the state of a new job which collection the alias leads to before the switch, and the warning if a
     /// new alias is created beside those of the source.
-    pub(in crate::commands::receiver) fn record_alias_switch_in_new_job_state(
-        &self,
-        state: &mut State,
-    ) {
+    pub(in crate::commands::receiver) fn record_planned_switch(&self, state: &mut State) {
         if let Some(old) = &self.aliased {
-            state_key_for_previous_alias_target(state, self.member).set(state, &old.to_string());
+            previous_target_note(state, self.member).set(state, &old.to_string());
         }
         if let Some(caution) = self.cautions.iter().find(|it| it.topic == "other alias") {
             NEW_ALIAS_WARNING
@@ -210,7 +207,7 @@ impl Target<'_> {
 
     /// The warning for the end of the job that its alias is new, while applications may still reach the source through
     /// other aliases; `None` if that is not so.
-    pub fn warning_that_old_aliases_stay_on_source(&self) -> Result<Option<String>> {
+    pub fn old_aliases_warning(&self) -> Result<Option<String>> {
         NEW_ALIAS_WARNING
             .of_member(self.member)
             .of(&self.folder.state()?)
@@ -226,7 +223,7 @@ impl Target<'_> {
             .alias_target(&switch.alias)
             .await?;
         let now = now.as_ref().map(CollectionName::as_str);
-        switch.is_switched_or_fail_if_led_elsewhere(self.folder.id(), self.name.as_str(), now)
+        switch.check_whether_switched(self.folder.id(), self.name.as_str(), now)
     }
 
     /// Points the alias of `--switch-alias` at the target, and does nothing if the job has no such alias. Applications
@@ -236,7 +233,7 @@ impl Target<'_> {
             return Ok(());
         };
         self.guard.require_same_collection().await?;
-        self.record_that_job_points_alias_at_target(alias.as_str())?;
+        self.record_expected_alias(alias.as_str())?;
         let client = &self.client;
         let name = &self.name;
         if let Err(error) = ServerHandle::new(policy, client)

@@ -87,7 +87,7 @@ impl HashedContent {
 
     /// True if the object holds data that the job does not write: a value of a property that only the target's schema
     /// has, or a vector that is left out of the comparison.
-    pub fn has_values_the_job_does_not_write(&self) -> bool {
+    pub fn has_target_only_values(&self) -> bool {
         self.has_hidden_vectors || !self.others.is_empty()
     }
 

@@ -134,19 +134,14 @@ impl ConflictResolver {
             is_by_age.then(|| OriginalUpdateTimes::open(&target.session.state, &target.name));
         let spares = rules.on_conflict != ConflictPolicy::Overwrite
             || rules.retried_since.or(updated_until).is_some();
-        let seen = || {
-            Versions::open(&super::path_of_keys_found_in_target(
-                &target.folder,
-                target.member,
-            )?)
-        };
+        let seen = || Versions::open(&super::seen_keys_path(&target.folder, target.member)?);
         let seen = spares.then(seen).transpose()?.map(Arc::new);
-        let compared = super::path_of_update_times_read_by_replace(&target.folder, target.member)?;
+        let compared = super::surveyed_times_path(&target.folder, target.member)?;
         let state = target.folder.state()?;
         Ok(ConflictResolver {
             tenants: target.inactive.clone(),
             knows_own_writes: RECORDS_WRITES.is_in(&state) && target.has_references(),
-            unlinked: target.open_file_of_keys_kept_without_references()?,
+            unlinked: target.open_kept_unlinked_keys()?,
             compared: compared
                 .exists()
                 .then(|| Versions::open(&compared))
@@ -166,13 +161,13 @@ impl ConflictResolver {
 
     /// Gives the resolver a file with the update times of existing objects that are known to equal the source's, so
     /// that their contents need not be read.
-    pub fn with_update_times_of_equal_objects(self, equal: Option<Versions>) -> Self {
+    pub fn with_known_equal(self, equal: Option<Versions>) -> Self {
         ConflictResolver { equal, ..self }
     }
 
     /// Returns the keys of the batch's objects that an earlier comparison has found equal to the source, and whose
     /// update time in the target has not changed since.
-    async fn keys_found_equal_and_unchanged_since(&self, pages: &[Page]) -> Result<BTreeSet<Key>> {
+    async fn keys_still_equal(&self, pages: &[Page]) -> Result<BTreeSet<Key>> {
         let Some(equal) = &self.equal else {
             return Ok(BTreeSet::new());
         };
@@ -199,7 +194,7 @@ impl ConflictResolver {
         pages: &[Page],
         is_repeated: bool,
     ) -> Result<BatchDecisions> {
-        let equal = self.keys_found_equal_and_unchanged_since(pages).await?;
+        let equal = self.keys_still_equal(pages).await?;
         let ours = self.hash_objects_except(pages, &equal)?;
         let keys = Vec::from_iter(ours.keys().cloned());
         let began = Instant::now();
@@ -217,12 +212,10 @@ impl ConflictResolver {
             _ => keys.iter().filter(|_| is_repeated).cloned().collect(),
         };
         let stored = if is_unread {
-            self.existing
-                .read_contents_with_only_update_times(&keys)
-                .await?
+            self.existing.read_times_as_contents(&keys).await?
         } else {
             self.existing
-                .read_and_hash_scattered_target_objects(&keys, equal.len())
+                .hash_scattered_objects(&keys, equal.len())
                 .await?
         };
         let mut absent = keys;
@@ -236,10 +229,7 @@ impl ConflictResolver {
             PassScope::All | PassScope::Existing => ConflictDecision::AlreadyEqual,
         };
         let since = self.failed_since.or(is_repeated.then_some(self.began));
-        for ((key, theirs), history) in stored
-            .iter()
-            .zip(self.look_up_original_times_and_changes(&stored)?)
-        {
+        for ((key, theirs), history) in stored.iter().zip(self.look_up_histories(&stored)?) {
             let ours = &ours[key];
             let decision =
                 self.decide_existing_object(key, ours, theirs, history, sent.contains(key))?;
@@ -306,7 +296,7 @@ impl ConflictResolver {
     /// Returns a rejection for each object that is `absent` from the target because an application has deleted it or
     /// its tenant during the job.
     fn reject_deleted_objects(&self, absent: &[Key]) -> Result<BTreeMap<Key, ConflictDecision>> {
-        let mut decided = self.rejections_for_keys_in_deleted_tenants(absent);
+        let mut decided = self.reject_in_deleted_tenants(absent);
         // The first pass, an earlier attempt or the comparison of `--replace` may have seen the absent objects.
         let were_seen = self.scope == PassScope::Existing;
         if let Some(seen) = &self.seen
@@ -325,7 +315,7 @@ impl ConflictResolver {
 
     /// Looks up each existing object in the records of earlier merges and in the comparison of `--replace`. The result
     /// has the order of `stored`.
-    fn look_up_original_times_and_changes(
+    fn look_up_histories(
         &self,
         stored: &BTreeMap<Key, HashedContent>,
     ) -> Result<Vec<ObjectHistory>> {
@@ -355,10 +345,7 @@ impl ConflictResolver {
 
     /// Returns a rejection for each key whose tenant was found deleted. Such objects are not sent, because a write
     /// would create the tenant again if the collection allows that.
-    fn rejections_for_keys_in_deleted_tenants(
-        &self,
-        keys: &[Key],
-    ) -> BTreeMap<Key, ConflictDecision> {
+    fn reject_in_deleted_tenants(&self, keys: &[Key]) -> BTreeMap<Key, ConflictDecision> {
         let deleted = self.existing.deleted.lock();
         let keys = keys.iter().filter(|key| deleted.contains(&key.tenant));
         keys.map(|key| (key.clone(), ConflictDecision::Reject(STAYS_DELETED)))
@@ -455,7 +442,7 @@ impl BatchDecisions {
             self.state
                 .lock()
                 .decided
-                .extend(resolver.rejections_for_keys_in_deleted_tenants(keys));
+                .extend(resolver.reject_in_deleted_tenants(keys));
             return Ok(());
         }
         let now = resolver.existing.read_update_times(keys).await?;
@@ -465,9 +452,9 @@ impl BatchDecisions {
             .existing
             .read_and_hash_target_objects(&changed)
             .await?;
-        let histories = resolver.look_up_original_times_and_changes(&stored)?;
+        let histories = resolver.look_up_histories(&stored)?;
         let mut state = self.state.lock();
-        let mut spared = Vec::from_iter(resolver.rejections_for_keys_in_deleted_tenants(keys));
+        let mut spared = Vec::from_iter(resolver.reject_in_deleted_tenants(keys));
         for ((key, theirs), history) in stored.iter().zip(histories) {
             let is_sent = state.sent.contains(key);
             let decision =

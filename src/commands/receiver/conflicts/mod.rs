@@ -41,16 +41,13 @@ pub(in crate::commands) const OTHER_WRITERS_PLAN_LINE: (&str, &str) = (
 
 /// The path of the job's file that lists the objects which a merge has seen in its target. After a power failure, or on
 /// another machine, the file may lack some of them.
-pub(in crate::commands) fn path_of_keys_found_in_target(
-    folder: &JobFolder,
-    member: Member,
-) -> Result<PathBuf> {
+pub(in crate::commands) fn seen_keys_path(folder: &JobFolder, member: Member) -> Result<PathBuf> {
     Ok(folder.versions_path(member)?.with_extension("seen"))
 }
 
 /// The path of the job's file with the update times that the comparison of `--replace` has read from the target. The
 /// file is missing on another machine, and in jobs of earlier releases.
-pub(in crate::commands) fn path_of_update_times_read_by_replace(
+pub(in crate::commands) fn surveyed_times_path(
     folder: &JobFolder,
     member: Member,
 ) -> Result<PathBuf> {

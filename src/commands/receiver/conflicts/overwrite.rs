@@ -154,7 +154,7 @@ impl OverwriteSink {
 
 /// Adds the result of a later step to the batch's result `sum`, which has so far counted the objects of that step as
 /// accepted.
-fn add_write_outcome_to_batch_result(sum: &mut Applied, later: Applied) {
+fn add_write_outcome(sum: &mut Applied, later: Applied) {
     let receipt = &mut sum.receipt;
     let conflicts = later.receipt.conflicts;
     receipt.accepted = receipt.accepted.saturating_sub(later.receipt.rejected);
@@ -227,7 +227,7 @@ impl Sink for OverwriteSink {
                 .rev()
                 .for_each(|it| batch.steps.push_front(it));
             match &mut batch.applied {
-                Some(sum) => add_write_outcome_to_batch_result(sum, applied),
+                Some(sum) => add_write_outcome(sum, applied),
                 None => batch.applied = Some(applied),
             }
         }

@@ -97,7 +97,7 @@ pub(in crate::commands) async fn add_pending_references(
             continue;
         }
         let client = server.new_client(Role::Target)?;
-        let policy = session.retry_policy_for_first_server_contact();
+        let policy = session.first_contact_policy();
         check_server_address_unchanged(session, &state, &client)?;
         ServerHandle::new(&policy, &client).meta().await?;
         let found = ServerHandle::new(&policy, &client).collection(&name);

@@ -128,7 +128,7 @@ impl Target<'_> {
 
     /// The report's remarks on expected effects that do not lower the verdict: that the lifetimes of expiring objects
     /// start again, and that `--skip-references` has left references out.
-    pub fn notes_on_expiry_and_skipped_references(&self) -> Result<Vec<String>> {
+    pub fn expected_effect_notes(&self) -> Result<Vec<String>> {
         let references = "cross-references were left out because of --skip-references";
         let references = self.rules.skip_references.then_some(references);
         let all = TimeToLiveRule::note_that_writing_restarts_lifetimes(&self.definition)?

@@ -92,10 +92,7 @@ impl<'a> SearchProgress<'a> {
 
     /// For each of these tenants, the key up to which searches have found all written objects. A tenant without
     /// progress has no entry.
-    pub fn last_found_key_of_each_tenant(
-        &self,
-        tenants: &BTreeSet<Tenant>,
-    ) -> BTreeMap<Tenant, Key> {
+    pub fn last_found_keys(&self, tenants: &BTreeSet<Tenant>) -> BTreeMap<Tenant, Key> {
         let last = |it: &Tenant| Some((it.clone(), self.found.get(it)?.clone()));
         tenants.iter().filter_map(last).collect()
     }

@@ -134,7 +134,7 @@ impl Target<'_> {
     ) -> Running<'s, ()> {
         Box::pin(async move {
             let mut stage = self.prepare_make_searchable_stage(writer, None).await?;
-            stage.check_and_repair_indexes_of_tenants(tenants).await?;
+            stage.make_tenants_searchable(tenants).await?;
             stage.save_findings_in_job_state()
         })
     }
@@ -204,18 +204,14 @@ pub(super) struct MakeSearchableStage<'a> {
 impl<'a> MakeSearchableStage<'a> {
     /// Makes the written objects of these active tenants searchable. Resolves the doubts and waits for the indexing
     /// queues; then searches and repairs in rounds, until a round repairs nothing or the rounds stop converging.
-    pub async fn check_and_repair_indexes_of_tenants(
-        &mut self,
-        tenants: &BTreeSet<Tenant>,
-    ) -> Result<()> {
+    pub async fn make_tenants_searchable(&mut self, tenants: &BTreeSet<Tenant>) -> Result<()> {
         let target = self.target;
         let mender = &self.target.indexing.mender;
         let mut doubted = mender.doubted();
         doubted.retain(|key| tenants.contains(&key.tenant));
         if !doubted.is_empty() {
             self.searched.reset_for_tenants(tenants)?;
-            self.record_writes_and_activate_referred_tenants(&doubted)
-                .await?;
+            self.prepare_reindexing(&doubted).await?;
             Box::pin(self.check.repair_interrupted_writes(mender, &doubted)).await?;
         }
         if SKIPS_INDEX_WAIT.of(&*target.folder.shared_state()?)? == Some(true) {
@@ -225,7 +221,7 @@ impl<'a> MakeSearchableStage<'a> {
                 return Ok(());
             }
         }
-        Box::pin(self.drain_index_queues_of_all_replicas(tenants)).await?;
+        Box::pin(self.drain_replica_queues(tenants)).await?;
         if mender.outages() > Some(0) {
             self.searched.reset_for_tenants(tenants)?;
         }
@@ -249,13 +245,10 @@ impl<'a> MakeSearchableStage<'a> {
             self.check.clear_cache_of_reachable_ids();
             let mut is_changed = Box::pin(self.reindex_unreachable_objects(tenants)).await?;
             if target.needs_search_check()? {
-                is_changed |=
-                    Box::pin(self.search_for_written_objects_and_repair(tenants, round == 0))
-                        .await?;
+                is_changed |= Box::pin(self.search_and_repair(tenants, round == 0)).await?;
             }
             let is_stable = self.result.mended == mended;
-            let is_last = is_stable
-                || !rounds.record_round_and_decide_to_continue(self.result.mended - mended);
+            let is_last = is_stable || !rounds.continues_after_round(self.result.mended - mended);
             if is_last {
                 is_changed |= Box::pin(self.train_quantizers(tenants)).await?;
             }
@@ -269,7 +262,7 @@ impl<'a> MakeSearchableStage<'a> {
                     .insert(UNSTABLE_INDEX_MESSAGE.to_owned());
             } else if is_last && !is_stable {
                 let note = format!("after each repair, other objects are {UNREACHED_BY_SEARCH}");
-                self.check.add_note_on_what_was_not_checked(note);
+                self.check.add_unchecked_note(note);
             }
             // A crash of the server between a change and its flush may undo the change.
             let may_be_undone = is_stable && is_changed && progress.retries() > retries;
@@ -297,7 +290,7 @@ impl<'a> MakeSearchableStage<'a> {
                 self.source_training.get_or_init(|| source)
             }
         };
-        let is_created = target.is_created_by_job_and_not_handed_over()?;
+        let is_created = target.is_owned_by_job()?;
         let Some(source) = source.as_ref().filter(|_| is_created) else {
             return Ok(false);
         };
@@ -307,7 +300,7 @@ impl<'a> MakeSearchableStage<'a> {
         outcome
             .notes
             .into_iter()
-            .for_each(|it| self.check.add_note_on_what_was_not_checked(it));
+            .for_each(|it| self.check.add_unchecked_note(it));
         if outcome.is_changed {
             self.check.mark_stage_as_not_announced();
         }
@@ -317,7 +310,7 @@ impl<'a> MakeSearchableStage<'a> {
     /// Waits until the indexing queues of all replicas are empty. A node that is down reports no queue, so the wait is
     /// repeated until it passes without an outage. If an outage may have left gaps in a replica that cannot be
     /// searched, all written objects are indexed again.
-    async fn drain_index_queues_of_all_replicas(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
+    async fn drain_replica_queues(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
         let check = &self.check;
         let mender = &self.target.indexing.mender;
         let Some(tenant) = tenants.first() else {
@@ -374,7 +367,7 @@ impl<'a> MakeSearchableStage<'a> {
                     target.guard.require_same_collection()
                 })
                 .await?;
-            if target.rules.merge || !target.is_created_by_job_and_not_handed_over()? {
+            if target.rules.merge || !target.is_owned_by_job()? {
                 // Objects that the job has found equal stay untouched.
                 some = Box::pin(
                     self.check
@@ -382,8 +375,7 @@ impl<'a> MakeSearchableStage<'a> {
                 )
                 .await?;
             }
-            self.record_writes_and_activate_referred_tenants(&some)
-                .await?;
+            self.prepare_reindexing(&some).await?;
             self.check
                 .reindex_objects_without_checking(&target.indexing.mender, &some)
                 .await?;
@@ -401,7 +393,7 @@ impl<'a> MakeSearchableStage<'a> {
     /// Prepares for indexing these objects again, which rewrites them with their references: records the writes,
     /// activates their tenants in the referenced collections, and tells the job. Those tenants stay active until others
     /// must be activated in their place.
-    async fn record_writes_and_activate_referred_tenants(&self, keys: &[Key]) -> Result<()> {
+    async fn prepare_reindexing(&self, keys: &[Key]) -> Result<()> {
         self.target
             .forget_results(&keys.iter().map(|it| it.tenant.clone()).collect())?;
         self.target.inactive.record_intended_writes(keys)?;
@@ -417,13 +409,13 @@ impl<'a> MakeSearchableStage<'a> {
         let target = self.target;
         let server = self.check.live.server_handle();
         Ok(self.writer.is_only_writer()
-            && target.is_created_by_job_and_not_handed_over()?
+            && target.is_owned_by_job()?
             && !server.is_behind_alias(&target.name).await?)
     }
 
     /// Searches once for every written object of these tenants that has not been found yet, and repairs those that are
     /// missed. `is_first` is true in the first round. Returns true if any object needed a repair.
-    async fn search_for_written_objects_and_repair(
+    async fn search_and_repair(
         &mut self,
         tenants: &BTreeSet<Tenant>,
         is_first: bool,
@@ -432,26 +424,21 @@ impl<'a> MakeSearchableStage<'a> {
         let written = self.keys_to_check().await?;
         if !target.client.has_grpc() {
             let active = Vec::from_iter(tenants.iter().cloned());
-            lookup::check_grpc_is_same_server_among_tenants(
-                target.session,
-                &target.client,
-                &target.name,
-                &active,
-            )
-            .await?;
+            lookup::check_grpc_among_tenants(target.session, &target.client, &target.name, &active)
+                .await?;
         }
         let mut keys = WrittenKeysToSearchFor::new(written, tenants);
         let mut is_changed = false;
-        keys.found = self.searched.last_found_key_of_each_tenant(tenants);
+        keys.found = self.searched.last_found_keys(tenants);
         self.check.set_progress(
-            self.done + keys.count_keys_found_by_earlier_search(written).await?,
+            self.done + keys.count_skipped_keys(written).await?,
             self.total,
         );
         loop {
             let check = &self.check;
             let searched = &mut self.searched;
             let mut on_found = |keys: &[Key]| {
-                let gaps = check.notes_on_what_was_not_checked();
+                let gaps = check.unchecked_notes();
                 if is_changed || !gaps.failures.is_empty() || !gaps.refusals.is_empty() {
                     return Ok(());
                 }
@@ -485,8 +472,7 @@ impl<'a> MakeSearchableStage<'a> {
                 break;
             }
             self.searched.reset_for_tenants(tenants)?;
-            self.record_writes_and_activate_referred_tenants(&keys)
-                .await?;
+            self.prepare_reindexing(&keys).await?;
             check
                 .reindex_objects_without_checking(mender, &keys)
                 .await?;
@@ -532,10 +518,8 @@ impl<'a> MakeSearchableStage<'a> {
                 cut_off.retain(|it| is_first || it.is_worth_rewriting_again());
                 around = keys_of_misses(&cut_off);
             }
-            self.record_writes_and_activate_referred_tenants(&missed)
-                .await?;
-            self.record_writes_and_activate_referred_tenants(&around)
-                .await?;
+            self.prepare_reindexing(&missed).await?;
+            self.prepare_reindexing(&around).await?;
             check
                 .reindex_objects_without_checking(mender, &around)
                 .await?;
@@ -547,9 +531,7 @@ impl<'a> MakeSearchableStage<'a> {
             is_open && !target.rules.merge && self.is_target_unused_by_applications().await?;
         if !(may_write && target.server_may_have_restarted().await?) {
             // Another program may have deleted the missing objects.
-            target
-                .open_key_file_of_missing_objects()?
-                .set(&lost, Version::Uncertain)?;
+            target.open_missing_keys()?.set(&lost, Version::Uncertain)?;
             self.result
                 .absent
                 .count_keys_and_keep_examples(&std::mem::take(&mut lost));
@@ -558,9 +540,7 @@ impl<'a> MakeSearchableStage<'a> {
             self.result.lost += lost.len() as u64;
             lost.extend(keys_of_misses(&misses));
             lost.sort();
-            misses = self
-                .delete_unfindable_and_write_from_source(&lost, &misses)
-                .await?;
+            misses = self.rewrite_unfindable_objects(&lost, &misses).await?;
         }
         cut_off.extend(misses.extract_if(.., |it| it.is_cut_off));
         let duplicates = cut_off.iter().map(|it| it.duplicates);
@@ -580,11 +560,7 @@ impl<'a> MakeSearchableStage<'a> {
 
     /// Deletes the `stuck` objects, which searches still miss after a repair, unless the API key may not delete. Then
     /// writes all of `keys` again from the source. Returns what searches miss afterwards.
-    async fn delete_unfindable_and_write_from_source(
-        &self,
-        keys: &[Key],
-        stuck: &[Miss],
-    ) -> Result<Vec<Miss>> {
+    async fn rewrite_unfindable_objects(&self, keys: &[Key], stuck: &[Miss]) -> Result<Vec<Miss>> {
         let target = self.target;
         let stuck = keys_of_misses(stuck);
         if target.guard.knows_any(&mut stuck.iter()) {
@@ -607,9 +583,7 @@ impl<'a> MakeSearchableStage<'a> {
 
     /// Saves the findings of this run of the stage in the job's state, with the notes on what could not be checked.
     fn save_findings_in_job_state(mut self) -> Result<()> {
-        self.result
-            .gaps
-            .add(self.check.notes_on_what_was_not_checked());
+        self.result.gaps.add(self.check.unchecked_notes());
         self.result
             .gaps
             .add(std::mem::take(&mut self.searched.gaps));
@@ -652,7 +626,7 @@ impl<'a> WrittenKeysToSearchFor<'a> {
     }
 
     /// Counts the keys of the tenants that the stream skips, because searches have already found their objects.
-    async fn count_keys_found_by_earlier_search(&self, all: &Versions) -> Result<u64> {
+    async fn count_skipped_keys(&self, all: &Versions) -> Result<u64> {
         let mut keys = WrittenKeysToSearchFor::new(all, self.tenants);
         let mut count = 0;
         if self.tenants.iter().any(|it| self.found.contains_key(it)) {

@@ -63,9 +63,7 @@ impl IndexingState {
 impl Target<'_> {
     /// True if the job has created the target collection, or has recorded that it is about to, and has not yet handed
     /// it over to the user.
-    pub(in crate::commands::receiver) fn is_created_by_job_and_not_handed_over(
-        &self,
-    ) -> Result<bool> {
+    pub(in crate::commands::receiver) fn is_owned_by_job(&self) -> Result<bool> {
         Ok(CreatedCollection::find_record_of_creation(
             &self.folder.shared_obligations()?[..],
             &self.name,
@@ -87,7 +85,7 @@ impl Target<'_> {
 
     /// Opens the job's file with the keys of the objects that the search check has found missing from the target, and
     /// that were not written again.
-    pub fn open_key_file_of_missing_objects(&self) -> Result<Versions> {
+    pub fn open_missing_keys(&self) -> Result<Versions> {
         self.open_key_file("absent")
     }
 
@@ -113,17 +111,16 @@ impl Target<'_> {
     }
 
     /// True once the stage `MakeSearchable` has run for this target in this attempt of the job.
-    pub fn has_run_make_searchable_in_this_attempt(&self) -> bool {
+    pub fn has_run_search_stage(&self) -> bool {
         self.indexing.recent.lock().is_some()
     }
 
     /// True if this attempt has yet to check that searches find the objects which were written before it. That is
     /// necessary after a resume, after the job has replaced an unfinished one, and with `--verify`.
-    pub fn must_still_search_for_earlier_writes(&self) -> Result<bool> {
+    pub fn must_check_earlier_writes(&self) -> Result<bool> {
         let state = self.folder.shared_state()?;
         let is_later = RESUME_COUNT.is_in(&state) || REPLACES_A_JOB.is_in(&state);
-        Ok((is_later || stage::WANTED.is_in(&state))
-            && !self.has_run_make_searchable_in_this_attempt())
+        Ok((is_later || stage::WANTED.is_in(&state)) && !self.has_run_search_stage())
     }
 
     /// True if the job has a rate limit. It may then pause for so long that the server can restart without a request
@@ -145,10 +142,10 @@ impl Target<'_> {
 
     /// True if the job has been out of touch with the server: between two attempts, unless the indexes were checked
     /// since, or through a retried request or a node's outage in this attempt.
-    fn was_job_out_of_touch_with_server(&self) -> Result<bool> {
+    fn has_lost_server_contact(&self) -> Result<bool> {
         let state = self.folder.shared_state()?;
         Ok((RESUME_COUNT.is_in(&state) || REPLACES_A_JOB.is_in(&state))
-            && !self.has_run_make_searchable_in_this_attempt()
+            && !self.has_run_search_stage()
             || self.session.policy.progress.retries() > 0
             || self.indexing.mender.outages() > Some(0))
     }
@@ -157,7 +154,7 @@ impl Target<'_> {
     /// with it, or has a rate limit and the server's uptime does not rule out a restart. False means only that the job
     /// has seen no sign of one; without a rate limit the server is not asked.
     pub(super) async fn server_may_have_restarted(&self) -> Result<bool> {
-        Ok(self.was_job_out_of_touch_with_server()?
+        Ok(self.has_lost_server_contact()?
             || match self.indexing.uptime.get() {
                 Some(then @ Some(_)) => {
                     self.session.server_handle(&self.client).uptime().await? != *then
@@ -170,7 +167,7 @@ impl Target<'_> {
     /// asks for it. Besides interruptions and rate limits, the causes are a merge, which may meet gaps that others have
     /// left, and further replicas, which may restart unnoticed.
     pub(super) fn needs_search_check(&self) -> Result<bool> {
-        Ok(self.was_job_out_of_touch_with_server()?
+        Ok(self.has_lost_server_contact()?
             || self.is_rate_limited()
             || stage::WANTED.is_in(&*self.folder.shared_state()?)
             || self.rules.merge

@@ -26,7 +26,7 @@ impl Target<'_> {
         made: &Definition,
         written: &Versions,
     ) -> Result<()> {
-        let absent = self.open_key_file_of_missing_objects()?;
+        let absent = self.open_missing_keys()?;
         if self.objects_recorded_as_missing()?.count == 0 {
             absent.clear()?;
         }
@@ -55,7 +55,7 @@ impl Target<'_> {
     /// Adds the keys of the objects that were recorded as missing from the target to `keys`. A comparison with the
     /// source leaves these objects out, because the job reports them already.
     pub async fn add_missing_object_keys_to(&self, keys: &mut BTreeSet<Key>) -> Result<()> {
-        let absent = self.open_key_file_of_missing_objects()?;
+        let absent = self.open_missing_keys()?;
         let mut recorded = absent.between(None, None);
         while let Some((key, _)) = recorded.next().await? {
             keys.insert(key);

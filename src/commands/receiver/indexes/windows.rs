@@ -159,13 +159,13 @@ impl MakeSearchableStage<'_> {
         }
         let (before, is_searched) = (self.result.clone(), target.needs_search_check()?);
         let done = self.done;
-        self.check_and_repair_indexes_of_tenants(&tenants).await?;
+        self.make_tenants_searchable(&tenants).await?;
         if let Some(progress) = self.counting.as_ref().filter(|_| does_all_checks) {
             let counts = progress.count_and_record(target, window).await?;
             target.indexing.early.lock().counts.extend(counts);
         }
         // A later attempt must see the findings of a window again, in order to report them.
-        let gaps = self.check.notes_on_what_was_not_checked();
+        let gaps = self.check.unchecked_notes();
         if is_searched
             && self.result == before
             && gaps.failures.is_empty()

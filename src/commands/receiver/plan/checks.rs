@@ -66,9 +66,7 @@ impl TargetPlan {
             let hint = format!("enable the module on the server, or {without}");
             return Err(incompatible_error(lacking.message, hint).advising(&[option]));
         }
-        if let Some((nodes, error)) =
-            error_if_fewer_nodes_than_replicas(session, &self.client, definition).await?
-        {
+        if let Some((nodes, error)) = find_node_shortage(session, &self.client, definition).await? {
             return Err(error
                 .with_nothing_written()
                 .with_hint(format!("pass --replication-factor {nodes}"))
@@ -95,8 +93,7 @@ impl TargetPlan {
         let has_tenants = self.fitted.definition.has_tenants()?;
         if has_tenants {
             // With a key that cannot see all tenants, the job could not count what it has written.
-            lookup::check_api_key_sees_all_tenants(session, &self.client, &self.name, tenants)
-                .await?;
+            lookup::check_all_tenants_visible(session, &self.client, &self.name, tenants).await?;
         }
         let creates_expiry = !self.collection_exists()
             && self.fitted.definition.has_ttl()?
@@ -163,7 +160,7 @@ impl TargetPlan {
 /// Checks whether the cluster has fewer nodes than the replication factor of the schema. If so, returns the number of
 /// nodes and the error that refuses the job. Returns `None` also if the API key may not list the nodes; the server then
 /// decides.
-pub(in crate::commands) async fn error_if_fewer_nodes_than_replicas(
+pub(in crate::commands) async fn find_node_shortage(
     session: &Session,
     client: &Client,
     definition: &Definition,
@@ -189,7 +186,7 @@ pub(in crate::commands) async fn error_if_fewer_nodes_than_replicas(
 /// Finds the inactive tenants that the job must activate, in the existing collections that it writes to or refers to,
 /// and adds cautions about them to the plan of each target. Also warns if references to objects that are not selected
 /// will be refused. Fails if a needed tenant cannot be activated.
-pub(in crate::commands) async fn plan_tenant_activation_for_all_targets(
+pub(in crate::commands) async fn plan_all_tenant_activations(
     session: &Session,
     group: Vec<&mut TargetPlan>,
 ) -> Result<()> {

@@ -24,7 +24,7 @@ const NAME_IS_ALIAS_TEXT: &str = "no, but an alias has this name";
 
 impl TargetPlan {
     /// Adds lines to the displayed plan that name the target's server and say whether the collection exists there.
-    pub fn add_server_and_existence_to_plan(&self, plan: &mut Plan) {
+    pub fn add_target_to_plan(&self, plan: &mut Plan) {
         plan.server(self.client.address(), &self.version);
         match self.current_collection {
             Collection::Alias(_) => plan.typed("exists", NAME_IS_ALIAS_TEXT, false),
@@ -99,7 +99,7 @@ pub(in crate::commands) struct ConflictCounts {
 
 impl ConflictCounts {
     /// Fails with the same error as the real job if existing objects differ and the job has `--on-conflict fail`.
-    pub fn refuse_differences_if_on_conflict_fail(&self, target: &TargetPlan) -> Result<()> {
+    pub fn check_conflict_policy(&self, target: &TargetPlan) -> Result<()> {
         let name = &target.name;
         let rules = target.rules;
         if self.different > 0 && rules.on_conflict == ConflictPolicy::Fail {

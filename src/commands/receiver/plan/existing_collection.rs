@@ -8,15 +8,14 @@ use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::identity::{
     CollectionAge, IdentityDoubt, IdentityMarks, IsSameCollection, Proof, Resumption,
-    cannot_continue_error, decide_resumption, holds_only_unfinished_batches, identify_collection,
-    identify_collection_activating_tenants, is_at_job_address, moved_flag_vouches_at_same_address,
-    record_server_address_if_moved, search_collection_for_object_older_than_job,
-    unfinished_jobs_writing_to_collection,
+    cannot_continue_error, check_collection_age, decide_resumption, holds_only_unfinished_batches,
+    identify_collection, identify_collection_activating_tenants, is_at_job_address,
+    is_vouched_in_place, record_server_address_if_moved, unfinished_jobs_writing_to_collection,
 };
 use crate::commands::live::obligations;
 use crate::commands::receiver::schema::merge_compatibility::check_schemas_can_merge;
-use crate::commands::receiver::target::created_collection::{
-    check_collection_is_still_job_target, has_only_active_tenants, hint_for_replaced_collection,
+use crate::commands::receiver::target_setup::created_collection::{
+    has_only_active_tenants, hint_for_replaced_collection, identify_job_target,
 };
 use crate::commands::receiver::{CreatedCollection, TargetPlan};
 use crate::commands::session::Session;
@@ -49,7 +48,7 @@ impl TargetPlan {
     /// Refuses the job before anything is written if the target's name belongs to an alias, to an existing collection
     /// without a merge, or to a collection that cannot be merged into. `own` is the unfinished job that this command
     /// continues or starts over, which does not count as another writer.
-    pub async fn check_target_is_new_or_mergeable(
+    pub async fn check_new_or_mergeable(
         &self,
         session: &Session,
         own: Option<&JobId>,
@@ -95,8 +94,7 @@ impl TargetPlan {
                 )
             }
             Collection::Found(found) => {
-                self.check_no_other_job_fills_collection(session, own)
-                    .await?;
+                self.refuse_half_filled_target(session, own).await?;
                 if self.compares_schema {
                     self.check_schema_allows_merge(session, found)?;
                 }
@@ -109,7 +107,7 @@ impl TargetPlan {
     /// Refuses to merge into a collection that another unfinished job has created and still fills. That job would take
     /// the merged objects for its own, and end with success. Another job that only merges expects other writers, and
     /// causes just a warning.
-    async fn check_no_other_job_fills_collection(
+    async fn refuse_half_filled_target(
         &self,
         session: &Session,
         own: Option<&JobId>,
@@ -191,18 +189,10 @@ impl TargetPlan {
         };
         let marks = IdentityMarks::read(&earlier.folder, &earlier.state, &self.name)?;
         match self
-            .decide_if_collection_is_still_the_same(session, &earlier.folder, &marks)
+            .identify_target(session, &earlier.folder, &marks)
             .await?
         {
-            same if moved_flag_vouches_at_same_address(
-                session,
-                &earlier.state,
-                &self.client,
-                &same,
-            ) =>
-            {
-                Ok(true)
-            }
+            same if is_vouched_in_place(session, &earlier.state, &self.client, &same) => Ok(true),
             IsSameCollection::Unknown(_) => {
                 Ok(PLANNED.is_in(&earlier.state) || earlier.has_committed()?)
             }
@@ -214,7 +204,7 @@ impl TargetPlan {
     /// Decides whether the target collection is still the one that an unfinished job has recorded in its `marks`. For a
     /// merge, except in a dry run, this may activate a few inactive tenants for a moment. If the marks are then still
     /// not conclusive, the age of the objects decides, and outdated witnesses are removed from the job's `folder`.
-    async fn decide_if_collection_is_still_the_same(
+    async fn identify_target(
         &self,
         session: &Session,
         folder: &JobFolder,
@@ -241,11 +231,7 @@ impl TargetPlan {
         let was_empty = matches!(doubt, IdentityDoubt::NoMarks(_))
             && is_at_job_address(&folder.state()?, client);
         let live = self.handle_for_existing_collection(session, found);
-        let read_age = || {
-            Box::pin(search_collection_for_object_older_than_job(
-                client, name, folder, true,
-            ))
-        };
+        let read_age = || Box::pin(check_collection_age(client, name, folder, true));
         let is_same = match policy.run("check the collection", read_age).await? {
             CollectionAge::OlderThanJob => true,
             CollectionAge::Empty => was_empty,
@@ -298,7 +284,7 @@ impl TargetPlan {
                 return Ok(Fate::Continues);
             }
             Collection::Alias(_) => {
-                self.check_target_is_new_or_mergeable(session, Some(&state.job))
+                self.check_new_or_mergeable(session, Some(&state.job))
                     .await?;
                 return Ok(Fate::Continues);
             }
@@ -309,10 +295,9 @@ impl TargetPlan {
 
         let is_own = is_claimed || state.spec.identity.kind == JobKind::Copy;
         let same = if is_own && marks.left.is_some() {
-            check_collection_is_still_job_target(session, client, name, &marks, folder).await?
+            identify_job_target(session, client, name, &marks, folder).await?
         } else {
-            self.decide_if_collection_is_still_the_same(session, folder, &marks)
-                .await?
+            self.identify_target(session, folder, &marks).await?
         };
 
         let has_committed = self.has_committed_batches(earlier, &same)?;
@@ -355,7 +340,7 @@ impl TargetPlan {
             // The job has finished this collection, and does not write to it any more.
             Resumption::PlanAgain if !is_claimed && marks.left.is_some() => Ok(Fate::Continues),
             Resumption::PlanAgain if !is_claimed => {
-                self.check_target_is_new_or_mergeable(session, Some(&state.job))
+                self.check_new_or_mergeable(session, Some(&state.job))
                     .await?;
                 Ok(Fate::Continues)
             }

@@ -11,7 +11,7 @@ use crate::commands::receiver::conflicts::content_hashes::{ContentHasher, Hashed
 use crate::commands::receiver::conflicts::lookup::TargetObjectReader;
 use crate::commands::receiver::schema::computed_vectors;
 use crate::commands::receiver::schema::computed_vectors::vector_names;
-use crate::commands::receiver::target::creation::PreparedCollection;
+use crate::commands::receiver::target_setup::creation::PreparedCollection;
 use crate::commands::receiver::{Caution, Target, TargetPlan, TargetRules, incompatible_error};
 use crate::commands::session::Session;
 use crate::error::{AdvisedOption, Result};
@@ -52,7 +52,7 @@ impl TargetRules {
 
     /// The properties of the existing collection (`found`) that the job does not write, and that a comparison therefore
     /// ignores. An existing object that is equal in everything else keeps its values for them.
-    pub fn target_properties_job_does_not_write(
+    pub fn target_only_properties(
         &self,
         wanted: &Definition,
         found: &Definition,
@@ -66,7 +66,7 @@ impl TargetPlan {
     /// Adds cautions to the plan that say which vectors and references existing objects lose when the merge overwrites
     /// them. Each entry of `lacking` is the name of a vector that the source lacks, and a phrase for the objects that
     /// lack it.
-    pub async fn add_cautions_for_data_lost_by_overwrite(
+    pub async fn add_overwrite_cautions(
         &mut self,
         session: &Session,
         lacking: Vec<(String, String)>,
@@ -165,10 +165,7 @@ impl TargetPlan {
                         existing.read_and_hash_target_objects(&keys)
                     })
                     .await?;
-                if stored
-                    .values()
-                    .any(HashedContent::has_values_the_job_does_not_write)
-                {
+                if stored.values().any(HashedContent::has_target_only_values) {
                     break;
                 }
             }
@@ -188,11 +185,8 @@ impl TargetPlan {
 
 impl Target<'_> {
     /// The properties of the target collection that the job does not write, and that its comparisons therefore ignore.
-    pub fn target_properties_job_does_not_write(
-        &self,
-        made: &PreparedCollection,
-    ) -> Result<BTreeSet<String>> {
+    pub fn target_only_properties(&self, made: &PreparedCollection) -> Result<BTreeSet<String>> {
         self.rules
-            .target_properties_job_does_not_write(&self.definition, &made.definition)
+            .target_only_properties(&self.definition, &made.definition)
     }
 }

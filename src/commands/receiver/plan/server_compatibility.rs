@@ -29,7 +29,7 @@ pub(in crate::commands) fn describe_unsupported_settings(fitted: &Fitted) -> Str
 
 /// A warning that names the properties of type `blobHash`, which stay empty in the target: the server keeps only hashes
 /// of their values, and would hash these again if a client wrote them back. `None` if the schema has no such property.
-pub(in crate::commands) fn warning_that_blob_hashes_stay_empty(
+pub(in crate::commands) fn empty_blob_hashes_warning(
     definition: &Definition,
 ) -> Result<Option<String>> {
     let hashes = definition

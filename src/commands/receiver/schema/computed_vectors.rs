@@ -77,10 +77,7 @@ pub(in crate::commands::receiver) fn plural_vector_name_for_message(vector: &str
 impl TargetRules {
     /// The warning that `--skip-references` also loses the vectors that a `ref2vec` module of the `target` schema
     /// computes from the references. `None` without that flag or such a module.
-    pub fn warning_that_ref2vec_vectors_are_lost(
-        &self,
-        target: &Definition,
-    ) -> Result<Option<Caution>> {
+    pub fn lost_ref2vec_warning(&self, target: &Definition) -> Result<Option<Caution>> {
         let mut all = target.vectorizers()?.into_iter();
         let found = all.find(|(_, module)| self.skip_references && is_ref2vec_module(module));
         Ok(found.map(|(vector, module)| Caution {
@@ -162,7 +159,7 @@ impl VectorModelChange {
 
     /// The warning that `--revectorize` keeps a vector although a setting of its vectorizer changes, because that
     /// setting does not choose a model, as with a mistyped `model`. `changed` are the vectors whose model does change.
-    fn warning_that_setting_changes_no_model(
+    fn unchanged_model_warning(
         source: &Definition,
         wanted: &Definition,
         changed: &[VectorModelChange],
@@ -351,11 +348,7 @@ impl VectorComputation<'_> {
         let computed = self.describe_vectors_server_will_compute("computes", objects)?;
         let mut idle = None;
         if keeps_vectors {
-            idle = VectorModelChange::warning_that_setting_changes_no_model(
-                self.source,
-                self.wanted,
-                models,
-            )?;
+            idle = VectorModelChange::unchanged_model_warning(self.source, self.wanted, models)?;
         }
         if Vectorizer::all_in_schema(self.target_schema())?.is_empty() {
             let name = self.target_schema().name()?;

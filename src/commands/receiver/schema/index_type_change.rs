@@ -13,7 +13,7 @@ const COMPRESSIONS: [&str; 4] = ["bq", "pq", "rq", "sq"];
 /// The `vectorIndexConfig` that a vector index keeps when `patch` gives it another type. `old` and `patch` are each a
 /// whole schema, or the entry of one named vector. `None` if the type stays the same, the index has no settings, or the
 /// patch removes them all.
-pub(super) fn settings_kept_for_new_index_type(old: &Value, patch: &Value) -> Option<Value> {
+pub(super) fn kept_index_settings(old: &Value, patch: &Value) -> Option<Value> {
     let from = old["vectorIndexType"].as_str().unwrap_or("hnsw");
     let to = patch.get("vectorIndexType")?.as_str()?;
     let settings = old.get("vectorIndexConfig")?;

@@ -14,7 +14,7 @@ use crate::commands::receiver::schema::computed_vectors::vector_names;
 use crate::commands::receiver::schema::patch::PropertyPatches;
 use crate::commands::receiver::schema::reshape::Reshape;
 use crate::commands::receiver::schema::unnamed_vector::{
-    DEFAULT_VECTOR_NAME, has_unnamed_vector, name_of_vector_replacing_unnamed_one,
+    DEFAULT_VECTOR_NAME, has_unnamed_vector, successor_of_unnamed_vector,
 };
 use crate::commands::receiver::schema::validation::property_settings_without_name;
 use crate::commands::receiver::{Caution, incompatible_error};
@@ -64,8 +64,8 @@ impl Reshape {
             let asks_for_unnamed =
                 patch["vectorizer"].is_string() || patch["vectorIndexType"].is_string();
             let change = match name.as_str() {
-                "" if name_of_vector_replacing_unnamed_one(&old, &new).is_some() => {
-                    name_of_vector_replacing_unnamed_one(&old, &new)
+                "" if successor_of_unnamed_vector(&old, &new).is_some() => {
+                    successor_of_unnamed_vector(&old, &new)
                 }
                 "" if names.len() > 1 && removes(patch, "vectorIndexType") => None,
                 "" => continue,
@@ -201,7 +201,7 @@ impl Reshape {
     /// The hint for a schema patch that gives `properties` as a list and thereby leaves out properties that objects
     /// have. The hint shows the equivalent patch with changes by name. `omitted` holds the paths of the properties that
     /// are left out. `None` if the patch has no such list.
-    pub(in crate::commands) fn hint_to_patch_properties_by_name(
+    pub(in crate::commands) fn patch_by_name_hint(
         &self,
         source: &Definition,
         omitted: &[String],

@@ -194,7 +194,7 @@ pub(super) fn apply_schema_patch(class: &mut Value, patch: &Value) -> Result<()>
 
 /// True if the patch's `change` for the property `name` can add it as a new property: it has a `dataType` and is no
 /// rename.
-pub(super) fn patch_entry_can_add_new_property(name: &str, change: &Value) -> bool {
+pub(super) fn can_add_property(name: &str, change: &Value) -> bool {
     !change["dataType"].is_null() && (change["name"].is_null() || change["name"] == name)
 }
 
@@ -215,13 +215,13 @@ fn apply_patch_to_property_list(
     let mut all: Vec<Option<Value>> = old.iter().cloned().map(Some).collect();
     for (name, change) in changes {
         let path = format!("{within}{name}");
-        check_patch_entry_is_well_formed(&path, change)?;
+        check_patch_entry(&path, change)?;
         match index_of_property(list, name) {
             Some(at) if change.is_null() => all[at] = None,
             Some(at) => {
                 all[at] = Some(apply_patch_to_one_property(old[at].clone(), change, &path)?)
             }
-            None if !patch_entry_can_add_new_property(name, change) => {
+            None if !can_add_property(name, change) => {
                 let names = || old.iter().filter_map(|it| it["name"].as_str());
                 let hint = match closest(name, names()) {
                     Some(meant) => format!("did you mean `{within}{meant}`?"),
@@ -244,7 +244,7 @@ fn apply_patch_to_property_list(
 
 /// Refuses a malformed change to the property at `path`, such as one with a misspelt setting that the server would
 /// silently ignore.
-fn check_patch_entry_is_well_formed(path: &str, change: &Value) -> Result<()> {
+fn check_patch_entry(path: &str, change: &Value) -> Result<()> {
     let example = "write the settings that change, such as {\"name\": \"other\"} \
         or {\"dataType\": [\"int\"]}, or null to drop the property";
     let settings = match change {

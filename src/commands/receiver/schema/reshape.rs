@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::commands::receiver::Caution;
 use crate::commands::receiver::plan::missing_modules::patch_removing_vectorizers;
 use crate::commands::receiver::schema::index_type_change::{
-    enables_compression, settings_kept_for_new_index_type,
+    enables_compression, kept_index_settings,
 };
 use crate::commands::receiver::schema::patch;
 use crate::commands::receiver::schema::patch::{
@@ -199,7 +199,7 @@ impl Reshape {
         if self.patch.is_none() && self.schema.is_none() {
             return Ok(());
         }
-        self.adapt_settings_to_new_index_types(source, wanted)?;
+        self.adapt_index_settings(source, wanted)?;
         let mut value = wanted.definition.value()?;
         let base = self.schema_with_new_property_names(self.schema.as_ref().unwrap_or(source))?;
         let mut old = base.value()?;
@@ -227,11 +227,7 @@ impl Reshape {
 
     /// For each vector index whose type the patch changes, removes the settings that only the old type has from the
     /// `wanted` schema. Adds a caution if the index thereby loses its compression.
-    fn adapt_settings_to_new_index_types(
-        &self,
-        source: &Definition,
-        wanted: &mut WantedSchema,
-    ) -> Result<()> {
+    fn adapt_index_settings(&self, source: &Definition, wanted: &mut WantedSchema) -> Result<()> {
         let Some(patch) = &self.patch else {
             return Ok(());
         };
@@ -240,7 +236,7 @@ impl Reshape {
         let named = named.map(|(name, _)| vec!["vectorConfig", name.as_str()]);
         for mut path in named.chain([Vec::new()]) {
             let [old, patch] = [&old, patch].map(|it| path.iter().fold(it, |it, name| &it[*name]));
-            let Some(mut settings) = settings_kept_for_new_index_type(old, patch) else {
+            let Some(mut settings) = kept_index_settings(old, patch) else {
                 continue;
             };
             if let Some(asked) = patch.get("vectorIndexConfig") {

@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 
 use crate::commands::receiver::Reshape;
 use crate::commands::receiver::schema::patch::{
-    NESTED_PROPERTIES, index_of_property, invalid_schema_error, patch_entry_can_add_new_property,
+    NESTED_PROPERTIES, can_add_property, index_of_property, invalid_schema_error,
 };
 use crate::count::some_of;
 use crate::error::Result;
@@ -30,7 +30,7 @@ impl Reshape {
         let schemas = group.iter().map(|it| it.1.value());
         let schemas = schemas.collect::<Result<Vec<Value>>>()?;
         let lists = Vec::from_iter(schemas.iter().map(|it| &it["properties"]));
-        if let Some((path, meant)) = find_patched_property_no_schema_has(&changes, &lists) {
+        if let Some((path, meant)) = find_unmatched_patch_entry(&changes, &lists) {
             let names = Vec::from_iter(schemas.iter().filter_map(|it| it["class"].as_str()));
             let message = format!(
                 "the patch names `{path}`, which is not a property of any of the collections: {}",
@@ -41,7 +41,7 @@ impl Reshape {
             return Err(invalid_schema_error(message, hint));
         }
         for ((reshape, _), list) in group.into_iter().zip(lists) {
-            let own = patch_entries_that_apply_to_properties(&changes, list);
+            let own = applicable_patch_entries(&changes, list);
             if own != changes {
                 reshape.replace_property_patches(own);
             }
@@ -72,22 +72,16 @@ impl Reshape {
 
 /// The property changes of a patch that apply to this `list` of properties: those for properties in the list, and those
 /// that add a property. Changes to nested properties are filtered in the same way.
-fn patch_entries_that_apply_to_properties(
-    changes: &Map<String, Value>,
-    list: &Value,
-) -> Map<String, Value> {
+fn applicable_patch_entries(changes: &Map<String, Value>, list: &Value) -> Map<String, Value> {
     let fit = |(name, change): (&String, &Value)| {
         let mut change = change.clone();
         match index_of_property(list, name) {
-            None if !patch_entry_can_add_new_property(name, &change) => return None,
+            None if !can_add_property(name, &change) => return None,
             None => {}
             Some(at) => {
                 if let Some(nested) = change[NESTED_PROPERTIES].as_object() {
-                    change[NESTED_PROPERTIES] = patch_entries_that_apply_to_properties(
-                        nested,
-                        &list[at][NESTED_PROPERTIES],
-                    )
-                    .into();
+                    change[NESTED_PROPERTIES] =
+                        applicable_patch_entries(nested, &list[at][NESTED_PROPERTIES]).into();
                 }
             }
         }
@@ -98,7 +92,7 @@ fn patch_entries_that_apply_to_properties(
 
 /// Finds the first property change of a patch that applies to none of these `lists` of properties. Returns the path of
 /// its property, and the most similar existing path as a suggestion.
-fn find_patched_property_no_schema_has(
+fn find_unmatched_patch_entry(
     changes: &Map<String, Value>,
     lists: &[&Value],
 ) -> Option<(String, Option<String>)> {
@@ -110,10 +104,10 @@ fn find_patched_property_no_schema_has(
         if nested.is_empty() {
             let known = lists.iter().filter_map(|it| it.as_array()).flatten();
             let meant = closest(name, known.filter_map(|it| it["name"].as_str()));
-            return (!patch_entry_can_add_new_property(name, change))
+            return (!can_add_property(name, change))
                 .then(|| (name.clone(), meant.map(str::to_owned)));
         }
-        let (path, meant) = find_patched_property_no_schema_has(
+        let (path, meant) = find_unmatched_patch_entry(
             change[NESTED_PROPERTIES].as_object()?,
             &Vec::from_iter(&nested),
         )?;

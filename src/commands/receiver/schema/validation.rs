@@ -69,7 +69,7 @@ pub(super) fn check_patched_schema(
         ));
     }
     if patch.get("properties").is_some() {
-        check_property_names_types_and_settings(&class["properties"], "", "patch")?;
+        check_property_list(&class["properties"], "", "patch")?;
     }
     for (name, vector) in class["vectorConfig"].as_object().into_iter().flatten() {
         if source["vectorConfig"][name].is_null() && vector["vectorizer"].is_null() {
@@ -92,8 +92,8 @@ pub(super) fn check_patched_schema(
     named
         .map(|it| it.1)
         .chain([patch])
-        .try_for_each(|it| check_index_type_and_distance_metric(it, "patch"))?;
-    refuse_misplaced_top_level_patch_keys(source, patch)?;
+        .try_for_each(|it| check_index_and_distance(it, "patch"))?;
+    refuse_misplaced_patch_keys(source, patch)?;
     check_module_settings_take_effect(source, patch, patched)
 }
 
@@ -106,10 +106,8 @@ pub(in crate::commands) fn check_handwritten_schema(definition: &Definition) -> 
     let name = definition.name()?;
     definition
         .check_type_lists()
-        .and_then(|()| check_property_names_types_and_settings(&class["properties"], "", "schema"))
-        .and_then(|()| {
-            vectors.try_for_each(|it| check_index_type_and_distance_metric(it, "schema"))
-        })
+        .and_then(|()| check_property_list(&class["properties"], "", "schema"))
+        .and_then(|()| vectors.try_for_each(|it| check_index_and_distance(it, "schema")))
         .map_err(|error| {
             error
                 .with_kind(Kind::TargetRefused)
@@ -147,7 +145,7 @@ fn check_distance_metric(vector: &Value, place: &str) -> Result<()> {
 
 /// Refuses an unknown distance metric or a misspelt index type in the settings of one vector. `place` is "patch" or
 /// "schema", for the message.
-fn check_index_type_and_distance_metric(vector: &Value, place: &str) -> Result<()> {
+fn check_index_and_distance(vector: &Value, place: &str) -> Result<()> {
     check_distance_metric(vector, place)?;
     // A name that resembles no known index type is accepted, because a newer server may have that type.
     if let Some(name) = vector["vectorIndexType"]
@@ -166,7 +164,7 @@ fn check_index_type_and_distance_metric(vector: &Value, place: &str) -> Result<(
 
 /// Refuses a patch that has the name of a property or a vector at its top level, where the settings of the collection
 /// belong, or that misspells `properties`.
-fn refuse_misplaced_top_level_patch_keys(source: &Value, patch: &Value) -> Result<()> {
+fn refuse_misplaced_patch_keys(source: &Value, patch: &Value) -> Result<()> {
     let members = patch.as_object().into_iter().flatten();
     for (name, change) in members.filter(|it| {
         source[it.0].is_null()
@@ -238,7 +236,7 @@ fn check_module_settings_take_effect(
 /// Refuses invalid or duplicate names, missing types and invalid settings in a JSON list of properties, including
 /// nested ones. `within` is the path of the parent property with a trailing dot, or empty. `place` is "patch" or
 /// "schema" and chooses the wording, because only a patch can drop a property with null.
-fn check_property_names_types_and_settings(list: &Value, within: &str, place: &str) -> Result<()> {
+fn check_property_list(list: &Value, within: &str, place: &str) -> Result<()> {
     let is_patch = place == "patch";
     let mut names = BTreeSet::new();
     for property in list.as_array().into_iter().flatten() {
@@ -283,11 +281,7 @@ fn check_property_names_types_and_settings(list: &Value, within: &str, place: &s
             ));
         };
         check_property_settings(&path, property, &kind, place)?;
-        check_property_names_types_and_settings(
-            &property["nestedProperties"],
-            &format!("{path}."),
-            place,
-        )?;
+        check_property_list(&property["nestedProperties"], &format!("{path}."), place)?;
     }
     Ok(())
 }

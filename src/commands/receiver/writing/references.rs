@@ -9,7 +9,7 @@ use crate::commands::inventory::quoted;
 use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::listing::versions::Versions;
 use crate::commands::receiver::Target;
-use crate::commands::receiver::target::creation::PreparedCollection;
+use crate::commands::receiver::target_setup::creation::PreparedCollection;
 use crate::count::counted;
 use crate::error::Result;
 use crate::model::{CollectionName, Key, Tenant};
@@ -32,7 +32,7 @@ impl Target<'_> {
 
     /// Opens the job's file with the keys of the existing objects that a merge has kept although they lack references.
     /// `None` if the job keeps no existing objects, or the target has no references.
-    pub(in crate::commands::receiver) fn open_file_of_keys_kept_without_references(
+    pub(in crate::commands::receiver) fn open_kept_unlinked_keys(
         &self,
     ) -> Result<Option<Versions>> {
         let may_keep = self.rules.may_keep_existing() && self.has_references();
@@ -49,7 +49,7 @@ impl Target<'_> {
         made: &PreparedCollection,
         command: &(dyn Fn(&Tenant) -> String + Sync),
     ) -> Result<()> {
-        let Some(file) = self.open_file_of_keys_kept_without_references()? else {
+        let Some(file) = self.open_kept_unlinked_keys()? else {
             return Ok(());
         };
         let others = self

@@ -50,7 +50,7 @@ pub(super) fn check_fit(
     });
     let for_list = request
         .reshape
-        .hint_to_patch_properties_by_name(archive.last_definition(), &omitted);
+        .patch_by_name_hint(archive.last_definition(), &omitted);
     let message = format!(
         "the objects do not match the schema: {}",
         misfits.join("; ")

@@ -6,7 +6,7 @@ use crate::archive::{Archive, Selection};
 use crate::commands::inventory::points::restore_of_archive;
 use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::lookup;
-use crate::commands::receiver::{incompatible_error, warning_that_blob_hashes_stay_empty};
+use crate::commands::receiver::{empty_blob_hashes_warning, incompatible_error};
 use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::precheck::contents::Contents;
 use crate::commands::restore::precheck::dimensions::{self, Known, There};
@@ -96,9 +96,7 @@ impl Precheck<'_> {
             tenants = ids_by_tenant(contents, &selection);
         }
         if retry.is_none() {
-            left_out.extend(
-                warning_that_blob_hashes_stay_empty(self.definition)?.filter(|_| expected > 0),
-            );
+            left_out.extend(empty_blob_hashes_warning(self.definition)?.filter(|_| expected > 0));
         }
         Ok(SelectedPart {
             selection,
@@ -360,8 +358,6 @@ pub(in crate::commands::restore) fn selection(
         without_vectors: request.skip_vectors,
         left_out,
         left_out_properties,
-        ..request
-            .subset
-            .check_against_schema_and_build_selection(described)?
+        ..request.subset.selection_for_schema(described)?
     })
 }

@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use crate::commands::driver::{NewJob, take_job_folder_out_of_arc};
+use crate::commands::driver::{NewJob, unshare_job_folder};
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::identity::{IdentityGuard, IdentityMarks, witnesses_across_tenants};
@@ -96,7 +96,7 @@ impl<'a> Activation<'a> {
             .await?;
         undo::deactivate_borrowed_tenants(session, &self.live.client, &self.folder).await?;
         if self.marks.is_some() {
-            take_job_folder_out_of_arc(self.folder)?.remove()?;
+            unshare_job_folder(self.folder)?.remove()?;
         }
         Ok(())
     }

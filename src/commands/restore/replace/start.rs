@@ -9,9 +9,7 @@ use crate::commands::driver::Driver;
 use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::identity::{IdentityMarks, IsSameCollection, identify_collection};
 use crate::commands::live::source::Inactive;
-use crate::commands::receiver::{
-    path_of_keys_found_in_target, path_of_update_times_read_by_replace,
-};
+use crate::commands::receiver::{seen_keys_path, surveyed_times_path};
 use crate::commands::request::BackupOptions;
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::replace::survey::{Survey, find_witnesses};
@@ -129,12 +127,10 @@ impl<'a> Start<'a> {
         if let Some(files) = &self.survey.files {
             let member = self.planned.target.member;
             files.surplus.copy_to(&surplus_path(folder, member))?;
+            files.common.copy_to(&seen_keys_path(folder, member)?)?;
             files
                 .common
-                .copy_to(&path_of_keys_found_in_target(folder, member)?)?;
-            files
-                .common
-                .copy_to(&path_of_update_times_read_by_replace(folder, member)?)?;
+                .copy_to(&surveyed_times_path(folder, member)?)?;
             let archive = &self.planned.archive;
             files.equal.copy_to(&equal_path(folder, member, archive)?)?;
         }

@@ -115,7 +115,7 @@ impl ArchivePlan {
         }
         self.check_aliases_lead_here(session, false).await?;
         self.target
-            .check_target_is_new_or_mergeable(session, earlier.map(|it| &it.state.job))
+            .check_new_or_mergeable(session, earlier.map(|it| &it.state.job))
             .await?;
         let Collection::Found(found) = self.target.current_collection.clone() else {
             return Ok(());

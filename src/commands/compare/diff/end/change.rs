@@ -12,7 +12,11 @@ use crate::model::Tenant;
 impl Seen {
     /// Counts a live collection again, and returns a note if it has changed during the comparison; `None` for an
     /// archive, or if all counts are equal.
-    pub async fn changes(&self, session: &Session, read: &EndTally) -> Result<Option<String>> {
+    pub async fn concurrent_change_note(
+        &self,
+        session: &Session,
+        read: &EndTally,
+    ) -> Result<Option<String>> {
         let Holds::Live(live) = &self.holds else {
             return Ok(None);
         };
@@ -38,11 +42,11 @@ impl Seen {
                 return Ok(Some(format!("{title} cannot be counted again: {error}")));
             }
         };
-        Ok(changed(&self.title, before, read, &after))
+        Ok(describe_count_changes(&self.title, before, read, &after))
     }
 }
 
-fn changed(
+fn describe_count_changes(
     title: &str,
     before: &[(Tenant, u64)],
     read: &EndTally,

@@ -55,7 +55,7 @@ impl Seen {
     }
 }
 
-pub(super) async fn look_live(
+pub(super) async fn inspect_collection(
     session: &Session,
     client: Arc<Client>,
     name: &CollectionName,
@@ -66,7 +66,7 @@ pub(super) async fn look_live(
         true => Some(session.server_handle(&client).tenants(name).await?),
         false => None,
     };
-    let hides_tenants = states.is_some() && may_hide(session, &client, name).await?;
+    let hides_tenants = states.is_some() && may_hide_tenants(session, &client, name).await?;
     let total = match &states {
         None => Some(
             session
@@ -86,8 +86,8 @@ pub(super) async fn look_live(
         Err(error) if error.kind() == Kind::Unauthorised => None,
         Err(error) => return Err(error),
     };
-    let (active, inactive) = by_activity(states.as_deref());
-    lookup::check_grpc_is_same_server_among_tenants(session, &client, name, &active).await?;
+    let (active, inactive) = split_by_activity(states.as_deref());
+    lookup::check_grpc_among_tenants(session, &client, name, &active).await?;
     let handle = CollectionHandle::new(session, &client, name, &found.definition);
     let mut marks = IdentityMarks::of_shards(now.shards);
     if marks.need_witnesses() {
@@ -97,7 +97,7 @@ pub(super) async fn look_live(
         title: format!("`{name}` at {}", client.address()),
         definition: found.definition,
         version: found.version,
-        tenants: Some(states.iter().flatten().map(live_state).collect()),
+        tenants: Some(states.iter().flatten().map(name_and_status).collect()),
         hides_tenants,
         aliases,
         total,
@@ -120,15 +120,19 @@ pub(super) async fn look_live(
     })
 }
 
-async fn may_hide(session: &Session, client: &Client, name: &CollectionName) -> Result<bool> {
-    match lookup::check_api_key_sees_all_tenants(session, client, name, &[]).await {
+async fn may_hide_tenants(
+    session: &Session,
+    client: &Client,
+    name: &CollectionName,
+) -> Result<bool> {
+    match lookup::check_all_tenants_visible(session, client, name, &[]).await {
         Ok(()) => Ok(false),
         Err(error) if error.kind() == Kind::Unauthorised => Ok(true),
         Err(error) => Err(error),
     }
 }
 
-fn by_activity(states: Option<&[TenantState]>) -> (Vec<Tenant>, Vec<String>) {
+fn split_by_activity(states: Option<&[TenantState]>) -> (Vec<Tenant>, Vec<String>) {
     let Some(states) = states else {
         return (vec![Tenant::NONE], Vec::new());
     };
@@ -144,25 +148,25 @@ fn by_activity(states: Option<&[TenantState]>) -> (Vec<Tenant>, Vec<String>) {
     )
 }
 
-fn live_state(tenant: &TenantState) -> (String, String) {
-    (tenant.name.clone(), spelled(tenant.status))
+fn name_and_status(tenant: &TenantState) -> (String, String) {
+    (tenant.name.clone(), status_name(tenant.status))
 }
 
-fn spelled(status: TenantStatus) -> String {
+fn status_name(status: TenantStatus) -> String {
     serde_json::json!(status)
         .as_str()
         .unwrap_or_default()
         .to_owned()
 }
 
-pub(super) fn look_archived(archive: Archive) -> Seen {
+pub(super) fn inspect_archive(archive: Archive) -> Seen {
     let header = archive.header();
     let state = |tenant: &crate::archive::TenantState| {
         // Versions of the server use different words for the same state, so their meaning is compared.
         let status: Option<TenantStatus> =
             serde_json::from_value(tenant.status.clone().into()).ok();
         let status = status.or((tenant.status == SKIPPED).then_some(TenantStatus::Cold));
-        let status = status.map_or_else(|| tenant.status.clone(), spelled);
+        let status = status.map_or_else(|| tenant.status.clone(), status_name);
         (tenant.name.clone(), status)
     };
     let is_ours = archive.is_ours();

@@ -12,8 +12,8 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
 pub(crate) use inspection::Inspected;
-use inspection::{look_archived, look_live};
-use ranges::{Span, even_ranges, limit_to_range, ranges_of, spans_in_order};
+use inspection::{inspect_archive, inspect_collection};
+use ranges::{Span, even_ranges, limit_to_range, spans_in_order, tenant_ranges};
 
 use crate::archive::{Archive, Assurance};
 use crate::commands::compare::diff::reading::Feed;
@@ -117,7 +117,7 @@ struct Live {
 }
 
 impl Seen {
-    pub async fn look(session: &Session, end: &End, replicas: &Replicas) -> Result<Self> {
+    pub async fn inspect(session: &Session, end: &End, replicas: &Replicas) -> Result<Self> {
         match end {
             End::Collection { connection, name } => {
                 let client = Client::new(connection, Role::Source)?.with_replicas(replicas)?;
@@ -140,11 +140,11 @@ impl Seen {
         name: &CollectionName,
     ) -> Result<Self> {
         // A majority of the replicas is enough for a comparison; the result says so.
-        look_live(session, Arc::new(client.allowing_degraded()?), name).await
+        inspect_collection(session, Arc::new(client.allowing_degraded()?), name).await
     }
 
     pub fn of_archive(archive: Archive) -> Self {
-        look_archived(archive)
+        inspect_archive(archive)
     }
 
     /// True for a live collection and for an archive of elysiactl; false for a file that another program wrote.
@@ -415,7 +415,7 @@ impl Live {
         active.retain(|tenant| ranges.iter().any(|it| it.reaches(tenant)));
         let all: Vec<Tenant> = active.iter().chain(&inactive).cloned().collect();
         let counts = self.count(policy, &active).await?;
-        let mut of_tenants = ranges_of(&counts);
+        let mut of_tenants = tenant_ranges(&counts);
         if let [range] = ranges {
             limit_to_range(&mut of_tenants, range);
         }
@@ -432,7 +432,7 @@ impl Live {
             folder, visitor, ..
         }) = &self.to_activate
         else {
-            return Ok(self.feeds_of(source, ranges, of_tenants, Feed::Live));
+            return Ok(self.open_range_feeds(source, ranges, of_tenants, Feed::Live));
         };
         let mut source = ActivatingSource::new(source, &self.handle, folder, &all, &inactive)
             .with_window_visitor(visitor.clone())
@@ -447,12 +447,12 @@ impl Live {
         } else {
             of_tenants
         };
-        Ok(self.feeds_of(source, ranges, of_tenants, Feed::Activated))
+        Ok(self.open_range_feeds(source, ranges, of_tenants, Feed::Activated))
     }
 
     /// Opens one feed of the collection's pages for each range. If there is only one range, its parts `of_tenants` are
     /// read in parallel.
-    fn feeds_of<S: Source>(
+    fn open_range_feeds<S: Source>(
         &self,
         source: S,
         ranges: &[Bounds],

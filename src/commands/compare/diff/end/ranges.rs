@@ -10,7 +10,7 @@ const OBJECTS: u64 = 128;
 const TENANTS: usize = 16;
 
 /// Divides all keys into consecutive ranges of a few whole tenants each, by the tenants' object counts.
-pub(super) fn ranges_of(counts: &[(Tenant, u64)]) -> Vec<Bounds> {
+pub(super) fn tenant_ranges(counts: &[(Tenant, u64)]) -> Vec<Bounds> {
     let mut counts: Vec<&(Tenant, u64)> = counts.iter().collect();
     counts.sort();
     let (mut ranges, mut after) = (Vec::new(), None);
@@ -176,7 +176,7 @@ mod tests {
 
     #[test]
     fn lanes_are_adjacent_and_cover_every_key() {
-        let ranges = ranges_of(&tenants((0..500).map(|at| at % 90)));
+        let ranges = tenant_ranges(&tenants((0..500).map(|at| at % 90)));
         assert!(ranges.len() > 100);
         let mut before = None;
         for range in &ranges {
@@ -193,7 +193,7 @@ mod tests {
 
     #[test]
     fn a_lane_has_a_limited_number_of_objects_and_tenants() {
-        let ranges = |counts: &[u64]| borders(&ranges_of(&tenants(counts.iter().copied())));
+        let ranges = |counts: &[u64]| borders(&tenant_ranges(&tenants(counts.iter().copied())));
         assert_eq!(ranges(&[0; 40]), ["t0015", "t0031"]);
         assert_eq!(ranges(&[100, 27, 1, 5, u64::MAX, 7]), ["t0002", "t0004"]);
         assert_eq!(ranges(&[1_000]), [""; 0]);
@@ -202,8 +202,8 @@ mod tests {
     #[test]
     fn tenants_may_be_listed_in_any_order() {
         let mut counted = tenants([50; 20]);
-        let ordered = ranges_of(&counted);
+        let ordered = tenant_ranges(&counted);
         counted.reverse();
-        assert_eq!(ranges_of(&counted), ordered);
+        assert_eq!(tenant_ranges(&counted), ordered);
     }
 }

@@ -48,9 +48,12 @@ impl Scope {
             scope.narrow_to_archived(seen, other);
         }
         for (seen, other) in [(one, two), (two, one)] {
-            scope.narrow_to_seen(seen, other)?;
+            scope.check_hidden_tenants(seen, other)?;
         }
-        let inactive = [scope.inactive_of(one), scope.inactive_of(two)];
+        let inactive = [
+            scope.selected_inactive_tenants(one),
+            scope.selected_inactive_tenants(two),
+        ];
         for (seen, inactive) in [one, two].into_iter().zip(inactive) {
             scope.leave_inactive_out(seen, inactive, skip_inactive)?;
         }
@@ -137,7 +140,7 @@ impl Scope {
 
     /// Notes that tenants may be hidden from the API key at the end `seen`. Fails if the `other` end has a tenant that
     /// this one does not list, because it may be hidden and not missing.
-    fn narrow_to_seen(&mut self, seen: &Seen, other: &Seen) -> Result<()> {
+    fn check_hidden_tenants(&mut self, seen: &Seen, other: &Seen) -> Result<()> {
         if !seen.hides_tenants {
             return Ok(());
         }
@@ -164,19 +167,19 @@ impl Scope {
     /// Returns a note if no object was read from an archive that holds objects or left tenants out, because then
     /// nothing was compared. Returns `None` if the archive's table of contents says that the selected tenants are
     /// empty.
-    pub fn unread(&self, seen: &Seen, read: &EndTally) -> Option<String> {
+    pub fn unread_archive_note(&self, seen: &Seen, read: &EndTally) -> Option<String> {
         let archive = seen.archive().filter(|_| read.objects == 0)?;
         let skipped = archive.skipped_tenants().into_iter();
         let skipped = skipped.filter(|name| self.selection.has(&Tenant::named(name)));
         let is_told = match (archive.object_count(), skipped.count()) {
             (0, skipped) => skipped == 0,
-            _ => self.is_told_to_be_empty(archive),
+            _ => self.lists_selection_as_empty(archive),
         };
         let (objects, title) = (counted(archive.object_count(), "object"), &seen.title);
         (!is_told).then(|| format!("the {objects} in {title}"))
     }
 
-    fn is_told_to_be_empty(&self, archive: &Archive) -> bool {
+    fn lists_selection_as_empty(&self, archive: &Archive) -> bool {
         let (Some(selected), Some(trailer)) = (&self.selection.tenants, archive.trailer()) else {
             return false;
         };
@@ -196,7 +199,7 @@ impl Scope {
         self.narrowed.push(what);
     }
 
-    fn inactive_of(&self, seen: &Seen) -> Vec<String> {
+    fn selected_inactive_tenants(&self, seen: &Seen) -> Vec<String> {
         let inactive = seen.inactive().iter();
         let is_wanted = |name: &&String| self.objects && self.has(&Tenant::named(name));
         inactive.filter(is_wanted).cloned().collect()
@@ -259,11 +262,17 @@ mod tests {
             Some(&[Tenant::named("a")]),
         ] {
             let scope = scope_of(tenants);
-            assert!(scope.unread(&seen, &none).is_some(), "{tenants:?}");
-            assert!(scope.unread(&seen, &some).is_none(), "{tenants:?}");
+            assert!(
+                scope.unread_archive_note(&seen, &none).is_some(),
+                "{tenants:?}"
+            );
+            assert!(
+                scope.unread_archive_note(&seen, &some).is_none(),
+                "{tenants:?}"
+            );
         }
         let path = make(folder.path(), Format::Jsonl, Codec::None, 0, 9);
         let empty = Seen::of_archive(Archive::open(&path).unwrap());
-        assert!(scope_of(None).unread(&empty, &none).is_none());
+        assert!(scope_of(None).unread_archive_note(&empty, &none).is_none());
     }
 }

@@ -18,7 +18,7 @@ use crate::commands::live::identity::{
 use crate::commands::live::tenants::{TENANTS_PER_WINDOW, undo};
 use crate::commands::live::{lookup, obligations};
 use crate::commands::receiver::schema::merge_compatibility::refuse_schema_differences_unless_forced;
-use crate::commands::receiver::target::created_collection::has_only_active_tenants;
+use crate::commands::receiver::target_setup::created_collection::has_only_active_tenants;
 use crate::commands::receiver::{MissingProperties, Target};
 use crate::commands::session;
 use crate::commands::session::notes::{JOURNAL_LOST, MAY_HAVE_STORED_OBJECTS, RESUME_COUNT};
@@ -140,7 +140,7 @@ impl Target<'_> {
     /// Takes an existing collection as the target and returns its completed schema. It must be the collection to merge
     /// into, or one that this job created before a crash or a lost reply; any other is refused.
     async fn accept_or_refuse_existing_collection(&self, found: Definition) -> Result<Definition> {
-        let is_claimed = self.is_created_by_job_and_not_handed_over()?;
+        let is_claimed = self.is_owned_by_job()?;
         let is_ours =
             (is_claimed || !self.rules.merge) && self.was_created_by_this_job(&found).await?;
         if self.rules.merge && !is_ours {
@@ -159,10 +159,7 @@ impl Target<'_> {
         }
         match self.count_objects_in_active_tenants(&found).await? {
             0 => self.complete_schema_or_recreate_unquantized().await,
-            _ => {
-                self.add_remaining_schema_parts_and_check(&self.definition)
-                    .await
-            }
+            _ => self.complete_created_schema(&self.definition).await,
         }
     }
 
@@ -229,7 +226,7 @@ impl Target<'_> {
         {
             IsSameCollection::Yes(_) => Ok(true),
             IsSameCollection::No(_) => Ok(false),
-            IsSameCollection::Unknown(_) => Ok(self.is_created_by_job_and_not_handed_over()?
+            IsSameCollection::Unknown(_) => Ok(self.is_owned_by_job()?
                 && has_only_active_tenants(&self.client, &self.name, found).await?
                 // A job that has lost its journal has compared the objects with its source before it continued.
                 && (!self.rules.merge && JOURNAL_LOST.is_in(&self.folder.state()?)
@@ -262,7 +259,7 @@ impl Target<'_> {
         &self,
         definition: &serde_json::Value,
     ) -> Result<()> {
-        let is_first_attempt = !self.is_created_by_job_and_not_handed_over()?;
+        let is_first_attempt = !self.is_owned_by_job()?;
         self.folder
             .save_obligation(&self.record_of_creation(Vec::new()))?;
         match self.client.create(definition).await {
@@ -282,7 +279,7 @@ impl Target<'_> {
     /// committed batch. An empty collection with tenants cannot be identified, so it is deleted only by the process
     /// that created it, and only after an error of the kind `Incompatible`.
     async fn delete_own_empty_collection(&self, refused: &Error) -> Result<()> {
-        let is_claimed = self.is_created_by_job_and_not_handed_over()?;
+        let is_claimed = self.is_owned_by_job()?;
         if !is_claimed || self.folder.state()?.tally.batches > 0 {
             return Ok(());
         }
@@ -369,14 +366,11 @@ impl Target<'_> {
         self.folder.exchange_obligations(&owed, None)
     }
 
-    /// Completes the schema of the job's own empty collection with `add_remaining_schema_parts_and_check`. If the
+    /// Completes the schema of the job's own empty collection with `complete_created_schema`. If the
     /// server has added a default vector quantization that the source does not have, the collection is deleted and
     /// created again without it. With `--force-schema` the quantization is kept.
     async fn complete_schema_or_recreate_unquantized(&self) -> Result<Definition> {
-        let made = match self
-            .add_remaining_schema_parts_and_check(&self.definition)
-            .await
-        {
+        let made = match self.complete_created_schema(&self.definition).await {
             Err(error) if error.kind() == Kind::Incompatible => error,
             outcome => return outcome,
         };
@@ -399,9 +393,7 @@ impl Target<'_> {
                 false => error,
             },
         )?;
-        let made = self
-            .add_remaining_schema_parts_and_check(&declining)
-            .await?;
+        let made = self.complete_created_schema(&declining).await?;
         self.session.warn(&format!(
             "{} quantizes vectors by default; `{}` is created without quantization, like {}",
             self.client.address(),
@@ -413,7 +405,7 @@ impl Target<'_> {
 
     /// Adds the reference properties and named vectors that a new collection could not be created with, checks that its
     /// schema is now the wanted one, and returns that schema. Safe to repeat.
-    async fn add_remaining_schema_parts_and_check(&self, asked: &Definition) -> Result<Definition> {
+    async fn complete_created_schema(&self, asked: &Definition) -> Result<Definition> {
         if !asked.references()?.is_empty()
             && let Collection::Found(found) = self.client.collection(&self.name).await?
         {

@@ -80,7 +80,7 @@ impl CreatedCollection {
     }
 
     /// Asks the server whether the collection with this name still exists and is the one that the job created.
-    pub async fn check_whether_still_the_jobs_own(
+    pub async fn check_ownership(
         &self,
         session: &Session,
         client: &Arc<Client>,
@@ -91,9 +91,7 @@ impl CreatedCollection {
         else {
             return Ok(Ownership::Missing);
         };
-        match check_collection_is_still_job_target(session, client, &self.name, &self.marks, folder)
-            .await?
-        {
+        match identify_job_target(session, client, &self.name, &self.marks, folder).await? {
             IsSameCollection::Yes(_) => return Ok(Ownership::Ours(found)),
             IsSameCollection::No(why) => return Ok(Ownership::NotIdentified(why)),
             // The job wrote objects that could be checked; if they are missing, this is probably another collection.
@@ -111,10 +109,8 @@ impl CreatedCollection {
             true if session.is_moved => Ok(Ownership::Ours(found)),
             true => Ok(Ownership::EmptyAndUnproven),
             false
-                if Box::pin(
-                    self.holds_only_objects_of_unfinished_batches(session, client, folder, &found),
-                )
-                .await? =>
+                if Box::pin(self.has_only_unfinished_batches(session, client, folder, &found))
+                    .await? =>
             {
                 Ok(Ownership::OnlyFirstBatches(found))
             }
@@ -124,7 +120,7 @@ impl CreatedCollection {
 
     /// True if the collection holds only objects of the batches that the job was writing when it stopped. False also if
     /// inactive tenants or a damaged journal prevent the check.
-    async fn holds_only_objects_of_unfinished_batches(
+    async fn has_only_unfinished_batches(
         &self,
         session: &Session,
         client: &Arc<Client>,
@@ -165,7 +161,7 @@ impl CreatedCollection {
 
 /// Asks whether the collection `name` is still the job's target. If the job has recorded its final counts, it may
 /// itself have deactivated the tenants of all witnesses; the check may then activate tenants, except in a dry run.
-pub(in crate::commands::receiver) async fn check_collection_is_still_job_target(
+pub(in crate::commands::receiver) async fn identify_job_target(
     session: &Session,
     client: &Client,
     name: &CollectionName,
@@ -208,10 +204,7 @@ pub(super) async fn delete_created_collections(
     let mut found = Vec::new();
     let mut has_bare = false;
     for created in all {
-        match created
-            .check_whether_still_the_jobs_own(session, client, folder)
-            .await?
-        {
+        match created.check_ownership(session, client, folder).await? {
             Ownership::Missing => {}
             Ownership::Ours(_) => found.push(&created.name),
             Ownership::OnlyFirstBatches(_) if is_restart => found.push(&created.name),

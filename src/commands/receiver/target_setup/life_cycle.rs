@@ -20,15 +20,13 @@ use crate::commands::receiver::aliases::in_use::{
     EXPECTED_ALIASES, JobAction, refuse_if_used_through_alias, visible_aliases,
 };
 use crate::commands::receiver::indexes::state::IndexingState;
-use crate::commands::receiver::target::created_collection::{
+use crate::commands::receiver::target_setup::created_collection::{
     CreatedCollection, Ownership, delete_created_collections,
 };
-use crate::commands::receiver::target::interrupted_writes::complete_interrupted_writes;
-use crate::commands::receiver::target::tenants::version_supports_aliases;
+use crate::commands::receiver::target_setup::interrupted_writes::complete_interrupted_writes;
+use crate::commands::receiver::target_setup::tenants::version_supports_aliases;
 use crate::commands::receiver::{Target, TargetPlan};
-use crate::commands::session::cancel::{
-    delete_job_folder_and_tell_user, drop_obligations_and_delete_job,
-};
+use crate::commands::session::cancel::{delete_job_with_note, drop_obligations_and_delete_job};
 use crate::commands::session::notes::RECORDS_WRITES;
 use crate::commands::session::question::{Question, Risk};
 use crate::commands::session::server::Server;
@@ -58,7 +56,7 @@ pub(in crate::commands) async fn undo_earlier_nudges_and_activations(
 }
 
 /// Refuses to resume or restart an earlier job if applications have begun to use its targets through an alias.
-pub(in crate::commands) async fn refuse_earlier_job_if_targets_in_use(
+pub(in crate::commands) async fn refuse_targets_in_use(
     session: &Session,
     client: &Client,
     earlier: Option<&Earlier>,
@@ -80,15 +78,12 @@ pub(in crate::commands) async fn questions_before_restart(
 ) -> Result<Vec<Question>> {
     let (folder, state) = earlier.job();
     let version = lookup::connect_and_check_version(session, client).await?;
-    refuse_earlier_job_if_targets_in_use(session, client, Some(earlier)).await?;
+    refuse_targets_in_use(session, client, Some(earlier)).await?;
     let job = &state.job;
     let noun = state.spec.identity.noun();
     let mut questions = Vec::new();
     for created in CreatedCollection::all_of_job(folder, state)? {
-        let definition = match created
-            .check_whether_still_the_jobs_own(session, client, folder)
-            .await?
-        {
+        let definition = match created.check_ownership(session, client, folder).await? {
             Ownership::Missing | Ownership::EmptyAndUnproven => continue,
             Ownership::NotIdentified(why) => return Err(created.not_identified_error(state, &why)),
             Ownership::Ours(definition) | Ownership::OnlyFirstBatches(definition) => definition,
@@ -113,44 +108,47 @@ pub(in crate::commands) async fn questions_before_restart(
     Ok(questions)
 }
 
-/// Prepares the targets for a job: on a restart, deletes the collections that the earlier job has created; then refuses
-/// targets that cannot be written.
+/// Deletes the collections that the `earlier` job has created, if it is being restarted, and marks them as missing in
+/// `targets`.
 ///
-/// An empty collection that cannot be proven to be the earlier job's is kept and used. In that case no target is
-/// checked, and the earlier job's obligations are returned for the new job to take over.
-pub(in crate::commands) async fn delete_targets_on_restart_and_check_writable(
+/// An empty collection that cannot be proven to be the earlier job's is kept and used. In that case the earlier job's
+/// obligations are returned for the new job to take over, and the caller must skip [`check_writable`].
+pub(in crate::commands) async fn delete_restarted_targets(
     session: &Session,
     client: &Arc<Client>,
-    mut targets: Vec<&mut TargetPlan>,
+    targets: &mut [&mut TargetPlan],
     earlier: Option<&Earlier>,
-) -> Result<Vec<Obligation>> {
-    if let Some(earlier) = earlier.filter(|it| it.fate == Fate::Restarts) {
-        let (folder, state) = earlier.job();
-        let all = CreatedCollection::all_of_job(folder, state)?;
-        let owed = obligations::obligations_at_server(folder, client)?;
-        let has_bare =
-            delete_created_collections(session, client, &all, (folder, state), true).await?;
-        let created = Vec::from_iter(all.iter().map(|it| &it.name));
-        obligations::undo_cancelled_job_except_in_collections(
-            session,
-            (folder, state),
-            client,
-            &created,
-        )
-        .await?;
-        if has_bare {
-            return Ok(owed);
-        }
-        for target in targets.iter_mut().filter(|it| created.contains(&&it.name)) {
-            target.current_collection = Collection::Missing;
-        }
+) -> Result<Option<Vec<Obligation>>> {
+    let Some(earlier) = earlier.filter(|it| it.fate == Fate::Restarts) else {
+        return Ok(None);
+    };
+    let (folder, state) = earlier.job();
+    let all = CreatedCollection::all_of_job(folder, state)?;
+    let owed = obligations::obligations_at_server(folder, client)?;
+    let has_bare = delete_created_collections(session, client, &all, (folder, state), true).await?;
+    let created = Vec::from_iter(all.iter().map(|it| &it.name));
+    obligations::undo_cancelled_job_except(session, (folder, state), client, &created).await?;
+    if has_bare {
+        return Ok(Some(owed));
     }
+    for target in targets.iter_mut().filter(|it| created.contains(&&it.name)) {
+        target.current_collection = Collection::Missing;
+    }
+    Ok(None)
+}
+
+/// Fails unless each target is either a new collection or one that the job may merge into.
+pub(in crate::commands) async fn check_writable(
+    session: &Session,
+    targets: &[&mut TargetPlan],
+    earlier: Option<&Earlier>,
+) -> Result<()> {
     for target in targets {
         target
-            .check_target_is_new_or_mergeable(session, earlier.map(|it| &it.state.job))
+            .check_new_or_mergeable(session, earlier.map(|it| &it.state.job))
             .await?;
     }
-    Ok(Vec::new())
+    Ok(())
 }
 
 /// True if an unfinished job has written to its target collections, and none of them exists any more. Always false if
@@ -201,7 +199,7 @@ pub(in crate::commands) async fn state_initializer_for_new_job<'a>(
             let own = aliases.iter().filter(|it| it.1 == target.name.as_str());
             let own = Vec::from_iter(own.map(|it| it.0.as_str())).join(" ");
             EXPECTED_ALIASES.of_member(target.member).set(state, &own);
-            target.record_alias_switch_in_new_job_state(state);
+            target.record_planned_switch(state);
             if is_local && target.rules.merge {
                 RECORDS_WRITES.set(state);
             }
@@ -346,13 +344,7 @@ pub(in crate::commands) async fn cancel_restore_or_copy(
                 || missing.contains(&it.name) && !it.marks.has_shards_witnesses_or_schema()
         };
         let gone = Vec::from_iter(all.iter().filter(is_gone).map(|it| &it.name));
-        obligations::undo_cancelled_job_except_in_collections(
-            session,
-            (&folder, state),
-            client,
-            &gone,
-        )
-        .await?;
+        obligations::undo_cancelled_job_except(session, (&folder, state), client, &gone).await?;
         // Tenants are deactivated last, because only active tenants identify a collection.
         undo::restore_tenant_states(session, client, &folder, state).await?;
     }
@@ -360,7 +352,7 @@ pub(in crate::commands) async fn cancel_restore_or_copy(
         indexes::warn_of_unindexed_objects(session, &folder, &missing)?;
     }
     drop_obligations_and_delete_job(folder, state, |folder| {
-        delete_job_folder_and_tell_user(session, folder, state)
+        delete_job_with_note(session, folder, state)
     })
 }
 

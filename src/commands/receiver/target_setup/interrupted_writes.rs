@@ -60,7 +60,7 @@ async fn reindex_interrupted_batches(
         return Ok(());
     }
     let Opened { job, ids, .. } = folder.open_store()?;
-    let policy = session.retry_policy_for_first_server_contact();
+    let policy = session.first_contact_policy();
     for (member, name) in (0..).zip(state.spec.identity.targets()) {
         let lanes = Vec::from_iter(job.lanes.iter().filter(|it| it.member == member));
         let mut keys = read_writes_with_unknown_outcome(folder, name)?

@@ -158,7 +158,7 @@ fn describe_tenant_or_count_change(
 /// True if the targets are still as the finished job with this `state` has written them, so that a repeated command has
 /// nothing to do. A target to which the job has switched an alias counts as unchanged while the alias leads to it.
 /// False if none of the targets exists any more, so that a new job must run. Any other case is an error.
-pub(in crate::commands) async fn are_targets_as_finished_job_left_them(
+pub(in crate::commands) async fn are_finished_targets_unchanged(
     session: &Session,
     group: &[&TargetPlan],
     state: &State,

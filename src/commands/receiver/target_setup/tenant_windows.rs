@@ -67,7 +67,7 @@ impl Target<'_> {
 
     /// The inactive tenants that a reader of the whole target must activate, with the job folder in which the reader
     /// records that. Those that are still active are deactivated first.
-    pub async fn inactive_tenants_for_reader_to_activate(&self) -> Result<TenantsToActivate> {
+    pub async fn tenants_reader_must_activate(&self) -> Result<TenantsToActivate> {
         Ok(TenantsToActivate {
             tenants: self.deactivate_and_list_inactive_tenants().await?,
             folder: self.folder.clone(),

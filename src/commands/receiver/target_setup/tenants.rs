@@ -86,7 +86,7 @@ impl SkippedAliases {
 impl Target<'_> {
     /// Creates the target's tenants before the objects are written. If many of them are to end up inactive, those are
     /// created and activated only when they are needed.
-    pub async fn create_tenants_or_defer_inactive_ones(
+    pub async fn create_or_defer_tenants(
         &self,
         made: &PreparedCollection,
         mut tenants: Vec<TenantState>,
@@ -148,7 +148,7 @@ impl Target<'_> {
             return Ok(left);
         }
         for alias in aliases {
-            self.record_that_job_points_alias_at_target(alias)?;
+            self.record_expected_alias(alias)?;
             if !self.client.make_alias(alias, &self.name).await? {
                 refuse_collection_named_like_alias(
                     self.session,
@@ -216,9 +216,7 @@ impl Target<'_> {
 
     /// True if the target may have existing inactive tenants that the job must activate, as in a merge or a resumed
     /// job. Otherwise all tenants are the job's own, and nobody has had the time to deactivate one.
-    pub(in crate::commands::receiver) fn may_need_to_activate_existing_tenants(
-        &self,
-    ) -> Result<bool> {
+    pub(in crate::commands::receiver) fn may_borrow_tenants(&self) -> Result<bool> {
         Ok((self.rules.merge || self.is_resumed) && self.definition.has_tenants()?)
     }
 
