@@ -326,8 +326,13 @@ fn write_in_pieces<'a, S: Source, K: Sink>(
             match shared.sink.piece(whole)? {
                 Some(next) => piece = next,
                 None => {
-                    return write_and_submit(shared, lane, &mut batch, Gathered { end, ..gathered })
-                        .await;
+                    return write_and_submit(
+                        shared,
+                        lane,
+                        &mut batch,
+                        Gathered { end, ..gathered },
+                    )
+                    .await;
                 }
             }
         }

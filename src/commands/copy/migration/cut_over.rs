@@ -215,53 +215,53 @@ async fn copy_last_changes(
         prepare_alias_switch(&rounds, at_most).await?;
         drain::record_pending_drain_time(&first.target.folder, drain_time)?;
     }
-
-    /// Copies the sources' changes until few are left, and waits until searches find them. Fails if a pass over the changes
-    /// takes longer than writes may be blocked.
-    async fn catch_up_before_block(
-        job: &Job,
-        rounds: &mut Rounds<'_>,
-        at_most: Duration,
-    ) -> Result<()> {
-        rounds.run_until_few_changes().await?;
-        let caught_up = Instant::now();
-        rounds.make_searchable(job).await?;
-        if rounds.took > at_most || caught_up.elapsed() > at_most / 2 {
-            // The first round compares more than later ones, and applications write while the index is built.
-            rounds.run(false).await?;
-            rounds.make_searchable(job).await?;
-        }
-        if rounds.took > at_most {
-            return Err(too_slow_error(&format!(
-                "a pass over the changes takes {}",
-                format_millis(rounds.took)
-            )));
-        }
-        Ok(())
-    }
-
-    /// Fails if another program has pointed an alias elsewhere, and records the tenants that must be deactivated if the job
-    /// is cancelled after the switch.
-    async fn prepare_alias_switch(rounds: &Rounds<'_>, at_most: Duration) -> Result<()> {
-        for CatchUp { member, .. } in &rounds.members {
-            member
-                .target
-                .is_alias_switched(&member.policy_with_patience(at_most))
-                .await?;
-        }
-        for CatchUp { member, facts, .. } in &rounds.members {
-            member
-                .record_inactive_tenants(facts, &member.policy_with_patience(at_most))
-                .await?;
-        }
-        Ok(())
-    }
     switch_if_complete(&members, &mut results, at_most).await?;
     let blocked_ms = millis(began.elapsed());
     Ok(results
         .into_iter()
         .map(|done| CutOver { blocked_ms, ..done })
         .collect())
+}
+
+/// Copies the sources' changes until few are left, and waits until searches find them. Fails if a pass over the changes
+/// takes longer than writes may be blocked.
+async fn catch_up_before_block(
+    job: &Job,
+    rounds: &mut Rounds<'_>,
+    at_most: Duration,
+) -> Result<()> {
+    rounds.run_until_few_changes().await?;
+    let caught_up = Instant::now();
+    rounds.make_searchable(job).await?;
+    if rounds.took > at_most || caught_up.elapsed() > at_most / 2 {
+        // The first round compares more than later ones, and applications write while the index is built.
+        rounds.run(false).await?;
+        rounds.make_searchable(job).await?;
+    }
+    if rounds.took > at_most {
+        return Err(too_slow_error(&format!(
+            "a pass over the changes takes {}",
+            format_millis(rounds.took)
+        )));
+    }
+    Ok(())
+}
+
+/// Fails if another program has pointed an alias elsewhere, and records the tenants that must be deactivated if the job
+/// is cancelled after the switch.
+async fn prepare_alias_switch(rounds: &Rounds<'_>, at_most: Duration) -> Result<()> {
+    for CatchUp { member, .. } in &rounds.members {
+        member
+            .target
+            .is_alias_switched(&member.policy_with_patience(at_most))
+            .await?;
+    }
+    for CatchUp { member, facts, .. } in &rounds.members {
+        member
+            .record_inactive_tenants(facts, &member.policy_with_patience(at_most))
+            .await?;
+    }
+    Ok(())
 }
 
 /// Waits until searches in the target find what was copied during the block, and fails if they miss some of it.

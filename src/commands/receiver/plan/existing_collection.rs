@@ -292,7 +292,6 @@ impl TargetPlan {
         let policy = session.context().policy;
         let is_claimed =
             CreatedCollection::find_record_of_creation(&folder.obligations()?, name).is_some();
-
         let is_own = is_claimed || state.spec.identity.kind == JobKind::Copy;
         let same = if is_own && marks.left.is_some() {
             identify_job_target(session, client, name, &marks, folder).await?
