@@ -24,6 +24,7 @@
 //! relies on the cache. This module opens no archives: `commands::inventory` does that, and describes them in a
 //! `Holdings`.
 
+mod access_summary;
 mod awaited;
 mod cache;
 mod choice;
@@ -49,6 +50,7 @@ mod tenants;
 mod timeline;
 mod verification;
 
+pub(crate) use access_summary::AccessSummary;
 pub(crate) use awaited::AwaitedTenantsMark;
 pub use cache::{FILE, cached, remember};
 pub(crate) use choice::{
@@ -82,7 +84,7 @@ pub(crate) use restore_mark::{RestoreMark, TenantsFromArchive};
 pub(crate) use restore_point::RestorePointRole;
 pub use retention::{Candidate, Policy, Reason};
 pub(crate) use runs::{RunEnd, RunFiles, RunMember, RunRecord, runs_not_superseded};
-pub(crate) use saved_access::{AccessSummary, archives_of_vanished_access};
+pub(crate) use saved_access::archives_of_vanished_access;
 pub(crate) use sources::ArchivesBySource;
 pub(crate) use tenants::{TenantHash, TenantSearch, TenantsOfArchive};
 pub use verification::Verification;

@@ -12,8 +12,8 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::access_summary::AccessSummary;
 use super::entry::{Entry, is_far_in_future, split_collection_from_archive_name};
-use super::saved_access::AccessSummary;
 use crate::error::{Error, Kind, Result};
 use crate::model::Selector;
 use crate::storage::Storage;

@@ -2,7 +2,8 @@
 
 use super::context::StatusContext;
 use super::finding::Finding;
-use crate::catalog::{Choice, RunRecord};
+use super::recovery::run_with_access;
+use crate::catalog::RunRecord;
 use crate::commands::access::{self, losses, stored};
 use crate::commands::inventory::describe;
 use crate::commands::inventory::points::restore_of_archive;
@@ -10,18 +11,6 @@ use crate::commands::session::Session;
 use crate::model::AccessRules;
 use crate::printed::{Flag, PrintedCommand};
 use crate::weaviate::Client;
-
-/// The run whose roles and users a restore of the chosen archives would take.
-pub(super) fn run_with_access<'a>(choice: &Choice<'a>) -> Option<&'a RunRecord> {
-    let (holdings, newest) = (choice.holdings, choice.newest_chosen_archive()?);
-    let cluster = &holdings.entry_of_archive(newest).cluster;
-    let found = holdings.runs.iter().enumerate().rfind(|(rank, run)| {
-        run.cluster == *cluster
-            && run.has_attachments()
-            && !holdings.timeline.is_archive_older_than_run(newest, *rank)
-    });
-    found.map(|it| it.1)
-}
 
 impl StatusContext<'_> {
     /// One problem for each run of whose roles and users the server has none, unless that was accepted. A server without

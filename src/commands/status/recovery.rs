@@ -6,12 +6,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::access::run_with_access;
 use super::finding::{Finding, abridged_names};
 use super::server::ServerState;
 use super::{RemedyFlags, StatusRequest};
 use crate::archive::Archive;
-use crate::catalog::{Choice, CollectionChoice, TenantHash};
+use crate::catalog::{Choice, CollectionChoice, RunRecord, TenantHash};
 use crate::commands::access::losses::restoring_flags;
 use crate::commands::inventory::listing::in_parallel;
 use crate::commands::inventory::points::{HolderCheck, TenantSources};
@@ -254,4 +253,16 @@ pub(super) fn empty_server_problem(other: &RestoreAllForecast<'_>) -> Finding {
          collections"
     );
     Finding::problem("shrunk", message, remedy).with_collections(&names)
+}
+
+/// The run whose roles and users a restore of the chosen archives would take.
+pub(super) fn run_with_access<'a>(choice: &Choice<'a>) -> Option<&'a RunRecord> {
+    let (holdings, newest) = (choice.holdings, choice.newest_chosen_archive()?);
+    let cluster = &holdings.entry_of_archive(newest).cluster;
+    let found = holdings.runs.iter().enumerate().rfind(|(rank, run)| {
+        run.cluster == *cluster
+            && run.has_attachments()
+            && !holdings.timeline.is_archive_older_than_run(newest, *rank)
+    });
+    found.map(|it| it.1)
 }
