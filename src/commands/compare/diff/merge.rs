@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::late_writes::Lacking;
-use super::reading::{EntryKind, HashedPage, Reading, Stop};
+use super::reading::{EntryKind, HashedObject, HashedPage, Reading, Stop};
 use super::steps::StepRecorder;
 use crate::archive::Selection;
 use crate::commands::compare::diff::report::{Change, Counts, Difference, MAX_LISTED_PARTS};
@@ -126,21 +126,6 @@ impl Side {
         }
         Ok(contents)
     }
-}
-
-/// The hash and the times of an object at one end of a comparison.
-pub(super) struct HashedObject {
-    pub kind: EntryKind,
-    /// The hash of the object's contents; `None` if the object cannot be read.
-    pub hash: Option<[u8; 32]>,
-    times: Times,
-    /// True if the object before it has the same key.
-    is_repeated: bool,
-    /// True if that object also has the same content.
-    is_copy: bool,
-    /// True if the object after it on its page has the same key.
-    is_repeated_next: bool,
-    is_last_of_page: bool,
 }
 
 impl KeyStream for Side {

@@ -120,6 +120,21 @@ impl Entry {
     }
 }
 
+/// The hash and the times of an object at one end of a comparison.
+pub(super) struct HashedObject {
+    pub kind: EntryKind,
+    /// The hash of the object's contents; `None` if the object cannot be read.
+    pub hash: Option<[u8; 32]>,
+    pub times: Times,
+    /// True if the object before it has the same key.
+    pub is_repeated: bool,
+    /// True if that object also has the same content.
+    pub is_copy: bool,
+    /// True if the object after it on its page has the same key.
+    pub is_repeated_next: bool,
+    pub is_last_of_page: bool,
+}
+
 /// A page with the hashes of its objects.
 pub(super) struct HashedPage {
     pub entries: Vec<Entry>,

@@ -10,8 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::end::Seen;
 use super::late_writes::{Lacking, LackingPart};
-use super::merge::HashedObject;
-use super::reading::EntryKind;
+use super::reading::{EntryKind, HashedObject};
 use super::report::{Counts, Difference};
 use crate::commands::listing::key_merge::Pair;
 use crate::commands::live::progress::Listed;
