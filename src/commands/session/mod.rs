@@ -16,6 +16,7 @@ pub(super) mod progress_counter;
 pub(crate) mod question;
 pub(super) mod rejects;
 pub(super) mod report;
+mod report_members;
 pub(super) mod server;
 pub(super) mod shares;
 pub(super) mod subset;

@@ -12,12 +12,13 @@ use serde_json::{Value, json};
 use crate::archive::{Archive, Selection, Trailer};
 use crate::catalog::TenantHash;
 use crate::commands::session::rejects::{RejectGroup, read_grouped_by_reason};
+use crate::commands::session::report_members::ReportMembers;
 use crate::engine::Memory;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::job::{Phase, Summary, Verdict};
 use crate::journal::history::History;
 use crate::journal::{JobFolder, State};
-use crate::model::{Tenant, set_member};
+use crate::model::Tenant;
 
 /// The number of rejected objects that a job's report lists in full.
 const MAX_LISTED_REJECTS: usize = 10;
@@ -107,40 +108,31 @@ pub(in crate::commands) fn add_archive_details_to_report(
     folder: &JobFolder,
     account: &ArchiveDetails<'_>,
 ) -> Result<()> {
-    let Some(text) = folder.report()? else {
+    let Some(mut report) = ReportMembers::read(folder)? else {
         return Ok(());
     };
-    let mut report: Value = serde_json::from_str(&text)
-        .map_err(|cause| Error::new(Kind::Failed, "the report is damaged").with_cause(cause))?;
     let rejects = RejectSummary::read(folder)?;
     let integrity = account.trailer.map(|trailer| &trailer.integrity);
-    set_member(
-        &mut report,
-        &["tenants"],
-        tenant_counts_json(account, &rejects),
-    )?;
-    if let Some(left_out) = account
-        .trailer
-        .map(left_out_tenants)
-        .filter(|it| !it.is_empty())
-    {
-        set_member(&mut report, &["tenants_left_out"], left_out.len().into())?;
+    report.set("tenants", &tenant_lines(account, &rejects))?;
+    let left_out = account.trailer.map(left_out_tenants).unwrap_or_default();
+    if !left_out.is_empty() {
+        report.set("tenants_left_out", &left_out.len())?;
     }
     let by_reason: Vec<Value> = read_grouped_by_reason(folder, None)?
         .iter()
         .map(RejectGroup::to_report_json)
         .collect();
     let told = json!({"count": rejects.count, "first": rejects.first, "by_reason": by_reason});
-    set_member(&mut report, &["rejects"], told)?;
-    set_member(&mut report, &["not_restored"], not_restored_json(account))?;
+    report.set("rejects", &told)?;
+    report.set("not_restored", &not_restored_json(account))?;
     let archive = json!({
         "objects": account.objects,
         "unreadable": integrity.map(|integrity| integrity.rejected),
         "digest": integrity.and_then(|integrity| integrity.digest),
         "seal": account.seal,
     });
-    set_member(&mut report, &["archive"], archive)?;
-    folder.write_report(&format!("{report:#}\n"))
+    report.set("archive", &archive)?;
+    report.write(folder)
 }
 
 /// The tenants that the backup of an archive has not read.
@@ -152,26 +144,24 @@ fn left_out_tenants(trailer: &Trailer) -> BTreeSet<TenantHash> {
 /// The `tenants` member of a job's report: for each selected tenant of the archive, its status, its number of objects,
 /// their digest and the number of rejected objects. Of the tenants that the archive has left out, only the first few are
 /// listed. Null if the archive lists no tenants.
-fn tenant_counts_json(account: &ArchiveDetails<'_>, rejects: &RejectSummary) -> Value {
-    let Some(trailer) = account.trailer else {
-        return Value::Null;
-    };
+fn tenant_lines<'a>(
+    account: &ArchiveDetails<'a>,
+    rejects: &RejectSummary,
+) -> Option<Vec<TenantLine<'a>>> {
+    let trailer = account.trailer.filter(|it| !it.tenants.is_empty())?;
     let held: BTreeMap<&str, _> = trailer
         .integrity
         .tenants
         .iter()
         .map(|entry| (entry.tenant.as_str(), entry))
         .collect();
-    if trailer.tenants.is_empty() {
-        return Value::Null;
-    }
     let is_chosen = |name: &str| match &account.selection.tenants {
         None => true,
         Some(chosen) => chosen.contains(&Tenant::named(name)),
     };
     let (left_out, mut listed) = (left_out_tenants(trailer), 0);
     let is_left_out = |name: &str| left_out.contains(&TenantHash::from_name(name));
-    trailer
+    let lines = trailer
         .tenants
         .iter()
         .filter(|tenant| is_chosen(&tenant.name))
@@ -181,16 +171,27 @@ fn tenant_counts_json(account: &ArchiveDetails<'_>, rejects: &RejectSummary) -> 
         })
         .map(|tenant| {
             let held = held.get(tenant.name.as_str());
-            json!({
-                "tenant": tenant.name,
-                "status": tenant.status,
-                "left_out": is_left_out(&tenant.name),
-                "objects": held.map_or(0, |held| held.count),
-                "digest": held.map(|held| held.digest),
-                "rejected": rejects.by_tenant.get(&tenant.name).unwrap_or(&0),
-            })
-        })
-        .collect()
+            TenantLine {
+                digest: held.map(|held| json!(held.digest)),
+                left_out: is_left_out(&tenant.name),
+                objects: held.map_or(0, |held| held.count),
+                rejected: rejects.by_tenant.get(&tenant.name).copied().unwrap_or(0),
+                status: &tenant.status,
+                tenant: &tenant.name,
+            }
+        });
+    Some(lines.collect())
+}
+
+/// What the report of a job says about one tenant of its archive.
+#[derive(serde::Serialize)]
+struct TenantLine<'a> {
+    digest: Option<Value>,
+    left_out: bool,
+    objects: u64,
+    rejected: u64,
+    status: &'a str,
+    tenant: &'a str,
 }
 
 /// The sentence in a report which says that no restore brings back the creation and update times of objects.
@@ -292,12 +293,9 @@ pub(in crate::commands) fn add_to_report(
     name: &str,
     value: Value,
 ) -> Result<()> {
-    let Some(text) = folder.report()? else {
+    let Some(mut report) = ReportMembers::read(folder)? else {
         return Ok(());
     };
-    let mut report: Value = serde_json::from_str(&text).map_err(|cause| {
-        Error::new(Kind::Failed, "cannot read the report of the job").with_cause(cause)
-    })?;
-    set_member(&mut report, &[name], value)?;
-    folder.write_report(&format!("{report:#}\n"))
+    report.set(name, &value)?;
+    report.write(folder)
 }
