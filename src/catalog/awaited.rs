@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::tenants::TenantHash;
+use super::tenant_hash::TenantHash;
 use crate::error::{Error, Kind, Result};
 use crate::storage::Storage;
 use crate::storage::small_file::{read_bytes, to_bytes};

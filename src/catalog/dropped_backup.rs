@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::catalog::tenants::TenantHash;
+use crate::catalog::tenant_hash::TenantHash;
 use crate::error::Result;
 use crate::storage::Storage;
 

@@ -6,14 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use super::holdings::{CatalogArchive, Condition};
-use super::point::PointSize;
+use super::catalog_archive::{CatalogArchive, Condition};
+use super::point::{PointSize, is_half_or_more_lost};
 use super::sources::ArchivesBySource;
-
-/// True if a drop from `before` objects to `after` objects is a loss: half of the objects are gone, or more.
-pub(crate) fn is_half_or_more_lost(before: u64, after: u64) -> bool {
-    before > 0 && after <= before / 2
-}
 
 /// The facts about one archive that the search for losses of objects needs.
 #[derive(Clone, Copy)]

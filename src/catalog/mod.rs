@@ -27,6 +27,7 @@
 mod access_summary;
 mod awaited;
 mod cache;
+mod catalog_archive;
 mod choice;
 mod deletion_mark;
 mod drill;
@@ -46,6 +47,7 @@ mod retention;
 mod runs;
 mod saved_access;
 mod sources;
+mod tenant_hash;
 mod tenants;
 mod timeline;
 mod verification;
@@ -67,9 +69,10 @@ pub(crate) use entry::{
 };
 pub use entry::{Entry, Group};
 pub(crate) use holdings::{AliasesAndReferences, CatalogArchive, Condition, Holdings};
-pub(crate) use losses::{OpenLoss, is_half_or_more_lost};
+pub(crate) use losses::OpenLoss;
 pub use naming::select;
 pub(crate) use naming::{find_archive_named_by_user, find_latest_archive};
+pub(crate) use point::is_half_or_more_lost;
 pub(crate) use point::{
     ArchiveRef, BackupContext, Halving, LastCopy, Outdated, PointRecord, PointSize, PointSummary,
     ReadTenant, RecordedTenant, SchemaShape,
@@ -86,5 +89,6 @@ pub use retention::{Candidate, Policy, Reason};
 pub(crate) use runs::{RunEnd, RunFiles, RunMember, RunRecord, runs_not_superseded};
 pub(crate) use saved_access::archives_of_vanished_access;
 pub(crate) use sources::ArchivesBySource;
-pub(crate) use tenants::{TenantHash, TenantSearch, TenantsOfArchive};
+pub(crate) use tenant_hash::TenantHash;
+pub(crate) use tenants::{TenantSearch, TenantsOfArchive};
 pub use verification::Verification;

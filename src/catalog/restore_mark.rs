@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::holdings::{CatalogArchive, Condition, Holdings};
 use super::point::ArchiveRef;
-use super::tenants::TenantHash;
+use super::tenant_hash::TenantHash;
 use crate::error::Result;
 use crate::storage::Storage;
 use crate::storage::small_file::{read_bytes, to_bytes};

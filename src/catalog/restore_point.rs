@@ -12,10 +12,11 @@ use super::holdings::histories::{
     History, histories_with_left_out_tenants, is_candidate_for_tenant_holder,
 };
 use super::holdings::{CatalogArchive, Condition, Holdings};
-use super::losses::is_half_or_more_lost;
+use super::point::is_half_or_more_lost;
 use super::point::{ArchiveRef, LastCopy};
 use super::sources::ArchivesBySource;
-use super::tenants::{TenantHash, TenantLists, TenantSearch};
+use super::tenant_hash::TenantHash;
+use super::tenants::{TenantLists, TenantSearch};
 use crate::error::Result;
 
 /// Says whether an archive counts as a holder in one of the searches of retention.

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use super::{Absence, Choice, CollectionChoice};
-use crate::catalog::losses::is_half_or_more_lost;
+use crate::catalog::point::is_half_or_more_lost;
 use crate::model::Selector;
 
 impl Choice<'_> {

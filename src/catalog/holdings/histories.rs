@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{CatalogArchive, Condition};
 use crate::catalog::point::PointSize;
-use crate::catalog::tenants::TenantHash;
+use crate::catalog::tenant_hash::TenantHash;
 use crate::catalog::timeline::Timeline;
 
 /// A map from the hash of a tenant's name to the number of objects in that tenant.

@@ -13,7 +13,7 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::catalog::entry::{Entry, split_collection_from_archive_name};
-use crate::catalog::tenants::TenantHash;
+use crate::catalog::tenant_hash::TenantHash;
 use crate::storage::small_file::rfc3339;
 
 /// The version of the stored form of a record and of a summary.

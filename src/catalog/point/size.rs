@@ -8,9 +8,13 @@ use std::fmt;
 
 use super::summary::PointSummary;
 use crate::catalog::entry::Entry;
-use crate::catalog::losses::is_half_or_more_lost;
-use crate::catalog::tenants::TenantHash;
+use crate::catalog::tenant_hash::TenantHash;
 use crate::count::counted;
+
+/// True if a drop from `before` objects to `after` objects is a loss: half of the objects are gone, or more.
+pub(crate) fn is_half_or_more_lost(before: u64, after: u64) -> bool {
+    before > 0 && after <= before / 2
+}
 
 /// What is known about the size of a restore point, or of a collection on a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -10,10 +10,11 @@ use std::sync::Arc;
 use super::record::{
     ArchiveRef, CountingMark, LastCopy, Outdated, PointRecord, ReadTenant, RecordedTenant,
 };
+use super::size::is_half_or_more_lost;
 use crate::catalog::holdings::{CatalogArchive, Condition, Holdings};
-use crate::catalog::losses::is_half_or_more_lost;
 use crate::catalog::restore_mark::RestoreMark;
-use crate::catalog::tenants::{TenantHash, TenantLists, TenantSearch, TenantsOfArchive};
+use crate::catalog::tenant_hash::TenantHash;
+use crate::catalog::tenants::{TenantLists, TenantSearch, TenantsOfArchive};
 use crate::error::Result;
 
 impl Holdings {

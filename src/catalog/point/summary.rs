@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::record::{ArchiveRef, CountingMark, LastCopy, PointRecord, VERSION};
 use super::schema_shape::SchemaShape;
 use crate::catalog::entry::Entry;
-use crate::catalog::tenants::TenantHash;
+use crate::catalog::tenant_hash::TenantHash;
 
 /// What a summary says about the backup that made it, beyond what follows from the record.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

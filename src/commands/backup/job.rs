@@ -11,6 +11,7 @@ use crate::commands::backup::sidecar_files::write_sidecar_file;
 use crate::commands::backup::stream::Stream;
 use crate::commands::backup::{BackupOptions, DECRYPTED, archive_name};
 use crate::commands::compare::verify::stage;
+use crate::commands::inventory::description::save_summary_file;
 use crate::commands::inventory::new_archives::NewArchives;
 use crate::commands::inventory::record;
 use crate::commands::live::handle::Fields;
@@ -167,7 +168,7 @@ impl FinishedBackup<'_> {
                 Verdict::Different if is_verified => record::mark_different(&archive)?,
                 _ => {}
             }
-            record::summarise(&archive)?;
+            save_summary_file(&archive)?;
             if let Some(new) = self.new_archives {
                 new.add(&archive);
             }

@@ -17,6 +17,7 @@ mod lease;
 mod next_backup;
 mod plan;
 mod point;
+mod point_start;
 mod replicas;
 pub(super) mod safety_backup;
 mod second_attempt;
@@ -71,7 +72,8 @@ pub(super) use job_settings::{add_recorded_options, identity, is_piped};
 use lease::{Lease, LeaseRequest};
 pub(super) use next_backup::{Follow, is_recent};
 use plan::{describe_size, plan};
-use point::{EarlierArchives, PointStart};
+use point::EarlierArchives;
+use point_start::PointStart;
 use second_attempt::READ_AGAIN;
 use tenants::Roster;
 

@@ -9,11 +9,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
-use serde::{Deserialize, Serialize};
 
 use super::base_and_keys::Lineage;
 use super::facts::ArchivedTenants;
 use super::job::Backup;
+use super::point_start::PointStart;
 use super::source_fingerprint::traits_of_tenants;
 use super::tenants::Roster;
 use crate::archive::{Options, short_name};
@@ -34,17 +34,6 @@ use crate::storage::Storage;
 
 /// How far a holder may be dated in the future before its age counts as unknown.
 const CLOCK_TOLERANCE: SignedDuration = SignedDuration::from_mins(1);
-
-/// What a job has found out at its start about the restore point that it is going to record.
-#[derive(Clone, Default, Serialize, Deserialize)]
-pub(super) struct PointStart {
-    /// The ids of the marks that existed before the tenants were listed.
-    pub seen_marks: Vec<String>,
-    /// Where each tenant was last saved; `None` if the job is to read every tenant, and so has not looked.
-    earlier: Option<PointRecord>,
-    /// With `--activate-every`: the inactive tenants that the job reads.
-    pub due: Option<BTreeSet<String>>,
-}
 
 impl BackupOptions {
     /// True if the archive of a collection with this schema records its restore point.

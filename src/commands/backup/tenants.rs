@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::archive::{self, SKIPPED};
 use crate::commands::backup::facts::ArchivedTenants;
 use crate::commands::backup::job::Backup;
-use crate::commands::backup::point::PointStart;
+use crate::commands::backup::point_start::PointStart;
 use crate::commands::live::identity::witnesses_across_tenants;
 use crate::commands::live::source::{Inactive, InspectedSource};
 use crate::commands::live::tenants::activation::TENANT_CUT_SHORT;

@@ -122,7 +122,7 @@ fn largest_part(archive: &Archive) -> Option<String> {
 
 /// Writes the summary file of an archive that is large and has a summary. The archive must have been opened without
 /// its key, because the file is not encrypted.
-pub(super) fn save_summary_file(archive: &Archive) -> Result<()> {
+pub(in crate::commands) fn save_summary_file(archive: &Archive) -> Result<()> {
     if point_summary(archive).is_none_or(|it| it.tenants <= MANY_TENANTS) {
         return Ok(());
     }

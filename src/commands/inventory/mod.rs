@@ -8,7 +8,7 @@ mod archives_of_run;
 mod choice;
 mod chooser;
 mod cold_storage;
-mod description;
+pub(in crate::commands) mod description;
 mod details;
 mod freshness;
 pub(super) mod listing;

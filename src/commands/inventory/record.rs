@@ -9,7 +9,6 @@ use jiff::Timestamp;
 use crate::archive::Archive;
 use crate::catalog::{self, Entry, Verification};
 use crate::commands::inventory::archived::entry;
-use crate::commands::inventory::description::save_summary_file;
 use crate::error::{Kind, Result};
 use crate::storage::{self, Storage, hurried};
 
@@ -117,11 +116,6 @@ pub(in crate::commands) fn damaged_base(archive: &Archive) -> Option<Archive> {
 
 fn mark_damaged_base(archive: &Archive) -> Result<()> {
     damaged_base(archive).map_or(Ok(()), |base| save_verification(&base, false))
-}
-
-/// Writes the summary file of a large archive, which must have been opened without its key.
-pub(in crate::commands) fn summarise(archive: &Archive) -> Result<()> {
-    save_summary_file(archive)
 }
 
 /// Adds a new archive to the catalogue file at its destination, unless it has features, which an entry cannot express.

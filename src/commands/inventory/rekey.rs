@@ -43,7 +43,9 @@ pub(crate) fn rekey(
         if !session.is_dry_run {
             let storage = record::storage_with_mode(&archive)?;
             envelope.add(&*storage, &name, &key.wrapped_for(recipients)?)?;
-            record::summarise(&Archive::find_ours(&storage, file)?.ok_or_else(gone)?)?;
+            super::description::save_summary_file(
+                &Archive::find_ours(&storage, file)?.ok_or_else(gone)?,
+            )?;
         }
         Ok(true)
     };

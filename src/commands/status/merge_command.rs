@@ -4,7 +4,7 @@
 //! have all lost something, return with one command.
 
 use super::context::StatusContext;
-use crate::catalog::{Absence, Entry};
+use crate::catalog::{Absence, Entry, is_half_or_more_lost};
 use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::weaviate::definitions_match;
 
@@ -123,7 +123,13 @@ impl StatusContext<'_> {
             holdings.archives[*at].is_usable_for_restore()
                 && holdings.timeline.run_that_made_archive(*at) == Some(run)
         })?;
-        (!self.tenants_server_lacks(same_run).is_empty()).then_some(same_run)
+        // Encrypted archives can hide a loss, which then shows only in how much each backup has read.
+        let read = |at: usize| holdings.entry_of_archive(at).object_count;
+        let may_be_halved = chosen.newest.is_some_and(|newest| {
+            holdings.point_size(newest).exact().is_none()
+                && is_half_or_more_lost(read(same_run), read(newest))
+        });
+        (may_be_halved || !self.tenants_server_lacks(same_run).is_empty()).then_some(same_run)
     }
 
     /// True if the collection on the server has the same schema as the archive `entry`, or if the server could not be
