@@ -21,6 +21,7 @@ mod references;
 mod replicas;
 #[cfg(test)]
 mod retries;
+mod tenant_memory;
 mod wire;
 mod write;
 

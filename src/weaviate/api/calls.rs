@@ -15,6 +15,7 @@ use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
 use crate::weaviate::http::reply::Reply;
 use crate::weaviate::replicas::options::Level;
+pub use crate::weaviate::tenant_memory::{TenantState, TenantStatus};
 
 /// The server's information about itself.
 #[derive(Clone, Debug, Deserialize)]
@@ -68,41 +69,6 @@ const NO_SUCH_PLACE: [&str; 3] = [
     "has multi-tenancy enabled, but request was without tenant",
     "has multi-tenancy disabled, but request was with tenant",
 ];
-
-/// The activity status of a tenant.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, Deserialize)]
-#[serde(rename_all = "UPPERCASE")]
-pub enum TenantStatus {
-    /// It can be read and written.
-    #[serde(alias = "ACTIVE")]
-    Hot,
-    /// It is on disk only; reads, writes and counts are refused.
-    #[serde(alias = "INACTIVE")]
-    Cold,
-    /// Offloaded to cloud storage.
-    #[serde(alias = "OFFLOADED")]
-    Frozen,
-    /// It is being moved to cloud storage.
-    #[serde(alias = "OFFLOADING")]
-    Freezing,
-    /// It is being loaded from cloud storage.
-    #[serde(alias = "ONLOADING")]
-    Unfreezing,
-}
-
-/// A tenant with its status.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, Deserialize)]
-pub struct TenantState {
-    /// Its name.
-    pub name: String,
-    /// What it is doing. Servers before 1.21 do not report it: there, every tenant is active.
-    #[serde(rename = "activityStatus", default = "hot")]
-    pub status: TenantStatus,
-}
-
-fn hot() -> TenantStatus {
-    TenantStatus::Hot
-}
 
 impl Client {
     /// Version and limits. This is the first call of a run, so it also distinguishes an unreachable server from a

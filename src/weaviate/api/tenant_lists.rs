@@ -5,12 +5,11 @@
 //! *focus* the client on them: the client then reads a long list once, and afterwards asks only for those tenants and
 //! the active ones.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crate::error::Result;
 use crate::model::{CollectionName, Tenant};
-use crate::sync::Mutex;
-use crate::weaviate::api::calls::{TenantState, TenantStatus};
+use crate::weaviate::api::calls::TenantState;
 use crate::weaviate::http::client::Client;
 
 /// A list of at most this many tenants costs the server less than a page of objects.
@@ -18,88 +17,12 @@ const SHORT_LIST: usize = 500;
 /// Over REST, the request for one tenant costs about as much as this many entries of the list.
 const ENTRIES_PER_REQUEST: usize = 50;
 
-/// What a client remembers about the lists of tenants, by the names of their collections.
-#[derive(Default)]
-pub(in crate::weaviate) struct TenantLists(Mutex<BTreeMap<CollectionName, RememberedList>>);
-
-/// What a client remembers about the tenants of one collection.
-#[derive(Default)]
-struct RememberedList {
-    /// The number of tenants in the last list that the server has sent.
-    length: usize,
-    focus: Option<Focus>,
-}
-
-/// The tenants of a collection that a job works on, and the last known states of all its tenants.
-#[derive(Default)]
-struct Focus {
-    tenants: BTreeSet<String>,
-    /// Sorted by name; empty until the server has sent the list.
-    states: Vec<TenantState>,
-}
-
-impl TenantLists {
-    /// Adds tenants that the client creates, deletes or changes to the focus, if the collection has one.
-    pub fn widen_focus<'t>(
-        &self,
-        name: &CollectionName,
-        tenants: impl Iterator<Item = &'t String>,
-    ) {
-        if let Some(focus) = self.0.lock().get_mut(name).and_then(|it| it.focus.as_mut()) {
-            focus.tenants.extend(tenants.cloned());
-        }
-    }
-
-    /// The tenants in the focus of a collection and those last seen active; `None` if it has no focus.
-    fn watched(&self, name: &CollectionName) -> Option<BTreeSet<String>> {
-        let lists = self.0.lock();
-        let focus = lists.get(name)?.focus.as_ref()?;
-        let active = (focus.states.iter()).filter(|it| it.status == TenantStatus::Hot);
-        let watched = active.map(|it| &it.name).chain(&focus.tenants);
-        (!focus.states.is_empty()).then(|| watched.cloned().collect())
-    }
-
-    /// Replaces the remembered states of the tenants that were `asked` for by the server's `answer`. Returns the
-    /// states of all tenants.
-    fn update(
-        &self,
-        name: &CollectionName,
-        asked: &BTreeSet<String>,
-        answer: Vec<TenantState>,
-    ) -> Vec<TenantState> {
-        let mut lists = self.0.lock();
-        let list = lists.entry(name.clone()).or_default();
-        let states = &mut list.focus.get_or_insert_default().states;
-        states.retain(|it| !asked.contains(&it.name));
-        states.extend(answer);
-        states.sort_by(|one, two| one.name.cmp(&two.name));
-        states.clone()
-    }
-
-    fn remember(&self, name: &CollectionName, states: &[TenantState]) {
-        let mut lists = self.0.lock();
-        let list = lists.entry(name.clone()).or_default();
-        list.length = states.len();
-        if let Some(focus) = &mut list.focus {
-            focus.states = states.to_vec();
-        }
-    }
-
-    fn length(&self, name: &CollectionName) -> usize {
-        self.0.lock().get(name).map_or(0, |it| it.length)
-    }
-}
-
 impl Client {
     /// Declares that the job works only on these tenants of a collection. If the collection has many others,
     /// [`Client::tenants`] then shows its inactive ones as they were when it was first listed.
     pub(crate) fn focus_on_tenants(&self, name: &CollectionName, tenants: &BTreeSet<Tenant>) {
-        let mut lists = self.tenant_lists.0.lock();
-        let list = lists.entry(name.clone()).or_default();
-        list.focus
-            .get_or_insert_default()
-            .tenants
-            .extend(tenants.iter().map(Tenant::to_string));
+        let names = tenants.iter().map(Tenant::to_string);
+        self.tenant_lists.set_focus(name, names);
     }
 
     /// The tenants of a collection that the key may see, sorted by name.

@@ -17,7 +17,6 @@ use reqwest::{Method, StatusCode, header};
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::retry::Policy;
 use crate::sync::{Mutex, erased};
-use crate::weaviate::api::tenant_lists::TenantLists;
 use crate::weaviate::capabilities::Release;
 use crate::weaviate::grpc::{Grpc, Method as GrpcMethod};
 use crate::weaviate::http::connection::{Connection, Patience, Transport};
@@ -28,6 +27,7 @@ use crate::weaviate::http::reply::{Reply, SMALL_REPLY, parse_http_date, parse_re
 use crate::weaviate::http::transfer::Transfer;
 use crate::weaviate::replicas::options::Replicas;
 use crate::weaviate::replicas::state::ReplicatedCollections;
+use crate::weaviate::tenant_memory::TenantLists;
 
 mod absence;
 mod far;

@@ -1,0 +1,122 @@
+//! The states of tenants, and what a client remembers about the lists of them. The calls are in `api::tenant_lists`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Deserialize;
+
+use crate::model::CollectionName;
+use crate::sync::Mutex;
+
+/// The activity status of a tenant.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, Deserialize)]
+#[serde(rename_all = "UPPERCASE")]
+pub enum TenantStatus {
+    /// It can be read and written.
+    #[serde(alias = "ACTIVE")]
+    Hot,
+    /// It is on disk only; reads, writes and counts are refused.
+    #[serde(alias = "INACTIVE")]
+    Cold,
+    /// Offloaded to cloud storage.
+    #[serde(alias = "OFFLOADED")]
+    Frozen,
+    /// It is being moved to cloud storage.
+    #[serde(alias = "OFFLOADING")]
+    Freezing,
+    /// It is being loaded from cloud storage.
+    #[serde(alias = "ONLOADING")]
+    Unfreezing,
+}
+
+/// A tenant with its status.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, Deserialize)]
+pub struct TenantState {
+    /// Its name.
+    pub name: String,
+    /// What it is doing. Servers before 1.21 do not report it: there, every tenant is active.
+    #[serde(rename = "activityStatus", default = "hot")]
+    pub status: TenantStatus,
+}
+
+fn hot() -> TenantStatus {
+    TenantStatus::Hot
+}
+
+/// What a client remembers about the lists of tenants, by the names of their collections.
+#[derive(Default)]
+pub(in crate::weaviate) struct TenantLists(Mutex<BTreeMap<CollectionName, RememberedList>>);
+
+/// What a client remembers about the tenants of one collection.
+#[derive(Default)]
+struct RememberedList {
+    /// The number of tenants in the last list that the server has sent.
+    length: usize,
+    focus: Option<Focus>,
+}
+
+/// The tenants of a collection that a job works on, and the last known states of all its tenants.
+#[derive(Default)]
+struct Focus {
+    tenants: BTreeSet<String>,
+    /// Sorted by name; empty until the server has sent the list.
+    states: Vec<TenantState>,
+}
+
+impl TenantLists {
+    /// Gives a collection a focus, unless it has one, and adds these tenants to it.
+    pub fn set_focus(&self, name: &CollectionName, tenants: impl Iterator<Item = String>) {
+        let mut lists = self.0.lock();
+        let list = lists.entry(name.clone()).or_default();
+        list.focus.get_or_insert_default().tenants.extend(tenants);
+    }
+
+    /// Adds tenants that the client creates, deletes or changes to the focus, if the collection has one.
+    pub fn widen_focus<'t>(
+        &self,
+        name: &CollectionName,
+        tenants: impl Iterator<Item = &'t String>,
+    ) {
+        if let Some(focus) = self.0.lock().get_mut(name).and_then(|it| it.focus.as_mut()) {
+            focus.tenants.extend(tenants.cloned());
+        }
+    }
+
+    /// The tenants in the focus of a collection and those last seen active; `None` if it has no focus.
+    pub fn watched(&self, name: &CollectionName) -> Option<BTreeSet<String>> {
+        let lists = self.0.lock();
+        let focus = lists.get(name)?.focus.as_ref()?;
+        let active = (focus.states.iter()).filter(|it| it.status == TenantStatus::Hot);
+        let watched = active.map(|it| &it.name).chain(&focus.tenants);
+        (!focus.states.is_empty()).then(|| watched.cloned().collect())
+    }
+
+    /// Replaces the remembered states of the tenants that were `asked` for by the server's `answer`. Returns the
+    /// states of all tenants.
+    pub fn update(
+        &self,
+        name: &CollectionName,
+        asked: &BTreeSet<String>,
+        answer: Vec<TenantState>,
+    ) -> Vec<TenantState> {
+        let mut lists = self.0.lock();
+        let list = lists.entry(name.clone()).or_default();
+        let states = &mut list.focus.get_or_insert_default().states;
+        states.retain(|it| !asked.contains(&it.name));
+        states.extend(answer);
+        states.sort_by(|one, two| one.name.cmp(&two.name));
+        states.clone()
+    }
+
+    pub fn remember(&self, name: &CollectionName, states: &[TenantState]) {
+        let mut lists = self.0.lock();
+        let list = lists.entry(name.clone()).or_default();
+        list.length = states.len();
+        if let Some(focus) = &mut list.focus {
+            focus.states = states.to_vec();
+        }
+    }
+
+    pub fn length(&self, name: &CollectionName) -> usize {
+        self.0.lock().get(name).map_or(0, |it| it.length)
+    }
+}
