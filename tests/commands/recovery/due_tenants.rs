@@ -9,8 +9,8 @@ use support::program::{Moment, World};
 
 use super::points::{ALL, night, objects_in, write};
 use super::shop::{
-    archives, assert_says, contents, fix, follow, new_machine, newest, problems, saved, shop,
-    tenanted, write_profiles,
+    assert_says, contents, fix, follow, new_machine, newest, problems, saved, shop, tenanted,
+    write_profiles,
 };
 
 const EVERY_WEEK: &str = "activate_every = '7d'\nformat = 'jsonl'";
@@ -27,9 +27,13 @@ fn site(tenants: &[&str], keys: &str) -> World {
 /// archive has.
 fn objects_read(world: &World, active: &str) -> u64 {
     night(world, active);
+    objects_in_newest(world)
+}
+
+fn objects_in_newest(world: &World) -> u64 {
     let manifest = std::fs::read(newest(world, "Doc").join("manifest.json")).unwrap();
     let manifest: serde_json::Value = serde_json::from_slice(&manifest).unwrap();
-    manifest["metadata"]["object_count"].as_u64().unwrap()
+    manifest["object_count"].as_u64().unwrap()
 }
 
 fn assert_recovers(world: &World) {
@@ -94,18 +98,13 @@ fn a_tenant_that_a_lost_archive_may_have_read_is_read_again() {
 #[test]
 #[ignore = "thorough"]
 fn encrypted_tenants_rest_without_the_key_until_the_recipients_change() {
-    let world = site(&["alpha", "beta"], "");
+    let world = site(&["alpha", "beta"], EVERY_WEEK);
+    world.store().set_activity("Doc", "beta", Cold);
     for name in ["old", "new"] {
         let key = world.run(&format!("key new {name}")).with(0).stdout;
-        let keys = format!("activate_every = '7d'\nencrypt_to = ['{}']", key.trim());
-        let keys = format!("{keys}\nformat = 'jsonl'");
-        write_profiles(&world, &[("default", &world, &keys)]);
         let read = [(); 2].map(|()| {
-            night(&world, "alpha");
-            let listed = world.run("backups ls --json").with(0).json();
-            let last = archives(&world, "Doc").pop().unwrap();
-            let line = listed.iter().find(|it| it.to_string().contains(&last));
-            line.unwrap()["objects"].as_u64().unwrap()
+            world.run(&format!("col backup --encrypt-to {key}")).with(0);
+            objects_in_newest(&world)
         });
         assert_eq!(read, [20, 10], "{name}");
     }
@@ -194,10 +193,12 @@ fn the_summary_file_of_a_large_archive_hides_no_damage() {
     let stored = std::fs::read(&summary).unwrap();
     std::fs::write(&summary, &stored[..stored.len() / 2]).unwrap();
     assert_eq!(listing().lines().count(), intact.lines().count());
-    assert!(!listing().contains("damaged"));
+    assert_eq!(intact.lines().count(), 2, "{intact}");
     std::fs::write(&summary, stored).unwrap();
     std::fs::write(archive.join("manifest.json"), "{").unwrap();
-    assert!(listing().contains("damaged"), "{}", listing());
+    let damaged = world.run("backups ls");
+    assert_says(&damaged, name);
+    assert_eq!(damaged.stdout.lines().count(), 1, "{damaged:#?}");
 }
 
 /// The collection is lost after two nights, and an application creates it again with one object in the tenant `c`.

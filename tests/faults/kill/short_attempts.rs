@@ -104,7 +104,6 @@ fn run_in_tenths(
             "{data:?}, `{words}`: {made} requests in {number} attempts, {undisturbed} undisturbed\n{said}"
         );
         if last.signal.is_none() {
-            println!("{data:?}, `{words}`: {made} of {undisturbed} requests, {number} attempts");
             return Attempts {
                 world,
                 last,
