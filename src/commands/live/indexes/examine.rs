@@ -46,7 +46,7 @@ fn split_into_search_pages(keys: &[Key]) -> Vec<&[Key]> {
 
 /// Groups consecutive pages that together fit into one search, and so are checked at the same time. The pages of a group
 /// belong to different tenants.
-fn group_small_pages<'k>(pages: Vec<&'k [Key]>) -> Vec<Vec<&'k [Key]>> {
+fn group_small_pages(pages: Vec<&[Key]>) -> Vec<Vec<&[Key]>> {
     let mut groups: Vec<Vec<&[Key]>> = Vec::new();
     let mut keys = 0;
     for page in pages {

@@ -634,13 +634,13 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
                 guard.take_witnesses_from_page(&self.source.as_stored(&page))?;
             }
         }
-        self.into_lane_page(part, page).await
+        self.finish_part_page(part, page).await
     }
 
     /// Turns a page that was read from a part of a lane into a page of the whole lane, and counts its objects. At the
     /// end of the part, the activated tenants are deactivated first, because after an error the page is requested
     /// again.
-    async fn into_lane_page(&self, part: LanePart, mut page: Page) -> Result<Page> {
+    async fn finish_part_page(&self, part: LanePart, mut page: Page) -> Result<Page> {
         if page.is_last {
             self.check_counts_and_deactivate_tenants(&part.lane, Some(&page))
                 .await?;
@@ -708,7 +708,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             .skip_unreadable(&part.lane, &part.cursor, reason)
             .await?
         {
-            Some(page) => self.into_lane_page(part, page).await.map(Some),
+            Some(page) => self.finish_part_page(part, page).await.map(Some),
             None => Ok(None),
         }
     }

@@ -31,7 +31,9 @@ impl EarlyReplies {
 
     /// Takes the reply with the objects of `tenant` that follow the id `after`, if they were requested.
     pub fn take(&mut self, tenant: &Tenant, after: Option<ObjectId>) -> Option<EarlyReply> {
-        (self.0).pop_front_if(|it| it.tenant == *tenant && it.after == after)
+        let is_next = |it: &&EarlyReply| it.tenant == *tenant && it.after == after;
+        self.0.front().filter(is_next)?;
+        self.0.pop_front()
     }
 }
 

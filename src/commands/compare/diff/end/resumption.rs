@@ -9,7 +9,9 @@ impl Seen {
     /// same shards at the same address. A collection with tenants has no such shards, so the job must identify it.
     pub fn fingerprint(&self) -> Vec<String> {
         match &self.holds {
-            Holds::Live(live) => [&[self.title.clone()], &live.marks.shards[..]].concat(),
+            Holds::Live(live) => {
+                [std::slice::from_ref(&self.title), &live.marks.shards[..]].concat()
+            }
             Holds::Archived(archive) => {
                 let holders = archive.holder_names().into_iter().map(|it| it.to_string());
                 holders.chain([archive.hash().to_owned()]).collect()
