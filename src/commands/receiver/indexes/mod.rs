@@ -3,6 +3,7 @@
 //! A server can store an object and leave it out of its indexes. These modules wait for the indexes, search for the
 //! written objects, have the missed ones indexed again, and train the vector compression.
 
+mod early_results;
 mod findability;
 mod search_progress;
 pub(super) mod searchable;

@@ -10,7 +10,7 @@ use std::sync::{Arc, OnceLock};
 use crate::commands::compare::verify::stage;
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::indexes::{NoQueueSighting, open_mender};
-use crate::commands::receiver::indexes::windows::EarlyResults;
+use crate::commands::receiver::indexes::early_results::EarlyResults;
 use crate::commands::receiver::{CreatedCollection, Target};
 use crate::commands::session::notes::{REPLACES_A_JOB, RESUME_COUNT};
 use crate::error::Result;

@@ -5,7 +5,7 @@
 //! them. The comparison then activates the windows, and this stage visits each before it is read. The stages `Count`
 //! and `Verify` take over those results unless the job has written again or the server may have restarted.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crate::commands::compare::diff::Comparison;
 use crate::commands::listing::key_merge::KeyStream;
@@ -21,15 +21,6 @@ use crate::weaviate::{Effect, Quantizers};
 
 /// The number of groups in which the active tenants are checked if the stage records its progress.
 const GROUPS_OF_ACTIVE_TENANTS: usize = 16;
-
-/// The results that the stage `MakeSearchable` has found for later stages in this attempt.
-#[derive(Default)]
-pub(super) struct EarlyResults {
-    /// The number of objects in each inactive tenant that was checked.
-    pub counts: BTreeMap<Tenant, u64>,
-    /// The comparison with the source, if it has found no difference.
-    pub comparison: Option<Comparison>,
-}
 
 impl Target<'_> {
     /// Takes the comparison that was made together with the check of the indexes, if it still holds.
