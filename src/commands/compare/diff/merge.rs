@@ -160,7 +160,9 @@ impl KeyStream for Side {
             times: entry.times,
             is_repeated,
             is_copy: is_repeated && entry.hash.is_some() && entry.hash == hash_before,
-            is_repeated_next: entries.get(self.at).is_some_and(|it| it.key == entry.key),
+            is_repeated_next: entries
+                .get(self.at)
+                .map_or(self.reading.may_split_repeats, |it| it.key == entry.key),
             is_last_of_page: self.at == entries.len(),
         };
         Ok(Some((entry.key.clone(), object)))

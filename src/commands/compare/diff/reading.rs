@@ -130,7 +130,7 @@ pub(super) struct HashedObject {
     pub is_repeated: bool,
     /// True if that object also has the same content.
     pub is_copy: bool,
-    /// True if the object after it on its page has the same key.
+    /// True if the object after it has the same key, or may have it because it is on the next page.
     pub is_repeated_next: bool,
     pub is_last_of_page: bool,
 }
@@ -145,6 +145,8 @@ pub(super) struct HashedPage {
 /// A background task that reads and hashes the pages of one end.
 pub(super) struct Reading {
     pages: mpsc::Receiver<Result<HashedPage, Stop>>,
+    /// True if a page may begin with the key with which the page before it has ended.
+    pub may_split_repeats: bool,
     _task: AbortOnDropHandle<()>,
 }
 
@@ -160,6 +162,7 @@ impl Reading {
                 may_repeat: feed.may_repeat(),
             });
         }
+        let may_split_repeats = matches!(feed, Feed::Sorted(_));
         let reader = Reader {
             feed,
             reach,
@@ -168,6 +171,7 @@ impl Reading {
         };
         Reading {
             pages,
+            may_split_repeats,
             _task: AbortOnDropHandle::new(tokio::spawn(reader.run(sender))),
         }
     }

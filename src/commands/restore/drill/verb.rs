@@ -300,20 +300,17 @@ impl Verb for Drill<'_> {
                 facts.restore_seconds = Some((self.seconds_worked()? * 1e3).round() / 1e3);
             }
             Stage::Search => {
-                for (member, own) in self
-                    .restore
-                    .receiver
-                    .members
+                let members = &self.restore.receiver.members;
+                let skipped = members
                     .iter()
-                    .zip(&mut facts.restore.members)
-                {
-                    let is_whole = |name: &CollectionName, tenant: &Tenant| {
-                        let mut group = self.restore.receiver.members.iter();
-                        !group.any(|it| {
-                            it.target.name == *name
-                                && it.archive.skipped_tenants().contains(&tenant.to_string())
-                        })
-                    };
+                    .map(|it| (&it.target.name, it.archive.skipped_tenants()));
+                let skipped = Vec::from_iter(skipped);
+                let is_whole = |name: &CollectionName, tenant: &Tenant| {
+                    !skipped
+                        .iter()
+                        .any(|it| it.0 == name && it.1.contains(&tenant.to_string()))
+                };
+                for (member, own) in members.iter().zip(&mut facts.restore.members) {
                     own.dangling = Box::pin(count_dangling(member, own, &is_whole)).await?;
                 }
                 facts.recalls = Some(self.measure_recalls(&facts.restore).await?);
