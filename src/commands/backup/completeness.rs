@@ -202,7 +202,8 @@ impl Backup<'_> {
                 .census;
             if let ControlFlow::Break(assurance) = check.accept_or_repeat_read().await? {
                 self.ask_for_another_reading(census.lost)?;
-                // A rewritten object looks new, so an added one may be an old one that the replica lacked.
+                // An object that was rewritten during the backup counts as added. So an added object may have
+                // existed before, and have been missing on the replica that was read.
                 let may_lack =
                     census.lost > 0 || census.added > 0 && !self.client.lists_each_node();
                 record.record_and_warn_if_unproven(

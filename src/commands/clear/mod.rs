@@ -416,7 +416,7 @@ fn discard_failed_job(
     }
     match Arc::into_inner(folder).map(JobFolder::remove) {
         Some(Ok(())) => error,
-        // The job stays listed and can be cancelled.
+        // The folder of the job remains, so the job looks unfinished until `--restart` discards it.
         _ => error.with_hint("run the command again, with --restart"),
     }
 }

@@ -454,8 +454,8 @@ fn catalog_archive(listing: &Listing, archived: &Archived) -> CatalogArchive {
     holding
 }
 
-/// The archives that cannot be opened. Each belongs to the collection whose other archives have such names, and to their
-/// server if they have only one.
+/// The archives that cannot be opened. Each is assigned to a collection by its file name, and to a server if all readable
+/// archives of that collection come from one.
 fn unreadable_archives(listing: &Listing) -> Vec<CatalogArchive> {
     let mut known: BTreeMap<String, (&str, &str)> = BTreeMap::new();
     let entries = listing.archives.iter().map(|it| &it.entry);

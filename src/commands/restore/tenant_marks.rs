@@ -258,7 +258,8 @@ impl Changes {
             .collect()
     }
 
-    /// The tenants whose newest holder in the history of the archive `newest` is their source, or has the same objects.
+    /// The tenants that are restored from their newest holder, or from an archive with the same objects. The holders are
+    /// looked up in the history of the archive `newest`.
     fn equal_to_holders(
         &self,
         stock: &Stock,

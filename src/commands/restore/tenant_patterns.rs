@@ -172,7 +172,7 @@ impl InOlderArchive {
     }
 }
 
-/// The values of `--tenant` that match tenants in an archive before the one that the program has chosen. Blocks.
+/// Finds the values of `--tenant` that match tenants in an archive older than the chosen one. It does blocking I/O.
 fn search_older_archives(session: &Session, misfits: &[Misfit]) -> Result<Vec<InOlderArchive>> {
     let chosen = misfits
         .iter()

@@ -13,7 +13,7 @@ use crate::pipe::HINT_FOR_TYPES;
 /// The maximum number of undeclared columns for which a refusal names some objects of each column.
 const FEW_COLUMNS: usize = 2;
 
-/// The name of a vector, as text.
+/// The words by which a message refers to the vector with this `name`, which is empty for the unnamed vector.
 pub(super) fn vector_words(name: &str) -> String {
     match name {
         "" => "the vector without a name".to_owned(),
