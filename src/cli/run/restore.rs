@@ -93,7 +93,7 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
     if is_continued {
         opened.left_out.extend(left_out);
     } else if !args.choice.is_by_collection() {
-        opened.warn_of_losses(&session).await?;
+        opened.warn_of_shrunk_archives(&session).await?;
     } else {
         if args.replace && args.choice.all {
             let excluded = expand_list(&args.choice.exclude)?;

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use super::RestoreOperation;
 use super::damage::remedy_for_unreadable;
 use crate::archive::{Archive, Reading};
-use crate::commands::inventory::{ChosenArchives, warn_of_losses_before};
+use crate::commands::inventory::{ChosenArchives, warn_of_shrunk_archives_before};
 use crate::commands::receiver::Reshape;
 use crate::commands::request::{LeftOut, RestoreOptions};
 use crate::commands::session::server::Server;
@@ -295,7 +295,7 @@ impl OpenedArchives {
     }
 
     /// Warns about the archives that come after a loss, if the user has named them one by one.
-    pub async fn warn_of_losses(&self, session: &Session) -> Result<()> {
+    pub async fn warn_of_shrunk_archives(&self, session: &Session) -> Result<()> {
         let is_ours = |it: &&RestoreOptions| it.opened.as_ref().is_some_and(Archive::is_ours);
         let ours = self.requests.iter().filter(is_ours);
         let (paths, session) = (
@@ -303,7 +303,7 @@ impl OpenedArchives {
             session.clone(),
         );
         run_on_blocking_thread(move || {
-            warn_of_losses_before(&session, &paths);
+            warn_of_shrunk_archives_before(&session, &paths);
             Ok(())
         })
         .await

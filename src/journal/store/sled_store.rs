@@ -37,7 +37,7 @@ pub(in crate::journal) fn open(dir: &Path, id: &JobId) -> Result<(Box<dyn Store>
         .name("journal-open".into())
         .spawn(move || -> Result<(Box<dyn Store>, Job, KeptIds)> {
             let (ledger, job, ids) = Ledger::open(SledMedium::open(&dir)?, &id)?;
-            make_private(&dir)?;
+            make_contents_private(&dir)?;
             Ok((Box::new(ledger), job, ids))
         })
         .doing(|| "cannot start a thread to open the journal".into())?;
@@ -49,7 +49,7 @@ pub(in crate::journal) fn open(dir: &Path, id: &JobId) -> Result<(Box<dyn Store>
 
 /// Makes the files of a sled database accessible only to their owner. sled creates them readable by everybody; the
 /// folder protects them, but would not protect a copy of them.
-fn make_private(dir: &Path) -> Result<()> {
+fn make_contents_private(dir: &Path) -> Result<()> {
     let doing = || format!("cannot set the permissions of `{}`", dir.display());
     for entry in fs::read_dir(dir).doing(doing)? {
         let path = entry.doing(doing)?.path();

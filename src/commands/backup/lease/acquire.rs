@@ -127,7 +127,7 @@ impl LeaseRequest<'_> {
             // The other lease appeared after the first check, so its process has just started.
             Some(own) if note.is_claiming && note.job > own.job => Verdict::Unsure,
             Some(_) => Verdict::AtWork,
-            None if note.is_alive(now(), silence) => Verdict::AtWork,
+            None if note.is_holder_working(now(), silence) => Verdict::AtWork,
             None => Verdict::Unsure,
         })
     }

@@ -109,7 +109,7 @@ impl Note {
 
     /// True if the process of this lease is at work. It must exist and have renewed the lease within `silence`, because
     /// process ids are reused.
-    pub fn is_alive(&self, now: Timestamp, silence: SignedDuration) -> bool {
+    pub fn is_holder_working(&self, now: Timestamp, silence: SignedDuration) -> bool {
         let is_fresh = now.duration_since(self.heartbeat).abs() <= silence;
         self.is_at_work && is_fresh && self.process().is_seen()
     }
@@ -204,11 +204,11 @@ pub(super) mod tests {
             (None, 1, false, false),
         ] {
             let note = note(among, pid);
-            let judged = (note.is_dead(now), note.is_alive(now, SILENCE));
+            let judged = (note.is_dead(now), note.is_holder_working(now, SILENCE));
             assert_eq!(judged, (is_dead, is_alive), "{note:?}");
         }
         // The process id may have been reused.
-        assert!(!note(here, 1).is_alive(later(SILENCE * 2), SILENCE));
+        assert!(!note(here, 1).is_holder_working(later(SILENCE * 2), SILENCE));
     }
 
     #[test]
@@ -228,7 +228,7 @@ pub(super) mod tests {
         };
         let seen = (
             note.is_dead(now()),
-            note.is_alive(now(), SILENCE),
+            note.is_holder_working(now(), SILENCE),
             note.describe_holder(),
         );
         !seen.2.is_empty()

@@ -68,7 +68,7 @@ impl Stock {
         if !archives.iter().any(|it| it.entry.has_left_out_tenants()) {
             return Ok(Vec::new());
         }
-        let mut all = released_merges::awaited(self, jobs);
+        let mut all = released_merges::awaited_from_printed_merges(self, jobs);
         for (place, it) in archives.iter().enumerate() {
             let file = &it.entry.file;
             if !self

@@ -145,7 +145,7 @@ async fn summary_from_objects(
     let source = archive.source().only(measure.selection.clone());
     let mut reader = Reader::new(measure, !archive.is_ours())?;
     let mut repeats = (!archive.is_ours())
-        .then(|| Repeats::of(archive.object_count(), measure.state))
+        .then(|| Repeats::sized_for(archive.object_count(), measure.state))
         .transpose()?;
     let mut ids = measure.selection.ids.is_some().then(BTreeSet::new);
     let mut passed = 0;

@@ -101,7 +101,7 @@ fn hash_of(key: &Key) -> u64 {
 
 impl Repeats {
     /// Starts the search for repeated ids, with as many parts as this number of `objects` needs.
-    pub(super) fn of(objects: u64, state: &StateDir) -> Result<Self> {
+    pub(super) fn sized_for(objects: u64, state: &StateDir) -> Result<Self> {
         Repeats::in_parts(objects.div_ceil(AT_ONCE).min(MAX_PARTS), state)
     }
 

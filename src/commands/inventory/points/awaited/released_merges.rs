@@ -43,7 +43,7 @@ struct RecordedMerge {
 
 /// The tenants that restores of release 0.1.4 have left to printed merges, and that no later job has restored. A job
 /// that cannot be read is ignored.
-pub(super) fn awaited(stock: &Stock, jobs: &StateDir) -> Vec<AwaitedTenants> {
+pub(super) fn awaited_from_printed_merges(stock: &Stock, jobs: &StateDir) -> Vec<AwaitedTenants> {
     let codes = [Verdict::Complete, Verdict::Incomplete].map(|it| Some(it.exit_code()));
     let all = jobs.jobs().into_iter().flatten().flat_map(|it| it.state);
     let mut restores = Vec::from_iter(all.filter(|job| {
