@@ -215,6 +215,14 @@ impl Archive {
             let hint = format!("name its folder, `{}`", storage.path("").display());
             return Err(Error::new(Kind::Incompatible, message).with_hint(hint));
         }
+        // As a bare schema, this file would pass for an archive without objects.
+        if key == "schema.json" && is_archive(&*storage) {
+            let message = format!(
+                "`{}` has only the schema of an archive",
+                at.path().display()
+            );
+            return Err(Error::new(Kind::Incompatible, message));
+        }
         Archive::of(&at, formats::open(&at, told))
     }
 

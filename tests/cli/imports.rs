@@ -332,7 +332,10 @@ fn a_dry_run_refuses_more_replicas_than_nodes() {
     for (command, hint) in [
         ("restore birds.json", "pass --replication-factor 1"),
         ("restore birds.json --merge", "pass --replication-factor 1"),
-        ("create bird.json", "to 1 in the file"),
+        (
+            "create bird.json",
+            "bird.json --skip-data --replication-factor 1`",
+        ),
         (
             "create --name A --replication-factor 2",
             "pass --replication-factor 1",
