@@ -65,7 +65,8 @@ fn a_restore_of_everything_continues_with_the_collections_that_load() {
     assert_says(&world.run(&all).with(5), CRATE);
     assert_eq!(world.store().dump("Grower"), before);
     let merged = world.run(&format!("{all} --merge --force")).with(5);
-    assert_says(&merged, "--exclude Crate");
+    assert_says(&merged, "`Crate` is left out");
+    assert_says(&merged, "done: restore of `Grower`");
 }
 
 #[test]

@@ -33,7 +33,8 @@ fn objects_read(world: &World, active: &str) -> u64 {
 fn objects_in_newest(world: &World) -> u64 {
     let manifest = std::fs::read(newest(world, "Doc").join("manifest.json")).unwrap();
     let manifest: serde_json::Value = serde_json::from_slice(&manifest).unwrap();
-    manifest["object_count"].as_u64().unwrap()
+    let outline = manifest.get("outline").unwrap_or(&manifest);
+    outline["object_count"].as_u64().unwrap()
 }
 
 fn assert_recovers(world: &World) {
