@@ -39,6 +39,10 @@ impl Data {
             Data::NoTenants | Data::Replicas => 0,
         };
         definition["multiTenancyConfig"] = json!({"enabled": tenants > 0});
+        if tenants == 0 {
+            // Short pages also cut searches short, so the check of an index would search for each object alone.
+            definition["vectorIndexConfig"] = json!({"skip": true});
+        }
         if self == Data::Replicas {
             store = Store::cluster(3);
             definition["replicationConfig"] = json!({"factor": 3});
