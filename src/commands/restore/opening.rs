@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use super::RestoreOperation;
 use super::damage::remedy_for_unreadable;
 use crate::archive::{Archive, Reading};
-use crate::commands::inventory::{ChosenArchives, warn_of_shrunk_archives_before};
+use crate::commands::inventory::{ChosenArchives, warn_of_losses_before};
 use crate::commands::receiver::Reshape;
 use crate::commands::request::{LeftOut, RestoreOptions};
 use crate::commands::session::server::Server;
@@ -303,7 +303,7 @@ impl OpenedArchives {
             session.clone(),
         );
         run_on_blocking_thread(move || {
-            warn_of_shrunk_archives_before(&session, &paths);
+            warn_of_losses_before(&session, &paths);
             Ok(())
         })
         .await
