@@ -187,6 +187,7 @@ fn tenant_lines<'a>(
 #[derive(serde::Serialize)]
 struct TenantLine<'a> {
     digest: Option<Value>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
     left_out: bool,
     objects: u64,
     rejected: u64,
