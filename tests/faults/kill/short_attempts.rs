@@ -200,7 +200,10 @@ fn a_verified_restore_of_inactive_tenants_ends() {
 #[test]
 #[ignore = "thorough"]
 fn a_verified_restore_without_tenants_ends() {
-    succeeds_in_tenths(Data::NoTenants, &[BACKUP], RESTORE).assert_equal("Article", "Copy");
+    // The batches are short like the pages. Otherwise one step of the search check, which takes 400 short pages in place
+    // of a few full ones, would be more than a tenth of the job.
+    let words = format!("{RESTORE} --batch-size 4");
+    succeeds_in_tenths(Data::NoTenants, &[BACKUP], &words).assert_equal("Article", "Copy");
 }
 
 #[test]
