@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::count::counted;
 use crate::model::AccessRules;
 
-/// The greatest number of hashes in a summary. If none of so many is left, the others are taken to be gone, too.
+/// The greatest number of hashes in a summary. If none of them is left, the others are taken to be gone, too.
 const MAX_HASHES: usize = 100;
 
 /// The roles and users of a run without their names, so that a command without the encryption key can compare them.

@@ -28,7 +28,7 @@ const REST: usize = 8;
 const USUAL_PAGES_PER_LANE: usize = 4;
 /// The most memory that a lane needs, as a multiple of its page. Binary vectors that become decimal text need this much.
 const MOST_PAGES_PER_LANE: usize = 11;
-/// The most objects in the first page of a lane. The ids of so many objects fit into one journal record.
+/// The maximum number of objects in the first page of a lane. Their ids fit into one journal record.
 const FIRST_PAGE: u32 = 1_000;
 /// The number of objects in the first page of a source that cannot limit its pages in bytes. That page shows how large
 /// the objects are; a thousand of them might take a gigabyte.

@@ -116,7 +116,7 @@ pub(super) fn copy<'a>(
 }
 
 /// Runs a copy like [`copy`]. The second value is true if a job for only some of the collections may follow, because no
-/// unfinished job is in the way.
+/// unfinished job prevents it.
 async fn try_copy(
     driver: &Driver<'_>,
     source: &Server,

@@ -48,7 +48,7 @@ pub(super) struct Origin {
     /// The tenants of an archive without a summary. Of other archives, only `lacks_offloaded` is set.
     pub tenants: Arc<TenantsOfArchive>,
     pub summary: Option<Arc<PointSummary>>,
-    /// True if the archive lists so many tenants that only one such archive should be open at a time.
+    /// True if the archive is large, because it lists many tenants. Only one such archive should be open at a time.
     pub is_large: bool,
     /// True if the archive was made together with those of other collections.
     pub is_of_run: bool,

@@ -321,7 +321,7 @@ impl Backup<'_> {
     }
 }
 
-/// True if so many objects have changed, more than a quarter of the `base`, that a full backup is the better archive.
+/// True if more than a quarter of the objects of the `base` have changed, so that a full backup is the better archive.
 fn warrants_full_backup(changes: u64, base: &Base) -> bool {
     changes > base.objects / 4
 }

@@ -107,7 +107,7 @@ impl Note {
         }
     }
 
-    /// True if the process of this lease is at work. It must exist and have renewed the lease within `silence`, because
+    /// True if the process of this lease is running. It must exist and have renewed the lease within `silence`, because
     /// process ids are reused.
     pub fn is_holder_working(&self, now: Timestamp, silence: SignedDuration) -> bool {
         let is_fresh = now.duration_since(self.heartbeat).abs() <= silence;
