@@ -1,5 +1,6 @@
 //! `col backup`.
 
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use crate::api::{BackupOptions, Differential, Limits, Request};
@@ -14,7 +15,7 @@ use crate::cli::run::request::Connections;
 use crate::cli::run::several::{Choice, ChosenCollections, choose};
 use crate::cli::run::{Done, Run, pipes, unfinished};
 use crate::commands::request::{AccessOptions, KeptPeriods};
-use crate::commands::{self, BlockedUntil, Inactive, Labels};
+use crate::commands::{self, BlockedUntil, Inactive, Labels, Session};
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter as _};
 use crate::format::Codec;
@@ -61,20 +62,7 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
     if let Some((metrics, existing)) = run.screen.metrics().zip(existing) {
         metrics.set_existing(existing);
     }
-    let destination = if archive.is_piped() {
-        refuse_piped_access(args.with_access)?;
-        run.refuse_pipe_with_checkpoint()?;
-        run.outgoing(&session).await?
-    } else {
-        archive.folder()?
-    };
-    if ["json", "yaml"]
-        .iter()
-        .any(|it| destination.as_os_str() == *it)
-    {
-        let note = "--output names the folder for the archives; for output as JSON, pass --json";
-        run.screen.event(&Event::Note(note));
-    }
+    let destination = open_destination(run, args, &archive, &session).await?;
     drop_lone_tags(run, &mut archive);
     // Two profiles that share a destination and a state directory would otherwise share their jobs and their locks.
     let address = ends.main.connection.address()?;
@@ -83,39 +71,11 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
     {
         archive.cluster_label.get_or_insert(address.clone());
     }
-    // The two older flags win over --activate-every.
-    let activate_every = args
-        .activate_every
-        .filter(|_| !args.activate_tenants && !args.skip_inactive);
-    let activates = args.activate_tenants || activate_every.is_some();
     let options = |name| BackupOptions {
-        format: format(&archive),
-        codec: codec(&archive),
-        schema_only: args.schema_only,
-        verify: args.verify,
-        skip_vectors: args.selection.skip_vectors,
-        tenants: args.selection.tenants.clone(),
-        inactive: inactive(activates, args.skip_inactive),
-        skips_offloaded: activates && (args.skip_inactive || args.activate_every.is_some()),
-        activate_every,
-        subset: args.selection.subset.subset(),
-        is_group_readable: archive.group_readable,
         is_append_only,
-        labels: Labels {
-            tags: archive.tags.clone(),
-            note: archive.note.clone().unwrap_or_default(),
-            cluster: archive.cluster_label.clone().unwrap_or_default(),
-        },
-        block_writes: args
-            .block_writes
-            .then_some(BlockedUntil::Read(args.block_writes_at_most)),
-        delivery: archive.is_piped().then(pipes::to_output),
-        keep_last: archive.keep_last,
-        keep_tags: archive.keep_tags.clone(),
-        keep_periods: run.from_profile.periods,
         differential,
         encrypt_to: encrypt_to.clone(),
-        ..BackupOptions::new(name, &destination)
+        ..apply_flags(BackupOptions::new(name, &destination), run, args, &archive)
     };
     let mut request = Request::backup(names.into_iter().map(options)).limits(Limits {
         part_size: Some(archive.part_size),
@@ -154,6 +114,70 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
             .event(&Event::Warning(&format!("old jobs are kept: {error}")));
     }
     Ok(done)
+}
+
+/// The folder that the backup writes to: that of `--output`, or a temporary one if the archive goes into a pipe.
+async fn open_destination(
+    run: &Run,
+    args: &BackupArgs,
+    archive: &ArchiveFlags,
+    session: &Session,
+) -> Result<PathBuf> {
+    let destination = if archive.is_piped() {
+        refuse_piped_access(args.with_access)?;
+        run.refuse_pipe_with_checkpoint()?;
+        run.outgoing(session).await?
+    } else {
+        archive.folder()?
+    };
+    if ["json", "yaml"]
+        .iter()
+        .any(|it| destination.as_os_str() == *it)
+    {
+        let note = "--output names the folder for the archives; for output as JSON, pass --json";
+        run.screen.event(&Event::Note(note));
+    }
+    Ok(destination)
+}
+
+/// Sets the `options` of one collection that follow directly from the flags and the profile.
+fn apply_flags(
+    options: BackupOptions,
+    run: &Run,
+    args: &BackupArgs,
+    archive: &ArchiveFlags,
+) -> BackupOptions {
+    // The two older flags win over --activate-every.
+    let activate_every = args
+        .activate_every
+        .filter(|_| !args.activate_tenants && !args.skip_inactive);
+    let activates = args.activate_tenants || activate_every.is_some();
+    BackupOptions {
+        format: format(archive),
+        codec: codec(archive),
+        schema_only: args.schema_only,
+        verify: args.verify,
+        skip_vectors: args.selection.skip_vectors,
+        tenants: args.selection.tenants.clone(),
+        inactive: inactive(activates, args.skip_inactive),
+        skips_offloaded: activates && (args.skip_inactive || args.activate_every.is_some()),
+        activate_every,
+        subset: args.selection.subset.subset(),
+        is_group_readable: archive.group_readable,
+        labels: Labels {
+            tags: archive.tags.clone(),
+            note: archive.note.clone().unwrap_or_default(),
+            cluster: archive.cluster_label.clone().unwrap_or_default(),
+        },
+        block_writes: args
+            .block_writes
+            .then_some(BlockedUntil::Read(args.block_writes_at_most)),
+        delivery: archive.is_piped().then(pipes::to_output),
+        keep_last: archive.keep_last,
+        keep_tags: archive.keep_tags.clone(),
+        keep_periods: run.from_profile.periods,
+        ..options
+    }
 }
 
 /// Tags alone are no rule of retention for a backup, so they are dropped with a warning.

@@ -11,6 +11,7 @@ use crate::archive::encryption::{encrypt_for, keyring};
 use crate::cli::config::address::Address;
 use crate::cli::config::backups::RULES;
 use crate::cli::config::edit::ProfileEdit;
+use crate::cli::config::profile::ProfileSettings;
 use crate::cli::config::{DEFAULT_PROFILE, Origin, Purpose, Settings, existing_profile};
 use crate::cli::confirm::Input;
 use crate::cli::flags::backups::destination;
@@ -52,24 +53,7 @@ pub(super) async fn run(run: &Run, args: &InitArgs) -> Result<Done> {
         );
         return Err(refused(message, "pass --profile with a new name"));
     }
-    let known = before.backup.as_ref().and_then(|it| it.text("output"));
-    let output = match args.output.as_deref().or(known) {
-        Some(output) => output.to_owned(),
-        None => ask(
-            run,
-            &input,
-            "--output",
-            "Folder or bucket for the archives",
-            "./backups",
-        )?,
-    };
-    if output == "-" {
-        return Err(refused(
-            "a profile cannot keep its archives in a pipe".to_owned(),
-            "pass a folder with --output",
-        ));
-    }
-    let output = absolute(&destination(&output)?)?;
+    let output = choose_output(run, args, &before, &input)?;
     set_server(&mut edit, &settings)?;
     set_keys(&mut edit, run)?;
     edit.set(BACKUP, "output", &output)?;
@@ -81,11 +65,70 @@ pub(super) async fn run(run: &Run, args: &InitArgs) -> Result<Done> {
         edit.set(BACKUP, "cluster_label", label)?;
     }
 
+    let place = Path::new(&output);
+    let (trial, starts_over) = try_backup(run, args, &settings, place, is_append_only).await?;
+    if starts_over {
+        mark_destination(place, false)?;
+        run.screen.event(&Event::Warning(&format!(
+            "the earlier archives in `{output}` are gone, and the backups start over; if it is a share, check that it is mounted"
+        )));
+    }
+    if before.backup.is_none() {
+        set_safe_settings(&mut edit, trial.reads_access)?;
+    }
+    let written = existing_profile(Some(name), &edit.applied_to(&run.environment))?;
+    edit.save()?;
+    if storage::is_remote(place) && run.environment.get(env_file::USED).is_none() {
+        cron::warn_of_need(run, "the credentials of the object store");
+    }
+    if is_append_only {
+        run.screen.event(&Event::Note("these backups delete nothing; apply the retention with `backups prune`, and with credentials that may delete"));
+    }
+    print_saved_profile(run, name, &edit.path, written)?;
+    Ok(Done::default())
+}
+
+/// The absolute destination for the archives: that of `--output`, that of the profile as it was `before`, or the user's
+/// answer.
+fn choose_output(
+    run: &Run,
+    args: &InitArgs,
+    before: &ProfileSettings,
+    input: &Input,
+) -> Result<String> {
+    let known = before.backup.as_ref().and_then(|it| it.text("output"));
+    let output = match args.output.as_deref().or(known) {
+        Some(output) => output.to_owned(),
+        None => ask(
+            run,
+            input,
+            "--output",
+            "Folder or bucket for the archives",
+            "./backups",
+        )?,
+    };
+    if output == "-" {
+        return Err(refused(
+            "a profile cannot keep its archives in a pipe".to_owned(),
+            "pass a folder with --output",
+        ));
+    }
+    absolute(&destination(&output)?)
+}
+
+/// Tries the server, the destination and the encryption keys, and prints the findings. Fails if a backup would fail.
+/// Also returns true if the earlier archives at `place` are gone, and the backups start over.
+async fn try_backup(
+    run: &Run,
+    args: &InitArgs,
+    settings: &Settings,
+    place: &Path,
+    is_append_only: bool,
+) -> Result<(BackupTrial, bool)> {
     let (session, mut trial) = (run.looking_session()?, BackupTrial::default());
     trial
-        .check_connection_and_key_permissions(&session, connection(run, &settings))
+        .check_connection_and_key_permissions(&session, connection(run, settings))
         .await;
-    let place = Path::new(&output);
     let gone = check_destination_is_there(&session.state, place).err();
     let starts_over =
         gone.as_ref().is_some_and(|it| it.kind() == Kind::NotFound) && args.output.is_some();
@@ -111,30 +154,17 @@ pub(super) async fn run(run: &Run, args: &InitArgs) -> Result<Done> {
             .with_kept("no profile was written")
             .with_hint("solve the problems above, and run the same command again"));
     }
+    Ok((trial, starts_over))
+}
 
-    if starts_over {
-        mark_destination(place, false)?;
-        run.screen.event(&Event::Warning(&format!(
-            "the earlier archives in `{output}` are gone, and the backups start over; if it is a share, check that it is mounted"
-        )));
-    }
-    if before.backup.is_none() {
-        set_safe_settings(&mut edit, trial.reads_access)?;
-    }
-    let written = existing_profile(Some(name), &edit.applied_to(&run.environment))?;
-    edit.save()?;
-    if storage::is_remote(place) && run.environment.get(env_file::USED).is_none() {
-        cron::warn_of_need(run, "the credentials of the object store");
-    }
-    if is_append_only {
-        run.screen.event(&Event::Note("these backups delete nothing; apply the retention with `backups prune`, and with credentials that may delete"));
-    }
+/// Prints where the profile was saved, its rules of retention, and the lines for `crontab`.
+fn print_saved_profile(run: &Run, name: &str, path: &Path, written: ProfileSettings) -> Result<()> {
     let cron::Lines { status, backup } = cron::lines(run, &written)?;
     let table = written.backup.unwrap_or_default();
     let rules = RULES
         .split(' ')
         .filter_map(|key| Some(format!(", {key} = {}", table.text(key)?)));
-    let (rules, file) = (rules.collect::<String>(), edit.path.display().to_string());
+    let (rules, file) = (rules.collect::<String>(), path.display().to_string());
     let text = || {
         format!(
             "\nWrote profile `{name}` to `{file}`{rules}.\n\
@@ -149,7 +179,7 @@ pub(super) async fn run(run: &Run, args: &InitArgs) -> Result<Done> {
         text,
         json!({"profile": name, "file": file, "cron": backup, "cron_status": status}),
     )?;
-    Ok(Done::default())
+    Ok(())
 }
 
 fn refused(message: String, hint: &str) -> Error {

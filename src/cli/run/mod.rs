@@ -156,32 +156,8 @@ fn run_line(
         Err(error) => return end_early(settings, Streams::of_process(color), &error),
     };
     let state_dir = place.path(&line, &environment).ok();
-    if let Some(checkpoint) = &place.0 {
-        screen.names.set_place("--checkpoint", checkpoint.place());
-    } else if let Some(path) = connect::chosen_state_dir(&line.globals, &environment) {
-        screen.names.set_place("--state-dir", &path);
-    }
-    for from in line.given("from").into_iter().flatten() {
-        screen.names.set_destination(&from.to_string_lossy());
-    }
-    if let Some(variable) = line.globals.variables.get("dry-run")
-        && line.command.is_dry_run()
-    {
-        screen.event(&Event::Note(&format!(
-            "this is a dry run, because `{variable}` is set"
-        )));
-    }
-    let unknown = suggestions::about_variables(&environment);
-    for warning in unknown
-        .iter()
-        .chain(&from_profile.warnings)
-        .chain(&resumed.warnings)
-    {
-        screen.event(&Event::Warning(warning));
-    }
-    for warning in &from_profile.loud_warnings {
-        screen.warn_despite_quiet(warning);
-    }
+    name_places(&screen, &line, &environment, &place);
+    print_opening_warnings(&screen, &line, &environment, &from_profile, &resumed);
     // The command reports a mistake in the profile when it needs the profile.
     let profile = read_profile(&line, &environment, &resumed).ok();
     // A hook that itself runs elysiactl does not run the hooks of the profile again.
@@ -247,6 +223,46 @@ fn run_line(
     }
     monitor.finish((code, done.is_step), &screen);
     code
+}
+
+/// Tells the screen the state directory and the destinations, so that it prints them as the user has named them.
+fn name_places(screen: &Screen, line: &CommandLine, environment: &Environment, place: &JobPlace) {
+    if let Some(checkpoint) = &place.0 {
+        screen.names.set_place("--checkpoint", checkpoint.place());
+    } else if let Some(path) = connect::chosen_state_dir(&line.globals, environment) {
+        screen.names.set_place("--state-dir", &path);
+    }
+    for from in line.given("from").into_iter().flatten() {
+        screen.names.set_destination(&from.to_string_lossy());
+    }
+}
+
+/// Prints what the user must know about the variables, the profile and a resumed job before the command starts.
+fn print_opening_warnings(
+    screen: &Screen,
+    line: &CommandLine,
+    environment: &Environment,
+    from_profile: &FromProfile,
+    resumed: &Resumed,
+) {
+    if let Some(variable) = line.globals.variables.get("dry-run")
+        && line.command.is_dry_run()
+    {
+        screen.event(&Event::Note(&format!(
+            "this is a dry run, because `{variable}` is set"
+        )));
+    }
+    let unknown = suggestions::about_variables(environment);
+    for warning in unknown
+        .iter()
+        .chain(&from_profile.warnings)
+        .chain(&resumed.warnings)
+    {
+        screen.event(&Event::Warning(warning));
+    }
+    for warning in &from_profile.loud_warnings {
+        screen.warn_despite_quiet(warning);
+    }
 }
 
 /// The profile with the hooks and the settings for archives. A job continues with the profile of its first run.

@@ -54,6 +54,7 @@ use super::session::server::Server;
 use super::session::shares::{PartOfPartitionedJob, SHARE};
 use super::session::{ClaimedJob, Outcome, Running, Session, Unfinished, has_published_archive};
 use crate::error::{Error, Kind, Result};
+use crate::event::Plan;
 use crate::job::JobId;
 use crate::job::{Bounds, Identity, JobKind, Summary, Verdict};
 use crate::journal::{Flag, JobFolder, Note, Obligation, State};
@@ -234,6 +235,18 @@ struct BackupPlan {
 }
 
 impl BackupOperation<'_> {
+    /// The lines of the plan that both a backup and its dry run show. `selected` is the number of objects that match
+    /// the selection, if they were counted.
+    async fn describe_backup(&self, planned: &BackupPlan, selected: Option<u64>) -> Result<Plan> {
+        let (session, request, client) = (self.session, self.request, &self.client);
+        let BackupPlan { found, seen, .. } = planned;
+        let mut plan = plan(request, client, found, (seen, selected));
+        planned.lineage.describe(&mut plan);
+        let server = (client, found.version.as_str());
+        blocked_writes::add_block_to_plan(session, request, server, seen, &mut plan).await?;
+        Ok(plan)
+    }
+
     /// True if every unfinished job restores only other tenants than those that the user has selected.
     async fn is_spared_by_writers(&self, seen: &InspectedSource) -> Result<bool> {
         let Some(selected) = &seen.selected else {
@@ -462,16 +475,7 @@ impl Operation for BackupOperation<'_> {
         if !request.schema_only {
             selected = seen.count_matching_objects(session, selection).await?;
         }
-        let mut plan = plan(request, client, found, (seen, selected));
-        planned.lineage.describe(&mut plan);
-        blocked_writes::add_block_to_plan(
-            session,
-            request,
-            (client, &found.version),
-            seen,
-            &mut plan,
-        )
-        .await?;
+        let mut plan = self.describe_backup(planned, selected).await?;
         let (name, fate) = (&request.collection, "named in the archive");
         super::live::source::add_aliases_to_plan(session, client, name, fate, &mut plan).await?;
         let stored = differential::preview(self, planned, &mut plan).await?;
@@ -491,19 +495,8 @@ impl Operation for BackupOperation<'_> {
             return Ok(());
         }
         let (session, request, client) = (self.session, self.request, &self.client);
-        let BackupPlan { found, seen, .. } = planned;
-        plan::warn_of_missing_targets(session, client, &found.definition).await?;
-        let mut plan = plan(request, client, found, (seen, None));
-        planned.lineage.describe(&mut plan);
-        blocked_writes::add_block_to_plan(
-            session,
-            request,
-            (client, &found.version),
-            seen,
-            &mut plan,
-        )
-        .await?;
-        session.show_plan(&plan);
+        plan::warn_of_missing_targets(session, client, &planned.found.definition).await?;
+        session.show_plan(&self.describe_backup(planned, None).await?);
         let writable = self.storage.check_writable();
         if let Some(warning) = check_destination(writable, self.destination_flag)? {
             session.warn(&warning);

@@ -167,23 +167,10 @@ impl RestoreOperation<'_> {
             }
         };
         let holds = self.why_not_empty(planned, found).await?;
-        for job in finished
-            .iter()
-            .filter(|_| holds.is_some() || planned.expected_object_count() == 0)
+        if (holds.is_some() || planned.expected_object_count() == 0)
+            && let Some(earlier) = self.find_finished_restore(planned, finished).await?
         {
-            if let Some(earlier) = EarlierRestore::of(session, job.clone())?
-                && earlier
-                    .options_for(planned)
-                    .is_some_and(|it| is_same_part(it, &planned.request))
-                && planned
-                    .target
-                    .changes_since_finished_job(session, job, true)
-                    .await?
-                    .is_none()
-                && self.passes_comparison(planned, job).await?
-            {
-                return Ok(Triage::Done(Box::new(earlier)));
-            }
+            return Ok(Triage::Done(Box::new(earlier)));
         }
         let archived = planned.archive.header().collection.to_string();
         let without = format!(
@@ -195,24 +182,9 @@ impl RestoreOperation<'_> {
             .with(planned.request.flags_to_repeat());
         let removal = PrintedCommand::of(Verb::Remove, name);
         if let Some(holds) = holds {
-            // Another job may be filling the collection, and then the hint says how to finish that job.
-            let refusal = planned
-                .target
-                .check_new_or_mergeable(session, None)
-                .await
-                .err();
-            if let Some(error) = refusal.filter(|it| it.remedy() == Some(&Remedy::FinishOtherJob)) {
-                return Err(error);
-            }
-            let message = format!("collection `{name}` already exists and {holds}");
-            return Err(Error::new(Kind::TargetRefused, message)
-                .with_kept(format!("`{name}` was not changed"))
-                .with_hint(format!(
-                    "to add the archived objects and keep those that were written since the \
-                     backup, run `{merge}`; to make it equal to the archive, pass --replace in \
-                     the place of --merge and --on-conflict; afterwards, or to leave it as it \
-                     is, run {without}"
-                )));
+            return Err(self
+                .nonempty_target_error(planned, holds, &merge, &without)
+                .await);
         }
         match serious_difference(&planned.target.fitted.definition, found)? {
             None => self
@@ -229,6 +201,60 @@ impl RestoreOperation<'_> {
                  command again; to leave it as it is, run {without}"
             ))),
         }
+    }
+
+    /// The first of the `finished` jobs that has restored the same objects, if its target is unchanged since then.
+    async fn find_finished_restore(
+        &self,
+        planned: &ArchivePlan,
+        finished: &[State],
+    ) -> Result<Option<EarlierRestore>> {
+        for job in finished {
+            if let Some(earlier) = EarlierRestore::of(self.session, job.clone())?
+                && earlier
+                    .options_for(planned)
+                    .is_some_and(|it| is_same_part(it, &planned.request))
+                && planned
+                    .target
+                    .changes_since_finished_job(self.session, job, true)
+                    .await?
+                    .is_none()
+                && self.passes_comparison(planned, job).await?
+            {
+                return Ok(Some(earlier));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The refusal of a target that is not empty; `holds` says what it has. The hint offers the command `merge`, and
+    /// the command that runs `without` this collection.
+    async fn nonempty_target_error(
+        &self,
+        planned: &ArchivePlan,
+        holds: &str,
+        merge: &PrintedCommand,
+        without: &str,
+    ) -> Error {
+        let (session, name) = (self.session, &planned.target.name);
+        // Another job may be filling the collection, and then the hint says how to finish that job.
+        let refusal = planned
+            .target
+            .check_new_or_mergeable(session, None)
+            .await
+            .err();
+        if let Some(error) = refusal.filter(|it| it.remedy() == Some(&Remedy::FinishOtherJob)) {
+            return error;
+        }
+        let message = format!("collection `{name}` already exists and {holds}");
+        Error::new(Kind::TargetRefused, message)
+            .with_kept(format!("`{name}` was not changed"))
+            .with_hint(format!(
+                "to add the archived objects and keep those that were written since the \
+                 backup, run `{merge}`; to make it equal to the archive, pass --replace in \
+                 the place of --merge and --on-conflict; afterwards, or to leave it as it \
+                 is, run {without}"
+            ))
     }
 
     /// True if a collection that this command leaves as it is lacks inactive tenants, or has got outdated ones. Warns of them.

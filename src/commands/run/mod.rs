@@ -191,7 +191,6 @@ impl Caller {
         outcomes: &mut Outcomes,
     ) -> Result<()> {
         let (session, request) = (driver.session, driver.request);
-        let names = request.work.members();
         check_request(request)?;
         let rules = match request.access {
             Some(_) => Some(Box::pin(access::read_for_backup(session, server)).await?),
@@ -206,7 +205,7 @@ impl Caller {
         };
         let mut waiting: VecDeque<usize> = match &run {
             Some(run) => run.schedule(driver, outcomes)?.into(),
-            None => (0..names.len()).collect(),
+            None => (0..request.work.members().len()).collect(),
         };
         let (mut recorders, new) = (Vec::new(), &NewArchives::default());
         for mut recorder in run
@@ -222,10 +221,52 @@ impl Caller {
                 }
             }
         }
+        self.run_in_slots(driver, server, run.as_ref(), waiting, new, outcomes)
+            .await;
+        if outcomes.is_step {
+            return Ok(());
+        }
+        if run.is_some() {
+            recorder::update_catalogues(session, &request.work, new);
+        }
+        for recorder in recorders {
+            if let Err(error) = recorder.end(session, outcomes, rules.as_ref()) {
+                outcomes.add(&*session.reporter, "backup", Err(error));
+            }
+        }
+        if matches!(request.work, Work::Backup(_)) && !is_resumable(outcomes.exit_code()) {
+            let archives = outcomes.finished().filter_map(|(_, it)| it.archive.clone());
+            compare_with_previous(session, &archives.collect::<Vec<_>>(), new);
+        }
+        let marked = run
+            .as_ref()
+            .map_or(Ok(()), |run| retention::mark_repeats(session, &run.state));
+        match (marked, &request.work) {
+            (Err(error), _) => outcomes.add(&*session.reporter, "--keep-last", Err(error)),
+            (Ok(()), Work::Backup(all)) if !outcomes.is_interrupted() => {
+                retention::keep_last(session, all, outcomes).await;
+            }
+            _ => {}
+        }
+        run.map_or(Ok(()), |run| run.close(outcomes))
+    }
+
+    /// Runs the jobs of the collections with the numbers in `waiting`, as many at once as the request allows, and adds
+    /// their results to `outcomes`. `open` is the run that the jobs belong to.
+    async fn run_in_slots(
+        &self,
+        driver: &Driver<'_>,
+        server: &Server,
+        open: Option<&Run<'_>>,
+        mut waiting: VecDeque<usize>,
+        new: &NewArchives,
+        outcomes: &mut Outcomes,
+    ) {
+        let (session, request) = (driver.session, driver.request);
+        let names = &request.work.members();
         let slots = waiting
             .len()
             .min(request.limits.parallel_collections.get() as usize);
-        let (open, names) = (run.as_ref(), &names);
         let servers =
             &Vec::from_iter((0..slots).map(|_| server.with_clients_reusing_connections()));
         let start = |slot: usize, number: usize| async move {
@@ -278,32 +319,6 @@ impl Caller {
         }
         drop(running);
         deleted_collections::leave_out(driver, server, vanished, outcomes).await;
-        if outcomes.is_step {
-            return Ok(());
-        }
-        if run.is_some() {
-            recorder::update_catalogues(session, &request.work, new);
-        }
-        for recorder in recorders {
-            if let Err(error) = recorder.end(session, outcomes, rules.as_ref()) {
-                outcomes.add(&*session.reporter, "backup", Err(error));
-            }
-        }
-        if matches!(request.work, Work::Backup(_)) && !is_resumable(outcomes.exit_code()) {
-            let archives = outcomes.finished().filter_map(|(_, it)| it.archive.clone());
-            compare_with_previous(session, &archives.collect::<Vec<_>>(), new);
-        }
-        let marked = run
-            .as_ref()
-            .map_or(Ok(()), |run| retention::mark_repeats(session, &run.state));
-        match (marked, &request.work) {
-            (Err(error), _) => outcomes.add(&*session.reporter, "--keep-last", Err(error)),
-            (Ok(()), Work::Backup(all)) if !outcomes.is_interrupted() => {
-                retention::keep_last(session, all, outcomes).await;
-            }
-            _ => {}
-        }
-        run.map_or(Ok(()), |run| run.close(outcomes))
     }
 
     /// The session of one of the jobs that run at the same time. They share the limits of rate and memory.

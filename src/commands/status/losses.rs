@@ -12,6 +12,7 @@ use jiff::Timestamp;
 
 use super::context::StatusContext;
 use super::finding::{Finding, abridged_names};
+use super::server::ServerState;
 use crate::catalog::{
     Absence, CollectionChoice, Obstacle, OpenLoss, PointSize, is_half_or_more_lost,
 };
@@ -29,6 +30,13 @@ struct ArchivedCollection<'a> {
     place: usize,
     /// The size of the restore point of that archive.
     size: PointSize,
+}
+
+impl ArchivedCollection<'_> {
+    /// The number of objects that the collection has on the `server`, if it was counted.
+    fn count_on(&self, server: &ServerState) -> Option<u64> {
+        *server.counts.get(self.name)?.as_ref().ok()?
+    }
 }
 
 impl<'a> StatusContext<'a> {
@@ -74,69 +82,21 @@ impl<'a> StatusContext<'a> {
             .iter()
             .partition(|it| server.has_collection_or_alias(it.name));
         missing.retain(|it| !matches!(it.chosen.absence, Some(Absence::Replaced { .. })));
-        let count = |it: &ArchivedCollection<'_>| *server.counts.get(it.name)?.as_ref().ok()?;
         let lost = Vec::from_iter(
             missing
                 .iter()
                 .copied()
                 .filter(|it| it.chosen.absence.is_none()),
         );
-        let counted_here = BTreeSet::from_iter(there.iter().map(|it| it.chosen.collection));
-        let is_in_the_way = |it: &&CollectionChoice<'_>| {
-            it.archive.is_some()
-                && server.has_collection_or_alias(it.collection)
-                && !counted_here.contains(it.collection)
-        };
-        // The server looks new or wiped: its archived collections are all missing or empty. One restore of everything
-        // is the remedy.
-        let is_server_wiped = self.unfinished_targets.is_empty()
-            && !self.request.is_narrowed
-            && !self
-                .collections_to_check_for_restore()
-                .iter()
-                .any(is_in_the_way)
-            && there.iter().all(|it| count(it) == Some(0))
-            && (!lost.is_empty() || there.len() > 1)
-            && (there.is_empty() || there.iter().chain(&lost).any(|it| it.size.at_most > 0));
-        if is_server_wiped {
+        if self.is_server_wiped(server, &there, &lost) {
             let names = Vec::from_iter(lost.iter().chain(&there).map(|it| it.name));
-            let message = format!(
-                "archived, but {} the server: {}",
-                if there.is_empty() {
-                    "not on"
-                } else {
-                    "empty or not on"
-                },
-                abridged_names(&names)
-            );
-            let restore = self.recovery.suggested_restore_all_command();
-            let backup = self.backup_after_merge();
-            let remedy = match there.is_empty() && server.collections.is_empty() {
-                true => restore,
-                false => format!("{restore}; or, if the loss is intended, `{backup}`"),
-            };
-            let finding = Finding::problem("shrunk", message, remedy).with_collections(&names);
+            let finding = self.wiped_server_problem(server, &names, there.is_empty());
             return (
                 vec![finding],
                 names.into_iter().map(str::to_owned).collect(),
             );
         }
-        let sum = |all: &[&ArchivedCollection<'_>]| {
-            all.iter()
-                .map(|it| {
-                    self.choice
-                        .last_archive_before_loss(it.chosen)
-                        .map_or(0, |at| self.choice.holdings.point_size(at).estimate)
-                        .max(it.size.estimate)
-                })
-                .fold(0, u64::saturating_add)
-        };
-        let left = there
-            .iter()
-            .map(|it| count(it).unwrap_or(u64::MAX).min(it.size.estimate));
-        let left = left.fold(0, u64::saturating_add);
-        let is_large =
-            there.is_empty() || is_half_or_more_lost(sum(&there).saturating_add(sum(&lost)), left);
+        let is_large = there.is_empty() || self.is_large_loss(server, &there, &lost);
         // A collection that had shrunk before it disappeared gets its commands in the finding about that earlier loss.
         missing.retain(|it| !self.archives_show_unaccepted_object_loss(it.chosen));
         // Applications delete collections routinely. That is a problem only if the request names the collection, or if
@@ -179,7 +139,7 @@ impl<'a> StatusContext<'a> {
                     counted(halving.after, halving.noun),
                     grouped(halving.before)
                 );
-                let loss = self.break_down_loss(it.place, count(it), Timestamp::MAX);
+                let loss = self.break_down_loss(it.place, it.count_on(server), Timestamp::MAX);
                 findings.push(self.shrunk_collection_problem(
                     name,
                     &loss,
@@ -190,6 +150,79 @@ impl<'a> StatusContext<'a> {
             }
         }
         (findings, to_restore)
+    }
+
+    /// True if the server looks new or wiped, so that one restore of everything is the remedy. The archived collections
+    /// are either `there` and empty, or they are `lost`.
+    fn is_server_wiped(
+        &self,
+        server: &ServerState,
+        there: &[&ArchivedCollection<'_>],
+        lost: &[&ArchivedCollection<'_>],
+    ) -> bool {
+        let counted_here = BTreeSet::from_iter(there.iter().map(|it| it.chosen.collection));
+        let is_in_the_way = |it: &&CollectionChoice<'_>| {
+            it.archive.is_some()
+                && server.has_collection_or_alias(it.collection)
+                && !counted_here.contains(it.collection)
+        };
+        self.unfinished_targets.is_empty()
+            && !self.request.is_narrowed
+            && !self
+                .collections_to_check_for_restore()
+                .iter()
+                .any(is_in_the_way)
+            && there.iter().all(|it| it.count_on(server) == Some(0))
+            && (!lost.is_empty() || there.len() > 1)
+            && (there.is_empty() || there.iter().chain(lost).any(|it| it.size.at_most > 0))
+    }
+
+    /// The problem of a wiped server, on which the collections with these `names` are missing or empty.
+    fn wiped_server_problem(
+        &self,
+        server: &ServerState,
+        names: &[&str],
+        are_all_missing: bool,
+    ) -> Finding {
+        let how = if are_all_missing {
+            "not on"
+        } else {
+            "empty or not on"
+        };
+        let message = format!("archived, but {how} the server: {}", abridged_names(names));
+        let mut remedy = self.recovery.suggested_restore_all_command();
+        if !are_all_missing || !server.collections.is_empty() {
+            let backup = self.backup_after_merge();
+            remedy += &format!("; or, if the loss is intended, `{backup}`");
+        }
+        Finding::problem("shrunk", message, remedy).with_collections(names)
+    }
+
+    /// True if half of the archived objects or more are gone, counted over the collections that are still `there` and
+    /// those that are `lost`.
+    fn is_large_loss(
+        &self,
+        server: &ServerState,
+        there: &[&ArchivedCollection<'_>],
+        lost: &[&ArchivedCollection<'_>],
+    ) -> bool {
+        let sum = |all: &[&ArchivedCollection<'_>]| {
+            all.iter()
+                .map(|it| {
+                    self.choice
+                        .last_archive_before_loss(it.chosen)
+                        .map_or(0, |at| self.choice.holdings.point_size(at).estimate)
+                        .max(it.size.estimate)
+                })
+                .fold(0, u64::saturating_add)
+        };
+        let left = there.iter().map(|it| {
+            it.count_on(server)
+                .unwrap_or(u64::MAX)
+                .min(it.size.estimate)
+        });
+        let left = left.fold(0, u64::saturating_add);
+        is_half_or_more_lost(sum(there).saturating_add(sum(lost)), left)
     }
 
     /// Rewrites the remedies of `losses` so that only the last one that suggests a backup keeps the backup command. An

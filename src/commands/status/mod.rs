@@ -28,6 +28,7 @@ mod tenants;
 mod unloaded;
 mod vanished;
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -165,77 +166,16 @@ pub(crate) async fn collect_status_findings(
         all.extend(server.read_only_shard_findings(&client, &local.blocked_collections));
     }
     if let Ok(overview) = &overview {
-        let nothing = Holdings::new(Vec::new(), Vec::new(), Timestamp::now());
-        let holdings = overview.as_ref().map_or(&nothing, |it| &it.stock.holdings);
-        let choice = catalog::choose_archives_to_restore(holdings, &cluster);
-        if let Ok(server) = &mut server {
-            let selected = choice.selected_collections(&request.selector).into_iter();
-            let archived = selected.filter_map(|(name, it)| Some((name, it.newest?)));
-            let archived = Vec::from_iter(archived);
-            let names = archived
-                .iter()
-                .map(|it| it.0)
-                .chain(request.selector.names.iter().map(String::as_str));
-            server.read_aliases(&client, names.collect()).await;
-            if let Some(Overview { stock, .. }) = overview {
-                server.read_object_counts(&client, stock, archived).await;
-            }
-        }
-        let mut recovery = RestoreAllForecast::new(request, &choice);
-        if let (Ok(server), Some(Overview { stock, .. })) = (&server, overview) {
-            // A client that is derived from the first one knows the server's modules, and does not ask for them again
-            // for each collection.
-            let target = || Client::after(Some(&client), connection, Role::Target);
-            let mut checked = recovery
-                .run_restore_checks(session, stock, server, target()?)
-                .await;
-            let others = other_servers_with_archives(&choice, &request.selector);
-            if !others.is_empty()
-                && local.unfinished_targets.is_empty()
-                && server.has_no_objects_or_tenants(&client).await
-            {
-                for other in &others {
-                    let mut recovery =
-                        RestoreAllForecast::new(request, other).marked_as_from_another_server();
-                    checked = checked.and(
-                        recovery
-                            .run_restore_checks(session, stock, server, target()?)
-                            .await,
-                    );
-                    all.push(empty_server_problem(&recovery));
-                }
-            }
-            let failure = |it| {
-                Finding::problem_from_error(
-                    "destination",
-                    &it,
-                    "check the access to the archives and to the server",
-                )
-            };
-            all.extend(checked.err().map(failure));
-        }
-        let context = StatusContext {
+        let check = BackupCheck {
+            session,
+            connection,
+            client: &client,
             request,
-            overview: overview.as_ref(),
-            choice: &choice,
-            address: client.address(),
-            server: server.as_ref().ok(),
             unfinished_targets: &local.unfinished_targets,
-            history: &JobHistory::read_finished_restores_and_copies(
-                &session.state,
-                client.address(),
-            ),
-            recovery: &recovery,
         };
-        all.extend(
-            context
-                .server
-                .iter()
-                .flat_map(|it| it.unloaded_collection_problems(&client, Some(&context))),
-        );
-        all.extend(context.destination_findings());
-        all.extend(context.vanished_access_findings(session, &client).await);
-        all.extend(context.unmatched_patterns_problem(&all));
+        check
+            .add_findings(&cluster, overview.as_ref(), server.as_mut().ok(), &mut all)
+            .await?;
     } else if let Ok(server) = &server {
         all.extend(server.unloaded_collection_problems(&client, None));
     }
@@ -246,6 +186,114 @@ pub(crate) async fn collect_status_findings(
     session.stop.check()?;
     all.sort_by_key(|it| !it.is_problem);
     Ok(all)
+}
+
+/// The step of `status` that compares the archives at the destination with the server.
+struct BackupCheck<'a> {
+    session: &'a Session,
+    connection: &'a Connection,
+    client: &'a Client,
+    request: &'a StatusRequest,
+    /// The collections of the server that an unfinished restore or copy writes to.
+    unfinished_targets: &'a BTreeSet<String>,
+}
+
+impl BackupCheck<'_> {
+    /// Adds the findings about the archives with the label `cluster` to `all`. `overview` is `None` if the destination
+    /// does not exist, and `server` if the server could not be read.
+    async fn add_findings(
+        &self,
+        cluster: &str,
+        overview: Option<&Overview>,
+        mut server: Option<&mut ServerState>,
+        all: &mut Vec<Finding>,
+    ) -> Result<()> {
+        let (session, client, request) = (self.session, self.client, self.request);
+        let nothing = Holdings::new(Vec::new(), Vec::new(), Timestamp::now());
+        let holdings = overview.map_or(&nothing, |it| &it.stock.holdings);
+        let choice = catalog::choose_archives_to_restore(holdings, cluster);
+        if let Some(server) = &mut server {
+            let selected = choice.selected_collections(&request.selector).into_iter();
+            let archived = selected.filter_map(|(name, it)| Some((name, it.newest?)));
+            let archived = Vec::from_iter(archived);
+            let names = archived
+                .iter()
+                .map(|it| it.0)
+                .chain(request.selector.names.iter().map(String::as_str));
+            server.read_aliases(client, names.collect()).await;
+            if let Some(Overview { stock, .. }) = overview {
+                server.read_object_counts(client, stock, archived).await;
+            }
+        }
+        let server = server.as_deref();
+        let mut recovery = RestoreAllForecast::new(request, &choice);
+        if let (Some(server), Some(overview)) = (server, overview) {
+            all.extend(
+                self.forecast_restores(&mut recovery, overview, server)
+                    .await?,
+            );
+        }
+        let context = StatusContext {
+            request,
+            overview,
+            choice: &choice,
+            address: client.address(),
+            server,
+            unfinished_targets: self.unfinished_targets,
+            history: &JobHistory::read_finished_restores_and_copies(
+                &session.state,
+                client.address(),
+            ),
+            recovery: &recovery,
+        };
+        if let Some(server) = server {
+            all.extend(server.unloaded_collection_problems(client, Some(&context)));
+        }
+        all.extend(context.destination_findings());
+        all.extend(context.vanished_access_findings(session, client).await);
+        let unmatched = context.unmatched_patterns_problem(all);
+        all.extend(unmatched);
+        Ok(())
+    }
+
+    /// Runs the restore's own checks for `recovery`, and on an empty server also for the archives of other servers.
+    /// Returns the problem of such an empty server, and a problem if the checks could not run.
+    async fn forecast_restores(
+        &self,
+        recovery: &mut RestoreAllForecast<'_>,
+        overview: &Overview,
+        server: &ServerState,
+    ) -> Result<Vec<Finding>> {
+        let (session, request, stock) = (self.session, self.request, &overview.stock);
+        // A client that is derived from the first one knows the server's modules, and does not ask for them again
+        // for each collection.
+        let target = || Client::after(Some(self.client), self.connection, Role::Target);
+        let mut checked = recovery
+            .run_restore_checks(session, stock, server, target()?)
+            .await;
+        let mut problems = Vec::new();
+        let others = other_servers_with_archives(recovery.choice, &request.selector);
+        if !others.is_empty()
+            && self.unfinished_targets.is_empty()
+            && server.has_no_objects_or_tenants(self.client).await
+        {
+            for other in &others {
+                let mut recovery =
+                    RestoreAllForecast::new(request, other).marked_as_from_another_server();
+                checked = checked.and(
+                    recovery
+                        .run_restore_checks(session, stock, server, target()?)
+                        .await,
+                );
+                problems.push(empty_server_problem(&recovery));
+            }
+        }
+        if let Err(error) = checked {
+            let remedy = "check the access to the archives and to the server";
+            problems.push(Finding::problem_from_error("destination", &error, remedy));
+        }
+        Ok(problems)
+    }
 }
 
 /// Finds the other servers whose archives a new server could be restored from: those with a restorable archive of a

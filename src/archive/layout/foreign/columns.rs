@@ -60,6 +60,23 @@ fn typed(name: &str) -> String {
     shlex::try_quote(name).map_or_else(|_| name.to_owned(), String::from)
 }
 
+/// The name of a column as a message shows it.
+fn shown_column(name: &str) -> String {
+    match name {
+        "" => "the column without a name".to_owned(),
+        name => format!("`{}`", beginning(name)),
+    }
+}
+
+/// Says what becomes of a column that holds the property `name`.
+fn describe_property(mapping: &Mapping, name: &str) -> String {
+    match mapping.property(name) {
+        _ if !mapping.is_selected(name) => "left out: not selected by --property".to_owned(),
+        Some(property) => format!("property `{name}` ({})", property.type_name()),
+        None => format!("property `{name}`, which the schema lacks"),
+    }
+}
+
 const STORED_NOWHERE: &str =
     "stored nowhere, and an id cannot be turned back into the value that it is derived from";
 
@@ -96,6 +113,12 @@ struct Column {
 }
 
 impl Column {
+    /// The words that follow a vector's name in a message, such as `, 3 dimensions`; empty if the column is no vector.
+    fn shown_dimensions(&self) -> String {
+        let shown = self.dimensions.map(|it| format!(", {it} dimensions"));
+        shown.unwrap_or_default()
+    }
+
     fn see(&mut self, value: &str) {
         self.guess.see(value, self.context.origin);
         if self.guess != Guess::Nothing
@@ -352,11 +375,6 @@ impl Columns {
         notes: &mut Vec<String>,
         doubts: &mut Vec<String>,
     ) -> ColumnPlan {
-        let property = |name: &str| match mapping.property(name) {
-            _ if !mapping.is_selected(name) => "left out: not selected by --property".to_owned(),
-            Some(property) => format!("property `{name}` ({})", property.type_name()),
-            None => format!("property `{name}`, which the schema lacks"),
-        };
         if let Some((name, _)) = self.0.iter().find(|(_, column)| column.has_null_mark) {
             notes.push(format!(
                 "`{}` has `\\N`, the NULL of PostgreSQL and MySQL; in a text, `\\N` and escapes \
@@ -380,17 +398,13 @@ impl Columns {
         let mut times = Vec::new();
         for (name, column) in &self.0 {
             let (target, also) = mapping.target(name, &column.sample, column.context);
-            let shown = match name.as_str() {
-                "" => "the column without a name".to_owned(),
-                name => format!("`{}`", beginning(name)),
-            };
-            let dimensions = column
-                .dimensions
-                .map(|it| format!(", {it} dimensions"))
-                .unwrap_or_default();
+            let (shown, dimensions) = (shown_column(name), column.shown_dimensions());
             let is_vector = matches!(target, Target::Vector | Target::NamedVector(_));
             if is_vector && column.kind == "bytes" && mapping.told.columns.vector_type.is_none() {
-                notes.push(format!("{shown}: bytes read as f32{dimensions}; pass --vector-type if they are of another type"));
+                notes.push(format!(
+                    "{shown}: bytes read as f32{dimensions}; pass --vector-type if they are of \
+                     another type"
+                ));
             }
             plan.properties.extend(also.clone());
             match &target {
@@ -407,67 +421,13 @@ impl Columns {
                 Target::Property(name) => plan.properties.extend([name.clone()]),
                 _ => {}
             }
-            let mut words = match target {
-                Target::Id => "id".to_owned(),
-                Target::Class => "collection".to_owned(),
-                Target::Tenant => "tenant".to_owned(),
-                Target::Vector => format!("vector{dimensions}"),
-                Target::NamedVector(name) => format!("vector `{name}`{dimensions}"),
-                Target::Vectors => "named vectors".to_owned(),
-                Target::Properties => "properties".to_owned(),
-                Target::Additional => "id and vectors".to_owned(),
-                Target::Created | Target::Updated => {
-                    // Other names than those of the server may be data of the user.
-                    times.extend(
-                        (!name.ends_with("Unix") && column.kind != "empty").then_some(name),
-                    );
-                    "left out: the server sets the times".to_owned()
-                }
-                _ if column.kind == "empty" => "left out: no values".to_owned(),
-                Target::Property(name) => property(&name),
-                Target::Exact(name) => {
-                    if column.sample != r#""null""# {
-                        notes.push(format!("some values of `{name}` come from {shown}; an edit that leaves `{name}` empty in these rows does not change them"));
-                    }
-                    format!("{}, where its column is empty", property(&name))
-                }
-                Target::Extra => "further properties and vectors".to_owned(),
-                // The table of an archive has no index, so pandas has made this one, whatever order the rows have now.
-                Target::Index
-                    if column.next_number.is_some()
-                        || column.context.own_names.is_ours
-                            && matches!(name.as_str(), "" | "__index_level_0__")
-                            && self.has_ids(mapping) =>
-                {
-                    notes.push(format!("{shown} is left out: it numbers the rows"));
-                    "left out: it numbers the rows".to_owned()
-                }
-                Target::Index => {
-                    let name = typed(name);
-                    let said = format!(
-                        "{shown} is left out, although it may hold keys, such as {}; --id-column \
-                         {name} takes the ids from it, --column {name}=PROPERTY keeps it, and \
-                         --column {name}= drops it",
-                        column.sample
-                    );
-                    // Without ids, nothing else tells which row an object was.
-                    match self.has_ids(mapping) {
-                        true => notes.push(said),
-                        false => doubts.push(said),
-                    }
-                    "left out: an index that no flag names".to_owned()
-                }
-                Target::LeftOut("") | Target::Unknown => {
-                    "left out: no data of the object".to_owned()
-                }
-                Target::LeftOut(reason) => {
-                    if reason != BY_FLAG {
-                        notes.push(format!("{shown} is left out: {reason}"));
-                    }
-                    format!("left out: {reason}")
-                }
-            };
-            words.extend(also.map(|name| format!(" and {}", property(&name))));
+            // Other names than those of the server may be data of the user.
+            let is_time = matches!(target, Target::Created | Target::Updated);
+            if is_time && !name.ends_with("Unix") && column.kind != "empty" {
+                times.push(name);
+            }
+            let mut words = self.describe_target(mapping, name, column, target, notes, doubts);
+            words.extend(also.map(|name| format!(" and {}", describe_property(mapping, &name))));
             plan.lines
                 .push(format!("{shown} ({}) -> {words}", column.kind));
         }
@@ -479,5 +439,77 @@ impl Columns {
         }
         plan.advice = self.advice(mapping);
         plan
+    }
+
+    /// Says what becomes of the column `name`, for its line in the plan. Adds to `notes` what the user may not expect
+    /// of it, and to `doubts` what is lost with it.
+    fn describe_target(
+        &self,
+        mapping: &Mapping,
+        name: &str,
+        column: &Column,
+        target: Target,
+        notes: &mut Vec<String>,
+        doubts: &mut Vec<String>,
+    ) -> String {
+        let (shown, dimensions) = (shown_column(name), column.shown_dimensions());
+        match target {
+            Target::Id => "id".to_owned(),
+            Target::Class => "collection".to_owned(),
+            Target::Tenant => "tenant".to_owned(),
+            Target::Vector => format!("vector{dimensions}"),
+            Target::NamedVector(name) => format!("vector `{name}`{dimensions}"),
+            Target::Vectors => "named vectors".to_owned(),
+            Target::Properties => "properties".to_owned(),
+            Target::Additional => "id and vectors".to_owned(),
+            Target::Created | Target::Updated => "left out: the server sets the times".to_owned(),
+            _ if column.kind == "empty" => "left out: no values".to_owned(),
+            Target::Property(name) => describe_property(mapping, &name),
+            Target::Exact(name) => {
+                if column.sample != r#""null""# {
+                    notes.push(format!(
+                        "some values of `{name}` come from {shown}; an edit that leaves \
+                         `{name}` empty in these rows does not change them"
+                    ));
+                }
+                format!(
+                    "{}, where its column is empty",
+                    describe_property(mapping, &name)
+                )
+            }
+            Target::Extra => "further properties and vectors".to_owned(),
+            // The table of an archive has no index, so pandas has made this one, whatever order the rows have now.
+            Target::Index
+                if column.next_number.is_some()
+                    || column.context.own_names.is_ours
+                        && matches!(name, "" | "__index_level_0__")
+                        && self.has_ids(mapping) =>
+            {
+                notes.push(format!("{shown} is left out: it numbers the rows"));
+                "left out: it numbers the rows".to_owned()
+            }
+            Target::Index => {
+                let name = typed(name);
+                let said = format!(
+                    "{shown} is left out, although it may hold keys, such as {}; --id-column \
+                     {name} takes the ids from it, --column {name}=PROPERTY keeps it, and \
+                     --column {name}= drops it",
+                    column.sample
+                );
+                // Without ids, nothing else tells which row an object was.
+                match self.has_ids(mapping) {
+                    true => notes.push(said),
+                    false => doubts.push(said),
+                }
+                "left out: an index that no flag names".to_owned()
+            }
+            Target::LeftOut("") | Target::Unknown => "left out: no data of the object".to_owned(),
+            Target::LeftOut(reason) => {
+                if reason != BY_FLAG {
+                    notes.push(format!("{shown} is left out: {reason}"));
+                }
+                format!("left out: {reason}")
+            }
+        }
     }
 }

@@ -140,6 +140,20 @@ struct Parts<'a> {
     unknown: Vec<RawJsonMember<'a>>,
 }
 
+/// The line of an object with these `members`, whose properties are replaced by the JSON text `properties`.
+fn replace_properties(members: &[RawJsonMember<'_>], properties: &str) -> String {
+    let mut line = Line::default();
+    for (name, value) in members {
+        let value = if name == "properties" {
+            properties
+        } else {
+            *value
+        };
+        line.raw(name, Some(value));
+    }
+    line.close()
+}
+
 impl Converter {
     pub fn new(mapping: Mapping) -> Self {
         Converter {
@@ -227,17 +241,7 @@ impl Converter {
     ) -> Result<Converted<'a>> {
         let context = self.mapping.context(&members, row.origin, row.own_names);
         let conversion = self.mapping.conversion(context);
-        let holder = members
-            .iter()
-            .find(|(name, _)| self.mapping.holds_properties(name, row.origin));
-        let given = match holder {
-            None | Some((_, "null")) => Cow::Borrowed("{}"),
-            // A table has them as JSON text.
-            Some((_, cell)) if row.origin.is_table() => conversion
-                .text(cell)
-                .map_or(Cow::Borrowed(*cell), Cow::Owned),
-            Some((_, given)) => Cow::Borrowed(*given),
-        };
+        let given = self.given_properties(row, &members, conversion);
         let inner = members_of(if given == "null" { "{}" } else { &given });
         let fault = inner
             .is_err()
@@ -302,28 +306,53 @@ impl Converter {
         if seen.is_some() && !self.is_trusted(row, conversion) {
             converted.missing = parts.words_for_missing();
         }
-        let mut line = Line::default();
         if let Ok(properties) = &properties
             && !row.origin.is_table()
             && converted.flat.is_none()
             && self.is_plain(&members)
         {
             if *properties != given {
-                for (name, value) in &members {
-                    line.raw(
-                        name,
-                        Some(if name == "properties" {
-                            properties
-                        } else {
-                            value
-                        }),
-                    );
-                }
-                converted.line = Cow::Owned(line.close());
+                converted.line = Cow::Owned(replace_properties(&members, properties));
             }
             return Ok(converted);
         }
+        let mut line = Line::default();
         line.text("id", &id.to_string());
+        converted.refusal = self.add_members(row, &parts, properties, conversion, &mut line)?;
+        converted.line = Cow::Owned(line.close());
+        Ok(converted)
+    }
+
+    /// The JSON text of the member that holds the properties of an object; `{}` if it has none.
+    fn given_properties<'m>(
+        &self,
+        row: &Row,
+        members: &[RawJsonMember<'m>],
+        conversion: ValueConversion,
+    ) -> Cow<'m, str> {
+        let holder = members
+            .iter()
+            .find(|(name, _)| self.mapping.holds_properties(name, row.origin));
+        match holder {
+            None | Some((_, "null")) => Cow::Borrowed("{}"),
+            // A table has them as JSON text.
+            Some((_, cell)) if row.origin.is_table() => conversion
+                .text(cell)
+                .map_or(Cow::Borrowed(*cell), Cow::Owned),
+            Some((_, given)) => Cow::Borrowed(*given),
+        }
+    }
+
+    /// Adds all members but the id to the `line` of an object. Returns why the object cannot be restored, if it cannot;
+    /// the line then lacks its properties and times.
+    fn add_members(
+        &self,
+        row: &Row,
+        parts: &Parts<'_>,
+        properties: Result<String, String>,
+        conversion: ValueConversion,
+        line: &mut Line,
+    ) -> Result<Option<String>> {
         line.raw("class", parts.class);
         let tenant = parts
             .tenant
@@ -338,11 +367,11 @@ impl Converter {
             }
             (tenant, _) => line.raw("tenant", tenant),
         }
-        converted.refusal = match &properties {
-            Ok(_) => self.add_vectors(row, &parts, conversion, &mut line)?,
+        let refusal = match &properties {
+            Ok(_) => self.add_vectors(row, parts, conversion, line)?,
             Err(refusal) => Some(refusal.clone()),
         };
-        if converted.refusal.is_none() {
+        if refusal.is_none() {
             line.raw("properties", properties.as_deref().ok());
             line.raw(
                 "creationTimeUnix",
@@ -353,8 +382,7 @@ impl Converter {
                 parts.updated.and_then(milliseconds).as_deref(),
             );
         }
-        converted.line = Cow::Owned(line.close());
-        Ok(converted)
+        Ok(refusal)
     }
 
     /// Puts each member where the mapping says.

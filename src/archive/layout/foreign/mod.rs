@@ -54,7 +54,7 @@ use crate::count::counted;
 use crate::error::{Error, Kind, Remedy, Result};
 use crate::format::values::json::{beginning, some_of};
 use crate::format::{Codec, Lines};
-use crate::model::CollectionName;
+use crate::model::{CollectionName, Definition};
 use crate::pipe::{Budget, Buffers, Reject};
 
 /// A file whose objects all fail up to this number is refused.
@@ -147,6 +147,76 @@ fn holds_rows(at: &Location, told: &Told) -> Result<bool> {
     }
 }
 
+/// Chooses the collection that is read from the file, and returns its definition with the notes about that choice.
+fn choose_definition(
+    source: &Source,
+    outline: &mut Outline,
+    told: &Told,
+) -> Result<(Definition, Foreign)> {
+    if let Sort::Export(export) = &source.sort {
+        outline.class = Some(export.collection.clone());
+    }
+    choice::take_file_names(source, outline, &told.reading)?;
+    let siblings = &told.columns.siblings;
+    let choice = Choice::of(outline, &told.reading, !siblings.is_empty())?;
+    let mut foreign = Foreign {
+        lacks_definition: choice.lacks_definition,
+        notes: choice.notes,
+        ..Foreign::default()
+    };
+    if siblings.is_empty() {
+        let own = choice.definition.name()?;
+        foreign
+            .notes
+            .extend(choice::drop_unchosen(outline, &told.reading, &own)?);
+    }
+    Ok((choice.definition, foreign))
+}
+
+/// What a user should know about the files that are read: which are left out, empty or joined.
+fn notes_about_files(source: &Source, passed_over: &[String], columns: &ColumnPlan) -> Vec<String> {
+    let mut notes = Vec::new();
+    match &source.sort {
+        Sort::Folder(others) if others.len() > passed_over.len() => {
+            let others: Vec<_> = others
+                .iter()
+                .filter(|it| !passed_over.contains(it))
+                .collect();
+            let others = some_of(others.into_iter());
+            notes.push(format!("files that are not tables are left out: {others}"));
+        }
+        Sort::File(Syntax::Csv) if columns.lines.is_empty() => {
+            notes.push("the file is empty".to_owned())
+        }
+        _ => {}
+    }
+    let paths = source
+        .files
+        .all
+        .iter()
+        .filter_map(|it| it.name().rsplit_once('/'));
+    let folders = BTreeSet::from_iter(paths.map(|(folder, _)| folder.to_owned()));
+    if folders.len() > 1 {
+        let folders = some_of(folders.iter());
+        notes.push(format!(
+            "the tables of these folders are read as one: {folders}"
+        ));
+    }
+    notes
+}
+
+/// The doubt about the files of a folder that hold rows, but are not read because of their names.
+fn unread_files_doubt(passed_over: &[String]) -> Option<String> {
+    (!passed_over.is_empty()).then(|| {
+        format!(
+            "not restored: the rows of {}; a table in a folder is not hidden, and its name \
+             ends in .csv, .tsv, .jsonl or .parquet; rename such a file, or restore it by \
+             itself with --merge",
+            some_of(passed_over.iter())
+        )
+    })
+}
+
 impl Survey {
     /// Reads the whole document once, also one that was ours and was edited.
     pub(crate) fn of(at: &Location, reading: &Reading) -> Result<Self> {
@@ -165,37 +235,25 @@ impl Survey {
             passed_over,
         } = pass;
         let told = &source.told(told);
-        if let Sort::Export(export) = &source.sort {
-            outline.class = Some(export.collection.clone());
-        }
-        choice::take_file_names(&source, &mut outline, &told.reading)?;
-        let siblings = &told.columns.siblings;
-        let choice = Choice::of(&outline, &told.reading, !siblings.is_empty())?;
-        let mut foreign = Foreign {
-            lacks_definition: choice.lacks_definition,
-            notes: choice.notes,
-            ..Foreign::default()
-        };
-        if siblings.is_empty() {
-            let own = choice.definition.name()?;
-            foreign
-                .notes
-                .extend(choice::drop_unchosen(&mut outline, &told.reading, &own)?);
-        }
+        let (definition, mut foreign) = choose_definition(&source, &mut outline, told)?;
         let metadata = outline.metadata.as_deref().unwrap_or("{}");
         let is_ours = outline.has_seal || mark(metadata).is_some();
-        let mapping = Mapping::new(told, Some(&choice.definition))?;
+        let mapping = Mapping::new(told, Some(&definition))?;
         let mut header = match is_ours {
-            true => Header::parse(metadata, choice.definition)?,
-            false => Header::of_foreign(metadata, choice.definition, &mut foreign.notes)?,
+            true => Header::parse(metadata, definition)?,
+            false => Header::of_foreign(metadata, definition, &mut foreign.notes)?,
         };
         let mut doubts = Vec::new();
         if let Sort::Export(export) = &source.sort {
             doubts.clone_from(&export.doubts);
             foreign.take_shards(export);
         }
-        let (places, mut findings, total) =
-            take_lists(&mut outline, &header.collection, siblings, &mut doubts)?;
+        let (places, mut findings, total) = take_lists(
+            &mut outline,
+            &header.collection,
+            &told.columns.siblings,
+            &mut doubts,
+        )?;
         if places.is_empty() && foreign.lacks_definition && outline.stated_count.is_none() {
             let message = "this is not an archive: it has neither a schema nor a list of objects";
             return Err(Error::new(Kind::Incompatible, message).with_nothing_written());
@@ -215,43 +273,11 @@ impl Survey {
         if !foreign.lacks_definition && findings.flat == 0 && told.columns.is_plain() {
             columns.lines.clear();
         }
-        match &source.sort {
-            Sort::Folder(others) if others.len() > passed_over.len() => {
-                let others: Vec<_> = others
-                    .iter()
-                    .filter(|it| !passed_over.contains(it))
-                    .collect();
-                let others = some_of(others.into_iter());
-                foreign
-                    .notes
-                    .push(format!("files that are not tables are left out: {others}"));
-            }
-            Sort::File(Syntax::Csv) if columns.lines.is_empty() => {
-                foreign.notes.push("the file is empty".to_owned())
-            }
-            _ => {}
-        }
-        let paths = source
-            .files
-            .all
-            .iter()
-            .filter_map(|it| it.name().rsplit_once('/'));
-        let folders = BTreeSet::from_iter(paths.map(|(folder, _)| folder.to_owned()));
-        if folders.len() > 1 {
-            let folders = some_of(folders.iter());
-            foreign.notes.push(format!(
-                "the tables of these folders are read as one: {folders}"
-            ));
-        }
+        foreign
+            .notes
+            .extend(notes_about_files(&source, &passed_over, &columns));
         foreign.notes.extend(findings.read_as_empty(&mapping));
-        if !passed_over.is_empty() {
-            doubts.push(format!(
-                "not restored: the rows of {}; a table in a folder is not hidden, and its name \
-                 ends in .csv, .tsv, .jsonl or .parquet; rename such a file, or restore it by \
-                 itself with --merge",
-                some_of(passed_over.iter())
-            ));
-        }
+        doubts.extend(unread_files_doubt(&passed_over));
         if findings.objects > 0 {
             header.contents = Contents::Full;
         }

@@ -83,6 +83,18 @@ pub(super) async fn find_witnesses(
     Ok(found)
 }
 
+/// Creates the temporary files in which the comparison lists the objects; `None` in a dry run.
+fn create_key_lists(session: &Session) -> Result<Option<Surveyed>> {
+    if session.is_dry_run {
+        return Ok(None);
+    }
+    Ok(Some(Surveyed {
+        surplus: Versions::temporary(&session.state)?,
+        common: Versions::temporary(&session.state)?,
+        equal: Versions::temporary(&session.state)?,
+    }))
+}
+
 /// A reporter that drops plans, so that the plan of the comparison is not shown as that of the command.
 struct WithoutPlan(Arc<dyn Reporter>);
 
@@ -121,24 +133,11 @@ impl ArchivePlan {
             return Ok(());
         };
 
-        let (client, name, policy) = (
-            self.target.client.clone(),
-            self.target.name.clone(),
-            session.context().policy,
-        );
+        let (client, name) = (self.target.client.clone(), self.target.name.clone());
         let shards = lookup::wait_for_shard_names(session, &client, &name, &found)
             .await?
             .shards;
-        let precheck = self.precheck(session);
-        let mut selection = policy
-            .run("check the archive", || precheck.inspect())
-            .await?
-            .selection;
-        if selection.tenants.is_some() {
-            self.archive
-                .check_stored(&Selection::default(), || session.stop.check())
-                .await?;
-        }
+        let mut selection = self.checked_selection(session).await?;
         let (mut hot, mut others) = (vec![Tenant::NONE], Vec::new());
         let mut inactive = Vec::new();
         if found.has_tenants()? {
@@ -150,14 +149,7 @@ impl ArchivePlan {
             others.retain(|it| !tenants.contains(&Tenant::named(&it.name)));
             selection.tenants = Some(tenants.clone());
         }
-        let mut files = None;
-        if !session.is_dry_run {
-            files = Some(Surveyed {
-                surplus: Versions::temporary(&session.state)?,
-                common: Versions::temporary(&session.state)?,
-                equal: Versions::temporary(&session.state)?,
-            });
-        }
+        let files = create_key_lists(session)?;
 
         let ((counts, seen_until), witnesses) =
             match new_job.filter(|_| !inactive.is_empty() && !session.is_dry_run) {
@@ -209,6 +201,22 @@ impl ArchivePlan {
             has_other_tenants: !others.is_empty(),
         });
         Ok(())
+    }
+
+    /// Checks the archive against the target's schema, and returns which of its objects the restore takes.
+    async fn checked_selection(&self, session: &Session) -> Result<Selection> {
+        let policy = session.context().policy;
+        let precheck = self.precheck(session);
+        let selection = policy
+            .run("check the archive", || precheck.inspect())
+            .await?
+            .selection;
+        if selection.tenants.is_some() {
+            self.archive
+                .check_stored(&Selection::default(), || session.stop.check())
+                .await?;
+        }
+        Ok(selection)
     }
 
     /// Compares the selected objects with the target, and returns the counts of differences and the time for

@@ -21,6 +21,23 @@ const AT_ONCE: usize = 8;
 /// If the server calls more objects of a page inconsistent, the cause may be a node that has just gone down.
 const FEW_INCONSISTENT: usize = 32;
 
+/// The id up to which a page searches for objects that no listing shows. If the `longest` listing has reached the
+/// `limit`, that is a round id shortly before `last`; otherwise the search covers all remaining ids.
+fn end_of_search(
+    ids: &BTreeSet<ObjectId>,
+    last: Option<ObjectId>,
+    longest: usize,
+    limit: u32,
+) -> ObjectId {
+    match last.filter(|_| longest >= limit as usize) {
+        Some(last) => {
+            let near_last = ids.range(..=last).nth_back(longest / 16).copied();
+            round_end(near_last.unwrap_or(last)..=last)
+        }
+        None => ObjectId::MAX,
+    }
+}
+
 impl Client {
     /// Like [`Client::read_page`], with the true version of each object that any listing shows.
     pub(in crate::weaviate) async fn read_checked_page(
@@ -44,29 +61,12 @@ impl Client {
         ids.extend(lists.iter().flat_map(Stamps::keys));
         let longest = lists.iter().map(Stamps::len).fold(page.given, usize::max);
 
-        // Beyond the end of one listing the others cannot be compared. A short listing at a level may only lack expired
-        // objects, but one of a node may have more.
-        let limits =
-            |list: &&Stamps| self.lists_each_node() || list.len() >= request.limit as usize;
-        let ends = lists
-            .iter()
-            .filter(limits)
-            .filter_map(|list| list.keys().last().copied());
-        let mut last = ends
-            .chain(page.last_given.as_ref().map(|key| key.id))
-            .min()
+        let mut last = self
+            .last_comparable_id(&lists, &page, request)
             .or(ids.last().copied());
         let mut has_all_ids = self.lists_each_node() && self.degraded().is_none();
         if !has_all_ids && collection.is_blocked() {
-            let end = match last.filter(|_| longest >= request.limit as usize) {
-                Some(last) => round_end(
-                    ids.range(..=last)
-                        .nth_back(longest / 16)
-                        .copied()
-                        .unwrap_or(last)..=last,
-                ),
-                None => ObjectId::MAX,
-            };
+            let end = end_of_search(&ids, last, longest, request.limit);
             let range = first..=end.max(first);
             let listed = ids.range(range.clone()).copied().collect();
             if let Some(unlisted) = self
@@ -137,6 +137,23 @@ impl Client {
             id,
         });
         Ok(page.without_too_deep())
+    }
+
+    /// The id at which the first of the `page` and the replicas' `lists` ends. The others cannot be compared beyond it.
+    fn last_comparable_id(
+        &self,
+        lists: &[Stamps],
+        page: &ReadPage,
+        request: &PageRequest<'_>,
+    ) -> Option<ObjectId> {
+        // A short listing at a level may only lack expired objects, but one of a node may have more.
+        let limits =
+            |list: &&Stamps| self.lists_each_node() || list.len() >= request.limit as usize;
+        let ends = lists
+            .iter()
+            .filter(limits)
+            .filter_map(|list| list.keys().last().copied());
+        ends.chain(page.last_given.as_ref().map(|key| key.id)).min()
     }
 
     /// One list for each node, or one for all at the highest level, or none if the server must not or cannot be asked.
