@@ -49,8 +49,8 @@ pub(in crate::weaviate) struct TenantLists(Mutex<BTreeMap<CollectionName, Rememb
 /// What a client remembers about the tenants of one collection.
 #[derive(Default)]
 struct RememberedList {
-    /// The number of tenants in the last list that the server has sent.
-    length: usize,
+    /// The number of tenants in the last list that the server has sent; `None` if it has sent none.
+    length: Option<usize>,
     focus: Option<Focus>,
 }
 
@@ -110,13 +110,25 @@ impl TenantLists {
     pub fn remember(&self, name: &CollectionName, states: &[TenantState]) {
         let mut lists = self.0.lock();
         let list = lists.entry(name.clone()).or_default();
-        list.length = states.len();
+        list.length = Some(states.len());
         if let Some(focus) = &mut list.focus {
             focus.states = states.to_vec();
         }
     }
 
     pub fn length(&self, name: &CollectionName) -> usize {
-        self.0.lock().get(name).map_or(0, |it| it.length)
+        self.0
+            .lock()
+            .get(name)
+            .and_then(|it| it.length)
+            .unwrap_or(0)
+    }
+
+    /// True if the server has sent the list of the collection's tenants, so that its length is known.
+    pub fn was_listed(&self, name: &CollectionName) -> bool {
+        self.0
+            .lock()
+            .get(name)
+            .is_some_and(|it| it.length.is_some())
     }
 }

@@ -56,6 +56,8 @@ retried! {
     "list collections": collections() -> Vec<Definition>;
     "list tenants": tenants(name: &CollectionName) -> Vec<TenantState>;
     "list tenants": states_of(name: &CollectionName, tenants: &[String]) -> Vec<TenantState>;
+    "list tenants":
+        states_among(name: &CollectionName, tenants: &BTreeSet<String>) -> Vec<TenantState>;
     "count objects": count(name: &CollectionName, tenant: &Tenant) -> u64;
     "count objects": count_in(name: &CollectionName, tenants: &[Tenant]) -> u64;
     "count objects": counts_of(name: &CollectionName, tenants: &[Tenant]) -> Vec<u64>;

@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::ArchivePlan;
 use super::collection_restore::CollectionRestore;
-use super::holders::existing_tenants;
 use super::precheck::selection::archived_tenants;
 use crate::archive::Archive;
 use crate::catalog::{TenantHash, is_half_or_more_lost};
@@ -118,7 +117,7 @@ impl CollectionRestore<'_> {
         let mut missing = self.addable_tenants();
         if request.merge && !request.fills {
             let server = self.session.server_handle(client);
-            for existing in existing_tenants(&server, name, &missing).await? {
+            for existing in server.states_among(name, &missing).await? {
                 missing.remove(&existing.name);
             }
         }
@@ -138,7 +137,7 @@ impl CollectionRestore<'_> {
         let names = BTreeSet::from_iter(held.keys().map(|it| (*it).clone()));
         let server = self.session.server_handle(&self.target.client);
         let (mut active, mut inactive) = (Vec::new(), Vec::new());
-        for state in existing_tenants(&server, &self.target.name, &names).await? {
+        for state in server.states_among(&self.target.name, &names).await? {
             match state.status {
                 TenantStatus::Hot => active.push(state.name),
                 TenantStatus::Cold if is_recovery => inactive.push(state.name),

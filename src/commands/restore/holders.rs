@@ -20,7 +20,6 @@ use crate::commands::inventory::points::{
 };
 use crate::commands::inventory::{Stock, left_out};
 use crate::commands::live::lookup::absolute_path;
-use crate::commands::live::server::ServerHandle;
 use crate::commands::receiver::{VectorModelChange, vector_names};
 use crate::commands::request::RestoreOptions;
 use crate::commands::session::{Session, run_on_blocking_thread};
@@ -29,10 +28,7 @@ use crate::event::Event;
 use crate::job::Member;
 use crate::journal::{JobFolder, State};
 use crate::model::{CollectionName, Definition, PropertyType, Tenant, matches_glob, stored_name};
-use crate::weaviate::{Collection, TenantState};
-
-/// Up to this number of tenants are asked for by their names, and more by listing all tenants.
-const MOST_ASKED_BY_NAME: usize = 20;
+use crate::weaviate::Collection;
 
 /// The holders of one archive: their record for the job's folder, and the tenants that are read from each holder.
 type Holders = (TenantSources, Vec<HeldTenants>);
@@ -192,7 +188,7 @@ impl RestoreOperation<'_> {
                 let listed = archive.tenants().iter().map(|it| it.name.as_str());
                 let listed =
                     BTreeSet::from_iter(listed.filter(request.tenant_filter()).map(str::to_owned));
-                let present = existing_tenants(&server, name, &listed).await?;
+                let present = server.states_among(name, &listed).await?;
                 let numbers = (listed.len() as u64, present.len() as u64);
                 let unnamed = present.into_iter().filter(|it| !agreed.contains(&*it.name));
                 let states = unnamed.filter_map(|it| Some((wanted.take(&it.name)?, it.status)));
@@ -282,28 +278,6 @@ impl PendingSearch {
             });
         }
         Ok((sources, parts))
-    }
-}
-
-/// The states of those tenants with these `names` that the collection has.
-pub(super) async fn existing_tenants(
-    server: &ServerHandle<'_>,
-    collection: &CollectionName,
-    names: &BTreeSet<String>,
-) -> Result<Vec<TenantState>> {
-    match names.len() {
-        0 => Ok(Vec::new()),
-        1..=MOST_ASKED_BY_NAME => {
-            server
-                .clone()
-                .states_of(collection, &Vec::from_iter(names.iter().cloned()))
-                .await
-        }
-        _ => {
-            let mut all = server.clone().tenants(collection).await?;
-            all.retain(|it| names.contains(&it.name));
-            Ok(all)
-        }
     }
 }
 

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use super::ArchivePlan;
 use super::collection_restore::CollectionRestore;
 use super::drill::is_scratch;
-use super::holders::{existing_tenants, holder_search};
+use super::holders::holder_search;
 use crate::archive::Archive;
 use crate::catalog::TenantHash;
 use crate::commands::inventory::Stock;
@@ -239,7 +239,7 @@ pub(super) async fn warn_of_missing_tenants(
         let mut absent = planned.request.left_out_tenants(archive);
         if !absent.is_empty() {
             let server = session.server_handle(&target.client);
-            for existing in existing_tenants(&server, &target.name, &absent).await? {
+            for existing in server.states_among(&target.name, &absent).await? {
                 absent.remove(&existing.name);
             }
         }

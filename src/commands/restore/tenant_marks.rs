@@ -9,7 +9,6 @@ use std::sync::Arc;
 
 use super::collection_restore::CollectionRestore;
 use super::drill::is_scratch;
-use super::holders::existing_tenants;
 use super::precheck::selection::archived_tenants;
 use crate::archive::{Archive, Hex, short_name};
 use crate::catalog::{ArchiveRef, LastCopy, RestoreMark, TenantHash, TenantsFromArchive};
@@ -124,7 +123,7 @@ impl CollectionRestore<'_> {
             return Ok(Vec::new());
         }
         let names = BTreeSet::from_iter(tenants.iter().map(Tenant::to_string));
-        existing_tenants(&server, name, &names).await
+        server.states_among(name, &names).await
     }
 
     /// What this restore writes into tenants; `None` if it writes to none, or is a drill.

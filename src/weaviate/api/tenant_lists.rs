@@ -16,6 +16,8 @@ use crate::weaviate::http::client::Client;
 const SHORT_LIST: usize = 500;
 /// Over REST, the request for one tenant costs about as much as this many entries of the list.
 const ENTRIES_PER_REQUEST: usize = 50;
+/// Up to this number of tenants are asked for by their names while the length of the list is unknown.
+const FEW_TENANTS: usize = 20;
 
 impl Client {
     /// Declares that the job works only on these tenants of a collection. If the collection has many others,
@@ -54,7 +56,8 @@ impl Client {
         name: &CollectionName,
         tenants: &BTreeSet<String>,
     ) -> Result<Vec<TenantState>> {
-        if self.is_cheaper_by_name(name, tenants.len()) {
+        let may_be_long = !self.tenant_lists.was_listed(name) && tenants.len() <= FEW_TENANTS;
+        if tenants.is_empty() || may_be_long || self.is_cheaper_by_name(name, tenants.len()) {
             let names = Vec::from_iter(tenants.iter().cloned());
             return self.states_of(name, &names).await;
         }
