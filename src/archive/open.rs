@@ -22,6 +22,7 @@ use crate::error::{Error, Kind, Result};
 use crate::format::Conversion;
 use crate::model::{CollectionName, Definition};
 use crate::pipe::TenantMove;
+use crate::printed;
 use crate::retry::Policy;
 use crate::storage::{self, Storage};
 use crate::sync::Mutex;
@@ -77,7 +78,10 @@ impl Opened {
                 "{sort} {index} of `{}` is damaged",
                 path.display()
             ))
-            .with_salvage_hint("replace it with an undamaged copy, or save what is intact with `elysiactl col verify <ARCHIVE> --salvage <DEST>`")
+            .with_salvage_hint(format!(
+                "replace it with an undamaged copy, or save what is intact with `{}`",
+                printed::verify_salvage()
+            ))
     }
 }
 

@@ -26,6 +26,7 @@ use crate::error::{Error, Kind, Result};
 use crate::job::{Bounds, Cursor, Lane, Receipt};
 use crate::model::Definition;
 use crate::pipe::{Budget, Page, Sink as _};
+use crate::printed;
 use crate::storage::{Storage, hurried};
 
 const BUDGET: Budget = Budget::of(1000, 2 << 20);
@@ -230,8 +231,10 @@ fn reseal_folder(at: &Location) -> Result<Sealed> {
     let head = json("metadata.json")?;
     if head.get("features").is_some() {
         let message = "an archive of version 2.0 cannot be edited";
-        return Err(Error::new(Kind::Incompatible, message)
-            .with_hint("edit the copy that `elysiactl col verify <ARCHIVE> --salvage <DEST>` makes of an archive that is not encrypted"));
+        return Err(Error::new(Kind::Incompatible, message).with_hint(format!(
+            "edit the copy that `{}` makes of an archive that is not encrypted",
+            printed::verify_salvage()
+        )));
     }
     let metadata = head.get("metadata").cloned().unwrap_or_default();
     let metadata = metadata.to_string();

@@ -12,6 +12,7 @@ use crate::format::{Digest, Tallies};
 use crate::job::{Receipt, TenantTally, VectorTally};
 use crate::model::{Definition, Key, ObjectId, Tenant};
 use crate::pipe::Selection;
+use crate::printed;
 
 /// The maximum size of a table of contents.
 pub(super) const MAX_CONTENTS: usize = 1 << 30;
@@ -391,11 +392,12 @@ pub(super) fn broken_seal() -> Error {
         Kind::Difference,
         "the checksum is wrong: the archive is damaged or was edited",
     )
-    .with_salvage_hint(
-        "use an undamaged copy, or save what is intact with \
-         `elysiactl col verify <ARCHIVE> --salvage <DEST>`; if you edited it on purpose, run \
-         `elysiactl col verify <ARCHIVE> --reseal`",
-    )
+    .with_salvage_hint(format!(
+        "use an undamaged copy, or save what is intact with `{}`; if you edited it on \
+             purpose, run `{}`",
+        printed::verify_salvage(),
+        printed::verify_reseal()
+    ))
 }
 
 /// A hash in hexadecimal.

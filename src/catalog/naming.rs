@@ -10,6 +10,7 @@ use super::entry::Entry;
 use super::holdings::{CatalogArchive, Condition, Holdings};
 use crate::error::{Error, Kind, Result};
 use crate::model::CollectionName;
+use crate::printed;
 
 /// Finds the entry of the archive that a user names with `wanted`: `latest`, `latest:COLLECTION`, the start of an id,
 /// or the name of a file.
@@ -141,8 +142,10 @@ pub(crate) fn find_latest_archive<'c, 'a>(
 
 /// An error of kind `NotFound` with this message, and the hint to list the archives.
 fn archive_not_found_error(message: String) -> Error {
-    Error::new(Kind::NotFound, message)
-        .with_hint("run `elysiactl backups ls` for a list of archives")
+    Error::new(Kind::NotFound, message).with_hint(format!(
+        "run `{}` for a list of archives",
+        printed::backups_ls()
+    ))
 }
 
 #[cfg(test)]

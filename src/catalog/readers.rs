@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::deletion_mark::{DELETION_TIMEOUT, archive_exists};
 use crate::error::{Error, IoContext as _, Kind, Result};
+use crate::printed;
 use crate::storage::Storage;
 use crate::storage::small_file::{read, rfc3339, to_bytes};
 use crate::sync::Heartbeat;
@@ -108,7 +109,10 @@ impl Reading {
                 Kind::NotFound,
                 format!("`backups prune` deletes `{}`", path.display()),
             )
-            .with_hint("choose another archive; `elysiactl backups ls` lists them"));
+            .with_hint(format!(
+                "choose another archive; `{}` lists them",
+                printed::backups_ls()
+            )));
         }
         reading.heart = Some(reading.start_renewal_thread(reader.to_owned(), kept)?);
         Ok(reading)

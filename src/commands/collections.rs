@@ -363,11 +363,20 @@ async fn refuse_any_existing(
         return Ok(());
     };
     let error = already_exists_error(existing).with_kept("nothing was created");
-    Err(error.with_hint(match (missing, restore_command(file, Flag::Merge)) {
-        (None, _) => "all collections of the file exist; `elysiactl col show NAME` prints the schema of one".to_owned(),
-        (Some(name), None) => format!("create each missing collection by itself, such as with --name {name}"),
-        (Some(name), Some(run)) => format!("{run} to create the missing collections, or choose one with --name {name}"),
-    }))
+    Err(
+        error.with_hint(match (missing, restore_command(file, Flag::Merge)) {
+            (None, _) => format!(
+                "all collections of the file exist; `{}` prints the schema of one",
+                PrintedCommand::of(Verb::Show, "NAME")
+            ),
+            (Some(name), None) => {
+                format!("create each missing collection by itself, such as with --name {name}")
+            }
+            (Some(name), Some(run)) => {
+                format!("{run} to create the missing collections, or choose one with --name {name}")
+            }
+        }),
+    )
 }
 
 fn already_exists_error(name: &CollectionName) -> Error {

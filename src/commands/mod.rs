@@ -30,7 +30,8 @@ pub(crate) mod session;
 mod status;
 
 pub(crate) use access::AccessDifferences;
-pub(crate) use access::losses::warning_of_omission;
+pub(crate) use access::alone::{SavedAccess, restore_access_alone};
+pub(crate) use access::losses::restore_of_omitted;
 pub(crate) use backup::{check_destination_is_there, mark_destination};
 pub use backup::{kept_after, put_beside_archive};
 pub(crate) use check::{CheckReport, check_indexes};

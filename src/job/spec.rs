@@ -5,6 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, Kind, Result};
+use crate::printed;
 
 /// The short name of a job, as users see it: eight hexadecimal digits.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
@@ -26,7 +27,7 @@ impl JobId {
         match well_formed {
             true => Ok(JobId(text.to_owned())),
             false => Err(Error::new(Kind::Usage, format!("`{text}` is not a job id"))
-                .with_hint("run `elysiactl jobs ls` for a list of jobs")),
+                .with_hint(format!("run `{}` for a list of jobs", printed::jobs_ls()))),
         }
     }
 

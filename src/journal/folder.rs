@@ -18,6 +18,7 @@ use crate::job::{Job, JobId, JobKind};
 use crate::journal::store::record::{FirstRelease, damaged};
 use crate::journal::store::{file_store, sled_store};
 use crate::journal::{durable, obligation, space, stamp};
+use crate::printed;
 use crate::sync::Mutex;
 use parsed_files::ParsedFiles;
 
@@ -487,9 +488,9 @@ fn with_hint_for_lost_journal(error: Error, state: &State) -> Error {
         JobKind::Backup => error.with_hint("start the backup over with `--restart`"),
         JobKind::Restore | JobKind::Copy => {
             let consequence = format!(
-                ", which deletes a collection that the job has created; to keep it, \
-                 run `elysiactl jobs cancel {}`, then repeat the command with `--merge`",
-                state.job
+                ", which deletes a collection that the job has created; to keep it, run `{}`, \
+                 then repeat the command with `--merge`",
+                printed::jobs_cancel(&state.job)
             );
             let restart = Restart::start_over().with_flag_in_backticks();
             error.with_restart_hint(restart.followed_by(&consequence))

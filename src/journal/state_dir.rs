@@ -18,6 +18,7 @@ use super::{Checkpoint, Hooks, Obligation, State, Store, StoreKind, durable, spa
 use crate::disk;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::job::{Identity, JobId, Spec};
+use crate::printed;
 
 /// The age from which the hidden folder of a job that was being created counts as left by a crash.
 const ABANDONED_AFTER: Duration = Duration::from_secs(3600);
@@ -373,7 +374,7 @@ impl StateDir {
         let folder = self.folder(id);
         if !folder.exists() {
             return Err(Error::new(Kind::NotFound, format!("there is no job {id}"))
-                .with_hint("run `elysiactl jobs ls` for a list of jobs"));
+                .with_hint(format!("run `{}` for a list of jobs", printed::jobs_ls())));
         }
         let lock = Lock::take(&folder.join("lock"), &format!("job {id}"))?;
         Ok(JobFolder::locked(

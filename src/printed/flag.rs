@@ -13,25 +13,35 @@ pub(crate) enum Flag {
     ActivateEvery(String),
     ActivateTenants,
     All,
+    BackupTo(String),
+    Checkpoint(String),
     ClusterLabel(String),
     DryRun,
     Exclude(String),
     ForceSchema,
     From(String),
+    Ids(String),
     /// `--latest`, followed by these collections.
     Latest(Vec<String>),
     Merge,
+    Moved,
     Name(String),
     NewKeysTo(String),
     OnConflict(String),
     Output(String),
+    Property(String),
+    RemoveTarget,
     Repair,
     Replace,
     ReplicationFactor(u64),
+    Reseal,
     Restart,
     Resume,
     Retire,
     Revectorize,
+    Run(String),
+    RunId(String),
+    Runs,
     SkipData,
     SkipInactive,
     SkipReferences,
@@ -45,6 +55,7 @@ pub(crate) enum Flag {
     Url(String),
     UseArchive(String),
     Verify,
+    Where(String),
     WithAccess,
     /// `--vectorizer none`.
     WithoutVectorizers,
@@ -65,6 +76,12 @@ impl Flag {
         Flag::OnConflict(policy.to_string())
     }
 
+    /// True if a command with this flag must not also get the flag `other` from the running command.
+    pub(super) fn overrules(&self, other: &Flag) -> bool {
+        let is_place = |it: &Flag| matches!(it, Flag::StateDir(_) | Flag::Checkpoint(_));
+        self.name() == other.name() || is_place(self) && is_place(other)
+    }
+
     /// The name of the flag without its hyphens.
     pub fn name(&self) -> &str {
         match self {
@@ -72,24 +89,34 @@ impl Flag {
             Flag::ActivateEvery(_) => "activate-every",
             Flag::ActivateTenants => "activate-tenants",
             Flag::All => "all",
+            Flag::BackupTo(_) => "backup-to",
+            Flag::Checkpoint(_) => "checkpoint",
             Flag::ClusterLabel(_) => "cluster-label",
             Flag::DryRun => "dry-run",
             Flag::Exclude(_) => "exclude",
             Flag::ForceSchema => "force-schema",
             Flag::From(_) => "from",
+            Flag::Ids(_) => "ids",
             Flag::Latest(_) => "latest",
             Flag::Merge => "merge",
+            Flag::Moved => "moved",
             Flag::Name(_) => "name",
             Flag::NewKeysTo(_) => "new-keys-to",
             Flag::OnConflict(_) => "on-conflict",
             Flag::Output(_) => "output",
+            Flag::Property(_) => "property",
+            Flag::RemoveTarget => "remove-target",
             Flag::Repair => "repair",
             Flag::Replace => "replace",
             Flag::ReplicationFactor(_) => "replication-factor",
+            Flag::Reseal => "reseal",
             Flag::Restart => "restart",
             Flag::Resume => "resume",
             Flag::Retire => "retire",
             Flag::Revectorize => "revectorize",
+            Flag::Run(_) => "run",
+            Flag::RunId(_) => "run-id",
+            Flag::Runs => "runs",
             Flag::SkipData => "skip-data",
             Flag::SkipInactive => "skip-inactive",
             Flag::SkipReferences => "skip-references",
@@ -102,6 +129,7 @@ impl Flag {
             Flag::Url(_) => "url",
             Flag::UseArchive(_) => "use-archive",
             Flag::Verify => "verify",
+            Flag::Where(_) => "where",
             Flag::WithAccess => "with-access",
             Flag::WithoutVectorizers => "vectorizer",
             Flag::Repeated(name, _) => name,
@@ -116,18 +144,25 @@ impl fmt::Display for Flag {
         match self {
             Flag::AcceptLoss(value)
             | Flag::ActivateEvery(value)
+            | Flag::BackupTo(value)
+            | Flag::Checkpoint(value)
             | Flag::ClusterLabel(value)
             | Flag::Exclude(value)
             | Flag::From(value)
+            | Flag::Ids(value)
             | Flag::Name(value)
             | Flag::NewKeysTo(value)
             | Flag::OnConflict(value)
             | Flag::Output(value)
+            | Flag::Property(value)
+            | Flag::Run(value)
+            | Flag::RunId(value)
             | Flag::StateDir(value)
             | Flag::TargetUrl(value)
             | Flag::TenantForAll(value)
             | Flag::Url(value)
             | Flag::UseArchive(value)
+            | Flag::Where(value)
             | Flag::Repeated(_, value) => write_value(f, name, value),
             Flag::Latest(names) => {
                 write!(f, " --{name}")?;

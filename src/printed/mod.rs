@@ -1,116 +1,26 @@
 //! Builds the commands that hints, notes and `status` print for the user to run.
 //!
 //! A [`PrintedCommand`] is a verb with operands and typed flags. It becomes text only when it is displayed, and then gets the
-//! flags with which it reaches the same profile, server and keys as the running command. `cli` says once for the process
-//! what those are. A program that uses the library says nothing, and its commands have no such flags.
+//! flags with which it reaches the same profile, server, keys, jobs and archives as the running command. `origin` has those
+//! flags, and `verb` says which of them each subcommand needs.
 
+mod common;
 mod flag;
+mod origin;
+mod verb;
 
 use std::fmt;
-use std::sync::{PoisonError, RwLock};
 
+pub(crate) use common::{
+    backups_ls, col_ls, jobs_cancel, jobs_ls, jobs_resume, jobs_show, jobs_watch, verify_reseal,
+    verify_salvage,
+};
 pub(crate) use flag::{Flag, absolute, quoted};
-
-/// What the running command passes on to the commands that it prints.
-static ORIGIN: RwLock<Origin> = RwLock::new(Origin {
-    typed: Vec::new(),
-    server: ServerFlags {
-        profile: Vec::new(),
-        connection: Vec::new(),
-        keys: Vec::new(),
-    },
-});
-
-struct Origin {
-    /// The arguments of the running command, quoted for a shell and without secrets.
-    typed: Vec<String>,
-    server: ServerFlags,
-}
-
-/// The flags with which the running command reaches its server and opens its archives.
-pub(crate) struct ServerFlags {
-    /// The flags that select the profile and the file with variables.
-    pub profile: Vec<Flag>,
-    /// The flags for the address, the API key and the certificates.
-    pub connection: Vec<Flag>,
-    /// The flags that decrypt archives.
-    pub keys: Vec<Flag>,
-}
-
-/// Sets the arguments that [`PrintedCommand::same`] repeats. They must be quoted for a shell, and hold no secret.
-pub(crate) fn set_typed_words(words: Vec<String>) {
-    ORIGIN.write().unwrap_or_else(PoisonError::into_inner).typed = words;
-}
-
-/// Sets the flags that printed commands get from now on.
-pub(crate) fn set_server_flags(flags: ServerFlags) {
-    ORIGIN
-        .write()
-        .unwrap_or_else(PoisonError::into_inner)
-        .server = flags;
-}
-
-/// The subcommand of a printed command.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Verb {
-    Backup,
-    Restore,
-    Copy,
-    Create,
-    Clear,
-    Remove,
-    List,
-    Health,
-    Prune,
-    Drill,
-    ResumeJob,
-    /// `jobs cancel` for a job that cannot say which server it has used.
-    CancelDamagedJob,
-    /// The running command with all its arguments.
-    Same,
-}
-
-impl Verb {
-    fn words(self) -> &'static str {
-        match self {
-            Verb::Backup => " col backup",
-            Verb::Restore => " col restore",
-            Verb::Copy => " col copy",
-            Verb::Create => " col create",
-            Verb::Clear => " col clear",
-            Verb::Remove => " col rm",
-            Verb::List => " col ls",
-            Verb::Health => " health",
-            Verb::Prune => " backups prune",
-            Verb::Drill => " backups drill",
-            Verb::ResumeJob => " jobs resume",
-            Verb::CancelDamagedJob => " jobs cancel",
-            Verb::Same => "",
-        }
-    }
-
-    /// Those of the running command's flags that this subcommand needs.
-    fn needed_flags(self, server: &ServerFlags) -> Vec<&[Flag]> {
-        match self {
-            // A job has recorded its server, and the same command has its own flags.
-            Verb::ResumeJob | Verb::Same => Vec::new(),
-            Verb::Prune => vec![&server.profile],
-            // A drill runs on another server.
-            Verb::Drill => vec![&server.profile, &server.keys],
-            Verb::Restore => vec![&server.profile, &server.connection, &server.keys],
-            Verb::Backup
-            | Verb::CancelDamagedJob
-            | Verb::Create
-            | Verb::Copy
-            | Verb::Clear
-            | Verb::Remove
-            | Verb::List
-            | Verb::Health => {
-                vec![&server.profile, &server.connection]
-            }
-        }
-    }
-}
+use origin::Origin;
+pub(crate) use origin::{
+    PlaceFlags, ServerFlags, set_place_flags, set_server_address, set_server_flags, set_typed_words,
+};
+pub(crate) use verb::Verb;
 
 /// A command for the user to run. It is displayed without backticks.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -119,8 +29,8 @@ pub(crate) struct PrintedCommand {
     /// The words before the flags, quoted for a shell.
     words: Vec<String>,
     flags: Vec<Flag>,
-    /// True if the command is for another server than the running one, whose profile and key it must not get.
-    is_for_other_server: bool,
+    /// The address of the server, if the command is not necessarily for that of the running command.
+    server: Option<String>,
 }
 
 impl PrintedCommand {
@@ -130,7 +40,7 @@ impl PrintedCommand {
             verb,
             words: Vec::new(),
             flags: Vec::new(),
-            is_for_other_server: false,
+            server: None,
         }
     }
 
@@ -141,8 +51,7 @@ impl PrintedCommand {
 
     /// The running command as it was typed.
     pub fn same() -> Self {
-        let origin = ORIGIN.read().unwrap_or_else(PoisonError::into_inner);
-        let mut words = origin.typed.clone();
+        let mut words = origin::current().typed.clone();
         if words.is_empty() {
             words.push("…".to_owned());
         }
@@ -193,28 +102,31 @@ impl PrintedCommand {
         self
     }
 
-    /// Sends the command to the server at `url`, which is not that of the running command.
-    pub fn on_other_server(mut self, url: &str) -> Self {
-        self.is_for_other_server = true;
+    /// Sends the command to the server at `url`. It gets the profile and the API key of the running command only if those
+    /// are known to be for this server.
+    pub fn on_server(mut self, url: &str) -> Self {
+        self.server = Some(url.trim_end_matches('/').to_owned());
         self.with([Flag::Url(url.to_owned())])
     }
 
-    fn write(&self, f: &mut impl fmt::Write, server: &ServerFlags) -> fmt::Result {
+    fn write(&self, f: &mut impl fmt::Write, origin: &Origin) -> fmt::Result {
         write!(f, "elysiactl{}", self.verb.words())?;
         self.words.iter().try_for_each(|it| write!(f, " {it}"))?;
-        let passed_on = self.verb.needed_flags(server).into_iter().flatten();
-        let passed_on = passed_on.filter(|flag| {
-            !self.is_for_other_server && self.flags.iter().all(|own| own.name() != flag.name())
-        });
-        let mut all = self.flags.iter().chain(passed_on);
-        all.try_for_each(|flag| write!(f, "{flag}"))
+        let mut all = Vec::from_iter(&self.flags);
+        if self.server.is_none() || self.server == origin.address {
+            for flag in self.verb.needed_flags(origin).into_iter().flatten() {
+                if !all.contains(&flag) && !self.flags.iter().any(|own| own.overrules(flag)) {
+                    all.push(flag);
+                }
+            }
+        }
+        all.iter().try_for_each(|flag| write!(f, "{flag}"))
     }
 }
 
 impl fmt::Display for PrintedCommand {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let origin = ORIGIN.read().unwrap_or_else(PoisonError::into_inner);
-        self.write(f, &origin.server)
+        self.write(f, &origin::current())
     }
 }
 
@@ -224,13 +136,23 @@ mod tests {
 
     fn shown(command: PrintedCommand) -> String {
         let repeated = |name: &str, value: &str| vec![Flag::Repeated(name.into(), value.into())];
-        let server = ServerFlags {
-            profile: repeated("profile", "prod"),
-            connection: repeated("url", "http://a"),
-            keys: repeated("decrypt-with", "/my key"),
+        let origin = Origin {
+            typed: Vec::new(),
+            server: ServerFlags {
+                profile: repeated("profile", "prod"),
+                connection: repeated("url", "http://a"),
+                target: Vec::new(),
+                keys: repeated("decrypt-with", "/my key"),
+            },
+            address: Some("http://a".to_owned()),
+            places: PlaceFlags {
+                jobs: vec![Flag::StateDir("/my `jobs`".to_owned())],
+                archives: vec![Flag::From("vault".to_owned())],
+                label: Vec::new(),
+            },
         };
         let mut text = String::new();
-        command.write(&mut text, &server).unwrap();
+        command.write(&mut text, &origin).unwrap();
         text
     }
 
@@ -248,8 +170,32 @@ mod tests {
             "elysiactl col backup --all --profile prod --url http://a"
         );
         assert_eq!(
-            shown(PrintedCommand::of(Verb::Remove, "A").on_other_server("http://b")),
+            shown(PrintedCommand::of(Verb::Remove, "A").on_server("http://b")),
             "elysiactl col rm A --url http://b"
+        );
+        assert_eq!(
+            shown(PrintedCommand::of(Verb::Check, "A").on_server("http://a")),
+            "elysiactl col check A --url http://a --profile prod"
+        );
+    }
+
+    #[test]
+    fn a_command_finds_the_jobs_and_archives_of_the_running_one_unless_it_names_others() {
+        assert_eq!(
+            shown(jobs_cancel(&"7f").with([Flag::Moved])),
+            "elysiactl jobs cancel 7f --moved --state-dir '/my `jobs`'"
+        );
+        assert_eq!(
+            shown(jobs_resume(&"7f").with([Flag::Checkpoint("/shared".to_owned())])),
+            "elysiactl jobs resume 7f --checkpoint /shared"
+        );
+        assert_eq!(
+            shown(backups_ls().with([Flag::Runs])),
+            "elysiactl backups ls --runs --from vault --profile prod"
+        );
+        assert_eq!(
+            shown(verify_reseal()),
+            "elysiactl col verify <ARCHIVE> --reseal --profile prod --decrypt-with '/my key'"
         );
     }
 }

@@ -4,5 +4,6 @@ mod conformance;
 mod docs;
 mod job_records;
 mod layers;
+mod printed_commands;
 mod released;
 mod tiers;

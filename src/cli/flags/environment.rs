@@ -222,7 +222,7 @@ pub(super) fn parse(
     let mut built = command.clone();
     let typed = built
         .try_get_matches_from_mut(&words)
-        .map_err(|error| refusal(&error))?;
+        .map_err(|error| refusal(&negative_value_error(command, &words).unwrap_or(error)))?;
     environment.check().map_err(Refusal::Usage)?;
     let (added, variables) = additions(&built, &typed, environment).map_err(Refusal::Usage)?;
     if added.is_empty() {
@@ -242,6 +242,24 @@ pub(super) fn parse(
         .try_get_matches_from(all)
         .map_err(|error| with_variables(&error, &variables))?;
     Ok(Layered { matches, variables })
+}
+
+/// The error about a negative value among the `words`, such as `-1d`, which clap would report as an unknown flag.
+fn negative_value_error(command: &Command, words: &[OsString]) -> Option<clap::Error> {
+    let is_negative = |word: &OsString| matches!(word.as_encoded_bytes(), [b'-', b'0'..=b'9', ..]);
+    let is_flag = |word: &OsString| {
+        word.to_str()
+            .is_some_and(|it| it.starts_with("--") && !it.contains('='))
+    };
+    let at = words
+        .windows(2)
+        .position(|pair| is_flag(&pair[0]) && is_negative(&pair[1]))?;
+    let mut joined = words.to_vec();
+    let value = joined.remove(at + 1);
+    joined[at].push("=");
+    joined[at].push(value);
+    let error = command.clone().try_get_matches_from(joined).err()?;
+    (error.kind() == clap::error::ErrorKind::ValueValidation).then_some(error)
 }
 
 /// Names the variable of a flag that the error is about.

@@ -18,6 +18,9 @@ pub(super) const HINT: &str = "; hint: ";
 
 /// A duration: `15m`, `90s`, `1h 30m`, and `0`.
 pub fn duration(text: &str) -> Result<Duration, String> {
+    if text.trim().starts_with('-') {
+        return Err("a duration cannot be negative; hint: leave the minus sign out".to_owned());
+    }
     humantime::parse_duration(text.trim()).map_err(|_| {
         "not a duration; hint: use a number with a unit, such as 90s, 15m, 26h or 7d".to_owned()
     })

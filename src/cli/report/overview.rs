@@ -12,6 +12,7 @@ use crate::event::Plan;
 use crate::job::{Identity, JobKind};
 use crate::journal::history::History;
 use crate::journal::{Listed, State, StateDir};
+use crate::printed;
 
 /// The report has all notes of a job.
 const MOST_NOTES: usize = 10;
@@ -80,7 +81,7 @@ fn add_result(plan: &mut Plan, listed: &Listed, state: &State, history: &History
     if state.is_done {
         plan.words("verification", account::verification(history));
     } else if !listed.is_running {
-        plan.words("to continue", format!("`elysiactl jobs resume {id}`"));
+        plan.words("to continue", format!("`{}`", printed::jobs_resume(&id)));
     }
 }
 

@@ -16,6 +16,7 @@ use crate::error::{Error, Kind, Result};
 use crate::job::JobKind;
 use crate::journal::history::History;
 use crate::journal::{State, StateDir};
+use crate::printed;
 
 /// No script and no other file: whatever a name in the page may contain, a browser loads and runs nothing.
 const POLICY: &str = concat!("default-src 'none';", "style-src 'unsafe-inline'");
@@ -154,7 +155,7 @@ fn verdict(facts: &Facts<'_>) -> Markup {
     };
     let error = last.and_then(|ending| ending.error.as_deref());
     let hint = last.and_then(|ending| ending.hint.clone());
-    let resume = || format!("to continue, run `elysiactl jobs resume {}`", state.job);
+    let resume = || format!("to continue, run `{}`", printed::jobs_resume(&state.job));
     html! {
         p.verdict.(class) { span.sign aria-hidden="true" { (sign) } " " (meaning) }
         @if facts.history.verified().is_some() { p { "Verification: " (account::verification(facts.history)) } }

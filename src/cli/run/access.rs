@@ -1,12 +1,19 @@
 //! The flags for roles and users.
 
 use crate::api::RestoreOptions;
+use crate::archive::Archive;
+use crate::cli::config::Purpose;
+use crate::cli::exit::ExitCode;
+use crate::cli::flags::backups::destination;
 use crate::cli::flags::receiver::AccessFlags;
 use crate::cli::flags::restore::RestoreArgs;
-use crate::cli::run::Run;
+use crate::cli::run::request::Connections;
+use crate::cli::run::{Done, Run};
 use crate::commands::request::AccessOptions;
-use crate::commands::{Session, run_on_blocking_thread, warning_of_omission};
+use crate::commands::{self, SavedAccess, Session, run_on_blocking_thread};
 use crate::error::{Error, IoContext as _, Kind, Result};
+use crate::job::Verdict;
+use crate::printed::PrintedCommand;
 
 impl AccessFlags {
     /// The options of a restore or a copy; `None` without `--with-access`.
@@ -45,11 +52,52 @@ impl Run {
         if !is_whole || args.access.with_access || archives.is_empty() {
             return Ok(());
         }
-        let session = session.clone();
-        let search = move || warning_of_omission(&session, &archives);
-        if let Some(warning) = run_on_blocking_thread(search).await? {
-            self.screen.warn_despite_quiet(&warning);
+        if let Some(restore) = restore_of_omitted(session, args, archives).await? {
+            self.screen.warn_despite_quiet(&format!(
+                "the backup also has roles and users, which a restore without --with-access leaves \
+                 out; to add them afterwards, run `{restore}`"
+            ));
         }
         Ok(())
     }
+}
+
+/// The command that adds the roles and users of the backup with these `archives`, if it has any.
+pub(super) async fn restore_of_omitted(
+    session: &Session,
+    args: &RestoreArgs,
+    archives: Vec<Archive>,
+) -> Result<Option<PrintedCommand>> {
+    let (session, keys) = (session.clone(), args.access.new_keys_to.clone());
+    run_on_blocking_thread(move || {
+        commands::restore_of_omitted(&session, &archives, keys.as_deref())
+    })
+    .await
+}
+
+/// Carries out a restore of a run that excludes every collection, and so adds only roles and users. Returns `None` for
+/// any other restore.
+pub(super) async fn restore_if_alone(run: &Run, args: &RestoreArgs) -> Result<Option<Done>> {
+    let choice = &args.choice;
+    let excludes_all = args.files.is_empty() && choice.exclude.iter().any(|it| it == "*");
+    let Some(id) = choice.run.as_ref().filter(|_| excludes_all) else {
+        return Ok(None);
+    };
+    let Some(options) = args.access.options()? else {
+        return Ok(None);
+    };
+    let from = destination(choice.from.as_deref().unwrap_or_default())?;
+    let saved = SavedAccess {
+        from: commands::absolute_path(&from)?,
+        run: id.clone(),
+        cluster: choice.cluster_label.clone(),
+    };
+    let ends = Connections::to(run.connect(Purpose::Write)?);
+    let (session, servers) = (run.session(&args.job.tuning, &args.resume)?, ends.servers());
+    let restore = commands::restore_access_alone(&session, &servers.main, saved, &options);
+    let mut done = Done::default();
+    if Box::pin(restore).await? != Verdict::Complete {
+        done.code = ExitCode::INCOMPLETE;
+    }
+    Ok(Some(done))
 }

@@ -16,6 +16,7 @@ use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter as _};
 use crate::journal::StateDir;
 use crate::model::CollectionName;
+use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::storage::Destination;
 
 /// The hint for `latest` or `latest:COLLECTION` without a destination, unless a file has that name.
@@ -77,9 +78,10 @@ impl Run {
                 "for the last archive of a collection, add --latest".to_owned()
             }
             Command::Col(ColCommand::Verify(_)) => format!(
-                "to check the last archive of a collection, run `elysiactl col verify latest:{} --from {}`; add --live to compare it with the collection",
-                words.first()?,
-                commands::quoted(from.unwrap_or(USUAL_FOLDER))
+                "to check the last archive of a collection, run `{}`; add --live to compare it \
+                 with the collection",
+                PrintedCommand::of(Verb::Verify, format!("latest:{}", words.first()?))
+                    .with([Flag::From(from.unwrap_or(USUAL_FOLDER).to_owned())])
             ),
             _ => return None,
         };

@@ -23,6 +23,7 @@ use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Plan, Reporter};
 use crate::journal::StateDir;
+use crate::printed::{self, Flag, PrintedCommand, Verb};
 
 /// The maximum number of archives that a question names.
 const MOST_NAMED: usize = 20;
@@ -60,7 +61,10 @@ async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
         .collections
         .iter()
         .find(|it| std::path::Path::new(it).is_dir());
-    let hint = folder.map(|it| format!("`{it}` is taken for a collection; for that folder, run `elysiactl backups ls --from {}`", commands::quoted(it)));
+    let hint = folder.map(|it| {
+        let list = printed::backups_ls().with([Flag::From(it.clone())]);
+        format!("`{it}` is taken for a collection; for that folder, run `{list}`")
+    });
     let listing = listing.map_err(|error| hint.iter().fold(error, Error::with_hint))?;
     if let Some(hint) = hint.filter(|_| listing.archives.is_empty()) {
         run.screen.event(&Event::Note(&hint));
@@ -314,9 +318,11 @@ async fn check(run: &Run, args: &BackupsCheckArgs) -> Result<Done> {
         run.screen.table(&render_table(&heading, rows, &[]))?;
     }
     if let Some(archive) = found.iter().find_map(|it| it.freshness.last.as_ref()) {
+        let verify = PrintedCommand::of(Verb::Verify, &archive.entry.id)
+            .with([Flag::From(args.scope.from.clone())]);
         run.screen.event(&Event::Note(&format!(
-            "this check has read no objects; to read all of an archive, run `elysiactl col verify {} --from {}`",
-            archive.entry.id, commands::quoted(&args.scope.from))));
+            "this check has read no objects; to read all of an archive, run `{verify}`"
+        )));
     }
     let stale: Vec<&CheckedCollection> = found.iter().filter(|it| !it.freshness.is_fresh).collect();
     let Some(first) = stale.first() else {

@@ -14,6 +14,7 @@ use crate::commands::request::EncryptTo;
 use crate::commands::{ClearInactive, ClearMethod, Unfinished};
 use crate::error::{Error, Kind, Result};
 use crate::model::CollectionName;
+use crate::printed;
 
 /// The backup of `--backup-to`.
 pub(super) struct BackupFirst {
@@ -97,9 +98,12 @@ pub(super) async fn remove(run: &Run, args: &RmArgs) -> Result<Done> {
     request.is_forced = args.force;
     let mut done = run.carry_out(&session, &ends, request).await?;
     done.error = done.error.map(|error| match error.kind() {
-        Kind::Mismatch => error.with_hint(
-            "find the unfinished job with `elysiactl jobs ls`, then run `elysiactl jobs resume ID` or `elysiactl jobs cancel ID`",
-        ),
+        Kind::Mismatch => error.with_hint(format!(
+            "find the unfinished job with `{}`, then run `{}` or `{}`",
+            printed::jobs_ls(),
+            printed::jobs_resume(&"ID"),
+            printed::jobs_cancel(&"ID")
+        )),
         _ => error,
     });
     Ok(done)

@@ -26,6 +26,7 @@ use crate::error::{Error, Kind, Remedy, Result};
 use crate::event::{Event, Plan, Reporter};
 use crate::job::{JobId, JobKind};
 use crate::journal::{Listed, State, StateDir};
+use crate::printed::{self, Flag, PrintedCommand};
 
 pub(super) async fn run(run: &Run, command: &JobsCommand) -> Result<Done> {
     match command {
@@ -313,7 +314,7 @@ async fn resume(run: &Run, args: &JobsResumeArgs) -> Result<Done> {
     // The first command has not confirmed what a restart deletes.
     request.is_forced = args.force || request.is_forced && recorded.is_trusted && !args.restart;
     let is_restore = matches!(request.work, Work::Restore(_));
-    let restart = format!("elysiactl jobs resume {} --restart", recorded.main.id);
+    let restart = printed::jobs_resume(&recorded.main.id).with([Flag::Restart]);
     let mut done = run_again(run, &args.later, &session, &ends, recorded).await?;
     if is_restore {
         // The typed command may be `col restore --resume`, which does not take that flag.
@@ -323,11 +324,11 @@ async fn resume(run: &Run, args: &JobsResumeArgs) -> Result<Done> {
 }
 
 /// If the hint of `error` advises to start over, makes it name this `command` in the place of `--restart`.
-fn with_restart_command(error: Error, command: &str) -> Error {
+fn with_restart_command(error: Error, command: &PrintedCommand) -> Error {
     let Some(Remedy::Restart(restart)) = error.remedy() else {
         return error;
     };
-    let hint = restart.sentence_for_command(command);
+    let hint = restart.sentence_for_command(&command.to_string());
     error.with_hint(hint)
 }
 
@@ -339,9 +340,10 @@ async fn finish(run: &Run, args: &FinishArgs) -> Result<Done> {
             "no task has started a job with the run id `{}`",
             args.run_id
         );
-        return Err(Error::new(Kind::NotFound, message).with_hint(
-            "run `elysiactl jobs ls` for a list of jobs, and read the output of the tasks",
-        ));
+        return Err(Error::new(Kind::NotFound, message).with_hint(format!(
+            "run `{}` for a list of jobs, and read the output of the tasks",
+            printed::jobs_ls()
+        )));
     };
     let mut recorded = Recorded::of_job(&session.state, &job.state?)?;
     let ends = reconnect_for(run, &recorded)?;
@@ -478,7 +480,9 @@ fn prune(run: &Run, args: &JobsPruneArgs) -> Result<Done> {
     }
     let count = counted(pruned.refused.len() as u64, "job");
     Err(
-        Error::new(kind, format!("{count} could not be read or deleted"))
-            .with_hint("run `elysiactl jobs show ID` for details; delete a folder by hand only if it is damaged"),
+        Error::new(kind, format!("{count} could not be read or deleted")).with_hint(format!(
+            "run `{}` for details; delete a folder by hand only if it is damaged",
+            printed::jobs_show(&"ID")
+        )),
     )
 }

@@ -63,6 +63,7 @@ use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter};
 use crate::job::JobId;
 use crate::journal::StateDir;
+use crate::printed;
 use checkpoint::JobPlace;
 use connect::Connected;
 use from_profile::FromProfile;
@@ -227,14 +228,7 @@ fn run_line(
 
 /// Tells the screen the state directory and the destinations, so that it prints them as the user has named them.
 fn name_places(screen: &Screen, line: &CommandLine, environment: &Environment, place: &JobPlace) {
-    if let Some(checkpoint) = &place.0 {
-        screen.names.set_place("--checkpoint", checkpoint.place());
-    } else if let Some(path) = connect::chosen_state_dir(&line.globals, environment) {
-        screen.names.set_place("--state-dir", &path);
-    }
-    for from in line.given("from").into_iter().flatten() {
-        screen.names.set_destination(&from.to_string_lossy());
-    }
+    same_command::pass_on_places(&line, &environment, &place);
 }
 
 /// Prints what the user must know about the variables, the profile and a resumed job before the command starts.
@@ -316,9 +310,9 @@ impl Run {
         match self.screen.job() {
             Some(job) => {
                 let owed = || self.jobs()?.obligations_of(&JobId::parse(&job)?);
-                let mut hint = format!("to continue, run `elysiactl jobs resume {job}`");
+                let mut hint = format!("to continue, run `{}`", printed::jobs_resume(&job));
                 if let Some(owed) = owed().unwrap_or_default().first() {
-                    hint += &format!("; {owed}, which `elysiactl jobs cancel {job}` undoes");
+                    hint += &format!("; {owed}, which `{}` undoes", printed::jobs_cancel(&job));
                 }
                 error.with_hint(hint)
             }
@@ -358,6 +352,7 @@ impl Run {
 
     fn connect(&self, purpose: Purpose) -> Result<Connected> {
         let connected = connect::connect(&self.line.globals, &self.environment, purpose, None)?;
+        printed::set_server_address(&connected.connection.url);
         Ok(self.told(connected))
     }
 

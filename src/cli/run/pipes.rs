@@ -10,6 +10,7 @@ use crate::commands::pipes::{self, Delivery};
 use crate::commands::run_on_blocking_thread;
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::event::{Event, Reporter as _};
+use crate::printed::{Flag, PrintedCommand, Verb};
 
 /// What messages call the archive on standard input.
 const INPUT: &str = "standard input";
@@ -40,7 +41,10 @@ impl Run {
     fn about_input(&self, error: Error) -> Error {
         let error = self.screen.names.in_error(error);
         if error.can_be_salvaged() {
-            return error.with_hint("use an undamaged copy, or save what is intact: pass the same input to `elysiactl col verify - --salvage <DEST>`");
+            return error.with_hint(format!(
+                "use an undamaged copy, or save what is intact: pass the same input to `{}`",
+                PrintedCommand::of(Verb::Verify, "-").with([Flag::Open("salvage", "DEST")])
+            ));
         }
         error
     }

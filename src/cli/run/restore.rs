@@ -15,7 +15,7 @@ use crate::cli::flags::receiver::DefinitionFlags;
 use crate::cli::flags::restore::{ChoiceFlags, RestoreArgs, is_latest, renames};
 use crate::cli::flags::values::expand_list;
 use crate::cli::numbers;
-use crate::cli::run::access::refuse_piped_access;
+use crate::cli::run::access::{refuse_piped_access, restore_if_alone};
 use crate::cli::run::clear::BackupFirst;
 use crate::commands::request::LeftOut;
 use crate::commands::{self, ChosenArchives, OpenedArchives, Reshape, Session, Wishes};
@@ -29,6 +29,9 @@ use crate::storage::read_small_text;
 pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
     if let Some(job) = &args.retry_rejects {
         return jobs::retry_rejects(run, args, job).await;
+    }
+    if let Some(done) = restore_if_alone(run, args).await? {
+        return Ok(done);
     }
     if args.files != ["-"] {
         return run_files(run, args).await;

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use super::access::restore_of_omitted;
 use super::request::Connections;
 use super::restore::{request_of, requests_for};
 use super::{Done, Run, same_selection};
@@ -19,7 +20,7 @@ use crate::commands::{
 };
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter as _};
-use crate::printed::{self, Flag};
+use crate::printed;
 
 pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
     let from = args.choice.from.as_deref().unwrap_or_default();
@@ -128,10 +129,15 @@ async fn archives_of(
             .await?,
     );
     let session = run.looking_session()?;
-    commands::replace_archives(&session, paths.iter_mut().collect(), &replacements).map_err(|error| {
-        let id = &earlier.job.job;
-        error.with_hint(format!("job {id} is unfinished; finish it with `elysiactl jobs resume {id}`, then run this command again"))
-    })?;
+    commands::replace_archives(&session, paths.iter_mut().collect(), &replacements).map_err(
+        |error| {
+            let id = &earlier.job.job;
+            error.with_hint(format!(
+                "job {id} is unfinished; finish it with `{}`, then run this command again",
+                printed::jobs_resume(&id)
+            ))
+        },
+    )?;
     let lost = paths.iter().zip(&earlier.options);
     let lost = lost.filter_map(|(path, it)| Some((path.clone(), it.superseded_by.clone()?)));
     let superseded = BTreeMap::from_iter(lost);
@@ -165,14 +171,13 @@ async fn triage(
         results,
         lacks_tenants,
     } = Box::pin(operation.triage(names, restarted)).await?;
-    let (mut kept, mut waiting, mut without_access) = (Vec::new(), Vec::new(), None);
+    let (mut kept, mut waiting, mut without_access) = (Vec::new(), Vec::new(), Vec::new());
     for (mut request, result) in requests.into_iter().zip(results) {
         let name = request
             .opened
             .as_ref()
             .map(|it| it.header().collection.to_string());
         let name = name.unwrap_or_default();
-        let restore = request.restore_command();
         match result {
             Triage::Create => kept.push(request),
             Triage::Fill => {
@@ -188,25 +193,23 @@ async fn triage(
                 run.screen.event(&Event::Note(&format!(
                     "job {id} has already restored `{name}`"
                 )));
-                without_access = without_access.or((!earlier.has_access).then_some(restore));
+                without_access.extend(request.opened.filter(|_| !earlier.has_access));
             }
             Triage::Held(error) if error.kind() == Kind::Declined => waiting.push((name, error)),
             Triage::Held(error) => held.push((name, error)),
         }
     }
     held.extend(waiting);
-    if let Some(restore) = without_access.filter(|_| args.access.with_access && kept.is_empty()) {
+    if args.access.with_access && kept.is_empty() && !without_access.is_empty() {
         let error = Error::new(
             Kind::Mismatch,
             "the collections are restored already, but without roles and users",
         );
-        let keys = args.access.new_keys_to.as_deref().map(printed::absolute);
-        let restore = restore
-            .with([Flag::Merge, Flag::SkipData, Flag::WithAccess])
-            .with(keys.map(Flag::NewKeysTo));
-        held.push(("--with-access".to_owned(), error.with_hint(format!(
-            "to add these, run `{restore}`; if the backups were made without --with-access, leave that flag out"
-        ))));
+        let hint = match restore_of_omitted(session, args, without_access).await? {
+            Some(restore) => format!("to add these, run `{restore}`"),
+            None => "the backups have no roles and users, so leave --with-access out".to_owned(),
+        };
+        held.push(("--with-access".to_owned(), error.with_hint(hint)));
     }
     Ok((kept, lacks_tenants))
 }

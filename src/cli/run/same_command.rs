@@ -1,14 +1,45 @@
 //! Tells `printed` what the commands in hints take over from the running command.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use crate::cli::flags::collections::ColCommand;
-use crate::cli::flags::{Command, env_file};
-use crate::cli::run::Run;
-use crate::cli::screen::ServerFlags;
+use crate::cli::flags::{Command, CommandLine, Environment, env_file};
+use crate::cli::run::checkpoint::JobPlace;
+use crate::cli::run::{Run, connect};
 use crate::commands::has_waiting_restore;
 use crate::journal::{KeyFrom, Reached, StateDir};
-use crate::printed::{self, Flag, quoted};
+use crate::printed::{self, Flag, PlaceFlags, ServerFlags, quoted};
+
+/// Lets printed commands find the jobs and the archives of the command `line`, whose jobs are at `place`.
+pub(super) fn pass_on_places(line: &CommandLine, environment: &Environment, place: &JobPlace) {
+    let shown = |path: &Path| path.to_string_lossy().into_owned();
+    let given = |id: &str| {
+        let values = line.given(id).into_iter().flatten();
+        values.map(|it| it.to_string_lossy().into_owned())
+    };
+    let mut jobs = Vec::new();
+    if let Some(checkpoint) = &place.0 {
+        // A job records its variables and its keys, but these are needed to read that record.
+        let key = line.command.place().and_then(|it| it.index_key.as_deref());
+        jobs.push(Flag::Checkpoint(shown(checkpoint.place())));
+        jobs.extend(key.map(|it| Flag::Repeated("index-key".to_owned(), printed::absolute(it))));
+        jobs.extend(env_file_flag(environment));
+    } else if let Some(path) = connect::chosen_state_dir(&line.globals, environment) {
+        jobs.push(Flag::StateDir(shown(&path)));
+    }
+    let is_backup = matches!(line.command, Command::Col(ColCommand::Backup(_)));
+    let destination = given(if is_backup { "output" } else { "from" }).find(|it| it != "-");
+    printed::set_place_flags(PlaceFlags {
+        jobs,
+        archives: Vec::from_iter(destination.map(Flag::From)),
+        label: given("cluster_label").map(Flag::ClusterLabel).collect(),
+    });
+}
+
+fn env_file_flag(environment: &Environment) -> Option<Flag> {
+    let file = environment.get(env_file::USED)?;
+    Some(Flag::Repeated("env-file".to_owned(), file.to_owned()))
+}
 
 impl Run {
     /// Lets printed commands repeat this one, and reach its server.
@@ -37,10 +68,11 @@ impl Run {
             |(name, value): (&str, Option<String>)| Some(Flag::Repeated(name.into(), value?));
         let profile = flag(("profile", reached.profile.clone())).into_iter();
         printed::set_server_flags(ServerFlags {
-            profile: profile.chain(self.env_file_flag()).collect(),
+            profile: profile.chain(env_file_flag(&self.environment)).collect(),
             connection: connection.into_iter().filter_map(flag).collect(),
             ..self.typed_server()
         });
+        printed::set_server_address(&reached.url);
     }
 
     /// The typed arguments. A restore gets --resume if there is a job that it may finish.
@@ -64,9 +96,16 @@ impl Run {
 
     fn typed_server(&self) -> ServerFlags {
         let files = self.repeated_paths("api_key_file token_file ca_cert client_cert client_key");
+        let of_target =
+            "target_api_key_file target_token_file target_client_cert target_client_key";
         ServerFlags {
             profile: self.profile_flags(),
             connection: [self.repeated("url grpc_url"), files].concat(),
+            target: [
+                self.repeated("target_grpc_url"),
+                self.repeated_paths(of_target),
+            ]
+            .concat(),
             keys: self.repeated_paths("decrypt_with passphrase_file"),
         }
     }
@@ -74,12 +113,7 @@ impl Run {
     /// The flags with which a printed command gets the settings of this one.
     pub(super) fn profile_flags(&self) -> Vec<Flag> {
         let profile = self.repeated("profile").into_iter();
-        profile.chain(self.env_file_flag()).collect()
-    }
-
-    fn env_file_flag(&self) -> Option<Flag> {
-        let file = self.environment.get(env_file::USED)?;
-        Some(Flag::Repeated("env-file".to_owned(), file.to_owned()))
+        profile.chain(env_file_flag(&self.environment)).collect()
     }
 
     /// Those of these flags that are given, for a printed command. They are named as their members.

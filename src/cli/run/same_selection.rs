@@ -16,6 +16,7 @@ use crate::commands::{
 };
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter as _, Silent};
+use crate::printed;
 
 /// Decides whether `--resume` continues the `earlier` job; otherwise a new one starts. Refuses to guess about an old job.
 pub(super) async fn is_continued(
@@ -40,7 +41,9 @@ pub(super) async fn is_continued(
             "job {id} is unfinished and restores `{target}`, but was last active over a week ago"
         );
         let hint = format!(
-            "to finish it with the archives of that time, run `elysiactl jobs resume {id}`; to start over with today's, pass --restart in the place of --resume"
+            "to finish it with the archives of that time, run `{}`; to start over with today's, \
+             pass --restart in the place of --resume",
+            printed::jobs_resume(&id)
         );
         return Err(Error::new(Kind::Mismatch, message)
             .with_kept("nothing was changed")

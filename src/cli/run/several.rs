@@ -5,6 +5,7 @@ use crate::commands::{self, Session};
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::model::{CollectionName, Definition, is_meant, is_pattern};
+use crate::printed;
 use crate::weaviate::Connection;
 
 /// The flags that select collections.
@@ -57,8 +58,10 @@ pub(super) async fn choose(
             let matching = there.iter().filter(|it| is_meant(wanted, it.as_str()));
             names.extend(matching.cloned());
         } else {
-            let error = Error::new(Kind::NotFound, format!("no collection matches `{wanted}`"))
-                .with_hint("run `elysiactl col ls` for a list of collections");
+            let error =
+                Error::new(Kind::NotFound, format!("no collection matches `{wanted}`")).with_hint(
+                    format!("run `{}` for a list of collections", printed::col_ls()),
+                );
             unmatched.push(LeftOut::of(wanted, &error));
         }
     }
@@ -83,8 +86,12 @@ pub(super) async fn choose(
         let hint = match needs_list && there.is_empty() {
             true => {
                 "the server has no collections; if it should have some, check --url and --profile"
+                    .to_owned()
             }
-            false => "--exclude leaves none; run `elysiactl col ls` for a list of collections",
+            false => format!(
+                "--exclude leaves none; run `{}` for a list of collections",
+                printed::col_ls()
+            ),
         };
         return Err(Error::new(Kind::NotFound, "no collection is selected").with_hint(hint));
     }

@@ -25,6 +25,7 @@ use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter as _};
 use crate::job::{JobId, JobKind};
 use crate::journal::{Listed, State, StateDir, VERIFY};
+use crate::printed::{self, PrintedCommand, Verb};
 
 /// A job that has rested for longer may be forgotten, so only its id continues it.
 const RECENT: SignedDuration = SignedDuration::from_hours(7 * 24);
@@ -52,7 +53,11 @@ pub(super) fn complete(
             let job = job_to_resume(&jobs, &line, environment).ok()?.ok()?;
             (job.job.clone(), Some(job))
         };
-        let verb = if is_show { "show" } else { "resume" };
+        let verb = if is_show {
+            Verb::ShowJob
+        } else {
+            Verb::ResumeJob
+        };
         let start = [
             words.first()?.clone(),
             "jobs".into(),
@@ -167,10 +172,10 @@ pub(super) fn name_other_backups(run: &Run, address: &str, failed_at: Option<&st
             && jobs.job(&job.job).is_some_and(|it| !it.is_running);
         if is_left {
             run.screen.event(&Event::Note(&format!(
-                "the backup of `{}` into `{}` is still unfinished; to continue it, run `elysiactl jobs resume {}`",
+                "the backup of `{}` into `{}` is still unfinished; to continue it, run `{}`",
                 job.collection(),
                 identity.target,
-                job.job
+                printed::jobs_resume(&job.job)
             )));
         }
     }
@@ -287,18 +292,18 @@ pub(super) fn list(run: &Run) -> Result<Done> {
     };
     let (all, mut lines) = (jobs::up_to_date(&jobs, jobs.unsettled_jobs()?), Vec::new());
     for listed in &all {
-        let verb = if listed.is_running && verb == "resume" {
-            "watch"
+        let verb = if listed.is_running && verb == Verb::ResumeJob {
+            Verb::WatchJob
         } else {
             verb
         };
         lines.push(match &listed.state {
             Ok(job) if job.is_done || is_for_restores && !is_restore(job) => continue,
             Ok(job) => format!(
-                "{}, {} done: `elysiactl jobs {verb} {}`",
+                "{}, {} done: `{}`",
                 describe(job),
                 counted_of(job.tally.accepted, job.total, "object"),
-                job.job
+                PrintedCommand::of(verb, &job.job)
             ),
             Err(error) => format!("job {} cannot be read: {error}", listed.id),
         });
@@ -313,13 +318,14 @@ pub(super) fn list(run: &Run) -> Result<Done> {
         for it in runs_between_jobs(&jobs, &all)? {
             let (id, collections) = (&it.id, counted(it.collections.len() as u64, "collection"));
             lines.push(format!(
-                "run {id}: {} of {collections}: `elysiactl jobs {verb} {id}`",
-                it.kind
+                "run {id}: {} of {collections}: `{}`",
+                it.kind,
+                PrintedCommand::of(verb, id)
             ));
         }
         if lines.is_empty() {
             "missing argument: <ID>; there is no unfinished job".to_owned()
-        } else if verb == "resume" && may_guess(&run.line) {
+        } else if verb == Verb::ResumeJob && may_guess(&run.line) {
             why_not_continued(run, &jobs)?
         } else {
             "missing argument: <ID>".to_owned()
@@ -330,11 +336,12 @@ pub(super) fn list(run: &Run) -> Result<Done> {
         .for_each(|it| run.screen.event(&Event::Note(it)));
     Err(
         Error::new(Kind::Usage, error).with_hint(match (lines.is_empty(), is_for_restores) {
-            (false, _) => "run the command that is listed with the job that you mean",
+            (false, _) => "run the command that is listed with the job that you mean".to_owned(),
             (true, true) => {
                 "to start a restore, name an archive, or pass --latest <COLLECTION> or --all"
+                    .to_owned()
             }
-            (true, false) => "run `elysiactl jobs ls` for a list of all jobs",
+            (true, false) => format!("run `{}` for a list of all jobs", printed::jobs_ls()),
         }),
     )
 }

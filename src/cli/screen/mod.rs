@@ -31,7 +31,6 @@ use crate::journal::StateDir;
 use crate::sync::{Heartbeat, Mutex};
 use failures::Failures;
 use names::Names;
-pub(crate) use names::ServerFlags;
 use plans::render_plans;
 pub use streams::{Settings, Streams};
 

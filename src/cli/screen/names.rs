@@ -1,15 +1,12 @@
-//! What a user calls a file that has another path during a run, such as standard input; and the place of the jobs
-//! or archives in the commands that messages print.
+//! What a user calls a file that has another path during a run, such as standard input; and the hint for a
+//! server that refuses the credentials.
 
 use std::borrow::Cow;
-use std::path::Path;
-use std::sync::OnceLock;
 
 use serde_json::Value;
 
 use crate::error::Error;
 use crate::event::Plan;
-pub(crate) use crate::printed::ServerFlags;
 use crate::sync::Mutex;
 use crate::weaviate::{Connection, KEY_HINT};
 
@@ -17,16 +14,9 @@ use crate::weaviate::{Connection, KEY_HINT};
 #[derive(Default)]
 pub struct Names {
     paths: Mutex<Vec<(String, String)>>,
-    /// The flag that says where the jobs are, with its value quoted for a shell.
-    place: OnceLock<String>,
-    /// The same for the archives.
-    destination: OnceLock<String>,
     /// What is printed in the place of [`KEY_HINT`], by the addresses of the servers.
     key_hints: Mutex<Vec<(String, String)>>,
 }
-
-/// How the printed commands begin that need the place of the jobs.
-const ABOUT_JOBS: [&str; 2] = ["elysiactl jobs ", "elysiactl col restore --retry-rejects "];
 
 impl Names {
     /// Prints `name` instead of `path` from now on.
@@ -35,20 +25,6 @@ impl Names {
         // Paths stand in backticks, names do not.
         names.push((format!("`{path}`"), name.to_owned()));
         names.push((path.to_owned(), name.to_owned()));
-    }
-
-    /// Adds this flag to printed commands about jobs from now on, so that they work in any folder and any shell.
-    pub(crate) fn set_place(&self, flag: &str, path: &Path) {
-        if let Ok(quoted) = shlex::try_quote(&path.to_string_lossy()) {
-            self.place.get_or_init(|| format!(" {flag} {quoted}"));
-        }
-    }
-
-    /// Adds `--from` to the printed commands that list archives.
-    pub(crate) fn set_destination(&self, from: &str) {
-        if let Ok(quoted) = shlex::try_quote(from) {
-            self.destination.get_or_init(|| format!(" --from {quoted}"));
-        }
     }
 
     /// Prints `hint` from now on if this server refuses the credentials.
@@ -66,25 +42,9 @@ impl Names {
         Some(text.replace(KEY_HINT, hint))
     }
 
-    /// Completes the commands between backticks.
-    fn with_place(&self, text: &str) -> Option<String> {
-        let complete = |span: &str| {
-            let is_about_jobs = ABOUT_JOBS.iter().any(|start| span.starts_with(start));
-            let has_place = span.contains(" --state-dir ") || span.contains(" --checkpoint ");
-            let lists = span.starts_with("elysiactl backups ls") && !span.contains(" --from ");
-            let place = self.place.get().filter(|_| is_about_jobs && !has_place);
-            let flag = place.or(self.destination.get().filter(|_| lists));
-            span.to_owned() + flag.map_or("", String::as_str)
-        };
-        let spans = text.contains("`elysiactl ").then(|| text.split('`'))?;
-        Some(spans.map(complete).collect::<Vec<_>>().join("`"))
-    }
-
     /// A text with the names.
     pub fn in_text<'a>(&self, text: &'a str) -> Cow<'a, str> {
-        let mut text = self
-            .with_place(text)
-            .map_or(Cow::Borrowed(text), Cow::Owned);
+        let mut text = Cow::Borrowed(text);
         if let Some(with_hint) = self.with_key_hint(&text, &text) {
             text = Cow::Owned(with_hint);
         }

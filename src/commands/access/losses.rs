@@ -3,11 +3,12 @@
 //! `catalog` has the marks that keep their last record. This module sets them, and builds the commands that bring the
 //! roles and users back.
 
+use std::path::Path;
+
 use crate::archive::Archive;
 use crate::catalog::{AccessSummary, RunRecord};
 use crate::commands::access::stored;
 use crate::commands::inventory::describe;
-use crate::commands::inventory::points::restore_of_archive;
 use crate::commands::inventory::runs::Runs;
 use crate::commands::session::Session;
 use crate::error::Result;
@@ -38,27 +39,78 @@ pub(in crate::commands) fn accept_loss_command(
     PrintedCommand::new(Verb::Prune).with([Flag::From(from), Flag::AcceptLoss(run.id.clone())])
 }
 
-/// For a restore of everything without `--with-access`: the warning that it leaves roles and users out, if the backup has any.
-/// Blocks.
-pub(crate) fn warning_of_omission(
+/// The command that adds the roles and users of `run` to the server, and no collection, tenant or alias. `flags` are
+/// `--with-access` and what belongs to it.
+pub(in crate::commands) fn restore_command(
+    run: &RunRecord,
+    storage: &dyn Storage,
+    flags: Vec<Flag>,
+) -> PrintedCommand {
+    PrintedCommand::new(Verb::Restore)
+        .with([
+            Flag::From(printed::absolute(&storage.path(""))),
+            Flag::Run(run.id.clone()),
+            Flag::Exclude("*".to_owned()),
+        ])
+        .with(flags)
+}
+
+/// The command that adds the roles and users which a restore of these `archives` without `--with-access` leaves out;
+/// `None` if their backup has none. `new_keys_to` is the file for new keys, if the user has named one. Blocks.
+pub(crate) fn restore_of_omitted(
     session: &Session,
     archives: &[Archive],
-) -> Result<Option<String>> {
+    new_keys_to: Option<&Path>,
+) -> Result<Option<PrintedCommand>> {
     let Some(run) = stored::run_of_archives(session, archives)? else {
         return Ok(None);
     };
-    let newest = stored::newest_of(archives)?;
-    let flags = restoring_flags(&run, &**newest.place().0);
+    let storage = &**stored::newest_of(archives)?.place().0;
+    let mut flags = restoring_flags(&run, storage);
     if flags.is_empty() {
         return Ok(None);
     }
-    let restore = restore_of_archive(newest, &newest.path())
-        .with([Flag::Merge, Flag::SkipData])
-        .with(flags);
-    Ok(Some(format!(
-        "the backup also has roles and users, which a restore without --with-access leaves out; to add them afterwards, run \
-         `{restore}`"
-    )))
+    if let Some(path) = new_keys_to {
+        flags = vec![Flag::WithAccess, Flag::NewKeysTo(printed::absolute(path))];
+    }
+    Ok(Some(restore_command(&run, storage, flags)))
+}
+
+/// True if a server with the `present` rules has lost what `run` has `saved`.
+///
+/// `saved` is `None` if the run's roles and users cannot be read. They then count as lost if the server has none at all,
+/// and stay so until somebody accepts that, because nothing can show that they are back.
+pub(in crate::commands) fn has_vanished(
+    run: &RunRecord,
+    saved: Option<&AccessSummary>,
+    present: &AccessRules,
+) -> bool {
+    match saved {
+        Some(saved) => saved.has_vanished_from(present),
+        None => run.has_vanished_access() || AccessSummary::of(present).is_empty(),
+    }
+}
+
+/// The sentence which says that the server has lost what `run` has `saved`.
+pub(in crate::commands) fn loss_sentence(run: &RunRecord, saved: Option<&AccessSummary>) -> String {
+    let run = describe(run);
+    match saved {
+        Some(saved) => {
+            format!("all roles and users have vanished from the server: {run} has {saved}")
+        }
+        None => format!(
+            "all roles and users may have vanished: the server was found without any, and those \
+             of {run} are encrypted or damaged, so they cannot be compared"
+        ),
+    }
+}
+
+/// The sentence which says that the roles and users of `run` cannot be read, and so were not compared with the server's.
+pub(in crate::commands) fn unread_sentence(run: &RunRecord) -> String {
+    format!(
+        "the roles and users of {} are encrypted or damaged, and were not compared with the server",
+        describe(run)
+    )
 }
 
 /// Compares the `present` rules, which the run `current` is about to save, with those of the earlier runs of its cluster.
@@ -80,12 +132,12 @@ pub(in crate::commands) fn watch_earlier_runs(
         if !is_marked && (Some(place) != last || run.is_access_settled()) {
             continue;
         }
-        let Some(saved) = stored::summary(run, storage) else {
-            continue;
-        };
-        if !saved.has_vanished_from(present) {
+        let saved = stored::summary(run, storage);
+        if !has_vanished(run, saved.as_ref(), present) {
             if is_marked {
                 run.mark_access_settled(storage)?;
+            } else if saved.is_none() {
+                session.warn(&unread_sentence(run));
             }
             continue;
         }
@@ -93,9 +145,10 @@ pub(in crate::commands) fn watch_earlier_runs(
             run.mark_access_vanished(storage)?;
         }
         session.warn(&format!(
-            "all roles and users have vanished from the server: {} has {saved}; `elysiactl status` prints the command that brings \
-             them back, and the archives of that run are kept until then, or until you run `{}`",
-            describe(run),
+            "{}; `{}` prints the command that brings them back, and the archives of that run are \
+             kept until then, or until you run `{}`",
+            loss_sentence(run, saved.as_ref()),
+            PrintedCommand::new(Verb::Status),
             accept_loss_command(run, storage)
         ));
     }

@@ -5,6 +5,7 @@
 //! file of its run. A restore and a copy add what their target lacks before the first object, and again at every
 //! resume.
 
+pub(super) mod alone;
 mod key_file;
 pub(super) mod losses;
 pub(super) mod stored;

@@ -133,7 +133,8 @@ pub(in crate::commands) fn summary(
     run.access.clone().or_else(of_file)
 }
 
-fn rules_of(run: &RunRecord, storage: &dyn Storage) -> Result<AccessRules> {
+/// The roles and users that `run` has stored.
+pub(super) fn rules_of(run: &RunRecord, storage: &dyn Storage) -> Result<AccessRules> {
     let locked = || keyring::locked().within(format_args!("the roles and users of run {}", run.id));
     let bytes = match run.read_attachment(storage, ENCRYPTED)? {
         Some(stored) => Some(keyring::open(&stored).ok_or_else(locked)?),

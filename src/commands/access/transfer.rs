@@ -24,6 +24,8 @@ use crate::job::Verdict;
 use crate::model::{AccessItem, AccessRules, CollectionName, HolderKind, User};
 use crate::weaviate::{Client, Role};
 
+const INCOMPLETE: &str = "incomplete: some roles, users or assignments are missing at the target";
+
 pub(in crate::commands) struct Transfer<'a> {
     session: &'a Session,
     client: Arc<Client>,
@@ -70,6 +72,17 @@ impl<'a> Transfer<'a> {
         renames.retain(|(old, new)| old != new);
         let transfer = Transfer::new(session, &servers.main, options, wanted, &renames)?;
         transfer.check().await.map(|()| Some(transfer))
+    }
+
+    /// Like [`Self::prepare`], for the `wanted` roles and users alone, without any collection.
+    pub(super) async fn prepare_alone(
+        session: &'a Session,
+        target: &Server,
+        options: &'a AccessOptions,
+        wanted: AccessRules,
+    ) -> Result<Self> {
+        let transfer = Transfer::new(session, target, options, wanted, &[])?;
+        transfer.check().await.map(|()| transfer)
     }
 
     fn new(
@@ -317,12 +330,19 @@ impl<'a> Transfer<'a> {
         }
     }
 
+    /// Returns true, and warns, if a role, a user or an assignment could not be added.
+    pub(super) fn warn_if_incomplete(&self) -> bool {
+        let is_incomplete = self.is_incomplete.load(Ordering::Relaxed);
+        if is_incomplete {
+            self.session.warn(INCOMPLETE);
+        }
+        is_incomplete
+    }
+
     /// Marks the `outcome` of the job as incomplete if a role, a user or an assignment could not be added.
     pub fn mark_if_incomplete(&self, outcome: &mut Outcome) {
-        if self.is_incomplete.load(Ordering::Relaxed) {
-            let note = "incomplete: some roles, users or assignments are missing at the target";
-            self.session.warn(note);
-            outcome.notes.push(note.to_owned());
+        if self.warn_if_incomplete() {
+            outcome.notes.push(INCOMPLETE.to_owned());
             outcome.exit_code = outcome.exit_code.max(Verdict::Incomplete.exit_code());
         }
     }

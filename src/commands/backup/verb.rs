@@ -12,6 +12,7 @@ use crate::engine::{Ends, Verb};
 use crate::error::Result;
 use crate::job::{Job, Pass, Summary, Tally, Verdict};
 use crate::model::Tenant;
+use crate::printed;
 
 impl Verb for Backup<'_> {
     type Stage = Stage;
@@ -158,7 +159,11 @@ impl Verb for Backup<'_> {
             && facts.at_end()?.interrupted.is_none();
         notes.extend(left_out);
         if let Some(job) = FILLER.of(&self.state)? {
-            notes.push(format!("finish that job with `elysiactl jobs resume {job}`, or give it up with `elysiactl jobs cancel {job}`; then back up again"));
+            notes.push(format!(
+                "finish that job with `{}`, or give it up with `{}`; then back up again",
+                printed::jobs_resume(&job),
+                printed::jobs_cancel(&job)
+            ));
         }
         notes.extend(self.assurance().summary_if_unproven()?);
         let mut verdict = match (compared.census.lost, is_whole) {

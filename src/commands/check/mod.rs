@@ -12,6 +12,7 @@ use crate::commands::request::CheckOptions;
 use crate::commands::session::server::Server;
 use crate::commands::session::{Running, Session};
 use crate::error::Result;
+use crate::printed;
 use crate::weaviate::Role;
 pub(super) use repair::{cancel, repair};
 pub(crate) use report::CheckReport;
@@ -46,8 +47,9 @@ fn warn_of_unfinished_repair(session: &Session, plan: &ScanPlan) -> Result<()> {
             && state.address.as_deref() == Some(plan.client.address());
         if is_here && !state.is_done && state.spec.identity.is_repair() {
             session.warn(&format!(
-                "a repair of `{}` is unfinished, so some vectors may differ in one bit; run `elysiactl jobs resume {}`",
-                plan.name, state.job
+                "a repair of `{}` is unfinished, so some vectors may differ in one bit; run `{}`",
+                plan.name,
+                printed::jobs_resume(&state.job)
             ));
         }
     }

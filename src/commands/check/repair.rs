@@ -34,6 +34,7 @@ use crate::job::{Identity, Job, JobKind, Pass, Summary, Tally};
 use crate::journal::{JobFolder, Obligation, State};
 use crate::model::CollectionName;
 use crate::pipe::Group;
+use crate::printed;
 use crate::weaviate::{Client, CollectionSink, CollectionSource, Role};
 
 /// The maximum number of tenants and indexes that the summary lists.
@@ -244,8 +245,9 @@ impl Operation for RepairOperation<'_> {
                     .is_ok();
             if !is_undone {
                 session.warn(&format!(
-                    "some vectors may still differ in one bit, and activated tenants are still active; a resume or `elysiactl jobs cancel {}` undoes that",
-                    folder.id()
+                    "some vectors may still differ in one bit, and activated tenants are still \
+                     active; a resume or `{}` undoes that",
+                    printed::jobs_cancel(&folder.id())
                 ));
             }
         }

@@ -12,6 +12,7 @@ use crate::error::{Kind, Result};
 use crate::event::Event;
 use crate::journal::{JobFolder, State};
 use crate::model::CollectionName;
+use crate::printed::{PrintedCommand, Verb};
 use crate::weaviate::{Client, Role};
 
 /// Undoes what an unfinished clear has left on the server: deletes its scratch collection, and re-creates a collection
@@ -49,9 +50,10 @@ pub(super) fn close_keeping_schema(session: &Session, folder: &JobFolder) -> Res
     })?;
     folder.delete_journal()?;
     session.reporter.event(&Event::Note(&format!(
-        "job {} is closed; the schema of the deleted collection stays in `{}` until `elysiactl jobs prune`",
+        "job {} is closed; the schema of the deleted collection stays in `{}` until `{}`",
         folder.id(),
-        folder.path().join("definition.json").display()
+        folder.path().join("definition.json").display(),
+        PrintedCommand::new(Verb::PruneJobs)
     )));
     Ok(())
 }

@@ -38,6 +38,7 @@ use super::session::{ClaimedJob, Outcome, Running, Session};
 use crate::error::{Error, Kind, Result};
 use crate::job::{Identity, JobKind};
 use crate::journal::{JobFolder, Note, Obligation, State};
+use crate::printed;
 use crate::weaviate::{Client, Role, TenantStatus};
 use archived_copy::ArchivedCopy;
 pub(super) use cancellation::cancel;
@@ -183,7 +184,8 @@ impl Operation for ClearOperation<'_> {
         Err(Error::new(Kind::Mismatch, message)
             .with_kept("nothing was changed by this command")
             .with_hint(format!(
-                "make sure that the process has ended, then run `elysiactl jobs resume {id}`"
+                "make sure that the process has ended, then run `{}`",
+                printed::jobs_resume(&id)
             )))
     }
 

@@ -19,6 +19,7 @@ use crate::error::Result;
 use crate::job::{Job, Summary, Tally, Verdict};
 use crate::journal::Obligation;
 use crate::pipe::Reject;
+use crate::printed;
 
 /// The outcome of a finished copy for one collection.
 pub(super) struct Judged {
@@ -242,9 +243,9 @@ impl CollectionCopy<'_> {
         }
         if stays {
             notes.push(format!(
-                "`{}` still refuses writes because of --leave-blocked; run `elysiactl jobs cancel {}` to allow them",
+                "`{}` still refuses writes because of --leave-blocked; run `{}` to allow them",
                 self.request.collection,
-                folder.id()
+                printed::jobs_cancel(&folder.id())
             ));
         }
         if facts.is_switched() == Some(false) {

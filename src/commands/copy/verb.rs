@@ -24,6 +24,7 @@ use crate::error::Result;
 use crate::job::{self, Job, Pass, Summary, Tally};
 use crate::model::Tenant;
 use crate::pipe::Group;
+use crate::printed::{self, Flag, PrintedCommand};
 use crate::weaviate::TenantState;
 
 /// A running copy of one or more collections, as the engine's verb.
@@ -290,37 +291,23 @@ impl Supplier for CollectionCopy<'_> {
         Ok(self.request.tenants_in_target(&self.copied_tenants(facts)?))
     }
 
-    fn merge_command(&self, tenant: &Tenant) -> String {
-        let (request, from, to) = (
-            &self.request,
-            self.source.address(),
-            self.target.client.address(),
-        );
-        let mut command = format!(
-            "elysiactl col copy {} {} --url {from}",
-            request.collection, request.name
-        );
-        command.extend((from != to).then(|| format!(" --target-url {to}")));
-        command.extend(
-            request
-                .tenant_in_source(tenant)
-                .name()
-                .map(|it| format!(" --tenant {it} --activate-tenants")),
-        );
-        command.extend(
-            request
-                .tenant_for_all
-                .iter()
-                .map(|it| format!(" --tenant-for-all {it}")),
-        );
-        command.extend(
-            request
-                .reshape
-                .patch
-                .iter()
-                .map(|_| " --schema-patch <FILE>"),
-        );
-        command + " --merge"
+    fn merge_command(&self, tenant: &Tenant) -> PrintedCommand {
+        let request = &self.request;
+        let (from, to) = (self.source.address(), self.target.client.address());
+        let in_source = request.tenant_in_source(tenant);
+        let tenant = in_source
+            .name()
+            .map(|it| [Flag::Tenants(vec![it.to_owned()]), Flag::ActivateTenants]);
+        let for_all = request.tenant_for_all.iter();
+        let patch = request.reshape.patch.iter();
+        PrintedCommand::of(printed::Verb::Copy, &request.collection)
+            .operands([&request.name])
+            .on_server(from)
+            .with((from != to).then(|| Flag::TargetUrl(to.to_owned())))
+            .with(tenant.into_iter().flatten())
+            .with(for_all.map(|it| Flag::TenantForAll(it.to_string())))
+            .with(patch.map(|_| Flag::Open("schema-patch", "FILE")))
+            .with([Flag::Merge])
     }
 
     fn run_source_stage<'s>(

@@ -14,6 +14,7 @@ use crate::event::Event;
 use crate::job::{Identity, JobKind};
 use crate::journal::{JobFolder, Obligation, State};
 use crate::model::CollectionName;
+use crate::printed;
 
 /// The unfinished job that has the same source and target as a new command. It is locked; its journal is not open.
 pub(super) struct Earlier {
@@ -132,10 +133,12 @@ impl Earlier {
         );
         let hint = match (&self.state.reached, &session.reached) {
             (Some(there), Some(here)) if there.url != here.url => format!(
-                "that job belongs to {}, and this command connects to {}; run \
-                 `elysiactl jobs resume {job}` or `elysiactl jobs cancel {job}` first, or use \
-                 another --state-dir for each server",
-                there.url, here.url
+                "that job belongs to {}, and this command connects to {}; run `{}` or `{}` \
+                 first, or use another --state-dir for each server",
+                there.url,
+                here.url,
+                printed::jobs_resume(&job),
+                printed::jobs_cancel(&job)
             ),
             _ => "pass --resume to continue, or --restart to start over".to_owned(),
         };
@@ -153,7 +156,8 @@ impl Earlier {
         }
         message += &format!("job {job} is partitioned and cannot start over by itself");
         Error::new(Kind::Mismatch, message).with_hint(format!(
-            "run `elysiactl jobs cancel {job}`, then start its tasks again"
+            "run `{}`, then start its tasks again",
+            printed::jobs_cancel(&job)
         ))
     }
 

@@ -13,7 +13,7 @@ use crate::commands::inventory::{describe, minute};
 use crate::count::{counted, some_of};
 use crate::error::{Error, Kind, Result};
 use crate::model::is_meant;
-use crate::printed::{Flag, PrintedCommand};
+use crate::printed::{self, Flag, PrintedCommand};
 
 impl<'a> Chooser<'a> {
     /// The run whose archives make up the wanted `point`; `None` if the last archive of each collection is wanted
@@ -52,8 +52,10 @@ impl<'a> Chooser<'a> {
         match Vec::from_iter(self.runs().filter(is_named))[..] {
             [run] => Ok(run),
             [] => Err(
-                Error::new(Kind::NotFound, format!("there is no run `{id}`"))
-                    .with_hint("run `elysiactl backups ls --runs` for a list of runs"),
+                Error::new(Kind::NotFound, format!("there is no run `{id}`")).with_hint(format!(
+                    "run `{}` for a list of runs",
+                    printed::backups_ls().with([Flag::Runs])
+                )),
             ),
             _ => Err(
                 Error::new(Kind::Usage, format!("several runs begin with `{id}`"))
@@ -71,9 +73,11 @@ impl<'a> Chooser<'a> {
             "no run in `{}` has backed up these collections",
             path.display()
         );
-        Error::new(Kind::NotFound, message).with_hint(
-            "pass --all for everything, --latest for the last archive of each collection, or choose a run from `elysiactl backups ls --runs`",
-        )
+        Error::new(Kind::NotFound, message).with_hint(format!(
+            "pass --all for everything, --latest for the last archive of each collection, or \
+                 choose a run from `{}`",
+            printed::backups_ls().with([Flag::Runs])
+        ))
     }
 
     /// The first name or pattern of the user that matches no collection of the run.
@@ -169,9 +173,10 @@ impl<'a> Chooser<'a> {
     ) -> Result<Paths> {
         if let Some(name) = self.first_unmatched_name(run) {
             let message = format!("{} has no collection `{name}`", describe(run));
-            return Err(Error::new(Kind::NotFound, message).with_hint(
-                "run `elysiactl backups ls --runs` with this name for the runs that have it",
-            ));
+            return Err(Error::new(Kind::NotFound, message).with_hint(format!(
+                "run `{}` with this name for the runs that have it",
+                printed::backups_ls().with([Flag::Runs])
+            )));
         }
         let archives = BySeal::of(&self.stock.listing);
         let (mut paths, mut gaps) = (Paths::new(), Vec::new());

@@ -15,7 +15,7 @@ use crate::commands::session::Session;
 use crate::error::{Error, Kind};
 use crate::event::Event;
 use crate::model::Selector;
-use crate::printed::{Flag, PrintedCommand};
+use crate::printed::{self, Flag, PrintedCommand};
 
 /// The point in time that a restore is to bring back.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -104,7 +104,10 @@ impl Chooser<'_> {
     /// The error that there is no archive from before the time of `--at`; `None` without that flag.
     pub fn nothing_before_error(&self) -> Option<Error> {
         let message = format!("there is no run and no archive from before {}", self.until?);
-        let hint = "run `elysiactl backups ls` for a list of archives; its times are in UTC";
+        let hint = format!(
+            "run `{}` for a list of archives; its times are in UTC",
+            printed::backups_ls()
+        );
         Some(Error::new(Kind::NotFound, message).with_hint(hint))
     }
 }

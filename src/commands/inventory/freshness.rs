@@ -19,6 +19,7 @@ use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::job::JobId;
 use crate::model::Selector;
+use crate::printed;
 
 /// The last good archive of a collection.
 #[derive(Clone, Debug)]
@@ -161,8 +162,10 @@ pub(crate) fn check_collections(
     }
     if all.is_empty() {
         return Err(
-            Error::new(Kind::Difference, "no collection is left to check")
-                .with_hint("run `elysiactl backups ls` for a list of archives"),
+            Error::new(Kind::Difference, "no collection is left to check").with_hint(format!(
+                "run `{}` for a list of archives",
+                printed::backups_ls()
+            )),
         );
     }
     Ok(all.into_values().collect())

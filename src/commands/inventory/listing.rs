@@ -14,6 +14,7 @@ use crate::commands::session::Session;
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
 use crate::model::is_meant;
+use crate::printed;
 use crate::storage::{MANIFEST, Staging, Storage};
 
 /// The number of archives that are opened at the same time in a folder.
@@ -465,5 +466,8 @@ pub(super) fn unknown_collection_error(pattern: &str) -> Error {
         Kind::NotFound,
         format!("there is no archive of `{pattern}`"),
     )
-    .with_hint("run `elysiactl backups ls` for a list of archives")
+    .with_hint(format!(
+        "run `{}` for a list of archives",
+        printed::backups_ls()
+    ))
 }

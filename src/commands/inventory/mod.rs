@@ -77,7 +77,7 @@ pub struct Scope {
 }
 
 /// Opens a destination that must exist: a misspelled one looks like one without archives.
-fn open(from: &Path, policy: &Policy) -> Result<Arc<dyn Storage>> {
+pub(super) fn open(from: &Path, policy: &Policy) -> Result<Arc<dyn Storage>> {
     let storage = storage::open(from, policy)?;
     if !storage::is_remote(from) && !storage.is_folder("")? {
         let path = storage.path("");

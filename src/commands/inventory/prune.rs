@@ -17,6 +17,7 @@ use crate::commands::inventory::{Scope, open, protected};
 use crate::commands::session::Session;
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::event::Event;
+use crate::printed;
 use crate::storage::{Storage, is_locked, old_revisions};
 
 /// What `backups prune` was asked for.
@@ -243,7 +244,11 @@ fn check_kept_tags(session: &Session, request: &PruneRequest, listing: &Listing)
         );
         return Err(Error::new(Kind::NotFound, message)
             .with_kept("nothing was deleted")
-            .with_hint("`elysiactl backups ls` shows the tags; to keep archives without a tag, add a rule such as --keep-last"));
+            .with_hint(format!(
+                "`{}` shows the tags; to keep archives without a tag, add a rule such as \
+                 --keep-last",
+                printed::backups_ls()
+            )));
     }
     // A scheduled backup names its tags before any archive has them.
     for tag in unknown.iter().filter(|_| request.groups_of.is_empty()) {

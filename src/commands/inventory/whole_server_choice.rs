@@ -11,7 +11,7 @@ use crate::commands::inventory::loss::Shrinkage;
 use crate::commands::inventory::{accept_command, describe, minute};
 use crate::count::{counted, some_of};
 use crate::error::{Error, Kind, Result};
-use crate::printed::{Flag, PrintedCommand};
+use crate::printed::{self, Flag, PrintedCommand};
 
 impl<'a> Chooser<'a> {
     pub(super) fn archives_of_server(&self, result: &mut ChosenArchives) -> Result<Paths> {
@@ -62,7 +62,9 @@ impl<'a> Chooser<'a> {
                 replaced.push(chosen);
             } else if !chosen.archives.is_empty() {
                 self.session.warn(&format!(
-                    "`{name}` is not restored: its archives hold only parts of it; `elysiactl backups ls` lists them"
+                    "`{name}` is not restored: its archives hold only parts of it; `{}` lists \
+                     them",
+                    printed::backups_ls()
                 ));
             } else if let Some(run) = chosen.expected_by.map(|at| &self.holdings.runs[at]) {
                 self.session.warn(&format!(
@@ -231,9 +233,17 @@ impl<'a> Chooser<'a> {
                     .map(|at| self.stock.check_newer(choice, chosen, at));
                 match newer.unwrap_or_else(|| self.stock.check_readable(holdings, chosen)) {
                     Err(error) if error.kind() != Kind::Difference => error,
-                    Err(error) => error.with_hint(format!("bring its files back, or run {without}")),
-                    Ok(()) => Error::new(Kind::NotFound, format!("there is no complete archive of `{name}`"))
-                        .with_hint(format!("`elysiactl backups ls` lists what is left of it; to do without it, run {without}")),
+                    Err(error) => {
+                        error.with_hint(format!("bring its files back, or run {without}"))
+                    }
+                    Ok(()) => Error::new(
+                        Kind::NotFound,
+                        format!("there is no complete archive of `{name}`"),
+                    )
+                    .with_hint(format!(
+                        "`{}` lists what is left of it; to do without it, run {without}",
+                        printed::backups_ls()
+                    )),
                 }
             }
         };

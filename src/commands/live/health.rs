@@ -12,6 +12,7 @@ use crate::commands::session::Session;
 use crate::count::{counted, some_of};
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
+use crate::printed::{PrintedCommand, Verb};
 use crate::weaviate::{Client, Connection, Role, Transport, is_about_mode};
 
 /// The time limit of all checks of `health` together. A server that does not answer at all is reported by the first
@@ -70,8 +71,8 @@ pub async fn health(session: &Session, connection: &Connection) -> Result<Plan> 
             let count = counted(all.values().map(|it| it.len() as u64).sum(), "shard");
             let names = some_of(&Vec::from_iter(all.keys().map(String::as_str)));
             Some(format!(
-                "{count} of {names}; the server's disk may be full, and `elysiactl status` has \
-                 the remedy"
+                "{count} of {names}; the server's disk may be full, and `{}` has the remedy",
+                PrintedCommand::new(Verb::Status)
             ))
         }
         Err(error) if is_about_mode(error) => Some(error.to_string()),

@@ -14,6 +14,7 @@ use crate::commands::session::Session;
 use crate::error::{Error, IoContext, Kind, Reaction, Result};
 use crate::event::Plan;
 use crate::model::{CollectionName, Definition, PropertyType, Tenant, closest, selected_by};
+use crate::printed;
 use crate::storage;
 use crate::weaviate::{
     Capability, Client, Collection, Incarnation, Meta, NEWEST_TESTED, Role, TenantStatus,
@@ -354,7 +355,7 @@ async fn missing_collection_error(
 pub fn hint_for(name: &str, names: &[CollectionName]) -> String {
     match closest(name, names.iter().map(CollectionName::as_str)) {
         Some(meant) => format!("did you mean `{meant}`?"),
-        None => "run `elysiactl col ls` for a list of collections".to_owned(),
+        None => format!("run `{}` for a list of collections", printed::col_ls()),
     }
 }
 

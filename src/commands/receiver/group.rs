@@ -21,6 +21,7 @@ use crate::event::Event;
 use crate::job::{ConflictPolicy, Job, Member, Pass, Summary, Tally, Verdict};
 use crate::journal::JobFolder;
 use crate::model::{CollectionName, Tenant};
+use crate::printed::{self, PrintedCommand};
 use crate::sync::Mutex;
 use crate::weaviate::TenantState;
 
@@ -43,7 +44,7 @@ pub(in crate::commands) trait Supplier: Send + Sync + Sized {
 
     /// The command line that merges the same source into the target again, for one tenant or for all. Hints show it to
     /// the user.
-    fn merge_command(&self, tenant: &Tenant) -> String;
+    fn merge_command(&self, tenant: &Tenant) -> PrintedCommand;
 
     /// Does the part of a stage that needs the source, for this collection. `group` has all collections of the job.
     fn run_source_stage<'s>(
@@ -399,7 +400,8 @@ impl<'a, M: Supplier> Receiver<'a, M> {
             .hint()
             .map_or_else(String::new, |it| format!("{it}; "));
         hint += &format!(
-            "to {verb} the others, correct the cause and run `elysiactl jobs resume {job}`"
+            "to {verb} the others, correct the cause and run `{}`",
+            printed::jobs_resume(&job)
         );
         let mut kept = format!("{} of {all} collections are complete", names.len());
         if !names.is_empty() {

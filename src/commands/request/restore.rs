@@ -8,13 +8,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::archive::{Archive, ColumnOptions, Reading, Told};
 use crate::commands::inventory::Shrinkage;
-use crate::commands::inventory::points::{TenantSources, restore_of_archive};
+use crate::commands::inventory::points::TenantSources;
 use crate::commands::receiver::Reshape;
 use crate::commands::request::backup::EncryptTo;
 use crate::commands::session::subset::Subset;
 use crate::job::{ConflictPolicy, JobId};
 use crate::model::{CollectionName, Key};
-use crate::printed::{PrintedCommand, Verb};
 
 /// The options for the restore of one archive.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -115,14 +114,6 @@ pub(crate) struct Everything {
 }
 
 impl RestoreOptions {
-    /// The printed command that restores the archive of these options, without the other options.
-    pub(crate) fn restore_command(&self) -> PrintedCommand {
-        match &self.opened {
-            Some(archive) => restore_of_archive(archive, &self.archive),
-            None => PrintedCommand::of(Verb::Restore, self.archive.display()),
-        }
-    }
-
     /// Changes these options so that the restore adds the objects to an existing empty collection, and overwrites none.
     pub(crate) fn fill(&mut self) {
         (self.fills, self.merge, self.force_schema) = (true, true, true);

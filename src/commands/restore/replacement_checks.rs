@@ -8,6 +8,7 @@ use crate::commands::request::RestoreOptions;
 use crate::count::some_of;
 use crate::error::{AdvisedOption, Error, Kind, Remedy, Result};
 use crate::job::ConflictPolicy;
+use crate::printed;
 
 fn replacing_flag(request: &RestoreOptions) -> Option<&'static str> {
     let switch = request.switch_alias.as_ref().map(|_| "--switch-alias");
@@ -117,7 +118,11 @@ pub(super) fn check_archive(request: &RestoreOptions, archive: &Archive) -> Resu
     };
     let (header, (storage, name)) = (archive.header(), archive.place());
     let options = &header.options;
-    let mut hint = "choose another archive from `elysiactl backups ls`, or restore this one beside the collection with --name alone";
+    let mut hint = format!(
+        "choose another archive from `{}`, or restore this one beside the collection with --name \
+         alone",
+        printed::backups_ls()
+    );
     let gaps = match &request.tenant_sources {
         Some(sources) => Vec::from_iter(sources.gaps.iter().map(|it| it.sentence())),
         None => {
@@ -138,11 +143,14 @@ pub(super) fn check_archive(request: &RestoreOptions, archive: &Archive) -> Resu
     } else if archive.doubt().is_some() || archive.is_ours() && !archive.is_complete() {
         "is incomplete"
     } else if !options.tenants.is_empty() && request.tenants.is_empty() {
-        hint = "to replace only these tenants, pass --replace with --tenant '*'";
+        hint = "to replace only these tenants, pass --replace with --tenant '*'".to_owned();
         "has only selected tenants"
     } else if !request.replace && !request.awaits_holders(archive) && !gaps.is_empty() {
         if !request.is_restore_point {
-            hint = "to take them from older archives, name the collection with --latest and --from, and this archive with --use-archive";
+            hint =
+                "to take them from older archives, name the collection with --latest and --from, \
+                    and this archive with --use-archive"
+                    .to_owned();
         }
         &format!("lacks inactive tenants ({})", gaps.join("; "))
     } else if Verification::of(&**storage, name, archive.hash())?

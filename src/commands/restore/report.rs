@@ -16,6 +16,7 @@ use crate::count::{counted, grouped, some_of};
 use crate::error::Result;
 use crate::job::{Tally, Verdict};
 use crate::model::Tenant;
+use crate::printed::{Flag, PrintedCommand, Verb};
 
 impl CollectionRestore<'_> {
     /// The verdict on the restore of this collection. Adds a sentence for each finding to `notes`.
@@ -128,10 +129,10 @@ impl CollectionRestore<'_> {
 
         let is_part = request.subset.selects_objects() || !request.subset.properties.is_empty();
         notes.push(format!(
-            "missing, probably because another program has deleted them: {}, such as {}; to bring them back, run `{} --on-conflict skip`{}",
+            "missing, probably because another program has deleted them: {}, such as {}; to bring them back, run `{}`{}",
             counted(absent.count, "object"),
             absent.first.join(", "),
-            self.merge_command(&Tenant::NONE),
+            self.merge_command(&Tenant::NONE).with([Flag::on_conflict("skip")]),
             if is_part { " with the same selection" } else { "" }
         ));
         Ok(Verdict::Incomplete)
@@ -257,8 +258,8 @@ impl CollectionRestore<'_> {
             && self.has_references()
         {
             sentences.push(format!(
-                "to add missing references, run `elysiactl col restore --retry-rejects {}`",
-                self.target.folder.id()
+                "to add missing references, run `{}`",
+                PrintedCommand::of(Verb::RetryRejects, self.target.folder.id())
             ));
         }
         Ok(sentences)

@@ -18,6 +18,7 @@ use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::job::{ConflictPolicy, Identity, JobId, JobKind};
 use crate::journal::{JobFolder, State, StateDir};
+use crate::printed;
 
 /// The setting of a job's identity that names the earlier job whose rejects it sends again.
 const RETRIED: &str = "rejects of job";
@@ -41,8 +42,11 @@ impl RestoreOperation<'_> {
             return Ok(());
         }
         let id = &earlier.state.job;
-        let hint =
-            format!("run `elysiactl jobs resume {id}` or `elysiactl jobs cancel {id}` first");
+        let hint = format!(
+            "run `{}` or `{}` first",
+            printed::jobs_resume(&id),
+            printed::jobs_cancel(&id)
+        );
         Err(earlier.refusal(self.session).with_hint(hint))
     }
 }
@@ -134,14 +138,14 @@ fn rejects_of(folder: &JobFolder, state: &State) -> Result<String> {
         let noun = state.spec.identity.noun();
         let what = format!("job {id} is a {noun}; --retry-rejects needs the job of a restore");
         return Err(Error::new(Kind::Usage, what).with_hint(match kind {
-            JobKind::Copy => "run `elysiactl col copy` again with --merge",
-            _ => "run `elysiactl jobs ls` for a list of jobs",
+            JobKind::Copy => "run `elysiactl col copy` again with --merge".to_owned(),
+            _ => format!("run `{}` for a list of jobs", printed::jobs_ls()),
         }));
     }
     if !state.is_done {
         return Err(
             Error::new(Kind::Mismatch, format!("job {id} is unfinished"))
-                .with_hint(format!("run `elysiactl jobs resume {id}` first")),
+                .with_hint(format!("run `{}` first", printed::jobs_resume(&id))),
         );
     }
     let rejects = folder.rejected()?.filter(|rejects| !rejects.is_empty());

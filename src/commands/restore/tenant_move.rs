@@ -8,6 +8,7 @@ use crate::commands::restore::precheck::selection::archived_tenants;
 use crate::error::Result;
 use crate::model::Tenant;
 use crate::pipe::{Selection, TenantMove};
+use crate::printed;
 
 /// A view of `archive` that has only the tenant which the request moves, under its new name. If the request moves no
 /// tenant, the archive is returned as it is.
@@ -45,7 +46,11 @@ pub(super) fn with_moved_tenant(request: &RestoreOptions, archive: Archive) -> R
         );
         return Err(incompatible_error(
             message,
-            "choose another archive from `elysiactl backups ls`; with --latest, the tenant is searched in the older archives",
+            format!(
+                "choose another archive from `{}`; with --latest, the tenant is searched in the \
+                 older archives",
+                printed::backups_ls()
+            ),
         ));
     }
     Ok(archive.moved(moved))

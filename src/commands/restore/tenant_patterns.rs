@@ -18,9 +18,10 @@ use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
+use crate::job::ConflictPolicy;
 use crate::model::{matches_glob, selected_by};
 use crate::pipe::{Budget, Source as _};
-use crate::printed::Flag;
+use crate::printed::{self, Flag};
 
 const PAGE: Budget = Budget::of(1_000, 4 << 20);
 
@@ -254,9 +255,33 @@ impl Misfit {
             word,
             message,
             restore,
-            flags: [vec![Flag::Merge], self.request.flags_to_repeat()].concat(),
+            flags: flags_for_older_archive(&self.request),
         }
     }
+}
+
+/// The flags with which a restore from an older archive does what `request` was to do.
+fn flags_for_older_archive(request: &RestoreOptions) -> Vec<Flag> {
+    let policy = Flag::on_conflict(request.on_conflict);
+    let has_policy = request.merge && request.on_conflict != ConflictPolicy::default();
+    let switches = [
+        (request.replace, Flag::Replace),
+        (!request.replace, Flag::Merge),
+        (has_policy, policy),
+        (request.force_schema, Flag::ForceSchema),
+        (request.skip_data, Flag::SkipData),
+        (request.verify, Flag::Verify),
+        (request.subset.ids.is_some(), Flag::Open("ids", "IDS")),
+    ];
+    let mut flags = Vec::from_iter(switches.into_iter().filter(|it| it.0).map(|it| it.1));
+    let (subset, for_all) = (&request.subset, &request.reading.tenant_for_all);
+    let backup_to = request.backup_to.as_ref();
+    flags.extend(subset.filter.clone().map(Flag::Where));
+    flags.extend(subset.properties.iter().cloned().map(Flag::Property));
+    flags.extend(for_all.clone().map(Flag::TenantForAll));
+    flags.extend(backup_to.map(|it| Flag::BackupTo(printed::absolute(it.as_ref()))));
+    flags.extend(request.flags_to_repeat());
+    flags
 }
 
 fn unmatched_pattern_error(word: &str, misfits: &[Misfit]) -> Error {

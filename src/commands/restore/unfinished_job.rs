@@ -12,6 +12,7 @@ use crate::error::{Error, Kind, Result};
 use crate::job::JobKind;
 use crate::model::Definition;
 use crate::pipe::{Budget, Source};
+use crate::printed;
 
 const PAGE: Budget = Budget::of(1_000, 4 << 20);
 
@@ -134,8 +135,9 @@ impl RestoreOperation<'_> {
         Err(Error::new(Kind::Mismatch, message)
             .with_kept("nothing was changed")
             .with_hint(format!(
-                "to finish it, run `elysiactl jobs resume {id}`; to take the other archive, \
-                 first run `elysiactl jobs cancel {id}`"
+                "to finish it, run `{}`; to take the other archive, first run `{}`",
+                printed::jobs_resume(&id),
+                printed::jobs_cancel(&id)
             )))
     }
 }

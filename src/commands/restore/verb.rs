@@ -28,7 +28,7 @@ use crate::error::{Error, Result};
 use crate::job::{self, Job, Pass, Summary, Verdict};
 use crate::model::Tenant;
 use crate::pipe::Group;
-use crate::printed::Flag;
+use crate::printed::{Flag, PrintedCommand};
 use crate::sync::Mutex;
 use crate::weaviate::{TenantState, TenantStatus};
 
@@ -435,7 +435,7 @@ impl Supplier for CollectionRestore<'_> {
         self.tenants_changed_by(facts.selected_part()?)
     }
 
-    fn merge_command(&self, tenant: &Tenant) -> String {
+    fn merge_command(&self, tenant: &Tenant) -> PrintedCommand {
         let request = &self.request;
         let moved = self
             .archive
@@ -457,7 +457,6 @@ impl Supplier for CollectionRestore<'_> {
             .with(for_all.map(|it| Flag::TenantForAll(it.to_string())))
             .with(patch.map(|_| Flag::Open("schema-patch", "FILE")))
             .with([Flag::Url(url), Flag::Merge])
-            .to_string()
     }
 
     fn run_source_stage<'s>(

@@ -15,6 +15,7 @@ use crate::error::{Error, Kind, Result};
 use crate::job::JobId;
 use crate::journal::RunFolder;
 use crate::model::{CollectionName, Tenant};
+use crate::printed;
 use crate::weaviate::{Client, Collection, TenantStatus};
 
 const FILE: &str = "identity.json";
@@ -91,7 +92,9 @@ impl Confirmed {
             }
         };
         let hint = format!(
-            "run `elysiactl jobs cancel {run}` to end the run; `elysiactl col clear` shows the plan for the current collection"
+            "run `{}` to end the run; `elysiactl col clear` shows the plan for the current \
+             collection",
+            printed::jobs_cancel(&run)
         );
         Err(Error::new(
             Kind::Mismatch,

@@ -25,6 +25,7 @@ use crate::event::{Event, Plan};
 use crate::job::{JobId, JobKind};
 use crate::journal::checkpoint::Hold;
 use crate::journal::{Checkpoint, JobFolder, Listed, State, StateDir};
+use crate::printed;
 
 /// All jobs, oldest first. Opens no journal.
 pub fn list_jobs(state: &StateDir) -> Result<Vec<Listed>> {
@@ -54,7 +55,7 @@ pub fn find_job(state: &StateDir, id: &str) -> Result<JobId> {
         ),
         (None, _) => Err(
             Error::new(Kind::NotFound, format!("there is no job `{id}`"))
-                .with_hint("run `elysiactl jobs ls` for a list of jobs"),
+                .with_hint(format!("run `{}` for a list of jobs", printed::jobs_ls())),
         ),
     }
 }
@@ -340,7 +341,8 @@ pub(crate) fn cancel_run(session: &Session, run: &RunState) -> Result<()> {
     let (id, listed) = (&run.id, session.state.jobs()?);
     if run.members(&listed).any(|job| !job.is_done) {
         let note = format!(
-            "run {id} has other unfinished jobs; `elysiactl jobs cancel {id}` cancels all of them"
+            "run {id} has other unfinished jobs; `{}` cancels all of them",
+            printed::jobs_cancel(&id)
         );
         session.reporter.event(&Event::Note(&note));
     } else if run.status(&listed) != RunStatus::Done {
@@ -414,7 +416,7 @@ fn prune_job(
     if let Some(block) = state.obligations_of(id)?.iter().find(|it| it.may_stay()) {
         return Err(Error::new(
             Kind::Mismatch,
-            format!("{block}; `elysiactl jobs cancel {id}` allows them again"),
+            format!("{block}; `{}` allows them again", printed::jobs_cancel(&id)),
         ));
     }
     if !is_dry_run {

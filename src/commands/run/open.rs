@@ -32,6 +32,7 @@ use crate::job::{JobId, JobKind};
 use crate::journal::checkpoint::Hold;
 use crate::journal::{Listed, RunFolder, Settled, State};
 use crate::model::CollectionName;
+use crate::printed;
 use crate::weaviate::{Client, Role};
 
 /// A run that this process works on.
@@ -171,7 +172,9 @@ impl<'a> Run<'a> {
             if !job.is_done && self.state.has_started(job) && !self.state.has(job) {
                 let (id, name) = (&job.job, job.collection());
                 session.warn(&format!(
-                    "`{name}` is no longer selected, and its job is unfinished; run `elysiactl jobs cancel {id}` if it was deleted"
+                    "`{name}` is no longer selected, and its job is unfinished; run `{}` if it \
+                     was deleted",
+                    printed::jobs_cancel(&id)
                 ));
             }
         }

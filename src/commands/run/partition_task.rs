@@ -23,6 +23,7 @@ use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::journal::checkpoint::{Hold, Seed};
 use crate::journal::{Checkpoint, Flag, State};
+use crate::printed::{self, PrintedCommand, Verb};
 use crate::weaviate::Role;
 
 /// The longest time between two checks of a job that another process works on.
@@ -59,8 +60,8 @@ impl<'a> TaskOfJob<'a> {
         if driver.unfinished == Unfinished::Restart {
             return Err(
                 usage("a partitioned job cannot start over").with_hint(format!(
-                    "run `elysiactl jobs cancel {}`, then start its tasks again",
-                    partition.run_id
+                    "run `{}`, then start its tasks again",
+                    printed::jobs_cancel(&partition.run_id)
                 )),
             );
         }
@@ -129,14 +130,16 @@ impl<'a> TaskOfJob<'a> {
                 outcomes.is_step = false;
                 self.explain_missing_shares(&shares, &missing)?;
                 let message = format!("job {} is not finished: ", whole.job);
-                Err(
-                    Error::new(Kind::Exhausted, message + &describe_missing_shares(&missing, shares.count))
-                        .with_kept("the committed shares")
-                        .with_hint(format!(
-                            "unless they are running, run the tasks of these shares again, or do them here with `elysiactl jobs resume {}`",
-                            whole.job
-                        )),
+                Err(Error::new(
+                    Kind::Exhausted,
+                    message + &describe_missing_shares(&missing, shares.count),
                 )
+                .with_kept("the committed shares")
+                .with_hint(format!(
+                    "unless they are running, run the tasks of these shares again, or do \
+                     them here with `{}`",
+                    printed::jobs_resume(&whole.job)
+                )))
             }
         }
     }
@@ -242,7 +245,9 @@ impl<'a> TaskOfJob<'a> {
         Err(Error::new(Kind::Mismatch, message)
             .with_kept("nothing was changed")
             .with_hint(format!(
-                "give all tasks the settings of the first one, or do the missing shares with `elysiactl jobs resume {id}`; another job needs another --run-id"
+                "give all tasks the settings of the first one, or do the missing shares with \
+                 `{}`; another job needs another --run-id",
+                printed::jobs_resume(&id)
             )))
     }
 
@@ -355,7 +360,8 @@ impl<'a> TaskOfJob<'a> {
         Error::new(Kind::Mismatch, message)
             .with_kept("nothing was changed")
             .with_hint(format!(
-                "pass another --run-id for a new job; `elysiactl jobs finish --run-id {id}` repeats the result of this one"
+                "pass another --run-id for a new job; `{}` repeats the result of this one",
+                PrintedCommand::new(Verb::FinishJob).with([printed::Flag::RunId(id.to_string())])
             ))
     }
 
@@ -374,7 +380,8 @@ fn with_restart_hint(error: Error, Partition { run_id, .. }: &Partition) -> Erro
         return error;
     }
     error.with_further_hint(&format!(
-        "a partitioned job starts over only with `elysiactl jobs cancel {run_id}` and new tasks"
+        "a partitioned job starts over only with `{}` and new tasks",
+        printed::jobs_cancel(&run_id)
     ))
 }
 

@@ -13,6 +13,7 @@ use crate::commands::{backup, copy, restore};
 use crate::error::{Error, Kind, Result};
 use crate::job::{JobId, JobKind};
 use crate::journal::{Reached, State, StateDir};
+use crate::printed;
 
 /// How a job or a run has reached one of its servers.
 pub(crate) struct Endpoint {
@@ -169,7 +170,10 @@ pub(crate) fn check_resumable(job: &State) -> Result<()> {
     }
     if backup::is_piped(job) {
         let message = format!("job {id} wrote to standard output and cannot be resumed");
-        let hint = format!("run `elysiactl jobs cancel {id}`, then start the backup again");
+        let hint = format!(
+            "run `{}`, then start the backup again",
+            printed::jobs_cancel(&id)
+        );
         return Err(Error::new(Kind::Usage, message).with_hint(hint));
     }
     Ok(())

@@ -13,6 +13,7 @@ use crate::error::{Error, Kind, Restart, Result};
 use crate::event::Event;
 use crate::job::JobKind;
 use crate::journal::{Obligation, State};
+use crate::printed;
 
 impl Session {
     /// Warns about each collection whose writes are still blocked because the job that blocked them was killed.
@@ -39,7 +40,8 @@ impl Session {
                 let job = &listed.id;
                 self.warn(&format!(
                     "writes to `{name}` at {url} are still blocked, because job {job} was \
-                     interrupted; `elysiactl jobs cancel {job}` allows them again"
+                     interrupted; `{}` allows them again",
+                    printed::jobs_cancel(&job)
                 ));
             }
         }
@@ -60,7 +62,8 @@ pub(in crate::commands) fn outcome_of_finished_job(
     })?;
     if exit_code != 0 {
         session.warn(&format!(
-            "the job ended with exit code {exit_code}; `elysiactl jobs show {job}` has the details"
+            "the job ended with exit code {exit_code}; `{}` has the details",
+            printed::jobs_show(&job)
         ));
         let report = session.state.read_about(job, "report.json")?;
         let report: Value = serde_json::from_slice(&report.unwrap_or_default()).unwrap_or_default();

@@ -30,6 +30,7 @@ use crate::error::{Error, Kind, Reaction, Result};
 use crate::event::{Event, Notice, Plan, Reporter};
 use crate::job::{Identity, JobId, JobKind, Summary, Tally, Tuning};
 use crate::journal::{Claim, JobFolder, Opened, Reached, State, StateDir, StoreKind};
+use crate::printed;
 use crate::retry::Policy;
 pub(super) use earlier_jobs::outcome_of_finished_job;
 use notes::PUBLISHED;
@@ -395,7 +396,7 @@ impl Session {
 
 /// Adds to the hint of `error` the `jobs resume` command that continues the job or the run `id`.
 pub(super) fn with_resume_hint(error: Error, id: &JobId) -> Error {
-    error.with_further_hint(&format!("to continue, run `elysiactl jobs resume {id}`"))
+    error.with_further_hint(&format!("to continue, run `{}`", printed::jobs_resume(&id)))
 }
 
 /// True if the job is a backup whose finished archive already has its final name.

@@ -5,11 +5,9 @@ use super::finding::Finding;
 use super::recovery::run_with_access;
 use crate::catalog::RunRecord;
 use crate::commands::access::{self, losses, stored};
-use crate::commands::inventory::describe;
-use crate::commands::inventory::points::restore_of_archive;
 use crate::commands::session::Session;
 use crate::model::AccessRules;
-use crate::printed::{Flag, PrintedCommand};
+use crate::storage::Storage;
 use crate::weaviate::Client;
 
 impl StatusContext<'_> {
@@ -32,8 +30,9 @@ impl StatusContext<'_> {
             let is_last = last.is_some_and(|it| it.id == run.id) && !run.is_access_settled();
             is_last || run.cluster == self.choice.server && run.has_vanished_access()
         });
-        let saved = watched.filter_map(|run| Some((run, stored::summary(run, storage)?)));
-        let saved = Vec::from_iter(saved.filter(|it| !it.1.is_empty()));
+        let saved = watched.map(|run| (run, stored::summary(run, storage)));
+        let saved =
+            Vec::from_iter(saved.filter(|it| it.1.as_ref().is_none_or(|it| !it.is_empty())));
         if saved.is_empty() {
             return Vec::new();
         }
@@ -46,44 +45,33 @@ impl StatusContext<'_> {
             ));
         }
         for (run, summary) in saved {
-            let is_gone = |present: &AccessRules| summary.has_vanished_from(present);
+            let summary = summary.as_ref();
+            let is_gone = |present: &AccessRules| losses::has_vanished(run, summary, present);
             if present.as_ref().map_or(run.has_vanished_access(), is_gone) {
-                let message = format!(
-                    "all roles and users have vanished from the server: {} has {summary}",
-                    describe(run)
-                );
-                let accept = losses::accept_loss_command(run, storage);
-                let remedy = match self.restore_of_access(run) {
-                    Some(restore) => {
-                        format!("`{restore}`; or, if the loss is intended, `{accept}`")
-                    }
-                    None => format!(
-                        "bring back an archive of that run; or, if the loss is intended, `{accept}`"
-                    ),
-                };
-                findings.push(Finding::problem("roles", message, remedy));
+                let message = losses::loss_sentence(run, summary);
+                findings.push(Finding::problem(
+                    "roles",
+                    message,
+                    remedy_for_loss(run, storage, summary.is_some()),
+                ));
+            } else if summary.is_none() && present.is_ok() {
+                findings.push(Finding::neutral_note("roles", losses::unread_sentence(run)));
             }
         }
         findings
     }
+}
 
-    /// The command that adds only the roles and users of `run`. It needs an archive of the run, and takes the one whose merge
-    /// without objects adds least to the server: that of an existing collection, and one without tenants if possible.
-    fn restore_of_access(&self, run: &RunRecord) -> Option<PrintedCommand> {
-        let (stock, server) = (&self.overview?.stock, self.server?);
-        let all = stock.holdings.archives.iter().map(|it| &it.entry);
-        let mut own = Vec::from_iter(all.filter(|it| run.has_archive_with_seal(&it.seal)));
-        own.sort_by_key(|it| {
-            let name = &it.collection;
-            (
-                !server.collections.contains(name),
-                server.tenants.contains_key(name),
-            )
-        });
-        let archive = own.into_iter().find_map(|it| stock.open(it).ok())?;
-        let restore = restore_of_archive(&archive, &archive.path())
-            .with([Flag::Merge, Flag::SkipData])
-            .with(losses::restoring_flags(run, &*stock.storage));
-        Some(restore)
+/// The commands that bring the roles and users of `run` back, or give them up. Unless these are readable, nothing can see
+/// that they are back, so only the second command ends the problem.
+fn remedy_for_loss(run: &RunRecord, storage: &dyn Storage, is_readable: bool) -> String {
+    let restore = losses::restore_command(run, storage, losses::restoring_flags(run, storage));
+    let accept = losses::accept_loss_command(run, storage);
+    if is_readable {
+        return format!("`{restore}`; or, if the loss is intended, `{accept}`");
     }
+    format!(
+        "`{restore}` with the key of the archives (--decrypt-with or --passphrase-file); after it \
+         has exited with 0, or if the loss is intended, clear this problem with `{accept}`"
+    )
 }

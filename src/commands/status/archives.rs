@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::StatusRequest;
 use super::context::StatusContext;
 use super::finding::{Finding, abridged_names, format_rough_duration, time_since};
+use super::losses::defer_repeated_backups;
 use crate::catalog::{DrillMark, Entry};
 use crate::commands::inventory::{CheckedCollection, Status};
 use crate::count::counted;
@@ -27,7 +28,7 @@ impl StatusContext<'_> {
         all.extend(self.problems_of_collections_restore_skipped(&all));
         // Awaited tenants come first: their command adds all tenants at once, which may also undo the other losses.
         all.splice(..0, self.tenants_missing_after_restore_problems());
-        self.drop_repeated_backup_advice(&mut all);
+        defer_repeated_backups(&mut all);
         all.extend(self.vanished_tenants_note(&all));
         let obstacles = [
             self.restore_obstacle_findings(&expected),

@@ -34,6 +34,9 @@ pub(crate) struct Finding {
     /// What the user should do about the finding, usually a command. Every problem has a remedy, and other findings may
     /// have one.
     pub remedy: Option<String>,
+    /// For a remedy that ends with a backup: its wording for the case that a later finding has that backup command.
+    #[serde(skip)]
+    pub remedy_without_backup: Option<String>,
 }
 
 impl Finding {
@@ -47,6 +50,7 @@ impl Finding {
             message: message.into(),
             collections: Vec::new(),
             remedy: None,
+            remedy_without_backup: None,
         }
     }
 

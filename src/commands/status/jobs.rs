@@ -17,7 +17,7 @@ use crate::error::{Kind, Result};
 use crate::job::{JobId, JobKind};
 use crate::journal::{Obligation, State, StateDir};
 use crate::model::CollectionName;
-use crate::printed::{Flag, PrintedCommand, Verb};
+use crate::printed::{self, Flag, PrintedCommand, Verb};
 
 /// What `status` has learned from the state directory about one server: the findings about jobs and standbys, and the
 /// collections that jobs have blocked or are still filling.
@@ -73,7 +73,7 @@ impl StateDirFindings {
                             format!("`{}`", PrintedCommand::of(Verb::CancelDamagedJob, &it.id))
                         }
                         (Kind::Failed, Some(hint)) => hint.to_owned(),
-                        _ => format!("`elysiactl jobs show {}`", it.id),
+                        _ => format!("`{}`", printed::jobs_show(&it.id)),
                     };
                     self.findings
                         .push(Finding::problem("jobs", message, remedy));
@@ -97,7 +97,7 @@ impl StateDirFindings {
                 let noun = identity.noun();
                 let message =
                     format!("{noun} {id} is unfinished, and its target `{name}` no longer exists");
-                let remedy = format!("`elysiactl jobs cancel {id}`");
+                let remedy = format!("`{}`", printed::jobs_cancel(&id));
                 self.findings
                     .push(Finding::problem("jobs", message, remedy).with_collections(&[name]));
             } else if !job.is_done && run.is_none() {
@@ -140,7 +140,7 @@ impl StateDirFindings {
             Finding::problem(
                 "jobs",
                 format!("{what} is unfinished"),
-                format!("`elysiactl jobs resume {id}`"),
+                format!("`{}`", printed::jobs_resume(&id)),
             )
         };
         self.findings.push(finding.with_collections(names));
@@ -181,8 +181,16 @@ impl StateDirFindings {
         let finding = if is_running || job.is_done && obligation.may_stay() {
             Finding::good_news(topic, format!("{message}, as requested"))
         } else {
-            let verb = if job.is_done { "cancel" } else { "resume" };
-            Finding::problem(topic, message, format!("`elysiactl jobs {verb} {id}`"))
+            let verb = if job.is_done {
+                Verb::CancelJob
+            } else {
+                Verb::ResumeJob
+            };
+            Finding::problem(
+                topic,
+                message,
+                format!("`{}`", PrintedCommand::of(verb, id)),
+            )
         };
         self.findings.push(finding.with_collections(&[name]));
     }
@@ -270,7 +278,7 @@ fn lagging_standby_remedy(standby: &StandbyLag, state: &StateDir, address: &str)
         .operands([&standby.name])
         .with([Flag::Sync, Flag::Resume]);
     if standby.source_address != address {
-        sync = sync.on_other_server(&standby.source_address);
+        sync = sync.on_server(&standby.source_address);
     }
     if standby.address != standby.source_address {
         sync = sync.with([Flag::TargetUrl(standby.address.clone())]);

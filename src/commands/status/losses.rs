@@ -111,14 +111,16 @@ impl<'a> StatusContext<'a> {
         let mut findings = Vec::new();
         if !wanted.is_empty() {
             let restore = self.return_of_missing(&wanted);
-            let otherwise = match wanted.iter().any(|it| named.contains(*it)) {
-                true => "take it out of the backups".to_owned(),
-                false => format!("`{}`", self.backup_after_merge()),
-            };
-            let remedy = format!("{restore}; or, if the deletion is intended, {otherwise}");
-            findings.push(
-                Finding::problem("shrunk", message(&wanted), remedy).with_collections(&wanted),
-            );
+            let is_named = wanted.iter().any(|it| named.contains(*it));
+            findings.push(self.advising_backup(|backup| {
+                let otherwise = if is_named {
+                    "take it out of the backups"
+                } else {
+                    backup
+                };
+                let remedy = format!("{restore}; or, if the deletion is intended, {otherwise}");
+                Finding::problem("shrunk", message(&wanted), remedy).with_collections(&wanted)
+            }));
         }
         if !routine.is_empty() {
             findings.push(
@@ -140,12 +142,9 @@ impl<'a> StatusContext<'a> {
                     grouped(halving.before)
                 );
                 let loss = self.break_down_loss(it.place, it.count_on(server), Timestamp::MAX);
-                findings.push(self.shrunk_collection_problem(
-                    name,
-                    &loss,
-                    message,
-                    &format!("`{}`", self.backup_after_merge()),
-                ));
+                findings.push(self.advising_backup(|backup| {
+                    self.shrunk_collection_problem(name, &loss, message.clone(), backup)
+                }));
                 to_restore.insert(name.to_owned());
             }
         }
@@ -190,12 +189,14 @@ impl<'a> StatusContext<'a> {
             "empty or not on"
         };
         let message = format!("archived, but {how} the server: {}", abridged_names(names));
-        let mut remedy = self.recovery.suggested_restore_all_command();
-        if !are_all_missing || !server.collections.is_empty() {
-            let backup = self.backup_after_merge();
-            remedy += &format!("; or, if the loss is intended, `{backup}`");
-        }
-        Finding::problem("shrunk", message, remedy).with_collections(names)
+        let restore = self.recovery.suggested_restore_all_command();
+        self.advising_backup(|backup| {
+            let mut remedy = restore.clone();
+            if !are_all_missing || !server.collections.is_empty() {
+                remedy += &format!("; or, if the loss is intended, {backup}");
+            }
+            Finding::problem("shrunk", &message, remedy).with_collections(names)
+        })
     }
 
     /// True if half of the archived objects or more are gone, counted over the collections that are still `there` and
@@ -225,14 +226,14 @@ impl<'a> StatusContext<'a> {
         is_half_or_more_lost(sum(there).saturating_add(sum(lost)), left)
     }
 
-    /// Rewrites the remedies of `losses` so that only the last one that suggests a backup keeps the backup command. An
-    /// earlier backup would save the collections that the other remedies have not repaired yet.
-    pub fn drop_repeated_backup_advice(&self, losses: &mut [Finding]) {
-        let backup = format!("`{}`", self.backup_after_merge());
-        let remedies = losses.iter_mut().flat_map(|it| &mut it.remedy);
-        for remedy in remedies.filter(|it| it.contains(&backup)).rev().skip(1) {
-            *remedy = remedy.replace(&backup, "a backup once the other losses are solved");
+    /// The finding that `build` makes from the words for a backup, with a second remedy that only refers to that backup.
+    fn advising_backup(&self, build: impl Fn(&str) -> Finding) -> Finding {
+        let mut finding = build(&format!("`{}`", self.backup_after_merge()));
+        let deferred = build("a backup once the other losses are solved");
+        if deferred.remedy != finding.remedy {
+            finding.remedy_without_backup = deferred.remedy;
         }
+        finding
     }
 
     /// The backup that follows the remedy of a loss. If the profile skips inactive tenants, it also reads those that a
@@ -333,16 +334,19 @@ impl<'a> StatusContext<'a> {
                     );
                     continue;
                 }
-                let mut accept = format!("`{}`", accept_command(storage, [earlier]));
+                let accept = accept_command(storage, [earlier]);
                 // Once the loss is accepted, a restore takes the newest archive without a warning. If that archive is
                 // still small, a new backup must come first.
-                if loss.unexplained > 0 && is_still_small {
-                    accept = format!("`{}`, and {accept}", self.backup_after_merge());
-                }
-                accept += ", which lets retention delete that archive";
-                let regrown = self.recovered_loss_problem(name, &loss, &accept);
-                findings.push(regrown.unwrap_or_else(|| {
-                    self.shrunk_collection_problem(name, &loss, shrinkage.to_string(), &accept)
+                let needs_backup = loss.unexplained > 0 && is_still_small;
+                findings.push(self.advising_backup(|backup| {
+                    let mut steps = format!("`{accept}`, which lets retention delete that archive");
+                    if needs_backup {
+                        steps = format!("{backup}, and {steps}");
+                    }
+                    let regrown = self.recovered_loss_problem(name, &loss, &steps);
+                    regrown.unwrap_or_else(|| {
+                        self.shrunk_collection_problem(name, &loss, shrinkage.to_string(), &steps)
+                    })
                 }));
             }
         }
@@ -471,6 +475,17 @@ impl<'a> StatusContext<'a> {
             )
         };
         Finding::problem("shrunk", message, remedy).with_collections(&[name])
+    }
+}
+
+/// Leaves the backup command only to the last of the `losses` that advises one. An earlier backup would save the
+/// collections that the other remedies have not repaired yet.
+pub(super) fn defer_repeated_backups(losses: &mut [Finding]) {
+    let advising = losses
+        .iter_mut()
+        .filter(|it| it.remedy_without_backup.is_some());
+    for finding in advising.rev().skip(1) {
+        finding.remedy = finding.remedy_without_backup.take();
     }
 }
 

@@ -4,6 +4,7 @@
 //! have all lost something, return with one command.
 
 use super::context::StatusContext;
+use super::recovery::with_key_reminder;
 use crate::catalog::{Absence, Entry, is_half_or_more_lost};
 use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::weaviate::definitions_match;
@@ -34,11 +35,11 @@ impl StatusContext<'_> {
             .all(|it| self.live_schema_matches_archive(it));
         let names = entries.iter().map(|it| it.collection.as_str());
         let merge = restore
-            .with([Flag::Merge, Flag::on_conflict("newer")])
+            .with([Flag::Merge, Flag::on_conflict("newer"), Flag::Verify])
             .with((!has_same_schemas).then_some(Flag::ForceSchema))
             .with(self.recovery.flags_for_suggested_restore_of(names))
             .with(self.request.remedy_flags.from.clone());
-        format!("`{merge}`")
+        with_key_reminder(&merge, self.choice, places)
     }
 
     /// The commands, between backticks, that bring back the collections with these `names`, which the server lacks. One

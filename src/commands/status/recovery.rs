@@ -221,13 +221,29 @@ impl<'a> RestoreAllForecast<'a> {
             .with(self.flags_for_suggested_restore_of(restored.iter().map(|it| it.collection)))
             .with(from.clone())
             .with(label);
-        let mut text = format!("`{restore}`");
-        let mut places = restored.iter().filter_map(|it| it.archive);
-        if places.any(|at| holdings.archives[at].links.is_none()) {
-            text += " with the key of the archives (--decrypt-with or --passphrase-file)";
-        }
-        text
+        with_key_reminder(
+            &restore,
+            self.choice,
+            restored.iter().filter_map(|it| it.archive),
+        )
     }
+}
+
+/// The command `restore` between backticks. A reminder to pass the key follows if one of the archives at the indexes
+/// `places` is encrypted and could not be opened.
+pub(super) fn with_key_reminder(
+    restore: &PrintedCommand,
+    choice: &Choice<'_>,
+    places: impl IntoIterator<Item = usize>,
+) -> String {
+    let mut text = format!("`{restore}`");
+    if places
+        .into_iter()
+        .any(|at| choice.holdings.archives[at].links.is_none())
+    {
+        text += " with the key of the archives (--decrypt-with or --passphrase-file)";
+    }
+    text
 }
 
 /// The problem that the checked server is empty and has no backups, while the destination has archives of the `other`

@@ -17,6 +17,7 @@ use super::shelf::{self, Shelf};
 use crate::error::{Error, Kind, Result};
 use crate::job::Step;
 use crate::journal::{Entry, Holder};
+use crate::printed;
 use crate::sync::Mutex;
 
 /// How long a process may write to a server after it has last seen that it still owns the log.
@@ -57,7 +58,10 @@ impl Common {
         let message = format!("{successor} has taken the job over");
         Err(Error::new(Kind::Locked, message)
             .with_kept("this process has stopped; the other one continues from the checkpoint")
-            .with_hint("run `elysiactl jobs ls` to see how far it has come"))
+            .with_hint(format!(
+                "run `{}` to see how far it has come",
+                printed::jobs_ls()
+            )))
     }
 
     fn note_takeover(&self, by: Option<Writer>) -> Result<()> {

@@ -44,6 +44,7 @@ fn use_profile(world: &World, rule: &str) {
 }
 
 /// The first command in a text, between backticks, that begins with these words after the name of the program.
+/// Its quotes are removed, because no shell runs it.
 #[track_caller]
 fn printed(text: &str, start: &str) -> String {
     let mut commands = text
@@ -52,7 +53,7 @@ fn printed(text: &str, start: &str) -> String {
     let found = commands.find(|it| it.starts_with(start));
     found
         .unwrap_or_else(|| panic!("{start}: {text}"))
-        .to_owned()
+        .replace('\'', "")
 }
 
 /// Sends a request that must succeed.

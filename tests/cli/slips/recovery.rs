@@ -1,7 +1,7 @@
 //! One printed command does the whole job.
 
 use elysiactl::sandbox::{Settings, sample_id};
-use serde_json::json;
+use serde_json::{Value, json};
 use support::program::World;
 
 use super::{filled, printed, says, send, shop};
@@ -88,6 +88,125 @@ fn vanished_roles_are_reported_and_kept_until_they_are_back_or_given_up() {
 }
 
 #[test]
+fn the_printed_restore_of_roles_creates_no_tenant_and_no_collection() {
+    let old = with_saved_roles();
+    let schema = json!({"class": "Shops", "multiTenancyConfig": {"enabled": true}});
+    send(&old, "POST", "schema", &schema);
+    send(
+        &old,
+        "POST",
+        "schema/Shops/tenants",
+        &json!([{"name": "x"}, {"name": "y"}]),
+    );
+    old.run(BACKUP).with(0);
+    let world = replacement_of(&old);
+    let restored = world.run("col restore --all --from n").with(0);
+    send(&world, "DELETE", "schema/Shops/tenants", &json!(["x"]));
+    world.run("col rm Lamps --force").with(0);
+    let get = |path: &str| support::send(world.sandbox.addr(), "GET", path, "");
+    let hint = printed(&restored.stderr, "col restore");
+    world.run(&format!("{hint} --dry-run")).with(0);
+    assert!(world.store().key_of("shop").is_none());
+    let status = world.run(&format!("{STATUS} -v")).with(13);
+    let finding = status.stdout.split_once("have vanished").unwrap().1;
+    for command in [hint, printed(finding, "col restore")] {
+        world.run(&command).with(0);
+        assert!(world.store().key_of("shop").is_some());
+        assert!(get("/v1/schema/Lamps").starts_with("HTTP/1.1 404"));
+        let tenants = get("/v1/schema/Shops/tenants");
+        assert!(
+            tenants.contains(r#""y""#) && !tenants.contains(r#""x""#),
+            "{tenants}"
+        );
+    }
+    world
+        .run("col restore --from n --run 0x --exclude * --with-access")
+        .with(10);
+}
+
+/// Removes the summary of the roles and users from the records of all runs, which earlier releases did not write.
+fn forget_summaries_of_roles(world: &World) {
+    let mut removed = 0;
+    for file in std::fs::read_dir(world.at("n/.runs")).unwrap() {
+        let path = file.unwrap().path();
+        let record = serde_json::from_slice(&std::fs::read(&path).unwrap());
+        if let Ok(Value::Object(mut record)) = record
+            && record.remove("access").is_some()
+        {
+            std::fs::write(path, Value::Object(record).to_string()).unwrap();
+            removed += 1;
+        }
+    }
+    assert!(removed > 0);
+}
+
+#[test]
+fn roles_that_cannot_be_read_are_kept_when_the_server_has_none() {
+    let old = with_saved_roles();
+    let key = old.run("key new k").with(0).stdout;
+    let backup = format!("{BACKUP} --encrypt-to {}", key.trim());
+    std::fs::remove_dir_all(old.at("n")).unwrap();
+    old.run(&backup).with(0);
+    forget_summaries_of_roles(&old);
+    says(old.run(STATUS), 0, "not compared with the server");
+    let world = replacement_of(&old);
+    let with_key = format!("--decrypt-with {}", old.at("k"));
+    world
+        .run(&format!("col restore --all --from n {with_key}"))
+        .with(0);
+    says(world.run(STATUS), 13, "may have vanished");
+    // Retention also keeps the last archive that was decrypted, so a newer one is decrypted.
+    for _ in 0..2 {
+        says(world.run(&backup), 0, "may have vanished");
+        world
+            .run(&format!("col verify latest --from n {with_key}"))
+            .with(0);
+    }
+    says(
+        world.run("backups prune --from n --keep-last 1 --dry-run"),
+        0,
+        "roles and users that the server has lost",
+    );
+    let status = says(world.run(STATUS), 13, "with the key of the archives");
+    let restore = printed(&status.stdout, "col restore");
+    world.run(&format!("{restore} {with_key}")).with(0);
+    assert!(world.store().key_of("shop").is_some());
+    let accept = printed(&status.stdout, "backups prune");
+    world.run(&format!("{accept} --force")).with(0);
+    world.run(STATUS).with(0);
+}
+
+#[test]
+fn the_merge_for_a_shrunk_collection_verifies_and_names_the_need_for_a_key() {
+    let world = filled(&["Lamps"]);
+    let key = world.run("key new k").with(0).stdout;
+    world
+        .run(&format!(
+            "col backup --all -o n --verify --encrypt-to {}",
+            key.trim()
+        ))
+        .with(0);
+    world.run("col clear Lamps --force").with(0);
+    let status = says(
+        world.run("status --from n"),
+        13,
+        "--passphrase-file) brings the objects back",
+    );
+    let merge = printed(&status.stdout, "col restore");
+    assert!(merge.contains(" --verify"), "{merge}");
+    world
+        .run(&format!("{merge} --decrypt-with k --force"))
+        .with(0);
+    world.run("status --from n").with(0);
+}
+
+#[test]
+fn a_negative_time_is_not_taken_for_a_flag() {
+    let ended = shop().run("col backup --all --activate-every -1d");
+    says(says(ended, 2, "cannot be negative"), 2, "--activate-every");
+}
+
+#[test]
 fn a_printed_path_of_a_key_is_absolute_and_keeps_its_link() {
     let world = World::new(Settings {
         api_key: Some("secret".to_owned()),
@@ -138,8 +257,10 @@ fn one_command_brings_a_tenant_back_in_all_collections_that_had_it() {
         );
     }
     world.run("col backup --all -o n").with(0);
-    let refused = world.run("col restore --all --from n --tenant x --merge --force");
+    let flags = "--tenant x --merge --on-conflict skip --verify";
+    let refused = world.run(&format!("col restore --all --from n {flags} --force"));
     let hint = printed(&refused.with(10).stderr, "col restore");
+    assert!(hint.contains(flags), "{hint}");
     world.run(&format!("{hint} --force")).with(0);
     assert!(contents() == before);
 }

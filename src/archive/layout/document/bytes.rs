@@ -11,6 +11,7 @@ use crate::archive::trailer::{MAX_CONTENTS, Trailer, broken_seal, seal};
 use crate::error::{Error, Kind, Result};
 use crate::format::{Codec, Decoder, Scanner, decode_exact};
 use crate::model::Definition;
+use crate::printed;
 use crate::storage::{Handle, Storage, Stream};
 
 const OBJECTS: &str = r#","objects":["#;
@@ -91,7 +92,10 @@ fn recompressed(written: &str, found: Codec) -> Error {
             found.name()
         ),
     )
-    .with_hint("use the original file, or run `elysiactl col verify <ARCHIVE> --reseal` to check the objects and write new checksums")
+    .with_hint(format!(
+        "use the original file, or run `{}` to check the objects and write new checksums",
+        printed::verify_reseal()
+    ))
 }
 
 /// The maximum length of a damaged header.
@@ -235,9 +239,10 @@ fn unsealed() -> Error {
         Kind::Difference,
         "the archive has no checksum at its end: it is unfinished, truncated or was edited",
     )
-    .with_salvage_hint(
-        "use an undamaged copy, or save what is intact with \
-         `elysiactl col verify <ARCHIVE> --salvage <DEST>`; if you edited it on purpose, run \
-         `elysiactl col verify <ARCHIVE> --reseal`",
-    )
+    .with_salvage_hint(format!(
+        "use an undamaged copy, or save what is intact with `{}`; if you edited it on \
+             purpose, run `{}`",
+        printed::verify_salvage(),
+        printed::verify_reseal()
+    ))
 }

@@ -12,6 +12,7 @@ use crate::cli::run::restore::reshape;
 use crate::cli::run::{Done, Run};
 use crate::commands::{BlockWrites, Reshape, show_collection};
 use crate::error::Result;
+use crate::printed;
 
 pub(in crate::cli::run) async fn run(run: &Run, args: &CopyArgs) -> Result<Done> {
     let (one, two) = names::ends(args)?;
@@ -27,6 +28,9 @@ pub(in crate::cli::run) async fn run(run: &Run, args: &CopyArgs) -> Result<Done>
         Purpose::Read
     };
     let source = servers.connect(&one, None, purpose)?;
+    if one.profile().is_none() {
+        printed::set_server_address(&source.connection.url);
+    }
     let (source_text, target_text) = (one.to_string(), two.to_string());
     let second = Second {
         headers: &args.target_headers,

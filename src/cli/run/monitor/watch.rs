@@ -21,6 +21,7 @@ use crate::event::{Event, Load, Notice};
 use crate::job::{JobId, Tally};
 use crate::journal::history::{Ended, History, MOVING, RunRecord};
 use crate::journal::{Holder, Listed, State, StateDir};
+use crate::printed;
 
 /// The time between two looks at the job.
 const EVERY: Duration = Duration::from_millis(500);
@@ -115,12 +116,12 @@ fn only_running(jobs: &StateDir) -> Result<JobId> {
     match (running.pop(), names.len()) {
         (Some(job), 1) => Ok(job.id),
         (None, _) => Err(Error::new(Kind::NotFound, "no job is running")
-            .with_hint("run `elysiactl jobs ls` for a list of jobs")),
+            .with_hint(format!("run `{}` for a list of jobs", printed::jobs_ls()))),
         _ => Err(Error::new(
             Kind::Usage,
             format!("several jobs are running: {}", names.join(", ")),
         )
-        .with_hint("run `elysiactl jobs watch ID`")),
+        .with_hint(format!("run `{}`", printed::jobs_watch(&"ID")))),
     }
 }
 
@@ -310,9 +311,9 @@ impl<'a> View<'a> {
         let words = || match &found {
             Err(error) => format!("job {} cannot be read: {error}", ended.id),
             Ok((_, None)) => format!(
-                "died: {} ended without a result; to continue, run `elysiactl jobs resume {}`",
+                "died: {} ended without a result; to continue, run `{}`",
                 holder.map_or_else(|| "the process".to_owned(), ToString::to_string),
-                ended.id
+                printed::jobs_resume(&ended.id)
             ),
             Ok((state, Some(ending))) => result(state, ending, &history),
         };

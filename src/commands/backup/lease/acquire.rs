@@ -19,6 +19,7 @@ use crate::error::{Error, Kind, Result};
 use crate::job::JobId;
 use crate::journal::Listed;
 use crate::model::CollectionName;
+use crate::printed::{self, Flag};
 use crate::storage::{Staging, Storage};
 
 /// How often a lease file is read within the lease timeout.
@@ -253,16 +254,15 @@ impl LeaseRequest<'_> {
     fn warn_archive_kept(&self, archive: &Path, note: &Note) {
         let jobs = note.folder.as_deref().and_then(Path::parent);
         let state = jobs.and_then(Path::parent).unwrap_or(Path::new(""));
-        let (flag, place) = match &note.checkpoint {
-            Some(place) => ("--checkpoint", place.to_string_lossy()),
-            None => ("--state-dir", state.to_string_lossy()),
+        let place = match &note.checkpoint {
+            Some(place) => Flag::Checkpoint(place.to_string_lossy().into_owned()),
+            None => Flag::StateDir(state.to_string_lossy().into_owned()),
         };
         self.session.warn(&format!(
-            "the unfinished archive `{}` of job {} is kept; to continue that job, run `elysiactl jobs resume {} {flag} {}`",
+            "the unfinished archive `{}` of job {} is kept; to continue that job, run `{}`",
             archive.display(),
             note.job,
-            note.job,
-            shlex::try_quote(&place).unwrap_or_default(),
+            printed::jobs_resume(&note.job).with([place])
         ));
     }
 

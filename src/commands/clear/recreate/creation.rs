@@ -13,6 +13,7 @@ use crate::commands::live::tenants::change;
 use crate::error::{Error, Result};
 use crate::model::Definition;
 use crate::model::set_member;
+use crate::printed;
 use crate::weaviate::{Client, Collection, Incarnation, TenantState, definitions_match};
 
 /// The number of parallel requests that try to create the collection while it is being deleted. Over a slow connection,
@@ -97,9 +98,15 @@ impl Recreation {
     fn recreation_refused_error(&self, error: Error) -> Error {
         let path = self.folder.path().join("definition.json");
         error
-            .within(format!("collection `{}` is deleted and cannot be re-created now", self.name))
+            .within(format!(
+                "collection `{}` is deleted and cannot be re-created now",
+                self.name
+            ))
             .with_kept(format!("its schema is in `{}`", path.display()))
-            .with_hint(format!("solve the problem that the server reports, then run `elysiactl jobs resume {}` to re-create it", self.folder.id()))
+            .with_hint(format!(
+                "solve the problem that the server reports, then run `{}` to re-create it",
+                printed::jobs_resume(&self.folder.id())
+            ))
     }
 
     /// Gives the re-created collection its remaining settings and its tenants, and removes the obligation to re-create

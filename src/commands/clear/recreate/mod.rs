@@ -17,6 +17,7 @@ use crate::commands::live::obligations::definition::SavedSchema;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::journal::{Flag, JobFolder, Note, Obligation};
 use crate::model::{CollectionName, Definition, Tenant};
+use crate::printed;
 use crate::retry::Policy;
 use crate::weaviate::{Client, Collection, TenantState, TenantStatus};
 pub(super) use creation::create;
@@ -214,7 +215,10 @@ impl Recreation {
             self.name,
             path.display()
         ))
-        .with_hint(format!("solve the problem that the server reports, then run `elysiactl jobs resume {}` to re-create it", self.folder.id()))
+        .with_hint(format!(
+            "solve the problem that the server reports, then run `{}` to re-create it",
+            printed::jobs_resume(&self.folder.id())
+        ))
     }
 
     /// Replaces the recorded schema and tenants, which may be hours old, by the current ones. Returns the new record,
@@ -339,8 +343,8 @@ impl Recreation {
                     })
                 }
                 Owner::Unknown(why) => Err(self.unidentified_error(&why).with_hint(format!(
-                    "to keep the collection as it is, run `elysiactl jobs cancel {} --moved`",
-                    self.folder.id()
+                    "to keep the collection as it is, run `{}`",
+                    printed::jobs_cancel(&self.folder.id()).with([printed::Flag::Moved])
                 ))),
                 Owner::Others => Err(self.foreign_collection_error()),
             },
@@ -371,13 +375,12 @@ impl Recreation {
         ))
         .with_hint(format!(
             "stop the program that writes to it (auto-schema creates collections); delete the \
-             new collection: DELETE {}/v1/schema/{}; then run `elysiactl jobs resume {}` to \
-             re-create the old one; to keep the new collection instead, run \
-             `elysiactl jobs cancel {} --moved`",
+             new collection: DELETE {}/v1/schema/{}; then run `{}` to re-create the old one; to \
+             keep the new collection instead, run `{}`",
             self.client.address(),
             self.name,
-            self.folder.id(),
-            self.folder.id()
+            printed::jobs_resume(&self.folder.id()),
+            printed::jobs_cancel(&self.folder.id()).with([printed::Flag::Moved])
         ))
     }
 

@@ -21,6 +21,7 @@ use crate::commands::session::notes::CATCH_UP;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::journal::{Note, State};
+use crate::printed;
 use crate::weaviate::{Client, Collection};
 
 /// When the job was last running, by the target's clock, in Unix milliseconds.
@@ -135,5 +136,8 @@ fn target_in_use_error(planned: &CollectionPlan, state: &State, what: &str) -> E
         format!("{what} to `{name}` since job {job} was interrupted, and the job may undo that");
     Error::new(Kind::Mismatch, message)
         .with_kept(format!("`{name}` was not changed"))
-        .with_hint(format!("run `elysiactl jobs cancel {job}` to keep their changes, or pass --moved to continue anyway"))
+        .with_hint(format!(
+            "run `{}` to keep their changes, or pass --moved to continue anyway",
+            printed::jobs_cancel(&job)
+        ))
 }

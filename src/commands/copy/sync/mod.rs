@@ -35,6 +35,7 @@ use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Plan};
 use crate::job::Job;
 use crate::journal::JobFolder;
+use crate::printed;
 use crate::weaviate::Collection;
 use apply::Follower;
 use record::{About, Appender, Record};
@@ -74,8 +75,10 @@ pub(super) async fn check_not_promoted(
     folder: &JobFolder,
 ) -> Result<()> {
     let job = folder.id();
-    let hint =
-        format!("if applications use it now, stop the syncs and run `elysiactl jobs cancel {job}`");
+    let hint = format!(
+        "if applications use it now, stop the syncs and run `{}`",
+        printed::jobs_cancel(&job)
+    );
     for (member, planned) in (0..).zip(group) {
         let (request, target) = (&planned.request, &planned.ends.target);
         let Collection::Found(found) = &planned.target.current_collection else {

@@ -32,6 +32,7 @@ use crate::commands::session::Session;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::journal::{JobFolder, State};
 use crate::model::{CollectionName, Definition};
+use crate::printed;
 use crate::retry::Policy;
 use crate::weaviate::{Client, Collection, Incarnation, TenantStatus, definitions_match};
 pub(crate) use activation::identify_collection_activating_tenants;
@@ -339,8 +340,8 @@ pub(crate) fn decide_resumption(
         IsSameCollection::Yes(_) => Ok(Resumption::AsItIs),
         IsSameCollection::No(why) => {
             let otherwise = format!(
-                "; if there is none, run `elysiactl jobs cancel {}`",
-                state.job
+                "; if there is none, run `{}`",
+                printed::jobs_cancel(&state.job)
             );
             let restart = Restart::pass_to("start over with the current collection");
             Err(cannot_continue_error(state, why)

@@ -15,6 +15,7 @@ use crate::event::Event;
 use crate::job::JobKind;
 use crate::journal::{Encoding, FilePerCollection, JobFolder, JobRecord, OnDamage, OnRestart};
 use crate::model::{CollectionName, Definition, Key};
+use crate::printed::{PrintedCommand, Verb};
 use crate::retry::Policy;
 use crate::weaviate::{Client, Collection, Doubts, Mender};
 
@@ -145,15 +146,16 @@ pub(crate) fn warn_of_unindexed_objects(
     let state = folder.state()?;
     let mut names = Vec::from_iter(state.spec.identity.targets());
     names.retain(|name| missing.iter().all(|it| it.as_str() != *name));
-    let names = names.join(" ");
     if let Some(url) = state
         .address
         .as_ref()
         .filter(|_| !state.is_done && !names.is_empty())
     {
+        let check = PrintedCommand::new(Verb::Check)
+            .operands(names)
+            .on_server(url);
         session.reporter.event(&Event::Note(&format!(
-            "searches may miss objects that the job was writing; \
-             `elysiactl col check {names} --url {url}` finds them"
+            "searches may miss objects that the job was writing; `{check}` finds them"
         )));
     }
     Ok(())

@@ -12,6 +12,7 @@ use crate::commands::live::indexes::{IndexCheck, map_concurrently};
 use crate::count::counted;
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::model::Tenant;
+use crate::printed::{PrintedCommand, Verb};
 use crate::sync::Mutex;
 use crate::weaviate::ShardIndexes;
 
@@ -238,9 +239,9 @@ impl IndexCheck<'_> {
         if is_refused {
             self.add_unchecked_note(format!(
                 "the indexes were not flushed, which needs writable shards and the permission \
-                 delete_data; if the server crashes before the next write, run \
-                 `elysiactl col check {}`",
-                self.live.name
+                 delete_data; if the server crashes before the next write, run `{}`",
+                PrintedCommand::of(Verb::Check, &self.live.name)
+                    .on_server(self.live.client.address())
             ));
         }
         Ok(!is_refused)

@@ -17,6 +17,7 @@ use crate::event::Event;
 use crate::job::JobKind;
 use crate::journal::{JobFolder, Note, Obligation, State};
 use crate::model::{CollectionName, Definition};
+use crate::printed;
 use crate::retry::Policy;
 use crate::weaviate::{
     Client, Collection, Quantizers, ShardState, ShardStatus, automation, with_automation,
@@ -209,8 +210,9 @@ impl WriteBlock<'_> {
             let name = self.name;
             let job = self.folder.id();
             self.session.reporter.event(&Event::Note(&format!(
-                "writes to `{name}` are blocked now; if this process is killed, `elysiactl \
-                 jobs cancel {job}` allows them again"
+                "writes to `{name}` are blocked now; if this process is killed, `{}` allows them \
+                 again",
+                printed::jobs_cancel(&job)
             )));
         }
         self.folder.save_obligation(&Obligation::BlockedWrites {

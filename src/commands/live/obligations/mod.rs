@@ -27,6 +27,7 @@ use crate::event::Event;
 use crate::job::JobKind;
 use crate::journal::{JobFolder, Obligation, State};
 use crate::model::CollectionName;
+use crate::printed::{self, Flag};
 use crate::weaviate::{Client, Collection, Role, TenantStatus, with_automation};
 
 /// The recorded obligations of a job that concern the server of `client`. Only a copy has two servers: it activates
@@ -451,7 +452,7 @@ pub(crate) fn cannot_undo_error(state: &State, folder: &JobFolder, why: &str) ->
     .with_kept(format!("the changes are listed in `{}`", path.display()))
     .with_hint(format!(
         "pass --moved if you know that it is the same collection; if it no longer exists, run \
-         `elysiactl jobs cancel {} --moved`",
-        state.job
+         `{}`",
+        printed::jobs_cancel(&state.job).with([Flag::Moved])
     ))
 }

@@ -21,6 +21,7 @@ use crate::error::{Error, Kind, Result};
 use crate::job::{Pass, Phase};
 use crate::journal::{Flag, JobFolder, Note, State};
 use crate::model::CollectionName;
+use crate::printed;
 use crate::retry::Policy;
 use crate::weaviate::{Client, Collection};
 
@@ -210,9 +211,9 @@ fn unchecked_aliases_error(state: &State, name: &CollectionName) -> Error {
          not list its aliases"
     );
     let hint = format!(
-        "use a key with the permission read_aliases; or, if nothing uses `{name}`, run `elysiactl \
-         jobs cancel {}`, delete the collection yourself, and start again",
-        state.job
+        "use a key with the permission read_aliases; or, if nothing uses `{name}`, run `{}`, \
+         delete the collection yourself, and start again",
+        printed::jobs_cancel(&state.job)
     );
     Error::new(Kind::Mismatch, message)
         .with_kept(format!("`{name}` was not changed"))
@@ -254,15 +255,17 @@ fn hint_for_alias_in_use(
     };
     if !is_foreign {
         return format!(
-            "{harm}; run `elysiactl jobs resume {job}` to finish the {noun}, or `elysiactl jobs \
-             cancel {job}` to keep everything as it is"
+            "{harm}; run `{}` to finish the {noun}, or `{}` to keep everything as it is",
+            printed::jobs_resume(&job),
+            printed::jobs_cancel(&job)
         );
     }
     let old = switch.and_then(|it| it.previous.as_ref().or(it.source.as_ref()));
     let place = old.map_or("elsewhere".to_owned(), |it| format!("back to `{it}`"));
     format!(
-        "{harm}; to keep their writes, run `elysiactl jobs cancel {job}`, which says how to add \
-         the missing objects; to give them up, point the alias {place} and run this command again"
+        "{harm}; to keep their writes, run `{}`, which says how to add the missing objects; to \
+         give them up, point the alias {place} and run this command again",
+        printed::jobs_cancel(&job)
     )
 }
 

@@ -15,6 +15,7 @@ use crate::event::Event;
 use crate::job::{JobId, JobKind, Member};
 use crate::journal::{Note, State};
 use crate::model::CollectionName;
+use crate::printed;
 use crate::retry::Policy;
 use crate::weaviate::Collection;
 
@@ -104,7 +105,8 @@ impl AliasSwitch {
         Err(Error::new(Kind::Mismatch, message)
             .with_kept(format!("`{target}` stays, and the alias was not changed"))
             .with_hint(format!(
-                "to keep everything as it is, run `elysiactl jobs cancel {job}`"
+                "to keep everything as it is, run `{}`",
+                printed::jobs_cancel(&job)
             )))
     }
 }

@@ -16,6 +16,7 @@ use crate::error::{Error, Kind, Result};
 use crate::job::Verdict;
 use crate::journal::Note;
 use crate::model::Key;
+use crate::printed::{PrintedCommand, Verb};
 
 /// The key in the job's state for the result of a target's search check, a [`SearchCheckResult`] as JSON. It is not set
 /// until the check has found something to report.
@@ -142,11 +143,8 @@ impl Target<'_> {
     pub fn search_verdict_with_notes(&self, notes: &mut Vec<String>) -> Result<Verdict> {
         let found = self.read_search_check_result()?;
         let mut verdict = Verdict::Complete;
-        let check = format!(
-            "`elysiactl col check {} --url {}`",
-            self.name,
-            self.client.address()
-        );
+        let check = PrintedCommand::of(Verb::Check, &self.name).on_server(self.client.address());
+        let check = format!("`{check}`");
         if !found.gaps.failures.is_empty() {
             verdict = Verdict::Incomplete;
         }

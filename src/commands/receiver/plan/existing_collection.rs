@@ -26,6 +26,7 @@ use crate::error::{Error, Kind, Remedy, Result};
 use crate::job::{JobId, JobKind};
 use crate::journal::{JobFolder, State};
 use crate::model::{Definition, Tenant};
+use crate::printed::{self, Flag};
 use crate::weaviate::Collection;
 
 impl TargetPlan {
@@ -83,10 +84,11 @@ impl TargetPlan {
                         Some(job) => error.with_remedy(
                             Remedy::FinishOtherJob,
                             format!(
-                                "job {} created it from `{}` and is unfinished; \
-                         run `elysiactl jobs resume {}`, \
-                         or `elysiactl jobs cancel {} --remove-target`",
-                                job.job, job.spec.identity.source, job.job, job.job
+                                "job {} created it from `{}` and is unfinished; run `{}`, or `{}`",
+                                job.job,
+                                job.spec.identity.source,
+                                printed::jobs_resume(&job.job),
+                                printed::jobs_cancel(&job.job).with([Flag::RemoveTarget])
                             ),
                         ),
                         None => error.with_hint(words.hint_for_existing_target()),
@@ -133,8 +135,9 @@ impl TargetPlan {
             .with_remedy(
                 Remedy::FinishOtherJob,
                 format!(
-                    "finish it with `elysiactl jobs resume {job}`, \
-                 or end it with `elysiactl jobs cancel {job}`, which keeps the collection"
+                    "finish it with `{}`, or end it with `{}`, which keeps the collection",
+                    printed::jobs_resume(&job),
+                    printed::jobs_cancel(&job)
                 ),
             ));
         }

@@ -18,6 +18,7 @@ use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::journal::{JobFolder, Obligation, State};
 use crate::model::{CollectionName, Definition, Tenant};
+use crate::printed;
 use crate::weaviate::{Client, Collection, TenantStatus};
 
 /// The reason for not deleting a collection that holds objects, and that nothing identifies as the job's.
@@ -184,8 +185,8 @@ pub(in crate::commands::receiver) fn hint_for_replaced_collection(state: &State)
     let job = &state.job;
     let server = state.address.as_deref().unwrap_or("the target");
     format!(
-        "run `elysiactl jobs cancel {job}`, then use another name or delete the collection at \
-         {server} yourself"
+        "run `{}`, then use another name or delete the collection at {server} yourself",
+        printed::jobs_cancel(&job)
     )
 }
 

@@ -45,7 +45,7 @@ pub(in crate::commands) async fn refuse_collection_named_like_alias(
     let removal = PrintedCommand::of(Verb::Remove, &alias);
     let removal = other_server
         .into_iter()
-        .fold(removal, PrintedCommand::on_other_server);
+        .fold(removal, PrintedCommand::on_server);
     let hint = format!(
         "if an application has created it and it holds nothing that you need, delete it with \
          `{removal}`, and run this command again"

@@ -5,7 +5,6 @@
 //! object is incomplete. This module saves the ids of these objects in the job's folder, and names the commands that
 //! add their references.
 
-use crate::commands::inventory::quoted;
 use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::listing::versions::Versions;
 use crate::commands::receiver::Target;
@@ -13,6 +12,7 @@ use crate::commands::receiver::target_setup::creation::PreparedCollection;
 use crate::count::counted;
 use crate::error::Result;
 use crate::model::{CollectionName, Key, Tenant};
+use crate::printed::{Flag, PrintedCommand};
 
 /// The maximum number of commands, one for each tenant, that the warning about missing references shows.
 const MAX_COMMANDS_IN_WARNING: usize = 3;
@@ -47,7 +47,7 @@ impl Target<'_> {
     pub(in crate::commands::receiver) async fn warn_of_missing_references(
         &self,
         made: &PreparedCollection,
-        command: &(dyn Fn(&Tenant) -> String + Sync),
+        command: &(dyn Fn(&Tenant) -> PrintedCommand + Sync),
     ) -> Result<()> {
         let Some(file) = self.open_kept_unlinked_keys()? else {
             return Ok(());
@@ -56,7 +56,6 @@ impl Target<'_> {
             .rules
             .preserved_target_only_properties(&self.definition, &made.definition)?;
         let differs = self.rules.force_schema || !others.is_empty();
-        let force = if differs { " --force-schema" } else { "" };
         let mut keys = file.between(None, None);
         let mut ids = String::new();
         let mut count = 0;
@@ -72,11 +71,12 @@ impl Target<'_> {
                 );
                 self.folder
                     .save(&name, std::mem::take(&mut ids).as_bytes())?;
-                let list = quoted(&format!("@{}", self.folder.path().join(name).display()));
-                commands.push(format!(
-                    "`{} --on-conflict overwrite{force} --ids {list}`",
-                    command(&tenant)
-                ));
+                let list = format!("@{}", self.folder.path().join(name).display());
+                let merge = command(&tenant)
+                    .with([Flag::on_conflict("overwrite")])
+                    .with(differs.then_some(Flag::ForceSchema))
+                    .with([Flag::Ids(list)]);
+                commands.push(format!("`{merge}`"));
             }
         }
         if commands.len() > MAX_COMMANDS_IN_WARNING {

@@ -432,7 +432,10 @@ impl Client {
     }
 
     fn hint_for(&self, unloaded: &Unloaded, has_tenants: bool) -> String {
-        let way_back = "`elysiactl status` and docs/howto/runbook.md show the way back";
+        let way_back = format!(
+            "`{}` and docs/howto/runbook.md show the way back",
+            PrintedCommand::new(Verb::Status)
+        );
         match self.deactivation(unloaded) {
             Some(command) => format!(
                 "{FIRST_STEPS}; after {command}, backups and copies take the other tenants {SKIPPING}; {way_back}"

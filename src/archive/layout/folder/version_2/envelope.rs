@@ -25,6 +25,7 @@ use crate::archive::layout::{Found, Location, UnitReader, Units};
 use crate::archive::trailer::{Frame, MAX_CONTENTS, Trailer, broken_seal, hex};
 use crate::error::{Error, Kind, Result};
 use crate::model::{Definition, Key, ObjectId, Tenant};
+use crate::printed;
 use crate::storage::small_file::read_bytes;
 use crate::storage::{Local, Storage};
 
@@ -123,9 +124,10 @@ impl Envelope {
     /// Refuses an archive that has lost a file.
     pub(in crate::archive) fn whole(self) -> Result<Self> {
         match &self.flaw {
-            Some(flaw) => Err(damaged(flaw).with_salvage_hint(
-                "use an undamaged copy, or save what is intact with `elysiactl col verify <ARCHIVE> --salvage <DEST>`",
-            )),
+            Some(flaw) => Err(damaged(flaw).with_salvage_hint(format!(
+                "use an undamaged copy, or save what is intact with `{}`",
+                printed::verify_salvage()
+            ))),
             None => Ok(self),
         }
     }

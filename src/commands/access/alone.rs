@@ -1,0 +1,81 @@
+//! Restores the roles and users of one run without any collection: `col restore --run ID --exclude '*' --with-access`.
+//!
+//! No archive is read, and no collection, tenant or alias is created. There is no job either, because a repeated command
+//! adds only what is still missing.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use crate::catalog::RunRecord;
+use crate::commands::access::stored;
+use crate::commands::access::transfer::Transfer;
+use crate::commands::inventory::{self, runs::Runs};
+use crate::commands::request::AccessOptions;
+use crate::commands::session::server::Server;
+use crate::commands::session::{Session, run_on_blocking_thread};
+use crate::error::{Error, Kind, Result};
+use crate::job::Verdict;
+use crate::model::AccessRules;
+use crate::printed::{self, Flag};
+
+/// The run whose roles and users are restored.
+pub(crate) struct SavedAccess {
+    /// The destination of the backups.
+    pub from: String,
+    /// The id of the run, its first characters, or `latest`.
+    pub run: String,
+    /// The label or the address of the run's cluster, if the user has named one.
+    pub cluster: Option<String>,
+}
+
+/// Adds those of the `saved` roles, users and assignments that `target` lacks. A dry run only shows the plan.
+pub(crate) async fn restore_access_alone(
+    session: &Session,
+    target: &Server,
+    saved: SavedAccess,
+    options: &AccessOptions,
+) -> Result<Verdict> {
+    let own = session.clone();
+    let wanted = run_on_blocking_thread(move || saved.read_rules(&own)).await?;
+    let transfer = Transfer::prepare_alone(session, target, options, wanted).await?;
+    if session.is_dry_run {
+        return Ok(Verdict::Complete);
+    }
+    transfer.apply().await.map_err(|it| transfer.explain(it))?;
+    if transfer.warn_if_incomplete() {
+        return Ok(Verdict::Incomplete);
+    }
+    Ok(Verdict::Complete)
+}
+
+impl SavedAccess {
+    /// Reads the roles and users of the run from the destination. Blocks.
+    fn read_rules(&self, session: &Session) -> Result<AccessRules> {
+        let storage = inventory::open(Path::new(&self.from), &session.context().policy)?;
+        let Runs(runs) = Runs::read(session, &*storage, self.cluster.as_deref())?;
+        stored::rules_of(self.choose_run(&runs)?, &*storage)
+    }
+
+    fn choose_run<'a>(&self, runs: &'a [RunRecord]) -> Result<&'a RunRecord> {
+        let id = self.run.as_str();
+        let saving = runs.iter().filter(|it| it.has_attachments());
+        let found: Vec<&RunRecord> = if id == "latest" {
+            let last_of_each = BTreeMap::from_iter(saving.map(|it| (&it.cluster, it)));
+            last_of_each.into_values().collect()
+        } else {
+            saving
+                .filter(|it| !id.is_empty() && it.id.starts_with(id))
+                .collect()
+        };
+        let error = match found[..] {
+            [run] => return Ok(run),
+            [] => Error::new(
+                Kind::NotFound,
+                format!("there is no run `{id}` with roles and users"),
+            ),
+            _ => Error::new(Kind::Usage, format!("`{id}` can mean several runs")),
+        };
+        let list = printed::backups_ls().with([Flag::Runs]);
+        Err(error.with_hint(format!("pass the id of a run from `{list}`")))
+    }
+}
