@@ -1,0 +1,337 @@
+//! The command `col create`, which creates collections from a schema file or an archive with single requests and
+//! without a job.
+//!
+//! It reads the schemas, refuses those that the server cannot take or that exist already, and checks that each created
+//! collection has the schema that was sent. It restores no objects.
+
+use std::path::Path;
+
+use serde_json::Value;
+
+use crate::archive::{Archive, Told};
+use crate::commands::live::lookup;
+use crate::commands::live::obligations::definition;
+use crate::commands::receiver::{
+    check_handwritten_schema, find_missing_modules, find_node_shortage,
+    find_reference_property_server_refuses,
+};
+use crate::commands::session::Session;
+use crate::error::{Error, IoContext, Kind, Remedy, Result};
+use crate::event::{Event, Plan};
+use crate::model::{CollectionName, DataType, Definition};
+use crate::printed::{Flag, PrintedCommand, Verb};
+use crate::storage::hurried;
+use crate::weaviate::{
+    Client, Collection, Connection, Role, SettingDifference, creatable_as_it_is, definition_holds,
+    with_name,
+};
+
+/// Creates a collection from a definition file or an archive. Without a `name`, all collections of the file are created,
+/// and the last one is returned.
+pub async fn create_collection(
+    session: &Session,
+    connection: &Connection,
+    file: &Path,
+    name: Option<CollectionName>,
+) -> Result<Definition> {
+    let mut all = definitions_in(session, file)?;
+    if name.is_some() || all.len() < 2 {
+        let wanted = Definition::choose(all, name.as_ref())?;
+        all = vec![name.map_or(Ok(wanted.clone()), |name| with_name(&wanted, &name))?];
+    }
+    let client = Client::new(connection, Role::Target)?;
+    let names: Vec<CollectionName> = all.iter().map(Definition::name).collect::<Result<_>>()?;
+    check_creatable(session, &client, &names, &all, file).await?;
+    // A reference to a collection that does not exist yet is added afterwards.
+    let (mut postponed, mut made) = (Vec::new(), Vec::new());
+    for (index, wanted) in all.iter().enumerate() {
+        let mut waiting = wanted.references()?;
+        waiting.retain(|it| {
+            it.targets()
+                .iter()
+                .any(|target| names[index + 1..].contains(target))
+        });
+        let mut value = wanted.value()?;
+        let first = match value["properties"].as_array_mut() {
+            Some(properties) if !waiting.is_empty() && !session.is_dry_run => {
+                let is_waiting =
+                    |property: &mut Value| waiting.iter().any(|it| property["name"] == *it.name);
+                postponed.extend(
+                    properties
+                        .extract_if(.., is_waiting)
+                        .map(|it| (&names[index], it)),
+                );
+                Definition::parse(value.to_string())?
+            }
+            _ => wanted.clone(),
+        };
+        made.push(create_defined(session, connection, first, Some(file)).await?);
+    }
+    for (name, property) in &postponed {
+        session
+            .server_handle(&client)
+            .add_property(name, property)
+            .await?;
+    }
+    Definition::choose(made, names.last())
+}
+
+/// Refuses definitions of which the server would create only some.
+async fn check_creatable(
+    session: &Session,
+    client: &Client,
+    names: &[CollectionName],
+    all: &[Definition],
+    file: &Path,
+) -> Result<()> {
+    if all.len() > 1 {
+        refuse_any_existing(session, client, names, file).await?;
+    }
+    let together: Vec<(&CollectionName, &Definition)> = names.iter().zip(all).collect();
+    for definition in all {
+        check_handwritten_schema(definition)?;
+        check_server(session, client, definition, Some(file)).await?;
+        let bad =
+            find_reference_property_server_refuses(session, client, definition, &together).await?;
+        if let Some((target, message)) = bad {
+            let hint =
+                format!("create `{target}` first, or create both from one file without --name");
+            return Err(Error::new(Kind::Incompatible, message)
+                .with_kept("nothing was created")
+                .with_hint(DataType::meant_by(&target).unwrap_or(hint)));
+        }
+    }
+    Ok(())
+}
+
+/// Refuses a definition for which the server lacks a module or nodes.
+async fn check_server(
+    session: &Session,
+    client: &Client,
+    definition: &Definition,
+    file: Option<&Path>,
+) -> Result<()> {
+    let remedy = |flag: Flag, edit: &str| match file {
+        None => format!("pass{flag}"),
+        Some(file) => restore_command(file, flag).unwrap_or_else(|| edit.to_owned()),
+    };
+    let error = if let Some(lacking) = find_missing_modules(session, client, definition).await? {
+        let remedy = remedy(Flag::WithoutVectorizers, "remove it from the file");
+        Error::new(Kind::TargetRefused, lacking.message)
+            .with_hint(format!("enable the module on the server, or {remedy}"))
+    } else if let Some((nodes, error)) = find_node_shortage(session, client, definition).await? {
+        let edit = format!("set `replicationConfig.factor` to {nodes} in the file");
+        error.with_hint(remedy(Flag::ReplicationFactor(nodes as u64), &edit))
+    } else {
+        return Ok(());
+    };
+    Err(error.with_kept("nothing was created"))
+}
+
+/// The advice to create the collections of `file` by a restore, which has more flags; `None` if a restore cannot read
+/// the file.
+fn restore_command(file: &Path, flag: Flag) -> Option<String> {
+    let is_readable = match Archive::open(file) {
+        Ok(archive) => archive.foreign().is_none_or(|it| !it.lacks_definition),
+        Err(_) => Archive::collections_at(file, &hurried(), &Told::default())
+            .is_ok_and(|all| !all.is_empty()),
+    };
+    let restore = PrintedCommand::of(Verb::Restore, file.to_str()?).with([Flag::SkipData, flag]);
+    is_readable.then(|| format!("run `{restore}`"))
+}
+
+/// Refuses a file with several collections of which one exists, and says how to create the others.
+async fn refuse_any_existing(
+    session: &Session,
+    client: &Client,
+    names: &[CollectionName],
+    file: &Path,
+) -> Result<()> {
+    let (mut existing, mut missing) = (None, None);
+    for name in names {
+        match session.server_handle(client).collection(name).await? {
+            Collection::Missing => missing.get_or_insert(name),
+            _ => existing.get_or_insert(name),
+        };
+    }
+    let Some(existing) = existing else {
+        return Ok(());
+    };
+    let error = already_exists_error(existing).with_kept("nothing was created");
+    Err(
+        error.with_hint(match (missing, restore_command(file, Flag::Merge)) {
+            (None, _) => format!(
+                "all collections of the file exist; `{}` prints the schema of one",
+                PrintedCommand::of(Verb::Show, "NAME")
+            ),
+            (Some(name), None) => {
+                format!("create each missing collection by itself, such as with --name {name}")
+            }
+            (Some(name), Some(run)) => {
+                format!("{run} to create the missing collections, or choose one with --name {name}")
+            }
+        }),
+    )
+}
+
+fn already_exists_error(name: &CollectionName) -> Error {
+    Error::new(
+        Kind::TargetRefused,
+        format!("collection `{name}` already exists"),
+    )
+}
+
+async fn refuse_existing(session: &Session, client: &Client, name: &CollectionName) -> Result<()> {
+    match session.server_handle(client).collection(name).await? {
+        Collection::Missing => Ok(()),
+        _ => Err(already_exists_error(name)
+            .with_hint("pass --name <NEW> to create it under another name")),
+    }
+}
+
+/// Creates a collection with this definition. The plan names its `file`, if it has one.
+pub(crate) async fn create_defined(
+    session: &Session,
+    connection: &Connection,
+    wanted: Definition,
+    file: Option<&Path>,
+) -> Result<Definition> {
+    let name = wanted.name()?;
+    let client = Client::new(connection, Role::Target)?;
+    let version = lookup::connect_and_check_version(session, &client).await?;
+    let mut plan = Plan::new(format!("create collection `{name}`"));
+    plan.server(client.address(), &version);
+    if let Some(file) = file {
+        plan.field("from", file.display());
+    }
+    lookup::add_schema_summary_to_plan(&mut plan, &wanted);
+    session.show_plan(&plan);
+    refuse_existing(session, &client, &name).await?;
+    // The definitions of a file were checked together, before the first one was created.
+    if file.is_none() {
+        check_server(session, &client, &wanted, None).await?;
+    }
+    if session.is_dry_run {
+        return Ok(wanted);
+    }
+    let creatable = creatable_as_it_is(&wanted)?;
+    creatable
+        .left_out
+        .iter()
+        .for_each(|left_out| session.warn(left_out));
+    let made = client.create(&creatable.create).await?;
+    if let Some(update) = &creatable.then_update {
+        session.server_handle(&client).update(&name, update).await?;
+    }
+    let mut differences = definition_holds(&wanted, &made)?;
+    if let Some(dropped) = SettingDifference::take_dropped_tuning(&mut differences) {
+        session.warn(&format!("collection `{name}`: {dropped}"));
+    }
+    if !differences.is_empty() {
+        let listed: Vec<String> = differences.iter().map(ToString::to_string).collect();
+        return Err(Error::new(
+            Kind::Incompatible,
+            format!(
+                "the server ignored or changed settings of the schema: {}",
+                listed.join("; ")
+            ),
+        )
+        .with_kept(format!("collection `{name}` was created without them"))
+        .with_hint(format!(
+            "if that is wrong, run `{}` and correct the schema",
+            PrintedCommand::of(Verb::Remove, &name)
+        )));
+    }
+    session
+        .reporter
+        .event(&Event::Note(&format!("collection `{name}` is created")));
+    Ok(made)
+}
+
+/// Reads definitions from a definition file, from the `definition.json` of a clear, or from an archive. Those of old
+/// servers are translated, with a warning for each change.
+pub fn definitions_in(session: &Session, file: &Path) -> Result<Vec<Definition>> {
+    let translated = |definition: Definition| {
+        let (definition, notes) = definition.translated()?;
+        notes.iter().for_each(|note| session.warn(note));
+        Ok(definition)
+    };
+    let all = read_definitions(file)?.into_iter();
+    let all = all.map(|it| without_objects(session, it));
+    all.collect::<Result<Vec<_>>>()?
+        .into_iter()
+        .map(translated)
+        .collect()
+}
+
+/// Removes the objects and the other lists that an export has beside the members of its schema, with a note. The only list in
+/// a schema is that of its properties.
+fn without_objects(session: &Session, definition: Definition) -> Result<Definition> {
+    let Value::Object(members) = definition.value()? else {
+        return Ok(definition);
+    };
+    let is_data = |(name, value): &(String, Value)| {
+        name == "objects" || value.is_array() && name != "properties"
+    };
+    let (data, schema): (Vec<_>, Vec<_>) = members.into_iter().partition(is_data);
+    if data.is_empty() {
+        return Ok(definition);
+    }
+    let names = Vec::from_iter(data.into_iter().map(|it| it.0)).join("`, `");
+    let note =
+        format!("only the schema in the file is used; these members were not read: `{names}`");
+    session.reporter.event(&Event::Note(&note));
+    Definition::parse(Value::from_iter(schema).to_string())
+}
+
+fn read_definitions(file: &Path) -> Result<Vec<Definition>> {
+    let text = if file.is_file() {
+        read_small(file)?
+    } else {
+        None
+    };
+    let read = |text: &str| {
+        let kept = definition::parse_saved_definition(text).map(|one| vec![one]);
+        kept.or_else(|| Definition::all_in(text).ok())
+    };
+    if let Some(definitions) = text.as_deref().and_then(read) {
+        return Ok(definitions);
+    }
+    match Archive::open(file) {
+        // The file is too large to be read whole, and its first pass has found no more of the schema than the name.
+        Ok(archive)
+            if text.is_none() && archive.foreign().is_some_and(|it| it.lacks_definition) =>
+        {
+            let message = format!("`{}` has objects, and no member `schema`", file.display());
+            Err(Error::new(Kind::Incompatible, message).with_hint(ONLY_SCHEMA))
+        }
+        Ok(archive) => Ok(vec![archive.definition().clone()]),
+        // The flags in such a hint say how a restore reads objects, and none are read here.
+        Err(error) if file.is_file() && error.remedy() == Some(&Remedy::DescribeFile) => {
+            let document = text.and_then(|it| it.parse::<Value>().ok());
+            let definitions = document.and_then(|it| read(&it["schema"].to_string()));
+            definitions.ok_or_else(|| error.with_hint(ONLY_SCHEMA))
+        }
+        Err(error) => Err(error),
+    }
+}
+
+const ONLY_SCHEMA: &str =
+    "pass a file with only the schema: a JSON object with the members `class` and `properties`";
+
+/// The maximum size of a definition file, in bytes. A larger file must be an archive, and is not read as a whole.
+const LARGEST_DEFINITION: u64 = 16 << 20;
+
+/// The text of a file; `None` if it is too large for a definition, or not text.
+fn read_small(file: &Path) -> Result<Option<String>> {
+    use std::io::Read as _;
+    let doing = || format!("cannot read `{}`", file.display());
+    let mut text = Vec::new();
+    let input = std::fs::File::open(file).doing(doing)?;
+    let mut input = input.take(LARGEST_DEFINITION + 1);
+    input.read_to_end(&mut text).doing(doing)?;
+    let is_small = text.len() as u64 <= LARGEST_DEFINITION;
+    Ok(is_small
+        .then(|| crate::storage::decode_text(&text))
+        .flatten())
+}
