@@ -117,8 +117,8 @@ impl<'a> Transfer<'a> {
         path.map(KeyFile::open).transpose()
     }
 
-    /// The items that the target's rules `there` lack and that can be added, and the users who cannot, because there is
-    /// no file for their keys.
+    /// The roles, users and assignments that can be added to the target, whose rules are `there`. Also returns the
+    /// users who cannot be added, because no file was named for their keys.
     fn missing_in(&self, there: &AccessRules) -> (Vec<AccessItem>, Vec<&str>) {
         let users = self.wanted.users.keys().map(String::as_str);
         let left_out: Vec<&str> = users

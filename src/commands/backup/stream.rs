@@ -20,7 +20,8 @@ pub(super) struct Stream {
     document: Arc<StreamedDocument>,
     /// The pipe. It is locked while a batch is added and sent, so that the reader gets the frames in order.
     delivery: tokio::sync::Mutex<Delivery>,
-    /// The receipts of the local archive. The journal has those of the document.
+    /// The receipts of the batches in the local copy of the archive. The journal has the receipts of the document that
+    /// goes into the pipe.
     pub local_receipts: Mutex<Vec<Receipt>>,
     /// The table of contents and the seal, once they were sent.
     pub sealed: OnceLock<(Trailer, String)>,

@@ -116,7 +116,7 @@ impl ArchivedCopy {
     }
 }
 
-/// The error for objects that are missing from the archive.
+/// The error for a clear whose backup lacks `count` objects, because they have changed since that backup.
 pub(super) fn changed_since_backup(count: u64, archive: &str) -> Error {
     let what = format!(
         "the archive lacks {} added or changed after the backup",

@@ -46,7 +46,7 @@ impl NewArchives {
         self.entries.lock().get(path).cloned()
     }
 
-    /// The entry of an archive in the root of `storage`; an error if it is gone.
+    /// The catalogue entry of the archive at `path`, which lies in the root of `storage`. Fails if the archive is gone.
     pub fn entry_at(&self, storage: &Arc<dyn Storage>, path: &Path) -> Result<Entry> {
         match self.known(path).filter(|_| !storage.can_rename()) {
             Some(entry) if storage.has_file(&format!("{}/{MANIFEST}", entry.file))? => Ok(entry),

@@ -14,7 +14,7 @@ use crate::commands::session::Session;
 use crate::error::{Kind, Result};
 use crate::model::Selector;
 
-/// A destination, and the selected collections of one cluster.
+/// What was read from a backup destination, and how recent the backups of one cluster's selected collections are.
 pub(in crate::commands) struct Overview {
     pub stock: Stock,
     pub collections: Vec<CheckedCollection>,

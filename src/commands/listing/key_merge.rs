@@ -13,7 +13,7 @@ pub(crate) trait KeyStream: Send {
     type Value: Send;
     type Error;
 
-    /// The next item; `None` at the end.
+    /// The next key of the stream with its value; `None` at the end.
     fn next(&mut self) -> impl Future<Output = Next<Self::Value, Self::Error>> + Send;
 }
 

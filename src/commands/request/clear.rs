@@ -34,7 +34,7 @@ pub struct ClearOptions {
     pub with_new: bool,
     /// True to block writes from the start of the backup until the collection is deleted.
     pub block_writes: bool,
-    /// True for `col rm`, whose plan speaks of a deletion.
+    /// True if the clear is a `col rm`. Its plan then says that the collection is deleted.
     pub(crate) is_removal: bool,
     /// Set to encrypt the archive in `backup_to`.
     #[serde(default)]

@@ -200,7 +200,8 @@ impl RestoreOperation<'_> {
     }
 }
 
-/// The hint for a damaged archive that cannot even be opened, if there is an older one.
+/// The hint for a damaged archive that cannot even be opened, which names an older archive to restore instead. `None`
+/// if there is no older one.
 pub(super) fn remedy_for_unreadable(session: &Session, path: &Path) -> Option<String> {
     if !session.is_dry_run {
         record::remove_from_catalogue(path);

@@ -31,7 +31,7 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 
 const SHARES_EXPLAINED: usize = 10;
 
-/// What this process does of a partitioned job.
+/// The task that this process has in a partitioned job: it plans the job, runs some shares, or finishes the job.
 pub(super) struct TaskOfJob<'a> {
     caller: &'a Caller,
     driver: Driver<'a>,

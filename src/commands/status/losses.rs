@@ -248,8 +248,8 @@ impl<'a> StatusContext<'a> {
         }
     }
 
-    /// The number of objects that the archive `before` a loss still had in the archive that is its proof, if that is
-    /// known. The growth of one tenant does not make up for the loss in another.
+    /// The number of objects of the last archive before a `loss` that the archive which shows the loss still has, if
+    /// that is known. The growth of one tenant does not make up for the loss in another.
     fn objects_left_after(&self, loss: OpenLoss) -> Option<u64> {
         let (stock, earlier) = (
             &self.overview?.stock,

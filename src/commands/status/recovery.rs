@@ -271,7 +271,7 @@ pub(super) fn empty_server_problem(other: &RestoreAllForecast<'_>) -> Finding {
     Finding::problem("shrunk", message, remedy).with_collections(&names)
 }
 
-/// The run whose roles and users a restore of the chosen archives would take.
+/// The backup run whose saved roles and users a restore of the chosen archives would bring back.
 pub(super) fn run_with_access<'a>(choice: &Choice<'a>) -> Option<&'a RunRecord> {
     let (holdings, newest) = (choice.holdings, choice.newest_chosen_archive()?);
     let cluster = &holdings.entry_of_archive(newest).cluster;

@@ -21,7 +21,7 @@ pub(in crate::journal) const RECORD_BYTES: usize = 64 << 10;
 /// The most bytes of an encoded step in one record. A longer step is split into several records.
 const CHUNK_BYTES: usize = 60_000;
 
-/// A running blake3 hash.
+/// A blake3 hash over a sequence of records, which each further record extends.
 pub(in crate::journal) type RunningHash = [u8; 32];
 
 /// The address of a record. Addresses sort like their bytes.
@@ -146,7 +146,7 @@ pub(in crate::journal) struct Head {
     pub(in crate::journal) job: JobId,
     /// The number of commits.
     pub(in crate::journal) number: u64,
-    /// The number of steps.
+    /// The number of steps that the journal holds.
     pub(in crate::journal) steps: u64,
     /// The running hash over all steps.
     pub(in crate::journal) chain: RunningHash,

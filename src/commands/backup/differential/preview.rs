@@ -8,7 +8,8 @@ use crate::commands::live::handle::Fields;
 use crate::error::Result;
 use crate::event::Plan;
 
-/// Adds the changes to the plan. Returns the number of objects to store; `None` if it is a full backup.
+/// For the dry run of a differential: adds the changes since the base to the plan. Returns the number of objects to
+/// store; `None` if the backup would be a full one.
 pub(in crate::commands::backup) async fn preview(
     backup: &BackupOperation<'_>,
     planned: &BackupPlan,

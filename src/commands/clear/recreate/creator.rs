@@ -29,7 +29,7 @@ pub(super) enum Owner {
     Others,
 }
 
-/// How a schema compares with the recorded one.
+/// How the schema of the collection that now exists compares with the schema that the clear has recorded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Shape {
     Equal,

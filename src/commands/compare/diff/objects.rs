@@ -34,7 +34,7 @@ struct Round<'a> {
     judge: &'a dyn Judge,
     /// The maximum number of listed differences between objects.
     limit: usize,
-    /// True if the archive is known to be unsorted.
+    /// True if the archive in this comparison is known to have its objects out of key order.
     is_unsorted: bool,
     progress: StageProgress,
 }

@@ -128,7 +128,7 @@ pub(super) struct HashedObject {
     pub times: Times,
     /// True if the object before it has the same key.
     pub is_repeated: bool,
-    /// True if that object also has the same content.
+    /// True if the object before this one has the same key and also the same content.
     pub is_copy: bool,
     /// True if the object after it has the same key, or may have it because it is on the next page.
     pub is_repeated_next: bool,

@@ -36,7 +36,7 @@ const MAX_RESTARTS: u64 = 100;
 /// The number of parts of the source that are listed in parallel.
 const PARTS: usize = 4;
 
-/// Follows the changes of one source in passes over both ends.
+/// Copies what has changed in one source collection since it was copied, in repeated passes over source and target.
 pub(super) struct CatchUp<'a> {
     pub member: &'a CollectionCopy<'a>,
     pub facts: &'a MemberFacts,
@@ -453,7 +453,7 @@ pub(super) fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// A range of keys.
+/// A range of keys that one pass of the catch-up compares, in parallel with other ranges.
 struct Part {
     after: Option<Key>,
     until: Option<Key>,

@@ -286,7 +286,8 @@ impl TenantStateTracker {
         Ok(())
     }
 
-    /// Remembers the obstacle of a tracked tenant, or that it has none, and counts the change if it is one.
+    /// Remembers why a tracked tenant cannot be read, or with `None` that it can. Counts a change of its state if that
+    /// differs from what was known.
     fn set_obstacle(&self, tenant: &Tenant, obstacle: Option<TenantObstacle>) {
         let mut known = self.known.lock();
         if known.tenants.contains(tenant) {
