@@ -157,7 +157,7 @@ fn run_line(
         Err(error) => return end_early(settings, Streams::of_process(color), &error),
     };
     let state_dir = place.path(&line, &environment).ok();
-    name_places(&screen, &line, &environment, &place);
+    same_command::pass_on_places(&line, &environment, &place);
     print_opening_warnings(&screen, &line, &environment, &from_profile, &resumed);
     // The command reports a mistake in the profile when it needs the profile.
     let profile = read_profile(&line, &environment, &resumed).ok();
@@ -224,11 +224,6 @@ fn run_line(
     }
     monitor.finish((code, done.is_step), &screen);
     code
-}
-
-/// Tells the screen the state directory and the destinations, so that it prints them as the user has named them.
-fn name_places(screen: &Screen, line: &CommandLine, environment: &Environment, place: &JobPlace) {
-    same_command::pass_on_places(&line, &environment, &place);
 }
 
 /// Prints what the user must know about the variables, the profile and a resumed job before the command starts.

@@ -27,7 +27,7 @@ use crate::error::{Error, Kind, Restart, Result};
 use crate::event::Event;
 use crate::job::Member;
 use crate::journal::{JobFolder, State};
-use crate::model::{CollectionName, Definition, PropertyType, Tenant, matches_glob, stored_name};
+use crate::model::{Definition, PropertyType, Tenant, matches_glob, stored_name};
 use crate::weaviate::Collection;
 
 /// The holders of one archive: their record for the job's folder, and the tenants that are read from each holder.
