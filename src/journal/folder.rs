@@ -5,6 +5,7 @@
 //! files, not in the journal, because a journal may lose its last commits without an error. Examples are the
 //! definition of a collection that will be deleted, and the tenants to deactivate again.
 
+mod obligation_files;
 mod parsed_files;
 
 use std::path::{Path, PathBuf};
@@ -17,9 +18,11 @@ use crate::error::{Error, Kind, Restart, Result};
 use crate::job::{Job, JobId, JobKind};
 use crate::journal::store::record::{FirstRelease, damaged};
 use crate::journal::store::{file_store, sled_store};
-use crate::journal::{durable, obligation, space, stamp};
+use crate::journal::{durable, space, stamp};
 use crate::printed;
 use crate::sync::Mutex;
+pub(super) use obligation_files::is_obligation_file;
+use obligation_files::{ObligationFiles, obligation_file};
 use parsed_files::ParsedFiles;
 
 /// The folder of a job that this process has locked. Dropping it releases the lock.
@@ -231,45 +234,43 @@ impl JobFolder {
 
     /// Like [`JobFolder::obligations`], without a copy. A job has one for each collection that it creates.
     pub(crate) fn shared_obligations(&self) -> Result<Arc<Vec<Obligation>>> {
-        self.parsed("obligations.json", || read_obligations(&self.path))
+        Ok(self.obligation_files()?.all.clone())
+    }
+
+    fn obligation_files(&self) -> Result<Arc<ObligationFiles>> {
+        self.parsed(&obligation_file(0), || ObligationFiles::read(&self.path))
     }
 
     /// Records an obligation. Call this before the effect that must be undone. Saving the same obligation again
     /// changes nothing.
     pub fn save_obligation(&self, obligation: &Obligation) -> Result<()> {
-        self.change_obligations(|all| {
-            if !all.contains(obligation) {
-                all.push(obligation.clone());
-            }
-        })
+        self.exchange_obligations(&[], Some(obligation.clone()))
     }
 
-    /// Removes an obligation from `obligations.json` after it was fulfilled. An unknown one is ignored.
+    /// Removes an obligation from the job's files after it was fulfilled. An unknown one is ignored.
     pub fn discharge(&self, obligation: &Obligation) -> Result<()> {
-        self.change_obligations(|all| all.retain(|other| other != obligation))
+        self.exchange_obligations(std::slice::from_ref(obligation), None)
     }
 
-    /// Removes the `fulfilled` obligations and records those that are `left` of them, in one step.
+    /// Removes the `fulfilled` obligations and records those that are `left` of them. That is one step unless they lie
+    /// in different files; `left` is then recorded first.
     pub(crate) fn exchange_obligations(
         &self,
         fulfilled: &[Obligation],
         left: Option<Obligation>,
     ) -> Result<()> {
-        self.change_obligations(|all| {
-            all.retain(|it| !fulfilled.contains(it));
-            all.extend(left.filter(|it| !all.contains(it)));
-        })
-    }
-
-    fn change_obligations(&self, change: impl FnOnce(&mut Vec<Obligation>)) -> Result<()> {
         let _writing = self.writing();
-        let (path, obligations) = (self.file("obligations.json"), self.shared_obligations()?);
+        let (first, files) = (self.file(&obligation_file(0)), self.obligation_files()?);
         // Without another owner, the list is changed in place.
-        self.parsed.forget(&path);
-        let mut obligations = Arc::unwrap_or_clone(obligations);
-        change(&mut obligations);
-        self.write(&path, &obligation::encode(&obligations)?)?;
-        self.parsed.keep(&path, Arc::new(obligations));
+        self.parsed.forget(&first);
+        let mut files = Arc::unwrap_or_clone(files);
+        for number in files.exchange(fulfilled, left) {
+            let written = self.write(&self.file(&obligation_file(number)), &files.encode(number)?);
+            // Another thread may have read the files meanwhile.
+            self.parsed.forget(&first);
+            written?;
+        }
+        self.parsed.keep(&first, Arc::new(files));
         Ok(())
     }
 
@@ -444,18 +445,7 @@ impl JobFolder {
 }
 
 pub(super) fn read_obligations(folder: &Path) -> Result<Vec<Obligation>> {
-    let path = folder.join("obligations.json");
-    let Some(bytes) = durable::read(&path)? else {
-        return Ok(Vec::new());
-    };
-    let decoded = obligation::decode(&bytes).map_err(|error| error.within(path.display()));
-    decoded.map_err(|error| match error.kind() {
-        Kind::JournalDamaged => error.with_hint(
-            "save a copy of the folder of the job, and delete this file; then undo the job's \
-             temporary changes yourself, such as blocked writes and activated tenants",
-        ),
-        _ => error,
-    })
+    ObligationFiles::read(folder).map(|files| Arc::unwrap_or_clone(files.all))
 }
 
 /// Opens or creates the journal in the folder of a job.

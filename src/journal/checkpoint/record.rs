@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::cipher::KeyName;
 use crate::error::{Error, Kind, Result};
 use crate::job::{JobId, LaneId, Step};
+use crate::journal::folder::is_obligation_file;
 use crate::journal::store::record::{decode, encode, other_version};
 use crate::journal::{Holder, Process, obligation};
 use crate::model::Key;
@@ -131,7 +132,8 @@ pub(super) struct EncryptedFolders {
 impl Folder {
     pub fn is_finished(&self) -> bool {
         let is_empty = |it: &Content| matches!(it, Content::Inline(bytes) if obligation::decode(bytes).is_ok_and(|all| all.is_empty()));
-        self.history.is_none() && self.files.get("obligations.json").is_none_or(is_empty)
+        let mut obligations = self.files.iter().filter(|it| is_obligation_file(it.0));
+        self.history.is_none() && obligations.all(|it| is_empty(it.1))
     }
 }
 

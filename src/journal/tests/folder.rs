@@ -161,6 +161,49 @@ fn a_job_with_obligations_cannot_be_deleted() {
 }
 
 #[test]
+fn a_step_for_one_of_many_created_collections_rewrites_one_small_file() {
+    let created = |number: usize, shards: &[&str]| Obligation::CreatedCollection {
+        url: "http://h".to_owned(),
+        name: format!("C{number:03}"),
+        shards: shards.iter().map(ToString::to_string).collect(),
+    };
+    let (_temp, dir) = state_dir();
+    let folder = create(&dir);
+    let names = [
+        "obligations.json",
+        "obligations.1.json",
+        "obligations.2.json",
+    ];
+    let contents = || names.map(|it| fs::read_to_string(folder.path().join(it)).unwrap());
+    let lengths = || contents().map(|it| it.matches("created_collection").count());
+    for number in 0..130 {
+        folder.save_obligation(&created(number, &[])).unwrap();
+    }
+    assert_eq!(lengths(), [64, 64, 2]);
+    let before = contents();
+    let left = Some(created(70, &["s"]));
+    folder
+        .exchange_obligations(&[created(70, &[])], left)
+        .unwrap();
+    let after = contents();
+    assert!(before[0] == after[0] && before[1] != after[1] && before[2] == after[2]);
+    folder.save_obligation(&woken("a")).unwrap();
+    assert!(contents()[0].contains("woken_tenants"));
+    let mut fulfilled = Vec::from_iter((0..129).map(|it| created(it, &[])));
+    fulfilled.push(woken("a"));
+    folder.exchange_obligations(&fulfilled, None).unwrap();
+    assert_eq!(lengths(), [0, 1, 1]);
+    let id = folder.id().clone();
+    drop(folder);
+    let folder = dir.open_job(&id).unwrap();
+    assert_eq!(
+        folder.obligations().unwrap(),
+        [created(70, &["s"]), created(129, &[])]
+    );
+    assert!(folder.remove().is_err());
+}
+
+#[test]
 fn a_job_with_unreadable_obligations_cannot_be_deleted() {
     let (_temp, dir) = state_dir();
     let folder = create(&dir);
