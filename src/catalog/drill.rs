@@ -7,6 +7,7 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::entry::split_collection_from_archive_name;
 use crate::error::Result;
 use crate::storage::Storage;
 use crate::storage::small_file::{read, rfc3339, to_bytes};
@@ -73,9 +74,14 @@ impl DrillMark {
         storage.put(&self.file_name(), &to_bytes(self)?)
     }
 
-    /// Removes the other drill results of the same collection and cluster whose archives no longer exist.
+    /// Removes the other drill results of the same collection and cluster whose archives no longer exist. If the
+    /// name of this archive shows its collection, only the results beside archives of that name are read.
     pub fn remove_marks_of_deleted_archives(&self, storage: &dyn Storage) -> Result<()> {
-        for other in DrillMark::read_all(storage)? {
+        let start = split_collection_from_archive_name(&self.archive)
+            .map_or(".".to_owned(), |(collection, _)| format!(".{collection}_"));
+        let names = storage.list_starting(&start)?;
+        let names = names.iter().map(|(name, _)| name.as_str());
+        for other in DrillMark::read_marks_among_file_names(storage, names)? {
             let is_earlier = other.collection == self.collection
                 && other.cluster == self.cluster
                 && other.archive != self.archive;

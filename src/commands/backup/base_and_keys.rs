@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::archive::encryption::Recipients;
 use crate::archive::{Archive, Base, BaseIndex, Format, Workspace, tenants_hash};
 use crate::catalog::is_differential_archive_name;
+use crate::commands::inventory::new_archives::NewArchives;
 use crate::commands::inventory::{Archived, Listing};
 use crate::commands::live::lookup;
 use crate::commands::request::{BackupOptions, Differential, EncryptTo};
@@ -71,6 +72,7 @@ impl Lineage {
         session: &Session,
         (request, storage): (&BackupOptions, &Arc<dyn Storage>),
         origin: &Origin<'_>,
+        shared: &NewArchives,
     ) -> Result<Self> {
         let mut lineage = Lineage {
             is_append_only: request.is_append_only,
@@ -83,7 +85,7 @@ impl Lineage {
             let message = "a differential or encrypted archive is a folder, not a document";
             return Err(Error::new(Kind::Usage, message));
         }
-        let mut earlier = Listing::of_collection(storage, request.collection.as_str())?;
+        let mut earlier = shared.list_collection(storage, request.collection.as_str())?;
         let archives = &mut earlier.archives;
         archives.retain(|it| it.entry.cluster == origin.cluster);
         if let Some(wanted) = &request.encrypt_to {

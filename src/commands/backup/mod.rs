@@ -321,7 +321,9 @@ impl BackupOperation<'_> {
             shards: &seen.incarnation.shards,
             reads_again,
         };
-        Lineage::decide(self.session, (self.request, &self.storage), &origin)
+        let own = NewArchives::default();
+        let shared = self.new_archives.unwrap_or(&own);
+        Lineage::decide(self.session, (self.request, &self.storage), &origin, shared)
     }
 
     /// The guard that stops the `claimed` job if its collection is replaced. The plan has just checked the collection.

@@ -52,15 +52,6 @@ impl Listing {
         Listing::read_matching(storage, &[], |_| true)
     }
 
-    /// Lists the archives that have the names which backups of this collection give. Opens only those that the catalogue
-    /// file lacks.
-    pub(in crate::commands) fn of_collection(
-        storage: &Arc<dyn Storage>,
-        collection: &str,
-    ) -> Result<Self> {
-        Listing::of_collection_besides(storage, collection, &catalog::cached(&**storage)?)
-    }
-
     /// Lists the archives that have the names which backups of this collection give. Opens all except the `known` ones.
     pub(super) fn of_collection_besides(
         storage: &Arc<dyn Storage>,

@@ -1,6 +1,7 @@
 //! The archives that the backups of one command have made, and their destinations.
 //!
-//! The command opens none of them again for its own records, and writes each catalogue once.
+//! The command opens none of them again for its own records. It reads and writes each catalogue once for all
+//! collections.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -8,6 +9,7 @@ use std::sync::Arc;
 
 use crate::archive::Archive;
 use crate::catalog::{self, Entry, RunRecord};
+use crate::commands::inventory::Listing;
 use crate::commands::inventory::archived::{entry, entry_at};
 use crate::commands::inventory::runs::Runs;
 use crate::commands::session::Session;
@@ -23,7 +25,12 @@ pub(crate) struct NewArchives {
     entries: Mutex<BTreeMap<PathBuf, Entry>>,
     /// The records of the runs at each destination, as the first job that needed them has read them.
     runs: Mutex<BTreeMap<PathBuf, Arc<Vec<RunRecord>>>>,
+    /// The catalogue of each destination, as the first job that needed it has read it.
+    catalogues: Mutex<BTreeMap<PathBuf, EntriesByCollection>>,
 }
+
+/// The entries of a catalogue by the names of their collections.
+type EntriesByCollection = BTreeMap<String, Vec<Entry>>;
 
 impl NewArchives {
     pub fn add(&self, archive: &Archive) {
@@ -40,6 +47,25 @@ impl NewArchives {
         let runs = Arc::new(Runs::read(session, storage, None)?.0);
         self.runs.lock().insert(storage.path(""), runs.clone());
         Ok(runs)
+    }
+
+    /// Lists the archives that have the names which backups of this collection give. Opens only those that the
+    /// catalogue has lacked when the command first read it.
+    pub(in crate::commands) fn list_collection(
+        &self,
+        storage: &Arc<dyn Storage>,
+        collection: &str,
+    ) -> Result<Listing> {
+        let place = storage.path("");
+        if !self.catalogues.lock().contains_key(&place) {
+            let mut all = EntriesByCollection::new();
+            for entry in catalog::cached(&**storage)? {
+                all.entry(entry.collection.clone()).or_default().push(entry);
+            }
+            self.catalogues.lock().insert(place.clone(), all);
+        }
+        let known = (self.catalogues.lock().get(&place)).and_then(|it| it.get(collection).cloned());
+        Listing::of_collection_besides(storage, collection, &known.unwrap_or_default())
     }
 
     pub fn known(&self, path: &Path) -> Option<Entry> {

@@ -51,6 +51,34 @@ fn a_small_verified_collection_takes_at_most_40_requests_to_a_store() {
 }
 
 #[test]
+#[ignore = "thorough"]
+fn the_step_for_one_collection_reads_neither_the_catalogue_nor_the_drills_of_others() {
+    let reads_with = |collections| {
+        let (world, store) = (world_of(collections), ObjectStore::start());
+        let reads = |words: &str, ending: &str| {
+            let mut command = world.command(words);
+            command.envs(store.environment());
+            start(command).wait().with(0);
+            let requests = store.requests().into_iter();
+            (requests.filter(|it| it.0 == "GET" && it.1.ends_with(ending))).count()
+        };
+        [
+            reads(
+                "col backup --all -o s3://backups/b --differential",
+                ".backup_catalog.json",
+            ),
+            reads(
+                "backups drill --from s3://backups/b --same-cluster",
+                ".drilled.json",
+            ),
+        ]
+    };
+    let [catalogues, drills] = reads_with(1);
+    assert!(catalogues > 0 && drills > 0);
+    assert_eq!(reads_with(3), [catalogues, 3 * drills]);
+}
+
+#[test]
 fn status_takes_one_request_to_the_server_for_each_collection() {
     let requests = |collections| {
         let world = world_of(collections);
