@@ -51,6 +51,12 @@ pub(in crate::weaviate) struct TenantLists(Mutex<BTreeMap<CollectionName, Rememb
 struct RememberedList {
     /// The number of tenants in the last list that the server has sent; `None` if it has sent none.
     length: Option<usize>,
+    /// The tenants that were active in that list.
+    active: BTreeSet<String>,
+    /// The number of active shards when the nodes last showed all of them.
+    shards: usize,
+    /// True if a node has shown all shards although it was asked for one.
+    ignores_shard_names: bool,
     focus: Option<Focus>,
 }
 
@@ -110,7 +116,9 @@ impl TenantLists {
     pub fn remember(&self, name: &CollectionName, states: &[TenantState]) {
         let mut lists = self.0.lock();
         let list = lists.entry(name.clone()).or_default();
+        let active = states.iter().filter(|it| it.status == TenantStatus::Hot);
         list.length = Some(states.len());
+        list.active = active.map(|it| it.name.clone()).collect();
         if let Some(focus) = &mut list.focus {
             focus.states = states.to_vec();
         }
@@ -130,5 +138,32 @@ impl TenantLists {
             .lock()
             .get(name)
             .is_some_and(|it| it.length.is_some())
+    }
+
+    /// The tenants that were active in the last list that the server has sent.
+    pub fn last_active(&self, name: &CollectionName) -> BTreeSet<String> {
+        let lists = self.0.lock();
+        lists
+            .get(name)
+            .map(|it| it.active.clone())
+            .unwrap_or_default()
+    }
+
+    /// Remembers how many active shards the nodes have shown for a collection.
+    pub fn remember_shards(&self, name: &CollectionName, count: usize) {
+        self.0.lock().entry(name.clone()).or_default().shards = count;
+    }
+
+    /// Remembers that a node has shown all shards of a collection although it was asked for one.
+    pub fn note_ignored_name(&self, name: &CollectionName) {
+        let mut lists = self.0.lock();
+        lists.entry(name.clone()).or_default().ignores_shard_names = true;
+    }
+
+    /// The number of shards that the nodes show unless they are asked for one by its name; 0 if they ignore names.
+    pub fn avoidable_shards(&self, name: &CollectionName) -> usize {
+        let lists = self.0.lock();
+        let list = lists.get(name).filter(|it| !it.ignores_shard_names);
+        list.map_or(0, |it| it.shards)
     }
 }

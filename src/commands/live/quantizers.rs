@@ -57,7 +57,10 @@ pub(crate) async fn fetch_training_states(
     let Some(quantizers) = Quantizers::of(&live.definition)? else {
         return Ok(BTreeMap::new());
     };
-    let mut shards = client.shard_indexes(name).await?.unwrap_or_default();
+    let mut shards = client
+        .shard_indexes_of(name, tenants)
+        .await?
+        .unwrap_or_default();
     let unloaded = shards.iter().filter(|it| !it.is_loaded());
     let unloaded = &BTreeSet::from_iter(unloaded.map(|it| quantizers.tenant_of(it))) & tenants;
     for some in Vec::from_iter(&unloaded).chunks(TENANTS_PER_WINDOW) {
@@ -71,7 +74,10 @@ pub(crate) async fn fetch_training_states(
         }
     }
     if !unloaded.is_empty() {
-        shards = client.shard_indexes(name).await?.unwrap_or_default();
+        shards = client
+            .shard_indexes_of(name, tenants)
+            .await?
+            .unwrap_or_default();
     }
     let states = quantizers.states(&shards);
     let state = |tenant: &Tenant| (tenant.clone(), states.get(tenant).copied());

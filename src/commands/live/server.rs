@@ -68,6 +68,8 @@ retried! {
     "list shards": is_indexing(name: &CollectionName, tenants: &BTreeSet<Tenant>) -> bool;
     "ask for the state of the indexes":
         shard_indexes(name: &CollectionName) -> Option<Vec<ShardIndexes>>;
+    "ask for the state of the indexes":
+        shard_indexes_of(name: &CollectionName, tenants: &BTreeSet<Tenant>) -> Option<Vec<ShardIndexes>>;
     "check the replicas": obstacle_to_proof(name: &CollectionName) -> Option<String>;
     "ask for the version": meta() -> Meta;
     "read the server's time": server_time() -> Option<i64>;

@@ -8,6 +8,7 @@ use crate::sandbox::server::settings::Mode;
 use crate::sandbox::store::class::{Activity, Class};
 use crate::sandbox::store::memory::capitalised;
 use crate::sandbox::store::shards::Shard;
+use crate::weaviate::Capability;
 
 /// The links under `/v1`.
 pub(in crate::sandbox) fn links() -> Answer {
@@ -110,7 +111,11 @@ pub(in crate::sandbox) fn nodes(call: &Call<'_>, class: Option<&str>) -> Answer 
         node["batchStats"] = json!({"ratePerSecond": 0});
     }
     if verbose {
-        let shards: Vec<Value> = classes.into_iter().flat_map(shards).collect();
+        // 1.34 knows the name of a shard and 1.30 ignores it, as they do the movement of replicas.
+        let is_known = class.is_some() && call.settings.has(Capability::ReplicaMovement);
+        let only = call.query("shardName").filter(|_| is_known);
+        let of_class = |class: &Class| shards(class, only.unwrap_or_default());
+        let shards: Vec<Value> = classes.into_iter().flat_map(of_class).collect();
         // The counts of a real server are delayed and do not include new objects.
         node["stats"] = json!({"objectCount": 0, "shardCount": shards.len()});
         node["shards"] = if shards.is_empty() {
@@ -122,7 +127,8 @@ pub(in crate::sandbox) fn nodes(call: &Call<'_>, class: Option<&str>) -> Answer 
     Ok(Reply::ok(&json!({"nodes": [node]})))
 }
 
-fn shards(class: &Class) -> Vec<Value> {
+/// The active shards of a class, or `only` the one with this name unless that is empty.
+fn shards(class: &Class, only: &str) -> Vec<Value> {
     let shown = |shard: &Shard| {
         let queued = class.queue_length(&shard.name);
         let is_loaded = !class.is_damaged(&shard.name);
@@ -142,7 +148,12 @@ fn shards(class: &Class) -> Vec<Value> {
         let partition = class.partitions.get(&shard.name);
         partition.is_none_or(|it| it.activity == Activity::Hot)
     };
-    class.shards.iter().filter(is_there).map(shown).collect()
+    class
+        .shards
+        .selected(only)
+        .filter(is_there)
+        .map(shown)
+        .collect()
 }
 
 /// A node that is away is not listed, but the other nodes still count it as a member.

@@ -4,6 +4,8 @@
 //! each list was, and asks for a few tenants of a long one by their names. A job that works on a few tenants can also
 //! *focus* the client on them: the client then reads a long list once, and afterwards asks only for those tenants and
 //! the active ones.
+//!
+//! The nodes show only the shards of active tenants. If those are many, the shards of a few are asked for by name, too.
 
 use std::collections::BTreeSet;
 
@@ -16,6 +18,11 @@ use crate::weaviate::http::client::Client;
 const SHORT_LIST: usize = 500;
 /// Over REST, the request for one tenant costs about as much as this many entries of the list.
 const ENTRIES_PER_REQUEST: usize = 50;
+/// A request for the state of one shard costs about as much as this many shards in the list of all.
+const SHARDS_PER_REQUEST: usize = 10;
+/// For each request about shards, even for one by its name, a node walks all tenants (1.39). This many of them cost
+/// about as much as one shard in the reply.
+const TENANTS_WALKED_PER_SHARD: usize = 200;
 /// Up to this number of tenants are asked for by their names while the length of the list is unknown.
 const FEW_TENANTS: usize = 20;
 
@@ -66,6 +73,31 @@ impl Client {
         Ok(all)
     }
 
+    /// The states of the tenants that may be active, sorted by name. `shown` are those whose shards the nodes have just
+    /// shown. A node that is down shows none, so the active tenants of the last list are asked for, too.
+    pub(crate) async fn states_of_active(
+        &self,
+        name: &CollectionName,
+        shown: BTreeSet<String>,
+    ) -> Result<Vec<TenantState>> {
+        let mut names = self.tenant_lists.last_active(name);
+        names.extend(shown);
+        if self.is_cheaper_by_name(name, names.len()) {
+            return self.states_of(name, &Vec::from_iter(names)).await;
+        }
+        self.list_all_tenants(name).await
+    }
+
+    /// True if it costs less to ask the nodes for the shards of `count` tenants one by one than for all shards.
+    pub(in crate::weaviate) fn is_cheaper_by_shard(
+        &self,
+        name: &CollectionName,
+        count: usize,
+    ) -> bool {
+        let lists = &self.tenant_lists;
+        are_names_cheaper(count, lists.avoidable_shards(name), lists.length(name))
+    }
+
     /// True if the collection's list of tenants was long.
     pub(crate) fn has_many_tenants(&self, name: &CollectionName) -> bool {
         self.tenant_lists.length(name) > SHORT_LIST
@@ -85,5 +117,27 @@ impl Client {
         // One call over gRPC takes any number of names.
         let is_few = self.tenant_lists.length(name) > SHORT_LIST.max(count.saturating_mul(2));
         self.has_grpc() && is_few || self.is_cheaper_one_by_one(name, count)
+    }
+}
+
+/// True if one request for each of `wanted` shards costs less than one for all `active` shards, in a collection with
+/// this many `tenants`.
+fn are_names_cheaper(wanted: usize, active: usize, tenants: usize) -> bool {
+    let walk = tenants / TENANTS_WALKED_PER_SHARD;
+    active > SHORT_LIST && wanted.saturating_mul(SHARDS_PER_REQUEST + walk) < active + walk
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shards_are_asked_for_by_name_only_among_many_active_ones() {
+        assert!(are_names_cheaper(8, 600, 1_000));
+        assert!(are_names_cheaper(64, 5_000, 10_000));
+        assert!(are_names_cheaper(8, 5_000, 100_000));
+        assert!(!are_names_cheaper(1, 500, 1_000));
+        assert!(!are_names_cheaper(64, 66, 100_000));
+        assert!(!are_names_cheaper(64, 5_000, 100_000));
     }
 }

@@ -18,7 +18,7 @@ use crate::weaviate::http::connection::Patience;
 use crate::weaviate::http::reply::Reply;
 
 /// The number of requests in flight when each of several tenants needs its own.
-pub(in crate::weaviate) const TENANTS_AT_ONCE: usize = 16;
+pub(in crate::weaviate) const TENANTS_AT_ONCE: usize = 32;
 
 /// Runs requests that are each about one tenant, several at a time, and returns their outcomes in the same order. Every
 /// request runs to its end, because one that is abandoned may activate its tenant later.

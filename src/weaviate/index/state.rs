@@ -1,5 +1,7 @@
 //! What the shards of a collection still have to do for their indexes, and writes that must reach every replica.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use reqwest::Method;
 use serde::Deserialize;
@@ -8,6 +10,7 @@ use serde_json::{Value, json};
 use crate::error::{Error, Reaction, Result};
 use crate::model::{CollectionName, Key, ObjectId, Tenant};
 use crate::weaviate::api::calls::{ObjectRequest, PageRequest};
+use crate::weaviate::api::tenants::for_each_tenant;
 use crate::weaviate::delete::eraser::is_closed;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
@@ -73,6 +76,66 @@ impl Client {
         &self,
         name: &CollectionName,
     ) -> Result<Option<Vec<ShardIndexes>>> {
+        let all = self.ask_for_shards(name, None).await?;
+        let names = BTreeSet::from_iter(all.iter().flatten().map(|it| it.name.as_str()));
+        self.tenant_lists.remember_shards(name, names.len());
+        Ok(all)
+    }
+
+    /// Like [`Client::shard_indexes`], for the shards of these tenants.
+    pub(crate) async fn shard_indexes_of(
+        &self,
+        name: &CollectionName,
+        tenants: &BTreeSet<Tenant>,
+    ) -> Result<Option<Vec<ShardIndexes>>> {
+        if tenants.contains(&Tenant::NONE) {
+            return self.shard_indexes(name).await;
+        }
+        if self.is_cheaper_by_shard(name, tenants.len())
+            && let Some(shards) = Box::pin(self.shards_by_name(name, tenants)).await?
+        {
+            return Ok(Some(shards));
+        }
+        let mut all = self.shard_indexes(name).await?;
+        if let Some(all) = &mut all {
+            all.retain(|it| tenants.contains(&Tenant::named(&it.name)));
+        }
+        Ok(all)
+    }
+
+    /// Asks for the shard of each tenant by its name. `None` if one is not shown, or if a node ignores the name (1.30).
+    async fn shards_by_name(
+        &self,
+        name: &CollectionName,
+        tenants: &BTreeSet<Tenant>,
+    ) -> Result<Option<Vec<ShardIndexes>>> {
+        let tenants = Vec::from_iter(tenants.iter().cloned());
+        // One request goes ahead, because a node that ignores the name answers each of them with all shards.
+        let (first, others) = tenants.split_at(tenants.len().min(1));
+        let mut all = Vec::new();
+        for some in [first, others] {
+            let requests = some.iter().map(|it| self.ask_for_shards(name, Some(it)));
+            let replies = for_each_tenant(requests).await;
+            for (tenant, reply) in some.iter().zip(replies) {
+                let Some(shards) = reply? else {
+                    return Ok(None);
+                };
+                if shards.iter().any(|it| it.name != tenant.as_str()) {
+                    self.tenant_lists.note_ignored_name(name);
+                    return Ok(None);
+                }
+                all.extend(shards);
+            }
+        }
+        Ok(Some(all))
+    }
+
+    /// Asks the nodes for all shards of a collection, or `only` for that of one tenant. `None` if they show none.
+    async fn ask_for_shards(
+        &self,
+        name: &CollectionName,
+        only: Option<&Tenant>,
+    ) -> Result<Option<Vec<ShardIndexes>>> {
         #[derive(Deserialize)]
         #[serde(rename_all = "camelCase")]
         struct Node {
@@ -85,7 +148,9 @@ impl Client {
         struct Nodes {
             nodes: Vec<Node>,
         }
-        let reply = match self.get(&format!("nodes/{name}?output=verbose")).await {
+        let only = only.map(|it| format!("&shardName={it}"));
+        let path = format!("nodes/{name}?output=verbose{}", only.unwrap_or_default());
+        let reply = match self.get(&path).await {
             Ok(reply) if reply.status.is_success() => reply,
             Err(error) if error.is_transient() => return Err(error),
             _ => return Ok(None),

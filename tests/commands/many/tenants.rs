@@ -125,6 +125,10 @@ fn a_verified_restore_activates_each_tenant_twice() {
     assert_eq!(costs.activations.values().max(), Some(&2));
     assert!(costs.round_trips <= 2 * MANY, "{}", costs.round_trips);
     assert!(target.sandbox.count("GET", "/v1/nodes/Article") <= 2);
+    // Only the two tenants that identify the collection need a flush, and a change of their states at the end.
+    assert!(target.sandbox.count("DELETE", "/v1/batch/objects") <= 2);
+    let last_changes = costs.windows.iter().rev().take_while(|it| it.len() <= 2);
+    assert!(last_changes.count() <= 2);
     assert!(source.store().dump(NAME) == target.store().dump(NAME));
     assert_eq!(source.store().tenants(NAME), target.store().tenants(NAME));
 }
@@ -312,4 +316,92 @@ fn the_training_of_more_than_a_thousand_activated_tenants_is_recorded() {
     let mut notes = archive.trailer().unwrap().notes.clone();
     notes.retain(|it| it.starts_with("quantizer"));
     assert_eq!(notes, ["quantizer: trained"]);
+}
+
+/// A server of this version with `active` tenants and then `inactive` ones, each with one object. With `has_sq`, they
+/// have a trained vector compression.
+fn mixed_world(version: &str, active: usize, inactive: usize, has_sq: bool) -> World {
+    let world = World::new(Settings {
+        version: version.to_owned(),
+        ..Settings::default()
+    });
+    let (store, mut definition) = (world.store(), sample_definition(NAME));
+    definition["multiTenancyConfig"] = json!({"enabled": true});
+    definition["vectorIndexConfig"] = json!({"sq": {"enabled": has_sq}});
+    store.create(&definition).unwrap();
+    let all = active + inactive;
+    (0..all).for_each(|it| store.add_tenant(NAME, &tenant(it), Activity::Hot));
+    store.fill(NAME, all, 2, 1);
+    if has_sq {
+        store.train(NAME);
+    }
+    store.advance_clock(Duration::from_mins(10));
+    (active..all).for_each(|it| store.set_activity(NAME, &tenant(it), Activity::Cold));
+    world
+}
+
+/// The numbers of requests to the nodes for all shards of the collection, and for one of them.
+fn shard_requests(world: &World) -> (usize, usize) {
+    let one = (world.sandbox).count("GET", "/v1/nodes/Article?output=verbose&shardName=");
+    (world.sandbox.count("GET", "/v1/nodes/Article") - one, one)
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_window_beside_many_active_tenants_asks_for_its_own_shards_if_the_server_can() {
+    let requests_to = |version: &str| {
+        let world = mixed_world(version, MANY, 40, true);
+        let ended = world
+            .run("col backup Article -o b --activate-tenants")
+            .with(0);
+        let archive = Archive::open(&world.path().join(ended.path())).unwrap();
+        let mut notes = archive.trailer().unwrap().notes.clone();
+        notes.retain(|it| it.starts_with("quantizer"));
+        assert_eq!(notes, ["quantizer: trained"], "{version}");
+        shard_requests(&world)
+    };
+    assert_eq!(requests_to("1.39.0"), (1, 40));
+    assert_eq!(requests_to("1.30.23"), (6, 1));
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_restore_waits_for_the_queues_of_a_window_without_asking_for_all_shards() {
+    let source = mixed_world("1.39.0", MANY, 40, false);
+    let backup = source.run("col backup Article -o b --activate-tenants");
+    let archive = source.path().join(backup.with(0).path());
+    let target = World::new(Settings::default());
+    target.store().queue_vectors(1);
+    target
+        .run(&format!("col restore {}", archive.display()))
+        .with(0);
+    let (all, by_name) = shard_requests(&target);
+    assert!(all <= 2 && by_name >= 40, "{all} {by_name}");
+    // What the queue has added is flushed, also in the tenants that were inactive in between.
+    assert!(target.sandbox.count("DELETE", "/v1/batch/objects") >= 2 * (MANY + 40));
+    assert_eq!(target.store().unfindable(NAME), []);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_training_of_a_window_does_not_list_all_tenants() {
+    let listings_with = |has_sq: bool| {
+        let source = mixed_world("1.39.0", 1, MANY, has_sq);
+        let backup = source.run("col backup Article -o b --activate-tenants");
+        let archive = source.path().join(backup.with(0).path());
+        let target = World::new(Settings::default());
+        target
+            .run(&format!(
+                "col restore {} --transport grpc",
+                archive.display()
+            ))
+            .with(0);
+        assert_eq!(
+            target.store().compressed_shards(NAME),
+            source.store().compressed_shards(NAME)
+        );
+        listings(&target)
+    };
+    let (plain, trained) = (listings_with(false), listings_with(true));
+    assert!(trained <= plain + 4, "{plain} {trained}");
 }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use crate::commands::listing::pages::Pages;
 use crate::commands::live::handle::Fields;
 use crate::commands::live::indexes::{
-    Findings, IDS_PER_SEARCH, IndexCheck, Miss, map_concurrently,
+    CONCURRENT_REQUESTS, Findings, IDS_PER_SEARCH, IndexCheck, Miss, map_at_once, map_concurrently,
 };
 use crate::error::{Reaction, Result};
 use crate::job::Bounds;
@@ -100,12 +100,22 @@ impl IndexCheck<'_> {
         found: &mut Findings,
     ) -> Result<()> {
         self.wait_for_indexes_to_settle().await?;
+        let searches_each_object = are_suspects
+            || !self.indexes.geo.is_empty()
+            || !self.indexes.vectors.iter().all(can_search_whole_page);
+        // The searches for single objects already run several at a time in each tenant.
+        let most = if searches_each_object {
+            CONCURRENT_REQUESTS
+        } else {
+            self.tenants_at_once()
+        };
         for pages in group_small_pages(split_into_search_pages(keys)) {
             let is_examined = |tenant: &Tenant| pages.iter().any(|it| it[0].tenant == *tenant);
             self.probes.lock().retain(|key, _| is_examined(&key.0));
             self.reached.lock().retain(|tenant, _| is_examined(tenant));
-            let examined =
-                map_concurrently(&pages, |page| erased(self.examine_page(page, are_suspects)));
+            let examined = map_at_once(most, &pages, |page| {
+                erased(self.examine_page(page, are_suspects))
+            });
             for mut of_page in examined.await? {
                 found.misses.append(&mut of_page.misses);
                 found.absent.append(&mut of_page.absent);

@@ -49,6 +49,8 @@ const KEYS_SORTED_AT_ONCE: usize = 4 * IDS_PER_SEARCH;
 const FINDINGS_PER_PORTION: usize = 10_000;
 /// The number of small requests that the index check sends at the same time.
 const CONCURRENT_REQUESTS: usize = 8;
+/// The number of tenants that are flushed or searched at the same time, if nearly all of them are known to be small.
+const SMALL_TENANTS_AT_ONCE: usize = 32;
 /// How often an object that searches miss is indexed again before it is reported as a finding.
 pub(crate) const MAX_MENDS: usize = 3;
 /// The number of consecutive rounds of checking and mending without progress after which the repair of an index gives
@@ -180,6 +182,8 @@ pub(crate) struct IndexCheck<'a> {
     reached: Mutex<BTreeMap<Tenant, Vec<HashSet<ObjectId>>>>,
     /// Several checks of one collection may share this, so that only the first asks the server.
     pub no_queue: NoQueueSighting,
+    /// True while the check works on a window that has more tenants than usual, because they are known to be small.
+    pub has_small_tenants: bool,
     /// The pairs of server address and index for which searches are refused or keep failing, and are no longer tried.
     given_up: Mutex<BTreeSet<(String, Index)>>,
     /// For each tenant and index, the cached size of its largest group of equal vectors; 0 if that group is harmless.
@@ -208,6 +212,7 @@ impl<'a> IndexCheck<'a> {
             reached: Mutex::default(),
             probes: Mutex::default(),
             no_queue: NoQueueSighting::default(),
+            has_small_tenants: false,
             given_up: Mutex::default(),
             gaps: Mutex::default(),
             duplicates: Mutex::default(),
@@ -476,6 +481,15 @@ impl<'a> IndexCheck<'a> {
         Ok(())
     }
 
+    /// The number of tenants that get a request at the same time.
+    fn tenants_at_once(&self) -> usize {
+        if self.has_small_tenants {
+            SMALL_TENANTS_AT_ONCE
+        } else {
+            CONCURRENT_REQUESTS
+        }
+    }
+
     /// Sleeps for `time`. Fails if the job is stopped first.
     async fn sleep_unless_stopped(&self, time: Duration) -> Result<()> {
         let pause = async {
@@ -491,11 +505,18 @@ fn map_concurrently<'i, T: 'i, R, F: Future<Output = Result<R>>>(
     items: impl IntoIterator<Item = &'i T>,
     call: impl Fn(&'i T) -> F,
 ) -> ConcurrentCalls<F, R> {
+    map_at_once(CONCURRENT_REQUESTS, items, call)
+}
+
+/// Like [`map_concurrently`], with at most `most` calls at the same time.
+fn map_at_once<'i, T: 'i, R, F: Future<Output = Result<R>>>(
+    most: usize,
+    items: impl IntoIterator<Item = &'i T>,
+    call: impl Fn(&'i T) -> F,
+) -> ConcurrentCalls<F, R> {
     use futures_util::{StreamExt, TryStreamExt, stream};
     let calls: Vec<F> = items.into_iter().map(call).collect();
-    stream::iter(calls)
-        .buffered(CONCURRENT_REQUESTS)
-        .try_collect()
+    stream::iter(calls).buffered(most).try_collect()
 }
 
 /// A future that runs several calls concurrently, and collects their results in order.

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::commands::live::indexes::{IndexCheck, map_concurrently};
+use crate::commands::live::indexes::{IndexCheck, map_at_once, map_concurrently};
 use crate::count::counted;
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::model::Tenant;
@@ -80,20 +80,13 @@ impl IndexCheck<'_> {
         if self.is_queue_ruled_out().await? {
             return Ok(Some(Vec::new()));
         }
-        let shards = self
-            .live
-            .server_handle()
-            .shard_indexes(&self.live.name)
-            .await?;
-        let is_wanted = |it: &ShardIndexes| {
-            tenants.contains(&Tenant::NONE) || tenants.contains(&Tenant::named(&it.name))
-        };
-        Ok(shards.map(|all| all.into_iter().filter(is_wanted).collect()))
+        let server = self.live.server_handle();
+        server.shard_indexes_of(&self.live.name, tenants).await
     }
 
     /// True if the server has said that it has no indexing queue. It is asked only for a collection with many tenants,
     /// where it would walk all of them to show the queues of each window.
-    async fn is_queue_ruled_out(&self) -> Result<bool> {
+    pub async fn is_queue_ruled_out(&self) -> Result<bool> {
         if !self.live.client.has_many_tenants(&self.live.name) {
             return Ok(false);
         }
@@ -235,7 +228,9 @@ impl IndexCheck<'_> {
             let flush = move || Box::pin(self.live.client.flush(&self.live.name, tenant, shards));
             self.live.policy.run("flush the indexes", flush)
         };
-        let is_refused = map_concurrently(tenants, flush).await?.contains(&false);
+        let is_refused = map_at_once(self.tenants_at_once(), tenants, flush)
+            .await?
+            .contains(&false);
         if is_refused {
             self.add_unchecked_note(format!(
                 "the indexes were not flushed, which needs writable shards and the permission \

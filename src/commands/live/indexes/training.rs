@@ -114,7 +114,7 @@ impl CompressionTrainer {
             return Ok(outcome);
         }
         let trained = trained.unwrap_or_default();
-        let open = &self.active_tenants(only).await? - &trained;
+        let open = &self.active_tenants(only, None).await? - &trained;
         let open = open.iter().filter(|it| is_wanted(it));
         let has_queue = shards.iter().flatten().any(|it| it.has_queue);
         let limit = self.quantizers.limit();
@@ -154,7 +154,7 @@ impl CompressionTrainer {
             }
         }
         if !due.is_empty() {
-            let untrained = &self.active_tenants(None).await? - &trained;
+            let untrained = &self.active_tenants(None, shards.as_deref()).await? - &trained;
             let spared = Vec::from_iter(&untrained - &due);
             outcome.is_changed = true;
             match Box::pin(self.train_with_other_tenants_deactivated(&due, spared, filled)).await {
@@ -170,16 +170,23 @@ impl CompressionTrainer {
         Ok(outcome)
     }
 
-    /// The active tenants of the collection, or those among `only`.
-    async fn active_tenants(&self, only: Option<&BTreeSet<Tenant>>) -> Result<BTreeSet<Tenant>> {
+    /// The active tenants of the collection, or those among `only`. With the `shards` that the nodes have just shown, a
+    /// long list of tenants is not read again.
+    async fn active_tenants(
+        &self,
+        only: Option<&BTreeSet<Tenant>>,
+        shards: Option<&[ShardIndexes]>,
+    ) -> Result<BTreeSet<Tenant>> {
         let CollectionHandle { client, name, .. } = &self.live;
         if !self.live.definition.has_tenants()? {
             return Ok(BTreeSet::from([Tenant::NONE]));
         }
         let names = only.map(|it| BTreeSet::from_iter(it.iter().map(Tenant::to_string)));
-        let list = async || match &names {
-            Some(names) => client.states_among(name, names).await,
-            None => client.list_all_tenants(name).await,
+        let shown = shards.map(|all| BTreeSet::from_iter(all.iter().map(|it| it.name.clone())));
+        let list = async || match (&names, &shown) {
+            (Some(names), _) => client.states_among(name, names).await,
+            (None, Some(shown)) => client.states_of_active(name, shown.clone()).await,
+            (None, None) => client.list_all_tenants(name).await,
         };
         let states = self.live.policy.run("list tenants", list).await?;
         Ok(BTreeSet::from_iter(active_tenants_among(&states)))

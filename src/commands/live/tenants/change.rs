@@ -3,10 +3,15 @@
 //! Nothing is recorded here: a caller that changes a state only for a while must record the tenant first, so that the
 //! change can be undone after a crash. No call retries, and each may be repeated.
 
+use std::collections::HashSet;
+
 use crate::commands::live::tenants::presence::tenants_with_status;
 use crate::error::Result;
 use crate::model::CollectionName;
 use crate::weaviate::{Client, TenantState, TenantStatus};
+
+/// The most tenants whose states are set without a look at their present ones, which would save no request.
+const STATES_SET_UNSEEN: usize = 200;
 
 /// Sets the states of tenants on the server, and fails if one of the tenants is deleted. Each state must be the
 /// tenant's final one, unless the caller has recorded the tenant so that the change can be undone.
@@ -16,6 +21,20 @@ pub(crate) async fn set_tenant_states(
     states: &[TenantState],
 ) -> Result<()> {
     client.set_tenants(name, states).await
+}
+
+/// Like [`set_tenant_states`], for tenants of which most may have their states already. If they are many, only the
+/// others are changed, because a request changes at most 100 tenants and the whole cluster must agree on it.
+pub(crate) async fn ensure_tenant_states(
+    client: &Client,
+    name: &CollectionName,
+    mut states: Vec<TenantState>,
+) -> Result<()> {
+    if states.len() > STATES_SET_UNSEEN {
+        let now: HashSet<TenantState> = client.list_all_tenants(name).await?.into_iter().collect();
+        states.retain(|it| !now.contains(it));
+    }
+    set_tenant_states(client, name, &states).await
 }
 
 /// Deactivates those of `tenants` that are active, no matter who has activated them.

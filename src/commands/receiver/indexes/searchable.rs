@@ -134,7 +134,7 @@ impl Target<'_> {
     ) -> Running<'s, ()> {
         Box::pin(async move {
             let mut stage = self.prepare_make_searchable_stage(writer, None).await?;
-            stage.make_tenants_searchable(tenants).await?;
+            stage.make_tenants_searchable(tenants, false).await?;
             stage.save_findings_in_job_state()
         })
     }
@@ -204,7 +204,12 @@ pub(super) struct MakeSearchableStage<'a> {
 impl<'a> MakeSearchableStage<'a> {
     /// Makes the written objects of these active tenants searchable. Resolves the doubts and waits for the indexing
     /// queues; then searches and repairs in rounds, until a round repairs nothing or the rounds stop converging.
-    pub async fn make_tenants_searchable(&mut self, tenants: &BTreeSet<Tenant>) -> Result<()> {
+    /// `is_flushed` is true if the server has flushed the indexes of the tenants since the job last wrote to them.
+    pub async fn make_tenants_searchable(
+        &mut self,
+        tenants: &BTreeSet<Tenant>,
+        is_flushed: bool,
+    ) -> Result<()> {
         let target = self.target;
         let mender = &self.target.indexing.mender;
         let mut doubted = mender.doubted();
@@ -221,7 +226,7 @@ impl<'a> MakeSearchableStage<'a> {
                 return Ok(());
             }
         }
-        Box::pin(self.drain_replica_queues(tenants)).await?;
+        Box::pin(self.drain_replica_queues(tenants, is_flushed && doubted.is_empty())).await?;
         if mender.outages() > Some(0) {
             self.searched.reset_for_tenants(tenants)?;
         }
@@ -309,8 +314,13 @@ impl<'a> MakeSearchableStage<'a> {
 
     /// Waits until the indexing queues of all replicas are empty. A node that is down reports no queue, so the wait is
     /// repeated until it passes without an outage. If an outage may have left gaps in a replica that cannot be
-    /// searched, all written objects are indexed again.
-    async fn drain_replica_queues(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
+    /// searched, all written objects are indexed again. If the indexes `were_flushed` after the last write, a server
+    /// without a queue is not asked to flush them again.
+    async fn drain_replica_queues(
+        &self,
+        tenants: &BTreeSet<Tenant>,
+        mut were_flushed: bool,
+    ) -> Result<()> {
         let check = &self.check;
         let mender = &self.target.indexing.mender;
         let Some(tenant) = tenants.first() else {
@@ -325,7 +335,8 @@ impl<'a> MakeSearchableStage<'a> {
         let mut outages = look().await?;
         let mut mended = 0;
         loop {
-            let is_flushed = check.await_indexing_queue_and_flush(tenants).await?;
+            let is_idle = std::mem::take(&mut were_flushed) && check.is_queue_ruled_out().await?;
+            let is_flushed = is_idle || check.await_indexing_queue_and_flush(tenants).await?;
             let now = look().await?;
             if std::mem::replace(&mut outages, now) != now {
                 continue;

@@ -150,7 +150,15 @@ impl MakeSearchableStage<'_> {
         }
         let (before, is_searched) = (self.result.clone(), target.needs_search_check()?);
         let done = self.done;
-        self.make_tenants_searchable(&tenants).await?;
+        // The server flushes a tenant when it is deactivated. But a borrowed tenant may have stayed active, and the
+        // check of the replicas may have written.
+        let is_flushed = are_activated
+            && !target.has_replicas()
+            && window
+                .iter()
+                .all(|it| target.inactive.is_created_by_job(it));
+        self.check.has_small_tenants = are_activated && window.len() > TENANTS_PER_WINDOW;
+        self.make_tenants_searchable(&tenants, is_flushed).await?;
         if let Some(progress) = self.counting.as_ref().filter(|_| does_all_checks) {
             let counts = progress.count_and_record(target, window).await?;
             target.indexing.early.lock().counts.extend(counts);

@@ -190,7 +190,7 @@ impl Target<'_> {
             ));
         }
         self.inactive.create_missing_tenants().await?;
-        change::set_tenant_states(&self.client, &self.name, &others).await?;
+        change::ensure_tenant_states(&self.client, &self.name, others).await?;
         obligations::undo_changes_without_identity_check(
             self.session,
             &self.folder,
