@@ -53,11 +53,7 @@ pub(super) fn complete(
             let job = job_to_resume(&jobs, &line, environment).ok()?.ok()?;
             (job.job.clone(), Some(job))
         };
-        let verb = if is_show {
-            Verb::ShowJob
-        } else {
-            Verb::ResumeJob
-        };
+        let verb = if is_show { "show" } else { "resume" };
         let start = [
             words.first()?.clone(),
             "jobs".into(),
@@ -286,9 +282,9 @@ pub(super) fn list(run: &Run) -> Result<Done> {
     let (jobs, command) = (run.jobs_with_shares()?, &run.line.command);
     let is_for_restores = matches!(command, Command::Col(_));
     let verb = if matches!(command, Command::Jobs(JobsCommand::Show(_))) {
-        "show"
+        Verb::ShowJob
     } else {
-        "resume"
+        Verb::ResumeJob
     };
     let (all, mut lines) = (jobs::up_to_date(&jobs, jobs.unsettled_jobs()?), Vec::new());
     for listed in &all {
