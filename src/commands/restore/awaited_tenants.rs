@@ -82,8 +82,13 @@ impl ArchivePlan {
 
 impl CollectionRestore<'_> {
     /// Records which tenants this restore has brought back, and which it has left missing. Returns those of the latter
-    /// that exist, but have lost half of their objects or more.
-    pub(super) async fn update_awaited_tenants(&self, job: &Job) -> Result<BTreeSet<String>> {
+    /// that exist, but have lost half of their objects or more. The `unfilled` tenants lack too much to count as
+    /// brought back, so those that were awaited stay so.
+    pub(super) async fn update_awaited_tenants(
+        &self,
+        job: &Job,
+        unfilled: &BTreeSet<Tenant>,
+    ) -> Result<BTreeSet<String>> {
         let (request, archive) = (&self.request, &self.archive);
         if !request.restores_tenants_in_place(archive, &self.target.name) {
             return Ok(BTreeSet::new());
@@ -96,7 +101,7 @@ impl CollectionRestore<'_> {
         }
         let missing = tenant_hashes(missing.union(&dwindled).map(String::as_str));
         let restored = archived_tenants(archive, &self.selection)?;
-        let restored = tenant_hashes(restored.iter().map(Tenant::as_str));
+        let restored = tenant_hashes(restored.difference(unfilled).map(Tenant::as_str));
         if let Err(error) = note_restored_tenants(archive, address, &restored, &missing)
             && !missing.is_empty()
         {

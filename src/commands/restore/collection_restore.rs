@@ -26,6 +26,7 @@ use crate::commands::session::Session;
 use crate::error::Result;
 use crate::format::Shape;
 use crate::job;
+use crate::journal::StageProgress;
 use crate::model::Tenant;
 use crate::sync::erased;
 use crate::weaviate::{Requirements, with_names};
@@ -54,7 +55,14 @@ impl CollectionRestore<'_> {
     /// Checks the archive and returns the part of it that is restored. Refuses objects that the collection would change
     /// or lose.
     pub async fn check_selected_part(&self) -> Result<SelectedPart> {
+        // The check permits `--replace` to delete what the archive lacks, so it starts again in each attempt.
+        let progress = if self.request.replace {
+            StageProgress::unrecorded()
+        } else {
+            self.open_archive_progress("check the archive")?
+        };
         let precheck = Precheck {
+            progress,
             session: self.session,
             request: &self.request,
             archive: &self.archive,
@@ -64,6 +72,17 @@ impl CollectionRestore<'_> {
             contents: &self.contents,
         };
         precheck.inspect().await
+    }
+
+    /// The progress of the named stage, which reads only the archive. It holds while the archive and its holders have
+    /// the same units, and their objects are converted in the same way. The identity of the job fixes the ids and
+    /// filters that select objects.
+    pub fn open_archive_progress(&self, stage: &str) -> Result<StageProgress> {
+        let archive = &self.archive;
+        let (objects, tenants) = (archive.object_count(), archive.tenants().len());
+        let units = archive.trailer().map(|it| &it.integrity);
+        let progress = self.target.open_source_progress(stage, objects, tenants);
+        progress.based_on(&(archive.hash(), units, &self.request.reshape))
     }
 
     /// The part of the archive that is restored, as recorded in `facts`. Its ids and filters come from the request,
@@ -188,7 +207,10 @@ impl CollectionRestore<'_> {
         let restored = archived_tenants(&self.archive, &facts.selected_part()?.selection)?;
         let mut uncounted = facts.uncounted_tenants(&counts)?;
         uncounted.retain(|it| !self.request.replace || restored.contains(it));
-        facts.record_extra_objects(&counts, restored)?;
+        let fuller = facts.record_extra_objects(&counts, restored)?;
+        if self.request.merge {
+            facts.fuller = fuller;
+        }
         if !uncounted.is_empty() {
             // A deleted tenant is a loss; an inactive one may be complete.
             let tenants = target.client.tenants(&target.name).await?;

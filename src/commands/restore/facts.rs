@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use crate::catalog::is_half_or_more_lost;
 use crate::commands::receiver::{
     CommonTargetFacts, PreparedCollection, SkippedAliases, Stage, TargetFacts,
 };
@@ -50,6 +51,9 @@ pub(super) struct MemberFacts {
     /// The number of objects in the restored tenants beyond those of the archive.
     #[serde(default)]
     pub others: u64,
+    /// In a merge: the tenants that have such objects.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub fuller: BTreeSet<Tenant>,
     /// Whether `--switch-alias` has moved the alias; `None` until that is decided.
     #[serde(default)]
     pub is_switched: Option<bool>,
@@ -123,21 +127,35 @@ impl MemberFacts {
     }
 
     /// Records by how many objects the `counts` exceed the archive, in these `tenants` and in those that the restore
-    /// has filled.
+    /// has filled. Returns the tenants that have more objects than the archive.
     pub fn record_extra_objects(
         &mut self,
         counts: &BTreeMap<Tenant, u64>,
         tenants: BTreeSet<Tenant>,
-    ) -> Result<()> {
+    ) -> Result<BTreeSet<Tenant>> {
         let taken = self.selected_part()?;
         let mut archived = BTreeMap::from_iter(tenants.into_iter().map(|it| (it, 0)));
         archived.extend(taken.tenants.iter().cloned());
         archived.insert(Tenant::NONE, taken.expected.saturating_sub(taken.repeated));
-        let more = archived
-            .iter()
-            .filter_map(|(tenant, own)| counts.get(tenant)?.checked_sub(*own));
-        self.others = more.sum();
-        Ok(())
+        let more = |(tenant, own): (Tenant, u64)| {
+            let extra = counts.get(&tenant)?.checked_sub(own)?;
+            (extra > 0).then_some((tenant, extra))
+        };
+        let fuller = BTreeMap::from_iter(archived.into_iter().filter_map(more));
+        self.others = fuller.values().sum();
+        Ok(fuller.into_keys().collect())
+    }
+
+    /// The tenants that have half of their archived objects or fewer after the restore, for example because the server
+    /// has refused the others.
+    pub fn half_restored_tenants(&self) -> Result<BTreeSet<Tenant>> {
+        let lacking = BTreeMap::from_iter(self.shortfalls.iter().map(|it| (&it.0, it.1)));
+        let archived = self.selected_part()?.tenants.iter();
+        let halved = archived.filter(|(tenant, count)| {
+            let missing = lacking.get(tenant).copied().unwrap_or(0);
+            is_half_or_more_lost(*count, count.saturating_sub(missing))
+        });
+        Ok(halved.map(|it| it.0.clone()).collect())
     }
 
     /// The number of objects in the collection after all were written.

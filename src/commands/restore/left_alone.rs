@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::catalog::{TenantHash, is_half_or_more_lost};
+use crate::catalog::{LastCopy, TenantHash, is_half_or_more_lost};
 use crate::commands::inventory::Stock;
 use crate::commands::request::RestoreOptions;
 use crate::commands::session::Session;
@@ -88,8 +88,10 @@ impl ExistingTenants {
                 holdings.last_saved_tenants(&history, hashes, &|at| stock.tenants_of(at))?;
             let is_unread = |name: &str| {
                 let line = saved.tenants.get(&TenantHash::from_name(name));
-                line.and_then(|it| it.holder())
-                    .is_some_and(|it| !it.is_newer_than(entry))
+                line.is_some_and(|line| match &line.copy {
+                    LastCopy::In(holder) => !holder.is_newer_than(entry),
+                    copy => *copy == LastCopy::None,
+                })
             };
             for (name, status) in std::mem::take(&mut self.states) {
                 if status == TenantStatus::Hot || !is_unread(&name) {

@@ -1,14 +1,16 @@
 //! Marks the tenants that a restore changes, so that the next backup does not take them to equal their holders.
 //!
 //! Each attempt sets a mark before its first write, and the job sets another one at its end, because a backup may have
-//! read a tenant in between. A tenant gets no mark if the restore writes what its newest holder has. The marks go to
-//! the destination of the archive, and to that of the server's own backups.
+//! read a tenant in between. A tenant gets no mark if the restore writes what its newest holder has, unless a merge
+//! mixes that with other objects. The marks go to the destination of the archive, and to that of the server's own
+//! backups.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::collection_restore::CollectionRestore;
 use super::drill::is_scratch;
+use super::facts::MemberFacts;
 use super::precheck::selection::archived_tenants;
 use crate::archive::{Archive, Hex, short_name};
 use crate::catalog::{ArchiveRef, LastCopy, RestoreMark, TenantHash, TenantsFromArchive};
@@ -16,10 +18,11 @@ use crate::commands::inventory::Stock;
 use crate::commands::inventory::points::{HistoryKey, is_last_backup};
 use crate::commands::inventory::record::storage_with_mode;
 use crate::commands::live::lookup::absolute_path;
+use crate::commands::receiver::MergeOutcomeCounts;
 use crate::commands::request::RestoreOptions;
 use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::error::Result;
-use crate::job::Job;
+use crate::job::{Job, Receipt};
 use crate::model::Tenant;
 use crate::storage::{self, Storage};
 use crate::weaviate::{Collection, TenantState};
@@ -32,6 +35,8 @@ struct Changes {
     /// The archive with its holders.
     archive: Arc<Archive>,
     tenants: Arc<BTreeSet<Tenant>>,
+    /// The tenants in which a merge has put archived objects beside other ones, so that they equal no archive.
+    mixed: BTreeSet<Tenant>,
     target: String,
     address: String,
     job: String,
@@ -69,16 +74,12 @@ impl CollectionRestore<'_> {
     /// Marks the tenants that the restore changes, before the first write of an attempt. Only the first attempt can see
     /// which tenants the job creates. A failure is not reported here, but when the mark is set again at the end.
     pub(super) async fn mark_before_writing(&self, is_first_attempt: bool) {
-        let _ = self.set_marks(is_first_attempt, false).await;
+        let _ = self.set_marks(is_first_attempt, None).await;
     }
 
     /// Marks the changed tenants again at the end of the job. If that fails, warns which backup must follow.
-    pub(super) async fn mark_after_writing(&self, job: &Job) {
-        let rejected = job.references.get(&self.number).map_or(0, |it| it.rejected);
-        let is_whole = rejected + job.tally_of(self.number).rejected == 0
-            && !self.request.alters_objects()
-            && !self.request.takes_some_objects();
-        if let Err(error) = self.set_marks(false, is_whole).await {
+    pub(super) async fn mark_after_writing(&self, job: &Job, facts: &MemberFacts) {
+        if let Err(error) = self.set_marks(false, Some((job, facts))).await {
             self.session.warn(&format!(
                 "cannot record that tenants of `{}` were restored ({error}), so a backup that leaves \
                  inactive tenants out does not save them; make the next backup with --activate-tenants",
@@ -87,12 +88,55 @@ impl CollectionRestore<'_> {
         }
     }
 
+    /// True if the finished `job` has written all objects of its tenants as they were archived.
+    fn has_written_whole(&self, job: &Job) -> bool {
+        let rejected = job.references.get(&self.number).map_or(0, |it| it.rejected);
+        rejected + job.tally_of(self.number).rejected == 0
+            && !self.request.alters_objects()
+            && !self.request.takes_some_objects()
+    }
+
+    /// Those of the restored `tenants` that a merge has written to, and that may also hold objects or versions which the
+    /// archive lacks.
+    fn mixed_tenants(
+        &self,
+        tenants: &BTreeSet<Tenant>,
+        job: &Job,
+        facts: &MemberFacts,
+    ) -> BTreeSet<Tenant> {
+        let has_kept = MergeOutcomeCounts::from_receipts(job, self.number).kept > 0;
+        let differing = if has_kept { tenants } else { &facts.fuller };
+        let has_written = |it: &&Receipt| {
+            job.lane(it.lane)
+                .is_some_and(|lane| lane.member == self.number)
+                && (0..it.written.count()).any(|at| it.written.has(at.into()))
+        };
+        let spans = job
+            .receipts
+            .iter()
+            .filter(has_written)
+            .flat_map(|it| &it.span);
+        let written = spans.flat_map(|(first, last)| {
+            let (first, last) = (&first.tenant, &last.tenant);
+            differing.range::<Tenant, _>(first.min(last)..=first.max(last))
+        });
+        written.cloned().collect()
+    }
+
     /// Writes a mark to each destination at which some tenant needs one. With `asks_server`, the tenants that the server
-    /// lacks now count as created.
-    async fn set_marks(&self, asks_server: bool, is_whole: bool) -> Result<()> {
-        let Some(changes) = self.tenant_changes()? else {
+    /// lacks now count as created. `ended` has the job and its results once all is written.
+    async fn set_marks(
+        &self,
+        asks_server: bool,
+        ended: Option<(&Job, &MemberFacts)>,
+    ) -> Result<()> {
+        let Some(mut changes) = self.tenant_changes()? else {
             return Ok(());
         };
+        let is_whole = ended.is_some_and(|(job, _)| self.has_written_whole(job));
+        if let Some((job, facts)) = ended {
+            changes.mixed = self.mixed_tenants(&changes.tenants, job, facts);
+        }
         let own = changes.clone();
         for found in run_on_blocking_thread(move || own.find_differences()).await? {
             let mut asked = &found.differing;
@@ -141,6 +185,7 @@ impl CollectionRestore<'_> {
             request: self.request.clone(),
             archive: self.archive.clone(),
             tenants: Arc::new(tenants),
+            mixed: BTreeSet::new(),
             target: self.target.name.to_string(),
             address: self.target.client.address().to_owned(),
             job: self.target.folder.id().to_string(),
@@ -179,7 +224,7 @@ impl Changes {
         let is_plain = self.is_own_collection() && !self.request.alters_objects();
         if is_plain
             && !self.request.takes_some_objects()
-            && replaced.len() + others.len() == 0
+            && replaced.len() + others.len() + self.mixed.len() == 0
             && is_last_backup(&*storage, &self.archive, &self.address)?
         {
             return Ok(None);
@@ -194,7 +239,7 @@ impl Changes {
             return Ok(None);
         }
         let sources = self.sources_in(&stock);
-        let mut differing = BTreeSet::new();
+        let mut differing = self.mixed.clone();
         for place in concerned {
             let archive = &stock.holdings.archives[place];
             let unseen = Vec::from_iter(others.iter().filter(|it| !archive.has_seen_mark(&it.id)));

@@ -224,7 +224,7 @@ impl Restore<'_> {
             "not_restored",
             json!([TIMES_NOT_RESTORED]),
         )?;
-        add_to_report(&self.receiver.folder, "collections", judged.into())
+        add_to_report(&self.receiver.folder, "collections", judged)
     }
 }
 
@@ -492,8 +492,9 @@ impl Supplier for CollectionRestore<'_> {
                     facts.shared.verification = Some(self.verify(facts).await?);
                 }
                 Stage::Settle => {
-                    Box::pin(self.mark_after_writing(job)).await;
-                    facts.dwindled = Box::pin(self.update_awaited_tenants(job)).await?;
+                    Box::pin(self.mark_after_writing(job, facts)).await;
+                    let unfilled = facts.half_restored_tenants()?;
+                    facts.dwindled = Box::pin(self.update_awaited_tenants(job, &unfilled)).await?;
                     let aliases = request.created_aliases(&self.archive);
                     facts.aliases = Some(target.create_missing_aliases(&aliases).await?);
                 }

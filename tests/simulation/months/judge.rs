@@ -1,12 +1,13 @@
 //! The rules of a month. They compare the servers and the files of the archives with the ledger.
 //!
-//! Only one rule reads a message: if `status` exits with 0 although the recovery will not, it must have said so.
+//! Only two rules read a message. If `status` exits with 0 although the recovery will not, it must have said so. And a
+//! recovery that takes an older backup in place of a lost one must name that.
 
 use std::collections::BTreeSet;
 
 use support::program::Ended;
 
-use super::ledger::{Point, shown};
+use super::ledger::{Point, Treatment, shown};
 use super::month::Month;
 use super::operator::words_of;
 use super::server::{COLLECTIONS, Contents, Objects, Place};
@@ -47,6 +48,8 @@ pub struct Loss {
     pub is_awaited: bool,
     /// True once the program has had reason to bring the objects back: the server is lost, or a restore has run.
     pub must_return: bool,
+    /// True if a tenant had no copy before the accident.
+    pub has_unsaved_tenants: bool,
 }
 
 pub fn writes_in(contents: &Contents) -> BTreeSet<Stored> {
@@ -70,6 +73,7 @@ impl Month {
             objects,
             is_awaited: is_of_server,
             must_return: is_of_server,
+            has_unsaved_tenants: !self.ledger.unsaved_tenants().is_empty(),
         });
         self.is_troubled = true;
     }
@@ -168,6 +172,21 @@ impl Month {
         )
     }
 
+    /// Like [`Month::check_recovered`], for the recovery that has `ended`. Only `--activate-every` promises the last backup
+    /// even if its archive is lost. Otherwise a recovery may then say that it takes an older one, and must return that whole.
+    pub fn check_latest(&self, ended: &Ended, recovered: &Contents) -> Judged {
+        let names_lost = |name: &String| {
+            ended
+                .stderr
+                .contains(&format!("the newer `{name}` is missing"))
+        };
+        let is_promised = matches!(self.site.setup.current_treatment(), Treatment::Every(_));
+        if !is_promised && self.lost_archives.iter().any(names_lost) {
+            return self.check_past(recovered, self.site.now(), &BTreeSet::new());
+        }
+        self.check_recovered(recovered, &BTreeSet::new())
+    }
+
     /// A restore with `--at` returns one whole backup of each collection that was made by then and is still there.
     fn check_past(&self, recovered: &Contents, time: i64, ignored: &BTreeSet<char>) -> Judged {
         let names = self.site.vault.names();
@@ -246,7 +265,7 @@ impl Month {
             )?;
             return Ok(ended);
         }
-        self.check_recovered(&recovered, &none)?;
+        self.check_latest(&ended, &recovered)?;
         let roles = &self.saved_roles - &self.site.spare.roles();
         require(
             roles.is_empty(),
@@ -261,7 +280,12 @@ impl Month {
         let status = self.run_line("status")?;
         let recovery = self.try_recovery(Seat::Elsewhere, "")?;
         if status.code != Some(0) {
-            return require(self.is_troubled, "`status` raises a false alarm", "");
+            let is_unsaved = self.ledger.has_unsaved_repair(&self.site.home.activities());
+            return require(
+                self.is_troubled || self.has_hidden_loss || is_unsaved,
+                "`status` raises a false alarm",
+                "",
+            );
         }
         self.check_no_tenant_awaited()?;
         if recovery.code == Some(0) {

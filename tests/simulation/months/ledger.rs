@@ -72,6 +72,10 @@ pub struct Ledger {
     versions: BTreeMap<Place, Vec<Version>>,
     /// The last version of each tenant that a restore has made.
     restored: BTreeMap<Place, usize>,
+    /// The last version of each tenant that a finished backup had to read.
+    read: BTreeMap<Place, usize>,
+    /// The tenants that a restore has made different from that version, and that no backup had to read since.
+    unread: BTreeSet<Place>,
     points: Vec<Point>,
 }
 
@@ -105,7 +109,40 @@ impl Ledger {
     /// Records the state of all tenants after a restore.
     pub fn record_restore(&mut self, time: i64, contents: &Contents) {
         for place in self.record_all(time, contents) {
-            self.restored.insert(place, self.versions[&place].len() - 1);
+            let versions = &self.versions[&place];
+            let last = versions.len() - 1;
+            self.restored.insert(place, last);
+            let read = self.read.get(&place).copied().unwrap_or(0);
+            if versions[read].objects != versions[last].objects {
+                self.unread.insert(place);
+            }
+        }
+    }
+
+    /// Records that a restore has failed, and so cannot say that it has left any tenant as it was.
+    pub fn record_failed_restore(&mut self) {
+        self.unread.extend(self.versions.keys());
+    }
+
+    /// True if a restore has changed a tenant that is inactive according to `activities`, and that is not saved since.
+    pub fn has_unsaved_repair(&self, activities: &BTreeMap<Place, Activity>) -> bool {
+        let mut states = self.unread.iter().filter_map(|it| activities.get(it));
+        states.any(|it| *it != Activity::Hot)
+    }
+
+    /// Notes the tenants of a collection that a finished backup had to read.
+    fn record_readings(&mut self, collection: &str, attempt: &Attempt<'_>) {
+        for (place, versions) in self.versions.iter().filter(|it| it.0.0 == collection) {
+            let is_read = match (attempt.after.get(place), attempt.treatment) {
+                (None | Some(Activity::Hot), _) => true,
+                (Some(Activity::Cold), Treatment::Activate) => true,
+                (Some(Activity::Cold), Treatment::Every(_)) => self.unread.contains(place),
+                _ => false,
+            };
+            if is_read {
+                self.read.insert(*place, versions.len() - 1);
+                self.unread.remove(place);
+            }
         }
     }
 
@@ -128,6 +165,9 @@ impl Ledger {
             if *activity == Activity::Hot {
                 *activity = attempt.after.get(place).copied().unwrap_or(Activity::Hot);
             }
+        }
+        if attempt.is_finished {
+            self.record_readings(collection, attempt);
         }
         self.points.push(Point {
             collection,

@@ -33,7 +33,10 @@ pub struct Month {
     pub held: BTreeSet<String>,
     /// What the last accident has taken, until the operator has dealt with it.
     pub loss: Option<Loss>,
-    pub has_lost_archive: bool,
+    /// The archives that an accident has deleted.
+    pub lost_archives: BTreeSet<String>,
+    /// True once an accident has taken objects that `status` could not see and nobody has restored.
+    pub has_hidden_loss: bool,
     /// False while nothing has happened that `status` may report.
     pub is_troubled: bool,
     /// When the next command is killed.
@@ -93,7 +96,8 @@ impl Month {
             made: BTreeMap::new(),
             held: BTreeSet::new(),
             loss: None,
-            has_lost_archive: false,
+            lost_archives: BTreeSet::new(),
+            has_hidden_loss: false,
             is_troubled: false,
             kill: None,
             last: None,
@@ -207,7 +211,8 @@ impl Month {
             self.site.vault.refresh();
             self.site.transcript += &format!("    {name} is gone\n");
             self.held.remove(name);
-            (self.has_lost_archive, self.is_troubled) = (true, true);
+            self.lost_archives.insert(name.clone());
+            self.is_troubled = true;
         }
     }
 

@@ -12,6 +12,7 @@ use super::month::Month;
 use super::printed;
 use super::server::COLLECTIONS;
 use super::site::Seat;
+use super::vault::Stored;
 
 /// How often the operator follows the hint of a command that a hint has named.
 const HINT_DEPTH: usize = 3;
@@ -25,6 +26,19 @@ pub fn words_of(line: &str) -> Vec<String> {
 
 fn has(words: &[String], word: &str) -> bool {
     words.iter().any(|it| it == word)
+}
+
+/// True if an archived object refers to one that no archive has, because its tenant was saved in only one collection.
+fn has_orphans(stored: &BTreeSet<Stored>) -> bool {
+    let keys = |name: &str| {
+        BTreeSet::from_iter(
+            stored
+                .iter()
+                .filter(|it| it.0.0 == name)
+                .map(|it| (it.0.1, it.1)),
+        )
+    };
+    !keys("Doc").is_subset(&keys("User"))
 }
 
 impl Month {
@@ -64,6 +78,9 @@ impl Month {
             )?;
         } else if is_at_home && (has(words, "restore") || has(words, "jobs")) {
             self.ledger.record_restore(time, &self.site.home.contents());
+            if ended.code != Some(0) && has(words, "restore") {
+                self.ledger.record_failed_restore();
+            }
             self.sleeping.clear();
             self.is_troubled = true;
         }
@@ -166,7 +183,7 @@ impl Month {
         let was_empty = self.ledger.contents().is_empty();
         let ended = self.run_to_end(&self.runbook())?;
         if ended.code == Some(0) && was_empty {
-            return self.check_recovered(&self.ledger.contents(), &BTreeSet::new());
+            return self.check_latest(&ended, &self.ledger.contents());
         }
         self.follow_hints().map(drop)
     }
@@ -236,17 +253,24 @@ impl Month {
     /// Runs the fixes of `status` in their order until it reports no problem. If `is_smooth`, no command may fail.
     pub fn fix_problems(&mut self, is_smooth: bool) -> Judged {
         let stored = self.site.vault.objects();
+        let is_partly_unsaved =
+            has_orphans(&stored) || self.loss.as_ref().is_some_and(|it| it.has_unsaved_tenants);
         for round in 0..=FIX_ROUNDS {
             let status = self.run_line("status --json")?;
             if status.code == Some(0) {
                 self.check_no_tenant_awaited()?;
+                // Encrypted archives may show a loss only once later backups have read more tenants.
+                self.has_hidden_loss |= self.site.setup.is_encrypted
+                    && self.loss.as_ref().is_some_and(|it| !it.must_return);
                 self.check_loss_repaired(&stored)?;
                 self.is_troubled = false;
                 return Ok(());
             }
             // What was only in a lost archive cannot return, so the operator finally takes the other choice.
-            let gives_up = self.has_lost_archive && round + 1 >= FIX_ROUNDS;
-            self.loss.take_if(|_| gives_up);
+            // The same holds for what no backup had to save, but all that the archives have must be back by then.
+            let has_lost_archive = !self.lost_archives.is_empty();
+            let gives_up = (has_lost_archive || is_partly_unsaved) && round + 1 >= FIX_ROUNDS;
+            self.loss.take_if(|_| gives_up && has_lost_archive);
             for commands in printed::fixes(&status, gives_up)
                 .iter()
                 .filter(|_| round < FIX_ROUNDS)

@@ -311,6 +311,10 @@ impl Sink for ConflictSink {
             for (key, decision) in decisions.record_unlinked_and_return_decisions()? {
                 add_decision_to_receipt(&mut applied, key, decision);
             }
+            // An earlier attempt may have sent some of the objects that count as written.
+            let left: HashSet<&Key> = applied.left.iter().collect();
+            let written = || batch.keys.iter().filter(|key| !left.contains(key));
+            applied.receipt.span = written().min().cloned().zip(written().max().cloned());
         }
         if let Some(on_left) = self
             .on_unwritten
