@@ -62,6 +62,8 @@ pub(crate) struct CatalogArchive {
     /// The aliases and references of the archived collection. They are `None` until an encrypted archive of format
     /// version 2.0 is opened with its key.
     pub links: Option<AliasesAndReferences>,
+    /// True if the archive is encrypted, and the command has no key.
+    pub lacks_key: bool,
 }
 
 impl CatalogArchive {
@@ -78,6 +80,7 @@ impl CatalogArchive {
             summary: None,
             restored: BTreeSet::new(),
             links: None,
+            lacks_key: false,
         }
     }
 

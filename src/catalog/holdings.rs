@@ -115,6 +115,22 @@ impl Holdings {
         self.sizes[place]
     }
 
+    /// The least number of objects that a restore of the point of the archive at index `place` writes. Those of a holder
+    /// that is gone or damaged do not count.
+    pub fn restorable_objects(&self, place: usize) -> u64 {
+        let shares = self.archives[place]
+            .summary
+            .iter()
+            .flat_map(|it| &it.holders);
+        let lost = shares.filter(|it| {
+            let holder = self.find_named(&it.archive);
+            holder.is_none_or(|at| self.archives[at].condition != Condition::Good)
+        });
+        let all = self.point_size(place).at_least;
+        lost.filter_map(|it| it.objects)
+            .fold(all, u64::saturating_sub)
+    }
+
     /// A copy of the entry of an archive, whose object count is that of the archive's whole restore point, as far as
     /// that is known.
     pub fn restore_point_entry(&self, place: usize) -> Entry {

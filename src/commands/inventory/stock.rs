@@ -440,6 +440,9 @@ fn catalog_archive(listing: &Listing, archived: &Archived) -> CatalogArchive {
         Status::Bad => Condition::Damaged,
     };
     let mut holding = CatalogArchive::new(archived.entry.clone(), condition);
+    let outline = listing.outlines.get(&archived.entry.file);
+    holding.lacks_key =
+        outline.is_some_and(|it| it.features.encryption.is_some()) && !keyring::has_secrets();
     holding.is_verified = archived.status() == Status::Verified;
     holding.is_accepted = listing
         .names

@@ -233,7 +233,7 @@ impl StatusContext<'_> {
             Some(oldest) => {
                 let places = restored.iter().filter_map(|it| it.archive);
                 let holdings = self.choice.holdings;
-                let objects = places.clone().map(|at| holdings.point_size(at).at_least);
+                let objects = places.clone().map(|at| holdings.restorable_objects(at));
                 let mut objects = counted(objects.fold(0, u64::saturating_add), "object");
                 if !places
                     .into_iter()

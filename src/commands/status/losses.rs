@@ -19,6 +19,7 @@ use crate::catalog::{
 use crate::commands::inventory::{Shrinkage, accept_command};
 use crate::count::{counted, grouped};
 use crate::printed::PrintedCommand;
+use crate::storage::Storage;
 
 /// A collection that has a usable archive, together with the newest such archive.
 struct ArchivedCollection<'a> {
@@ -270,11 +271,20 @@ impl<'a> StatusContext<'a> {
     /// The problems about collections that lost half of their objects or more between two archives, where nobody has
     /// accepted the loss.
     pub fn problems_of_losses_between_archives(&self) -> Vec<Finding> {
-        let Some(overview) = self.overview else {
+        let Some(storage) = self.overview.map(|it| &*it.stock.storage) else {
             return Vec::new();
         };
+        let losses = self.losses_between_archives();
+        let problem = |loss: &ArchivedLoss| match loss.is_on_server {
+            true => self.archived_loss_problem(storage, loss, &losses),
+            false => self.shrunk_and_gone_problem(storage, loss),
+        };
+        losses.iter().map(problem).collect()
+    }
+
+    /// The unaccepted losses in the archives of the checked collections, except those that an unfinished job repairs.
+    fn losses_between_archives(&self) -> Vec<ArchivedLoss> {
         let holdings = self.choice.holdings;
-        let storage = &*overview.stock.storage;
         let restored = self.collections_to_check_for_restore();
         let counting = BTreeSet::from_iter(
             restored
@@ -284,73 +294,105 @@ impl<'a> StatusContext<'a> {
                 })
                 .map(|it| it.collection),
         );
-        let mut findings = Vec::new();
-        let mut seen = BTreeSet::new();
+        let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
         for loss in holdings.losses.losses_protected_from_prune() {
             let shrinkage = Shrinkage::of(holdings, loss);
-            let Shrinkage { later, earlier, .. } = &shrinkage;
+            let later = &shrinkage.later;
             let name = later.alias_used_for_backup().unwrap_or(&later.collection);
-            let behind = self
-                .choice
-                .collection_by_name_or_alias(name)
-                .map(|it| it.collection);
-            if ["", self.choice.server].contains(&later.cluster.as_str())
-                && behind
-                    .into_iter()
-                    .chain([later.collection.as_str()])
-                    .any(|it| counting.contains(it))
-                && !self.is_target_of_unfinished_job(name)
-                && seen.insert(loss.before)
+            let chosen = self.choice.collection_by_name_or_alias(name);
+            let is_checked = chosen.is_some_and(|it| counting.contains(it.collection))
+                || counting.contains(later.collection.as_str());
+            if !["", self.choice.server].contains(&later.cluster.as_str())
+                || !is_checked
+                || self.is_target_of_unfinished_job(name)
+                || !seen.insert(loss.before)
             {
-                let until = holdings.archives[loss.proof].finished;
-                let left = self.objects_left_after(loss);
-                let loss = self.break_down_loss(loss.before, left, until);
-                let chosen = self.choice.collection_by_name_or_alias(name);
-                let newest = chosen.and_then(|it| it.newest);
-                let is_still_small = newest.is_some_and(|at| {
-                    holdings
-                        .point_size(loss.before)
-                        .halving(&holdings.point_size(at))
-                        .is_some()
-                });
-                let newest = newest.map(|at| holdings.entry_of_archive(at));
-                if self.server.is_some_and(|it| {
-                    !it.has_collection_or_alias(name)
-                        && !it.has_collection_or_alias(&later.collection)
-                }) {
-                    let accept = accept_command(storage, [earlier].into_iter().chain(newest));
-                    let mut remedy = self.recovery.suggested_restore_command_for(&[name])
-                        + " brings it back as it was last saved";
-                    if loss.deleted == 0 && earlier.collection == later.collection {
-                        remedy += &format!(
-                            ", and then {} adds the objects that it had lost",
-                            self.suggested_restore_command_with_merge(loss.before)
-                        );
-                    }
-                    remedy += &format!("; or, to do without it, run `{accept}`");
-                    let message = format!("{shrinkage}; now it is not on the server");
-                    findings.push(
-                        Finding::problem("shrunk", message, remedy).with_collections(&[name]),
-                    );
-                    continue;
-                }
-                let accept = accept_command(storage, [earlier]);
-                // Once the loss is accepted, a restore takes the newest archive without a warning. If that archive is
-                // still small, a new backup must come first.
-                let needs_backup = loss.unexplained > 0 && is_still_small;
-                findings.push(self.advising_backup(|backup| {
-                    let mut steps = format!("`{accept}`, which lets retention delete that archive");
-                    if needs_backup {
-                        steps = format!("{backup}, and {steps}");
-                    }
-                    let regrown = self.recovered_loss_problem(name, &loss, &steps);
-                    regrown.unwrap_or_else(|| {
-                        self.shrunk_collection_problem(name, &loss, shrinkage.to_string(), &steps)
-                    })
-                }));
+                continue;
             }
+            let until = holdings.archives[loss.proof].finished;
+            let is_on_server = self.server.is_none_or(|it| {
+                it.has_collection_or_alias(name) || it.has_collection_or_alias(&later.collection)
+            });
+            found.push(ArchivedLoss {
+                name: name.to_owned(),
+                objects: self.break_down_loss(loss.before, self.objects_left_after(loss), until),
+                newest: chosen.and_then(|it| it.newest),
+                is_on_server,
+                shrinkage,
+            });
         }
-        findings
+        found
+    }
+
+    /// The problem for a `loss` in a collection that has since disappeared from the server.
+    fn shrunk_and_gone_problem(&self, storage: &dyn Storage, loss: &ArchivedLoss) -> Finding {
+        let (name, shrinkage) = (loss.name.as_str(), &loss.shrinkage);
+        let newest = loss.newest.map(|at| self.catalog_entry_of_archive_at(at));
+        let accept = accept_command(storage, [&shrinkage.earlier].into_iter().chain(newest));
+        let mut remedy = self.recovery.suggested_restore_command_for(&[name])
+            + " brings it back as it was last saved";
+        if loss.objects.deleted == 0 && shrinkage.earlier.collection == shrinkage.later.collection {
+            remedy += &format!(
+                ", and then {} adds the objects that it had lost",
+                self.suggested_restore_command_with_merge(loss.objects.before)
+            );
+        }
+        remedy += &format!("; or, to do without it, run `{accept}`");
+        let message = format!("{shrinkage}; now it is not on the server");
+        Finding::problem("shrunk", message, remedy).with_collections(&[name])
+    }
+
+    /// The problem for one `loss` among `all`. Losses that one merge repairs are accepted together, in the fix for the
+    /// last of them, because the merge treats the tenants of a collection differently once its loss is accepted.
+    fn archived_loss_problem(
+        &self,
+        storage: &dyn Storage,
+        loss: &ArchivedLoss,
+        all: &[ArchivedLoss],
+    ) -> Finding {
+        let merged = self.archives_merged_together(loss.objects.before);
+        let is_linked = |it: &&ArchivedLoss| {
+            it.is_repaired_by_merge()
+                && merged.contains(&it.objects.before)
+                && self
+                    .archives_merged_together(it.objects.before)
+                    .contains(&loss.objects.before)
+        };
+        let linked = match loss.is_repaired_by_merge() {
+            true => Vec::from_iter(all.iter().filter(is_linked)),
+            false => vec![loss],
+        };
+        let problem = |steps: &str| {
+            let (name, objects) = (&loss.name, &loss.objects);
+            self.recovered_loss_problem(name, objects, steps)
+                .unwrap_or_else(|| {
+                    self.shrunk_collection_problem(name, objects, loss.shrinkage.to_string(), steps)
+                })
+        };
+        if let Some(last) = linked
+            .last()
+            .filter(|it| it.objects.before != loss.objects.before)
+        {
+            return problem(&format!("the rest of the fix for `{}`", last.name));
+        }
+        let accept = accept_command(storage, linked.iter().map(|it| &it.shrinkage.earlier));
+        let archives = if linked.len() > 1 {
+            "those archives"
+        } else {
+            "that archive"
+        };
+        let accept = format!("`{accept}`, which lets retention delete {archives}");
+        // Once a loss is accepted, a restore takes the newest archive without a warning. If that archive is still small,
+        // a new backup must come first.
+        let size = |at: usize| self.choice.holdings.point_size(at);
+        let needs_backup = linked.iter().any(|it| {
+            let is_small = |at| size(it.objects.before).halving(&size(at)).is_some();
+            it.objects.unexplained > 0 && it.newest.is_some_and(is_small)
+        });
+        match needs_backup {
+            true => self.advising_backup(|backup| problem(&format!("{backup}, and {accept}"))),
+            false => problem(&accept),
+        }
     }
 
     /// The problem for an unaccepted loss whose collection again has at least as many objects as before it;
@@ -486,6 +528,29 @@ pub(super) fn defer_repeated_backups(losses: &mut [Finding]) {
         .filter(|it| it.remedy_without_backup.is_some());
     for finding in advising.rev().skip(1) {
         finding.remedy = finding.remedy_without_backup.take();
+    }
+}
+
+/// A loss of half of a collection's objects or more between two of its archives, which nobody has accepted.
+struct ArchivedLoss {
+    /// The name by which the collection is backed up: its own name or an alias.
+    name: String,
+    shrinkage: Shrinkage,
+    objects: LossBreakdown,
+    /// The index of the collection's newest usable archive.
+    newest: Option<usize>,
+    /// False if the server is known to lack the collection.
+    is_on_server: bool,
+}
+
+impl ArchivedLoss {
+    /// True if a merge is the first thing to do, because the collection exists and no job explains the loss.
+    fn is_repaired_by_merge(&self) -> bool {
+        let Shrinkage { earlier, later, .. } = &self.shrinkage;
+        self.is_on_server
+            && self.objects.deleted == 0
+            && self.objects.unexplained > 0
+            && earlier.collection == later.collection
     }
 }
 

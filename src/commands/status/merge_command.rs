@@ -66,7 +66,7 @@ impl StatusContext<'_> {
     }
 
     /// The archive `place`, followed by the archives of the collections that must be merged together with it.
-    fn archives_merged_together(&self, place: usize) -> Vec<usize> {
+    pub(super) fn archives_merged_together(&self, place: usize) -> Vec<usize> {
         let collection_at = |at: &usize| self.catalog_entry_of_archive_at(*at).collection.as_str();
         let (mut places, mut next) = (vec![place], 0);
         while let Some(own) = places.get(next).map(collection_at) {

@@ -230,7 +230,7 @@ impl<'a> RestoreAllForecast<'a> {
 }
 
 /// The command `restore` between backticks. A reminder to pass the key follows if one of the archives at the indexes
-/// `places` is encrypted and could not be opened.
+/// `places` is encrypted, and no key was passed.
 pub(super) fn with_key_reminder(
     restore: &PrintedCommand,
     choice: &Choice<'_>,
@@ -239,7 +239,7 @@ pub(super) fn with_key_reminder(
     let mut text = format!("`{restore}`");
     if places
         .into_iter()
-        .any(|at| choice.holdings.archives[at].links.is_none())
+        .any(|at| choice.holdings.archives[at].lacks_key)
     {
         text += " with the key of the archives (--decrypt-with or --passphrase-file)";
     }
