@@ -38,12 +38,15 @@ def upgrade(options, folder):
         application.fill()
         machine.run("config init --output backups")
         machine.run("col backup")
-        application.must("POST", "schema", WEATHER)
-        application.must("POST", "objects", {"class": "Weather", "properties": {"max_temp": 31.5}})
+        # The last patch releases of some older versions refuse the name, too.
+        has_weather = call(application.port, "POST", "schema", WEATHER)[0] != 422
+        if has_weather:
+            application.must("POST", "objects", {"class": "Weather", "properties": {"max_temp": 31.5}})
         cluster.stop(1)
     with servers(options.newer, folder / "data", options.first_port) as cluster:
         application = Application(cluster)
-        restore_reserved_name(application, Machine(options.program, folder / "other-home", cluster))
+        if has_weather:
+            restore_reserved_name(application, Machine(options.program, folder / "other-home", cluster))
         machine.run("status")
         application.work_for_a_day(1)
         machine.run("col backup")
