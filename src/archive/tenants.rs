@@ -93,7 +93,7 @@ mod tests {
             tenants: names.iter().map(state).collect(),
             ..Ending::default()
         };
-        Arc::new(Trailer::of(&Tallies::default(), Vec::new(), &ending, true))
+        Arc::new(Trailer::of(Tallies::default(), Vec::new(), &ending, true))
     }
 
     fn options(patterns: &[&str], hash: &str) -> Options {

@@ -115,8 +115,21 @@ pub struct TenantEntry {
     /// The digest of its objects.
     pub digest: Option<Hex>,
     /// The dimensions of its vectors. Missing in older archives, after a reseal, and without a digest.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "without_spare_room"
+    )]
     pub vectors: Option<Vec<VectorTally>>,
+}
+
+/// Reads a list that each of many tenants has, and frees the room that the parser has reserved for more entries.
+fn without_spare_room<'de, D: Deserializer<'de>>(
+    from: D,
+) -> Result<Option<Vec<VectorTally>>, D::Error> {
+    Ok(Option::<Vec<VectorTally>>::deserialize(from)?
+        .as_deref()
+        .map(<[_]>::to_vec))
 }
 
 /// A frame of a document or a part of a folder.
@@ -253,7 +266,7 @@ impl Trailer {
         for receipt in receipts {
             tallies.merge(&receipt.tenants);
         }
-        let mut trailer = Trailer::of(&tallies, frames, ending, has_digest);
+        let mut trailer = Trailer::of(tallies, frames, ending, has_digest);
         let rejected = receipts.iter().map(|receipt| u64::from(receipt.rejected));
         trailer.integrity.rejected = rejected.sum();
         trailer
@@ -261,7 +274,7 @@ impl Trailer {
 
     /// The table of contents for `frames` with these tallies.
     pub(crate) fn of(
-        tallies: &Tallies,
+        tallies: Tallies,
         frames: Vec<Frame>,
         ending: &Ending,
         has_digest: bool,
@@ -287,7 +300,7 @@ impl Trailer {
                 version: 1,
                 rejected: 0,
                 digest: digest(tallies.digest()),
-                tenants: tallies.sorted().into_iter().map(entry).collect(),
+                tenants: tallies.into_sorted().into_iter().map(entry).collect(),
                 frames,
             },
         }
@@ -295,10 +308,12 @@ impl Trailer {
 
     /// The members as JSON text, without the braces.
     pub(crate) fn members(&self) -> Result<String> {
-        let text = serde_json::to_string(self).map_err(|cause| {
+        let mut text = serde_json::to_string(self).map_err(|cause| {
             Error::new(Kind::Failed, "cannot write the table of contents").with_cause(cause)
         })?;
-        Ok(text[1..text.len() - 1].to_owned())
+        text.pop();
+        text.remove(0);
+        Ok(text)
     }
 
     /// Parses the output of [`Trailer::members`], in braces.
@@ -429,7 +444,7 @@ mod tests {
             ..Ending::default()
         };
         for (ending, lost) in [(Ending::default(), 0), (losing, 7)] {
-            let trailer = Trailer::of(&Tallies::default(), Vec::new(), &ending, true);
+            let trailer = Trailer::of(Tallies::default(), Vec::new(), &ending, true);
             let text = format!("{{{}}}", trailer.members().unwrap());
             assert_eq!(text.contains(r#""lost":7"#), lost == 7, "{text}");
             assert_eq!(text.contains("lost"), lost == 7, "{text}");
@@ -441,7 +456,7 @@ mod tests {
     fn an_archive_without_the_member_for_vectors_is_read() {
         let mut tallies = Tallies::default();
         tallies.add(&Tenant::NONE, 1, Digest::default(), Some(&[]));
-        let trailer = Trailer::of(&tallies, Vec::new(), &Ending::default(), true);
+        let trailer = Trailer::of(tallies, Vec::new(), &Ending::default(), true);
         let text = format!("{{{}}}", trailer.members().unwrap());
         assert!(text.contains(r#","vectors":[]"#), "{text}");
         let older = Trailer::parse(&text.replace(r#","vectors":[]"#, "")).unwrap();
@@ -454,7 +469,7 @@ mod tests {
         let mut tallies = Tallies::default();
         tallies.add(&Tenant::NONE, 1, Digest::default(), Some(&[]));
         tallies.add(&Tenant::named("a"), 1, Digest::default(), Some(&[]));
-        let trailer = Trailer::of(&tallies, Vec::new(), &Ending::default(), true);
+        let trailer = Trailer::of(tallies, Vec::new(), &Ending::default(), true);
         let text = format!("{{{}}}", trailer.members().unwrap());
         assert!(Trailer::parse(&text).is_ok());
         let huge = text.replace(r#""count":1"#, &format!(r#""count":{}"#, u64::MAX));

@@ -41,7 +41,7 @@ enum Message {
         origin: Option<u64>,
     },
     Abandon,
-    Show(oneshot::Sender<Job>),
+    Show(oneshot::Sender<Arc<Job>>),
     Close {
         stopped: Option<(Kind, String)>,
         done: oneshot::Sender<()>,
@@ -98,7 +98,7 @@ impl Committer {
     }
 
     /// Returns the state of the job after the last commit.
-    pub async fn job(&self) -> Result<Job> {
+    pub async fn job(&self) -> Result<Arc<Job>> {
         let (reply, job) = oneshot::channel();
         self.inbox
             .send(Message::Show(reply))

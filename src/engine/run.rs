@@ -97,7 +97,7 @@ impl<V: Verb> Run<'_, V> {
                 return Ok(Some(summary.clone()));
             }
             if let (Some(is_own), Phase::Moving(_)) = (self.own, &job.phase) {
-                for lane in &mut job.lanes {
+                for lane in &mut Arc::make_mut(&mut job).lanes {
                     lane.is_drained |= !is_own(lane.id);
                 }
                 if job.open_lanes().next().is_none() {
@@ -107,7 +107,10 @@ impl<V: Verb> Run<'_, V> {
             self.context.stop.check()?;
             let facts = decode_facts(self.folder, &job)?;
             match self.next_step(&job, facts).await {
-                Ok(Some(step)) => self.committer.commit(step.into()).await?,
+                Ok(Some(step)) => {
+                    drop(job);
+                    self.committer.commit(step.into()).await?;
+                }
                 Ok(None) => {}
                 Err(error) if error.is_object_limit() && self.make_room(&job).await? => {
                     let transient = Reaction::Transient { after: None };

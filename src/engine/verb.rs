@@ -109,7 +109,7 @@ pub(super) fn decode_facts<F: Learned>(folder: &JobFolder, job: &Job) -> Result<
             false => Err(damaged_journal_error("its recorded results are missing")),
         };
     };
-    let versioned: Versioned<serde_json::Value> = parse_facts(&bytes)?;
+    let versioned: Versioned<serde::de::IgnoredAny> = parse_facts(&bytes)?;
     match versioned.version == F::VERSION {
         true => parse_facts::<Versioned<F>>(&bytes).map(|read| read.facts),
         false => Err(Error::new(

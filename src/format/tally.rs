@@ -54,6 +54,8 @@ const MAX_VECTOR_LENGTHS: usize = 1_000;
 pub struct Tallies {
     list: Vec<TenantTally>,
     index: HashMap<Tenant, usize>,
+    /// The number of objects in all tenants.
+    count: u64,
 }
 
 impl Tallies {
@@ -72,6 +74,7 @@ impl Tallies {
         };
         let tally = &mut self.list[at];
         tally.count += count;
+        self.count += count;
         tally.digest = Digest(tally.digest).plus(digest).0;
         let known = tally.vectors.take();
         tally.vectors = known.zip(vectors).and_then(|(mut known, vectors)| {
@@ -104,6 +107,14 @@ impl Tallies {
         }
     }
 
+    /// Like [`Tallies::merge`], but needs no copy if this value is still empty.
+    pub(crate) fn absorb(&mut self, other: Tallies) {
+        match self.list.is_empty() {
+            true => *self = other,
+            false => self.merge(&other.list),
+        }
+    }
+
     /// The tallies in order of first appearance.
     pub fn list(&self) -> &[TenantTally] {
         &self.list
@@ -111,17 +122,17 @@ impl Tallies {
 
     /// The tallies sorted by tenant, with their vectors sorted by name and dimensions.
     pub fn sorted(&self) -> Vec<TenantTally> {
-        let mut list = self.list.clone();
-        list.sort_by(|one, two| one.tenant.cmp(&two.tenant));
-        list.iter_mut()
-            .filter_map(|tally| tally.vectors.as_mut())
-            .for_each(|vectors| vectors.sort());
-        list
+        in_order(self.list.clone())
+    }
+
+    /// Like [`Tallies::sorted`], without a copy.
+    pub(crate) fn into_sorted(self) -> Vec<TenantTally> {
+        in_order(self.list)
     }
 
     /// The number of objects in all tenants.
     pub fn count(&self) -> u64 {
-        self.list.iter().map(|tally| tally.count).sum()
+        self.count
     }
 
     /// The digest of all tenants together.
@@ -132,6 +143,15 @@ impl Tallies {
     }
 }
 
+/// Sorts tallies by tenant, and their vectors by name and dimensions.
+fn in_order(mut list: Vec<TenantTally>) -> Vec<TenantTally> {
+    list.sort_unstable_by(|one, two| one.tenant.cmp(&two.tenant));
+    list.iter_mut()
+        .filter_map(|tally| tally.vectors.as_mut())
+        .for_each(|vectors| vectors.sort());
+    list
+}
+
 /// The tally for vectors with this name and length; it is added if missing.
 pub(super) fn place_of<'a>(
     known: &'a mut Vec<VectorTally>,
@@ -140,6 +160,8 @@ pub(super) fn place_of<'a>(
 ) -> &'a mut VectorTally {
     let is_it = |one: &VectorTally| one.dimensions == dimensions && one.name == name;
     let at = known.iter().position(is_it).unwrap_or_else(|| {
+        // Each of many tenants has such a list, and nearly all have one entry.
+        known.reserve_exact(1);
         known.push(VectorTally {
             name: name.to_owned(),
             dimensions,

@@ -147,7 +147,7 @@ impl Copy<'_> {
             }
             file.sync()?;
             let reports = judged.iter().map(|judged| judged.report.clone());
-            add_to_report(folder, "collections", reports.collect())?;
+            add_to_report(folder, "collections", Vec::from_iter(reports))?;
         }
         if self.receiver.members.len() == 1 {
             stage::complete_report(folder)?;

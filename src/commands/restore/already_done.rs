@@ -136,7 +136,7 @@ fn add_comparison(
     }
     let folder = session.state.open_job(&state.job)?;
     add_to_report(&folder, "verification", found.report())?;
-    add_to_report(&folder, "exit_code", outcome.exit_code.into())?;
+    add_to_report(&folder, "exit_code", outcome.exit_code)?;
     folder.update_state(|state| {
         stage::WANTED.set(state);
         state.exit_code = Some(outcome.exit_code);

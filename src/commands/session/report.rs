@@ -9,7 +9,7 @@ use std::io::BufRead;
 
 use serde_json::{Value, json};
 
-use crate::archive::{Archive, Selection, Trailer};
+use crate::archive::{Archive, Hex, Selection, Trailer};
 use crate::catalog::TenantHash;
 use crate::commands::session::rejects::{RejectGroup, read_grouped_by_reason};
 use crate::commands::session::report_members::ReportMembers;
@@ -115,7 +115,8 @@ pub(in crate::commands) fn add_archive_details_to_report(
     let integrity = account.trailer.map(|trailer| &trailer.integrity);
     report.set("tenants", &tenant_lines(account, &rejects))?;
     let left_out = account.trailer.map(left_out_tenants).unwrap_or_default();
-    if !left_out.is_empty() {
+    let has_point = |it: &Trailer| it.note_after(Trailer::POINT_SUMMARY).is_some();
+    if !left_out.is_empty() || account.trailer.is_some_and(has_point) {
         report.set("tenants_left_out", &left_out.len())?;
     }
     let by_reason: Vec<Value> = read_grouped_by_reason(folder, None)?
@@ -172,7 +173,7 @@ fn tenant_lines<'a>(
         .map(|tenant| {
             let held = held.get(tenant.name.as_str());
             TenantLine {
-                digest: held.map(|held| json!(held.digest)),
+                digest: held.and_then(|held| held.digest),
                 left_out: is_left_out(&tenant.name),
                 objects: held.map_or(0, |held| held.count),
                 rejected: rejects.by_tenant.get(&tenant.name).copied().unwrap_or(0),
@@ -186,7 +187,7 @@ fn tenant_lines<'a>(
 /// What the report of a job says about one tenant of its archive.
 #[derive(serde::Serialize)]
 struct TenantLine<'a> {
-    digest: Option<Value>,
+    digest: Option<Hex>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     left_out: bool,
     objects: u64,
@@ -220,7 +221,7 @@ pub(in crate::commands) fn write_report_of_unfinished_job(
         notes: vec![error.message().to_owned()],
     };
     folder.write_report(&basic_report_text(folder, &state, &summary))?;
-    add_to_report(folder, "exit_code", error.kind().exit_code().into())?;
+    add_to_report(folder, "exit_code", error.kind().exit_code())?;
     add_to_report(folder, "collections", collections)
 }
 
@@ -292,11 +293,12 @@ fn basic_report_text(folder: &JobFolder, state: &State, summary: &Summary) -> St
 pub(in crate::commands) fn add_to_report(
     folder: &JobFolder,
     name: &str,
-    value: Value,
+    value: impl serde::Serialize,
 ) -> Result<()> {
     let Some(mut report) = ReportMembers::read(folder)? else {
         return Ok(());
     };
     report.set(name, &value)?;
+    drop(value);
     report.write(folder)
 }

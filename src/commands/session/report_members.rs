@@ -26,6 +26,7 @@ impl ReportMembers {
         let text = serde_json::to_string_pretty(value).map_err(damaged)?;
         // JSON has no line breaks within strings, so this only indents.
         let indented = text.replace('\n', "\n  ");
+        drop(text);
         let value = RawValue::from_string(indented).map_err(damaged)?;
         self.0.insert(name.to_owned(), value);
         Ok(())
@@ -33,8 +34,10 @@ impl ReportMembers {
 
     /// Replaces the report of the job in `folder`.
     pub fn write(self, folder: &JobFolder) -> Result<()> {
-        let text = serde_json::to_string_pretty(&self.0).map_err(damaged)?;
-        folder.write_report(&(text + "\n"))
+        let mut text = serde_json::to_string_pretty(&self.0).map_err(damaged)?;
+        drop(self);
+        text.push('\n');
+        folder.write_report(&text)
     }
 }
 

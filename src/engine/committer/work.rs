@@ -22,7 +22,8 @@ pub(super) struct Work {
     /// The open journal, or `None` after a failed commit. Its files are then closed at once, so that nothing more is
     /// written to a full disk.
     store: Option<Box<dyn Store>>,
-    job: Job,
+    /// Shared with the running stage, so that it is copied only if it changes meanwhile.
+    job: Arc<Job>,
     folder: Arc<JobFolder>,
     state_written: Instant,
     rejects: Rejects,
@@ -64,7 +65,7 @@ impl Work {
                 .map(|place| place.offset + place.length)
                 .max(),
             store: Some(store),
-            job,
+            job: Arc::new(job),
             folder,
             state_written: Instant::now(),
             rejects,
@@ -188,7 +189,8 @@ impl Work {
         for request in group.iter() {
             let entry = entry_for_request(&request.ask, &self.job);
             // Moved, not cloned, because the state grows with the job. After an error it is not used any more.
-            self.job = std::mem::take(&mut self.job)
+            let job = Arc::make_mut(&mut self.job);
+            *job = std::mem::take(job)
                 .next(entry.step.clone())
                 .map_err(illegal_step_error)?;
             if let Step::Split { parent, child, .. } = entry.step

@@ -89,9 +89,12 @@ pub(super) fn read_end(at: &Location, head: &Head, folder: &str) -> Result<(Trai
         Kind::NotFound => error.with_kind(Kind::Difference),
         _ => error,
     })?;
-    let text = String::from_utf8(manifest).map_err(|_| broken_seal())?;
-    let (body, seal) = split_manifest(&text).ok_or_else(broken_seal)?;
-    let trailer = Trailer::parse(&format!("{body}}}"))?;
+    let mut text = String::from_utf8(manifest).map_err(|_| broken_seal())?;
+    let (length, seal) = split_manifest(&text)
+        .map(|it| (it.0.len(), it.1))
+        .ok_or_else(broken_seal)?;
+    text.replace_range(length.., "}");
+    let (trailer, body) = (Trailer::parse(&text)?, &text[..length]);
     let pieces: [&[u8]; 2] = [&head.metadata, &schema];
     if trailer::seal(&pieces, &trailer.integrity.frames, body.as_bytes()) != seal
         || schema != head.header.definition.text().as_bytes()
@@ -140,11 +143,12 @@ pub(super) fn write_end(at: &Location, header: &Header, trailer: &Trailer) -> Re
     let metadata = metadata(header, true);
     at.storage
         .put(&at.within("metadata.json"), metadata.as_bytes())?;
-    let body = format!("{{\"version\":\"1.0\",{}", trailer.members()?);
+    let mut manifest = trailer.members()?;
+    manifest.insert_str(0, "{\"version\":\"1.0\",");
     let pieces = [metadata.as_bytes(), header.definition.text().as_bytes()];
     let frames = &trailer.integrity.frames;
-    let seal = hex(&trailer::seal(&pieces, frames, body.as_bytes()));
-    let manifest = format!("{body},\"seal\":\"{seal}\"}}\n");
+    let seal = hex(&trailer::seal(&pieces, frames, manifest.as_bytes()));
+    manifest += &format!(",\"seal\":\"{seal}\"}}\n");
     at.storage
         .put(&at.within("manifest.json"), manifest.as_bytes())?;
     Ok(Sealed {

@@ -34,7 +34,7 @@ pub(super) fn reseal(
     }
     let schema = sealed.definition.text().as_bytes();
     at.storage.put(&at.within("schema.json"), schema)?;
-    write_end(at, &sealed, &Trailer::of(&tallies, frames, ending, true))
+    write_end(at, &sealed, &Trailer::of(tallies, frames, ending, true))
 }
 
 /// Reads a part and returns its new entry.

@@ -8,8 +8,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use serde_json::{Value, json};
-
 use super::end::{End, Inspected, Seen};
 use super::late_writes::{LATE, Lacking, SLOWEST_WRITE};
 use super::merge::{Computed, Judge, Judgement};
@@ -26,7 +24,6 @@ use crate::commands::live::tenants::presence::{TenantObstacle, TenantStateTracke
 use crate::commands::session::Session;
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
-use crate::format::Digest;
 use crate::job::Verdict;
 use crate::journal::{JobFolder, StageProgress};
 use crate::model::{CollectionName, Definition, IdSet, Key, Renames, Times};
@@ -522,20 +519,6 @@ impl Comparison {
         let left_out = self.left_out.iter();
         sentences.extend(left_out.map(|what| format!("not compared: {what}")));
         sentences
-    }
-
-    /// Returns the result of the comparison as the member `verification` of a job's report.
-    pub(crate) fn report(&self) -> Value {
-        let tenants = self.two.tenants.iter().map(|tally| {
-            json!({"tenant": tally.tenant, "count": tally.count, "digest": Digest(tally.digest).to_string()})
-        });
-        let counts = &self.counts;
-        json!({
-            "objects": self.two.objects, "digest": self.two.digest.to_string(),
-            "differences": counts.differences(), "missing": counts.missing, "extra": counts.extra,
-            "different": counts.different, "unreadable": counts.unreadable, "explained": counts.explained,
-            "left_out": self.left_out, "tenants": tenants.collect::<Vec<Value>>(),
-        })
     }
 }
 

@@ -9,6 +9,7 @@ mod after_copy;
 mod definition;
 mod difference_text;
 mod end;
+mod job_report;
 mod late_writes;
 mod live;
 mod merge;

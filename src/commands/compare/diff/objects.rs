@@ -137,7 +137,7 @@ impl Ends {
         for recorder in &mut recorders {
             let earlier = std::mem::take(&mut recorder.found.earlier);
             for (all, earlier) in tallies.iter_mut().zip(earlier) {
-                all.merge(earlier.list());
+                all.absorb(earlier);
             }
         }
         self.merge_rest(round, &mut recorders, &listed, &mut tallies)
@@ -148,8 +148,9 @@ impl Ends {
             found.counts.add_objects(counts);
             shown.extend(recorder.found.shown);
         }
-        found.one = EndTally::of(self.one.title.clone(), &tallies[0]);
-        found.two = EndTally::of(self.two.title.clone(), &tallies[1]);
+        let [one, two] = tallies;
+        found.one = EndTally::of(self.one.title.clone(), one);
+        found.two = EndTally::of(self.two.title.clone(), two);
         found.shown.extend(shown.into_iter().take(round.limit));
         Ok(())
     }
@@ -195,10 +196,10 @@ impl Ends {
             running.push(merge.run(Some(&mut **recorder)));
         }
         try_join_all(running).await?;
-        for (merge, _) in &merges {
-            let (one, two) = merge.sides.streams();
-            tallies[0].merge(one.tallies.list());
-            tallies[1].merge(two.tallies.list());
+        for (mut merge, _) in merges {
+            let (one, two) = merge.sides.streams_mut();
+            tallies[0].absorb(std::mem::take(&mut one.tallies));
+            tallies[1].absorb(std::mem::take(&mut two.tallies));
         }
         Ok(())
     }

@@ -155,12 +155,12 @@ impl EndTally {
         }
     }
 
-    pub(super) fn of(title: String, tallies: &Tallies) -> Self {
+    pub(super) fn of(title: String, tallies: Tallies) -> Self {
         EndTally {
             title,
             objects: tallies.count(),
             digest: tallies.digest(),
-            tenants: tallies.sorted(),
+            tenants: tallies.into_sorted(),
         }
     }
 }

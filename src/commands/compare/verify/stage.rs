@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::future::Future;
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::value::RawValue;
 
 use crate::commands::compare::diff::{Comparison, DELETED_SINCE};
 use crate::commands::session::{Session, add_to_report};
@@ -50,7 +50,10 @@ pub(crate) async fn make(
 ) -> Result<Verification> {
     let found = session.stop.cuts_short(comparison).await?;
     // The details go to a file, because the list of tenants may be too long for the journal.
-    folder.write_verification(&found.report().to_string())?;
+    let details = serde_json::to_string_pretty(&found.report());
+    folder.write_verification(&details.map_err(|cause| {
+        Error::new(Kind::Failed, "cannot record the verification of the job").with_cause(cause)
+    })?)?;
     session
         .reporter
         .notice(Notice::Verified(found.verdict_of_job()));
@@ -66,8 +69,8 @@ pub(crate) fn complete_report(folder: &JobFolder) -> Result<()> {
     let Some(text) = folder.verification()? else {
         return Ok(());
     };
-    let found: Value =
-        serde_json::from_str(&text).map_err(|cause| unreadable_verification_error(&cause))?;
+    let found =
+        RawValue::from_string(text).map_err(|cause| unreadable_verification_error(&cause))?;
     add_to_report(folder, "verification", found)
 }
 

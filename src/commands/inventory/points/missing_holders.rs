@@ -154,23 +154,26 @@ impl Stock {
         #[derive(Deserialize)]
         struct Report {
             tenants: Option<Vec<ReportedTenant>>,
+            /// Earlier releases did not say which tenants they had left out, so in a report without this number an empty
+            /// inactive tenant counts as left out.
+            tenants_left_out: Option<u64>,
         }
         #[derive(Deserialize)]
         struct ReportedTenant {
             tenant: String,
             status: String,
             objects: u64,
-            /// Whether the backup has left the tenant out. Earlier releases did not say so, and an empty inactive
-            /// tenant then counts as left out.
-            left_out: Option<bool>,
+            #[serde(default)]
+            left_out: bool,
         }
         let [key, _] = Staging::of(&*self.storage, file).reports();
         let bytes = read_bytes(&*self.storage, &key, LONGEST_REPORT)?;
         let report = bytes.and_then(|it| serde_json::from_slice::<Report>(&it).ok());
         Ok(report.map(|report| {
             let all = report.tenants.into_iter().flatten();
+            let is_told = report.tenants_left_out.is_some();
             let read =
-                all.filter(|it| it.left_out == Some(false) || it.objects > 0 || it.status == "HOT");
+                all.filter(|it| is_told && !it.left_out || it.objects > 0 || it.status == "HOT");
             read.map(|it| TenantHash::from_name(&it.tenant)).collect()
         }))
     }

@@ -134,7 +134,7 @@ impl Version2 {
                 None => ranges.push(with_keys(file(String::new(), &[]), &[key])),
             }
         }
-        Ok(Trailer::of(&tallies, ranges, end.ending, true))
+        Ok(Trailer::of(tallies, ranges, end.ending, true))
     }
 
     /// Writes the keys of the base that the differential neither keeps nor stores. There is at least one file.
