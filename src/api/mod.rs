@@ -37,7 +37,7 @@ pub use crate::commands::{
     BlockWrites, BlockedUntil, ClearInactive, ClearMethod, Inactive, Labels, Outcome, Reshape,
     Subset, Unfinished,
 };
-use crate::commands::{Entry, Recorded, Running, Server, Servers, Session};
+use crate::commands::{JobOrRun, RecordedCommand, Running, Server, Servers, Session};
 pub use crate::engine::Stop;
 pub use crate::error::{Error, Kind, Result};
 use crate::event::Silent;
@@ -111,7 +111,7 @@ impl Runner {
         let (mut caller, plans) = (self.0.clone(), Arc::new(Plans::default()));
         caller.session.is_dry_run = true;
         caller.session.reporter = plans.clone();
-        match caller.carry_out(request, NamedBy::Options).await.error {
+        match caller.run_request(request, NamedBy::Options).await.error {
             Some((_, error)) => Err(error),
             None => Ok(std::mem::take(&mut *plans.0.lock())),
         }
@@ -119,20 +119,22 @@ impl Runner {
 
     /// Carries out the request. One collection that fails does not stop the others.
     pub async fn run(&self, request: &Request) -> Outcomes {
-        self.0.carry_out(request, NamedBy::Options).await
+        self.0.run_request(request, NamedBy::Options).await
     }
 
     /// Continues the job or the run with this id, with its recorded options and limits. The id of a job that belongs to a
     /// run continues the whole run. Fails if there is nothing to resume.
     pub async fn resume(&self, id: &JobId) -> Result<Outcomes> {
         let jobs = &self.0.session.state;
-        let recorded = Entry::find(jobs, id.as_str())?.to_resume(jobs)?;
+        let recorded = JobOrRun::find(jobs, id.as_str())?.to_resume(jobs)?;
         let runner = self.clone().unfinished(Unfinished::Resume);
         Ok(runner.run_recorded(&recorded).await)
     }
 
-    pub(crate) async fn run_recorded(&self, recorded: &Recorded) -> Outcomes {
-        self.0.carry_out(&recorded.request, recorded.named()).await
+    pub(crate) async fn run_recorded(&self, recorded: &RecordedCommand) -> Outcomes {
+        self.0
+            .run_request(&recorded.request, recorded.named_by())
+            .await
     }
 }
 

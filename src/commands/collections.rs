@@ -63,7 +63,7 @@ pub(crate) async fn list_details(
     for definition in session.server_handle(&client).collections().await? {
         let name = definition.name()?;
         if patterns.is_empty() || patterns.iter().any(|it| is_meant(it, name.as_str())) {
-            rows.push(details(session, &client, &definition).await?);
+            rows.push(read_details(session, &client, &definition).await?);
             lookup::warn_of_slow_counts(session, &client);
         }
         names.push(name);
@@ -105,7 +105,7 @@ pub fn add_referenced(names: &mut Vec<CollectionName>, all: &[Definition]) -> Re
     Ok(())
 }
 
-async fn details(
+async fn read_details(
     session: &Session,
     client: &Client,
     definition: &Definition,
@@ -125,7 +125,7 @@ async fn details(
             .filter(|tenant| tenant.status == TenantStatus::Hot)
             .map(|tenant| Tenant::named(&tenant.name))
             .collect();
-        let count = unless_unloaded(
+        let count = count_unless_unloaded(
             session,
             session.server_handle(client).count_in(&name, &active).await,
         )?;
@@ -136,7 +136,11 @@ async fn details(
             .server_handle(client)
             .count(&name, &Tenant::NONE)
             .await;
-        (unless_unloaded(session, count).ok().flatten(), None, None)
+        (
+            count_unless_unloaded(session, count).ok().flatten(),
+            None,
+            None,
+        )
     };
     let shards = definition.value()?["shardingConfig"]["desiredCount"].as_u64();
     Ok(CollectionDetails {
@@ -153,7 +157,7 @@ async fn details(
 }
 
 /// The `count` of a collection, or `None` with a warning if the server has not loaded the collection.
-fn unless_unloaded(session: &Session, count: Result<u64>) -> Result<Option<u64>> {
+fn count_unless_unloaded(session: &Session, count: Result<u64>) -> Result<Option<u64>> {
     match count {
         Err(error) if error.unloaded().is_some() => {
             session.warn(error.message());
@@ -164,7 +168,7 @@ fn unless_unloaded(session: &Session, count: Result<u64>) -> Result<Option<u64>>
 }
 
 /// The main settings of a definition, for people.
-pub(crate) fn summarise(definition: &Definition) -> Result<Plan> {
+pub(crate) fn summarise_schema(definition: &Definition) -> Result<Plan> {
     let value = definition.value()?;
     let mut plan = Plan::new(format!("collection `{}`", definition.name()?));
     if let Some(description) = value["description"].as_str() {
@@ -177,10 +181,10 @@ pub(crate) fn summarise(definition: &Definition) -> Result<Plan> {
         plan.words("shards", shards);
     }
     if definition.vectors()?.has_legacy {
-        plan.words("vector", vector_words(&value));
+        plan.words("vector", describe_vector_settings(&value));
     }
     for (name, vector) in value["vectorConfig"].as_object().into_iter().flatten() {
-        plan.words(format!("vector {name}"), vector_words(vector));
+        plan.words(format!("vector {name}"), describe_vector_settings(vector));
     }
     for property in value["properties"].as_array().into_iter().flatten() {
         let types = property["dataType"].as_array().into_iter().flatten();
@@ -193,7 +197,7 @@ pub(crate) fn summarise(definition: &Definition) -> Result<Plan> {
 
 /// The settings of a vector as a phrase such as "index hnsw, distance cosine, vectorizer none". A named vector has its
 /// vectorizer as the only key of an object.
-fn vector_words(settings: &Value) -> String {
+fn describe_vector_settings(settings: &Value) -> String {
     let vectorizer = match &settings["vectorizer"] {
         Value::Object(modules) => modules.keys().next().map(String::as_str),
         other => other.as_str(),

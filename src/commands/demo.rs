@@ -34,8 +34,8 @@ pub async fn demo(objects: usize, folder: &Path, say: &(dyn Fn(&str) + Sync)) ->
         .await
         .doing(|| "cannot start the sandbox".to_owned())?;
     sandbox.store().fill(COLLECTION, objects, DIMENSIONS, 1);
-    let stage = Stage {
-        program: program()?,
+    let stage = ChildEnvironment {
+        program: program_path()?,
         url: sandbox.url(),
         grpc_url: sandbox.grpc_url(),
         folder: folder.to_owned(),
@@ -50,10 +50,10 @@ pub async fn demo(objects: usize, folder: &Path, say: &(dyn Fn(&str) + Sync)) ->
     ));
 
     let archive = backup_killed_and_resumed(&stage, &sandbox, objects, say).await?;
-    verify(&stage, &archive, say).await?;
+    verify_archive(&stage, &archive, say).await?;
     restore_with_faults(&stage, &sandbox, &archive, objects, say).await?;
-    compare(&sandbox, COPY, say)?;
-    search(&sandbox, say).await?;
+    compare_collections(&sandbox, COPY, say)?;
+    search_every_object(&sandbox, say).await?;
     clear_and_restore(&stage, &sandbox, &archive, say).await?;
     compare_with_copy(&sandbox, say)?;
     sandbox.stop().await;
@@ -73,12 +73,12 @@ fn with_duration(result: &str, step: &str, began: Instant) -> String {
     )
 }
 
-fn program() -> Result<PathBuf> {
+fn program_path() -> Result<PathBuf> {
     std::env::current_exe().doing(|| "cannot find this program".to_owned())
 }
 
 /// The environment of the child processes.
-struct Stage {
+struct ChildEnvironment {
     program: PathBuf,
     url: String,
     grpc_url: String,
@@ -119,19 +119,19 @@ impl KillAtRequest {
 }
 
 /// The exit code and output of a child.
-struct Ended {
+struct ChildOutput {
     code: Option<i32>,
     stdout: String,
     stderr: String,
 }
 
-impl Stage {
+impl ChildEnvironment {
     /// Runs this program until it exits, or until it is killed at a request.
     async fn run(
         &self,
         words: &[&str],
         kill_at: Option<(&'static str, &'static str, usize)>,
-    ) -> Result<Ended> {
+    ) -> Result<ChildOutput> {
         let mut command = Command::new(&self.program);
         command
             .args(words)
@@ -164,14 +164,15 @@ impl Stage {
             };
             *self.kill.0.lock() = Some(pending);
         }
-        let ended = tokio::task::spawn_blocking(move || wait(&child, stdout, stderr)).await;
+        let ended =
+            tokio::task::spawn_blocking(move || wait_for_child(&child, stdout, stderr)).await;
         ended.map_err(|cause| {
             Error::new(Kind::Failed, "cannot wait for a child process").with_cause(cause)
         })?
     }
 
     /// Runs this program and expects success.
-    async fn succeed(&self, words: &[&str]) -> Result<Ended> {
+    async fn run_expecting_success(&self, words: &[&str]) -> Result<ChildOutput> {
         let ended = self.run(words, None).await?;
         match ended.code {
             Some(0) => Ok(ended),
@@ -187,7 +188,7 @@ impl Stage {
     }
 
     /// Runs this program and expects that it is killed.
-    async fn be_killed(
+    async fn run_expecting_kill(
         &self,
         words: &[&str],
         at: (&'static str, &'static str, usize),
@@ -207,11 +208,11 @@ impl Stage {
     }
 }
 
-fn wait(
+fn wait_for_child(
     child: &Mutex<Child>,
     stdout: Option<impl std::io::Read>,
     stderr: Option<impl std::io::Read + Send + 'static>,
-) -> Result<Ended> {
+) -> Result<ChildOutput> {
     let errors = std::thread::Builder::new()
         .spawn(move || read_all(stderr))
         .doing(|| "cannot start a thread to read from a child".to_owned())?;
@@ -221,7 +222,7 @@ fn wait(
         .lock()
         .wait()
         .doing(|| "cannot wait for a child".to_owned())?;
-    Ok(Ended {
+    Ok(ChildOutput {
         code: status.code(),
         stdout,
         stderr,
@@ -238,7 +239,7 @@ fn read_all(stream: Option<impl std::io::Read>) -> String {
 }
 
 async fn backup_killed_and_resumed(
-    stage: &Stage,
+    stage: &ChildEnvironment,
     sandbox: &Sandbox,
     objects: usize,
     say: &(dyn Fn(&str) + Sync),
@@ -259,13 +260,13 @@ async fn backup_killed_and_resumed(
     ];
     let pages = objects / BATCH;
     stage
-        .be_killed(&words, ("POST", READ, (pages / 2).max(2)))
+        .run_expecting_kill(&words, ("POST", READ, (pages / 2).max(2)))
         .await?;
     let before = sandbox.count("POST", READ);
     say(&format!(
         "backup: killed (SIGKILL) after {before} of about {pages} pages"
     ));
-    let ended = stage.succeed(&words).await?;
+    let ended = stage.run_expecting_success(&words).await?;
     let archive = PathBuf::from(ended.stdout.trim());
     let pages_read = sandbox.count("POST", READ);
     say(&format!(
@@ -276,16 +277,20 @@ async fn backup_killed_and_resumed(
     Ok(archive)
 }
 
-async fn verify(stage: &Stage, archive: &Path, say: &(dyn Fn(&str) + Sync)) -> Result<()> {
+async fn verify_archive(
+    stage: &ChildEnvironment,
+    archive: &Path,
+    say: &(dyn Fn(&str) + Sync),
+) -> Result<()> {
     stage
-        .succeed(&["col", "verify", &archive.display().to_string()])
+        .run_expecting_success(&["col", "verify", &archive.display().to_string()])
         .await?;
     say("verify: the checksums of the archive are correct");
     Ok(())
 }
 
 async fn restore_with_faults(
-    stage: &Stage,
+    stage: &ChildEnvironment,
     sandbox: &Sandbox,
     archive: &Path,
     objects: usize,
@@ -321,7 +326,9 @@ async fn restore_with_faults(
         When::Nth(last as u64..=u64::MAX),
         Fault::ResetAfter,
     ));
-    stage.be_killed(&words, ("POST", path, last)).await?;
+    stage
+        .run_expecting_kill(&words, ("POST", path, last))
+        .await?;
     while !sandbox.is_idle() {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
@@ -338,7 +345,7 @@ async fn restore_with_faults(
         counted(sandbox.store().unfindable(COPY).len() as u64, "object")
     ));
     sandbox.faults().clear();
-    stage.succeed(&words).await?;
+    stage.run_expecting_success(&words).await?;
     let sent = sandbox.count("POST", path);
     let needed = objects.div_ceil(WRITE_BATCH);
     say(&format!(
@@ -348,7 +355,7 @@ async fn restore_with_faults(
     Ok(())
 }
 
-fn compare(sandbox: &Sandbox, copy: &str, say: &(dyn Fn(&str) + Sync)) -> Result<()> {
+fn compare_collections(sandbox: &Sandbox, copy: &str, say: &(dyn Fn(&str) + Sync)) -> Result<()> {
     let (original, restored) = (sandbox.store().dump(COLLECTION), sandbox.store().dump(copy));
     let differing = original
         .iter()
@@ -373,7 +380,7 @@ fn compare(sandbox: &Sandbox, copy: &str, say: &(dyn Fn(&str) + Sync)) -> Result
 }
 
 /// Asks the vector index of the restored collection for every object of the original, a batch at a time.
-async fn search(sandbox: &Sandbox, say: &(dyn Fn(&str) + Sync)) -> Result<()> {
+async fn search_every_object(sandbox: &Sandbox, say: &(dyn Fn(&str) + Sync)) -> Result<()> {
     let client = Client::new(&sandbox.connection(), Role::Target)?;
     let ids: Vec<String> = sandbox
         .store()
@@ -411,14 +418,14 @@ async fn search(sandbox: &Sandbox, say: &(dyn Fn(&str) + Sync)) -> Result<()> {
 }
 
 async fn clear_and_restore(
-    stage: &Stage,
+    stage: &ChildEnvironment,
     sandbox: &Sandbox,
     archive: &Path,
     say: &(dyn Fn(&str) + Sync),
 ) -> Result<()> {
     let began = Instant::now();
     stage
-        .succeed(&["col", "clear", COLLECTION, "--force"])
+        .run_expecting_success(&["col", "clear", COLLECTION, "--force"])
         .await?;
     if sandbox.store().count(COLLECTION) != 0 {
         return Err(Error::new(
@@ -429,7 +436,7 @@ async fn clear_and_restore(
     let result = format!("clear: `{COLLECTION}` is empty and has the same schema");
     say(&with_duration(&result, "that", began));
     stage
-        .succeed(&[
+        .run_expecting_success(&[
             "col",
             "restore",
             &archive.display().to_string(),
@@ -442,5 +449,5 @@ async fn clear_and_restore(
 }
 
 fn compare_with_copy(sandbox: &Sandbox, say: &(dyn Fn(&str) + Sync)) -> Result<()> {
-    compare(sandbox, COPY, say)
+    compare_collections(sandbox, COPY, say)
 }

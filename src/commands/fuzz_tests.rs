@@ -66,7 +66,10 @@ fn read_record(input: &[u8]) -> bool {
     let Ok(Some(request)) = request else {
         return marks.map(|mut marks| marks.add_witnesses([])).is_ok();
     };
-    let _ = (request.work.needs(), request.check_for_checkpoint());
+    let _ = (
+        request.work.required_access(),
+        request.check_for_checkpoint(),
+    );
     true
 }
 

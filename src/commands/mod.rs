@@ -36,7 +36,7 @@ pub(crate) use backup::{check_destination_is_there, mark_destination};
 pub use backup::{kept_after, put_beside_archive};
 pub(crate) use check::{CheckReport, check_indexes};
 pub use clear::ClearPlan;
-pub(crate) use collections::{CollectionDetails, create_defined, list_details, summarise};
+pub(crate) use collections::{CollectionDetails, create_defined, list_details, summarise_schema};
 pub use collections::{
     CollectionRow, add_referenced, create_collection, definitions, definitions_in,
     list_collections, show_collection,
@@ -82,15 +82,16 @@ pub use request::{BlockWrites, BlockedUntil, ClearInactive, ClearMethod, Labels,
 pub(crate) use restore::RestoreOperation;
 pub(crate) use restore::drill::{DrillResult, drill_groups};
 pub(crate) use restore::earlier_options::EarlierRestore;
-pub(crate) use restore::opening::{OpenedArchives, Wishes};
+pub(crate) use restore::opening::{CommonRestoreOptions, OpenedArchives};
 pub(crate) use restore::triage::{Triage, Triaged};
 pub(crate) use restore::{has_waiting_restore, use_other_archives};
 pub(crate) use run::jobs::damaged::DamagedJob;
 pub(crate) use run::jobs::{
-    Entry, cancel, cancel_run, describe_run, options_for_rejects, run_id_of, run_of, status_of_run,
+    JobOrRun, cancel, cancel_run, describe_run, options_for_rejects, partition_run_id, run_of,
+    status_of_run,
 };
 pub use run::jobs::{Pruned, describe_job, find_job, list_jobs, prune_jobs, state_of_job, status};
-pub(crate) use run::recorded_request::{Endpoint, Recorded, check_resumable};
+pub(crate) use run::recorded_request::{Endpoint, RecordedCommand, check_resumable};
 pub(crate) use run::released_runs::has_unlabelled_backup;
 pub use session::pipes;
 pub(crate) use session::server::{Server, Servers};

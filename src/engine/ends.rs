@@ -10,9 +10,9 @@ use futures_util::future::BoxFuture;
 
 use crate::engine::Context;
 use crate::engine::committer::Committer;
-use crate::engine::lanes::walk_all;
+use crate::engine::lanes::run_all_lanes;
 use crate::engine::page_size::FarSource;
-use crate::engine::shared::{Shared, Work};
+use crate::engine::shared::{PassState, PendingLanes};
 use crate::error::Result;
 use crate::job::{Bounds, Job, Lane, Member};
 use crate::journal::KeptIds;
@@ -20,7 +20,7 @@ use crate::pipe::{Sink, Source};
 
 /// The source that a pass reads and the sink that it writes, with the settings of that pass.
 pub struct Ends {
-    pair: Box<dyn Pair>,
+    pair: Box<dyn SourceAndSink>,
     far: Option<FarSource>,
     expected: Option<u64>,
     lanes: Option<Vec<(Member, Bounds)>>,
@@ -56,13 +56,13 @@ impl Ends {
     }
 
     /// Sets the collections whose lanes begin only when all other lanes have ended.
-    pub(crate) fn ending_with(self, last: Vec<Member>) -> Self {
+    pub(crate) fn with_last_collections(self, last: Vec<Member>) -> Self {
         Ends { last, ..self }
     }
 
     /// Sets whether the first batches of each lane are short. A job needs that if its attempts may be too short for a
     /// full batch.
-    pub(crate) fn committing_early(self, commits_early: bool) -> Self {
+    pub(crate) fn with_early_commits(self, commits_early: bool) -> Self {
         Ends {
             commits_early,
             ..self
@@ -92,7 +92,7 @@ impl Ends {
     }
 
     /// Moves the objects of the job's unfinished lanes. The lanes of the collections that were passed to
-    /// [`Ends::ending_with`] are left to a later call while any other lane is unfinished.
+    /// [`Ends::with_last_collections`] are left to a later call while any other lane is unfinished.
     pub(super) fn walk<'a>(
         &'a self,
         context: &'a Context,
@@ -105,7 +105,7 @@ impl Ends {
         if lanes.iter().any(is_early) {
             lanes.retain(is_early);
         }
-        let work = Work {
+        let work = PendingLanes {
             lanes,
             expected: job.expected,
             commits_early: self.commits_early,
@@ -120,7 +120,7 @@ impl Ends {
     }
 }
 
-trait Pair: Send + Sync {
+trait SourceAndSink: Send + Sync {
     fn lanes(&self) -> Vec<(Member, Bounds)>;
     fn register_sink(&self, committer: &Committer);
     fn walk<'a>(
@@ -128,12 +128,12 @@ trait Pair: Send + Sync {
         context: &'a Context,
         committer: &'a Committer,
         ids: &'a Arc<KeptIds>,
-        work: Work,
+        work: PendingLanes,
         far: Option<FarSource>,
     ) -> BoxFuture<'a, Result<()>>;
 }
 
-impl<S: Source, K: Sink> Pair for (Arc<S>, Arc<K>) {
+impl<S: Source, K: Sink> SourceAndSink for (Arc<S>, Arc<K>) {
     fn lanes(&self) -> Vec<(Member, Bounds)> {
         self.0.lanes_of_group()
     }
@@ -147,11 +147,11 @@ impl<S: Source, K: Sink> Pair for (Arc<S>, Arc<K>) {
         context: &'a Context,
         committer: &'a Committer,
         ids: &'a Arc<KeptIds>,
-        work: Work,
+        work: PendingLanes,
         far: Option<FarSource>,
     ) -> BoxFuture<'a, Result<()>> {
         let ends = (self.0.clone(), self.1.clone());
-        let shared = Shared::new(ends, context, committer, ids, work, far);
-        Box::pin(walk_all(Arc::new(shared)))
+        let shared = PassState::new(ends, context, committer, ids, work, far);
+        Box::pin(run_all_lanes(Arc::new(shared)))
     }
 }

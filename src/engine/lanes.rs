@@ -6,25 +6,25 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 
-use crate::engine::shared::Shared;
+use crate::engine::shared::PassState;
 use crate::engine::{stop, worker};
 use crate::error::{Error, Kind, Result};
 use crate::pipe::{Sink, Source};
 
 /// Runs every unfinished lane of a pass to its end. After the first error, the other lanes get the grace period to
 /// finish the batches that they have started, and then that error is returned.
-pub(super) async fn walk_all<S: Source, K: Sink>(shared: Arc<Shared<S, K>>) -> Result<()> {
+pub(super) async fn run_all_lanes<S: Source, K: Sink>(shared: Arc<PassState<S, K>>) -> Result<()> {
     let mut tasks = JoinSet::new();
     let mut failed: Option<Error> = None;
     let mut deadline = None;
     loop {
         while tasks.len() < shared.workers.load(Ordering::Relaxed) && !shared.halt.is_cancelled() {
-            let Some(lane) = shared.lane_queue().take() else {
+            let Some(lane) = shared.lock_lane_queue().take() else {
                 break;
             };
             let (shared, member) = (shared.clone(), lane.member);
             tasks.spawn(async move {
-                let walked = worker::walk(shared, lane).await;
+                let walked = worker::run_lane(shared, lane).await;
                 walked.map_err(|error| error.of_member(member))
             });
         }
@@ -32,7 +32,7 @@ pub(super) async fn walk_all<S: Source, K: Sink>(shared: Arc<Shared<S, K>>) -> R
             done = tasks.join_next() => match done {
                 None => break,
                 Some(done) => {
-                    shared.lane_queue().active = tasks.len();
+                    shared.lock_lane_queue().active = tasks.len();
                     if let Err(error) = done.unwrap_or_else(|cause| Err(worker_crash_error(cause))) {
                         keep_first_error(&mut failed, error);
                         shared.committer.abandon();

@@ -78,7 +78,7 @@ impl FarSource {
 
     /// Returns the number of workers that fit into [`FAR_MEMORY`]. Each holds one write request, and at least one page
     /// in the source.
-    pub(super) fn workers(self) -> usize {
+    pub(super) fn max_workers(self) -> usize {
         let each = self
             .bytes_per_lane
             .max(PAGE_BYTES as u64)
@@ -183,7 +183,7 @@ impl PageSize {
 
     /// Sizes the next page so that it fills one write request to a distant server. `multiple` is the size of a page
     /// divided by the size of the request made from it.
-    pub fn fit_requests(&mut self, multiple: f64) {
+    pub fn fit_to_write_request(&mut self, multiple: f64) {
         self.bytes = ((FAR_REQUEST_BYTES as f64 * multiple) as usize)
             .clamp(FAR_REQUEST_BYTES, FAR_PAGE_BYTES);
         if self.has_rests {
@@ -196,7 +196,7 @@ impl PageSize {
     }
 
     /// Makes the next page so small that about `most` of its objects are selected.
-    pub fn limit_writes(&mut self, most: usize) {
+    pub fn limit_selected_objects(&mut self, most: usize) {
         let (selected, all) = self.selected;
         // A page without a selected object counts as if it had half of one, so that pages grow until they find some.
         self.writable =
@@ -347,7 +347,7 @@ mod tests {
             PageSize::new(&Tuning::default(), (8, 4), 2_000, None).for_far_sink(FarSource::PAGES);
         let mut next_after = |objects| {
             size.adapt_to_page(&page(objects, objects * 4_096));
-            size.fit_requests(2.0);
+            size.fit_to_write_request(2.0);
             size.budget().objects
         };
         assert_eq!(next_after(512), 1_024);
@@ -362,7 +362,7 @@ mod tests {
             is_decimal: true,
         };
         let size = PageSize::new(&Tuning::default(), (8, 4), 2_000, None).for_far_sink(source);
-        assert_eq!((source.workers(), size.budget().bytes), (8, 5 << 20));
+        assert_eq!((source.max_workers(), size.budget().bytes), (8, 5 << 20));
     }
 
     #[test]
@@ -489,7 +489,7 @@ mod tests {
         let mut size = PageSize::new(&Tuning::default(), (1, 8), 2_000, None);
         for (selected, objects) in [(100, 50), (10, 500), (0, 1_000)] {
             size.selected = (selected, 100);
-            size.limit_writes(50);
+            size.limit_selected_objects(50);
             assert_eq!(size.budget().objects, objects);
         }
     }

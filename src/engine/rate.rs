@@ -83,7 +83,7 @@ impl Ledger {
 
     /// Ends a running request, and replaces its expected cost by the actual one. The request stays in the window from
     /// its end on, because the server may have done all its work at the last moment.
-    fn end(&mut self, now: Instant, expected: Duration, actual: Duration) {
+    fn end_request(&mut self, now: Instant, expected: Duration, actual: Duration) {
         self.used = self.used.saturating_sub(expected).saturating_add(actual);
         self.ended.push_back((now, actual));
     }
@@ -108,25 +108,25 @@ impl RateLimiter {
     }
 
     /// True if there is no rate limit.
-    pub fn is_off(&self) -> bool {
+    pub fn is_unlimited(&self) -> bool {
         self.objects_per_second.or(self.bytes_per_second).is_none()
             || self.is_lifted.load(Ordering::Relaxed)
     }
 
     /// Turns the rate limits off for all later requests.
-    pub fn lift(&self) {
+    pub fn remove_limits(&self) {
         self.is_lifted.store(true, Ordering::Relaxed);
     }
 
     /// Returns how long requests have waited for the rate since the last call, and resets that sum.
-    pub fn take_waited(&self) -> Duration {
+    pub fn take_wait_time(&self) -> Duration {
         std::mem::take(&mut self.ledger.lock().waited)
     }
 
     /// Returns the most objects that one request may ask for under the rate. With a limit in bytes, that is one object
     /// until the size of the objects is known.
-    pub fn most_objects(&self) -> usize {
-        if self.is_off() {
+    pub fn max_objects_per_request(&self) -> usize {
+        if self.is_unlimited() {
             return usize::MAX;
         }
         let share = |rate: f64| (rate * MOST_COST.as_secs_f64()) as usize;
@@ -141,11 +141,11 @@ impl RateLimiter {
 
     /// Reduces the budget of a page to what one request may ask for under the rate. It also forbids requesting the next
     /// page ahead, because that request would not be counted.
-    pub fn portion(&self, budget: Budget) -> Budget {
-        if self.is_off() {
+    pub fn limit_page_budget(&self, budget: Budget) -> Budget {
+        if self.is_unlimited() {
             return budget;
         }
-        let most = u32::try_from(self.most_objects()).unwrap_or(u32::MAX);
+        let most = u32::try_from(self.max_objects_per_request()).unwrap_or(u32::MAX);
         Budget {
             objects: budget.objects.min(most),
             prefetch_next: false,
@@ -153,19 +153,19 @@ impl RateLimiter {
         }
     }
 
-    /// Waits until the rate allows a read of at most this many objects. After the read, call [`Permit::pay`], which
-    /// waits for the actual size of the page.
-    pub async fn before_read(
+    /// Waits until the rate allows a read of at most this many objects. After the read, call [`Permit::finish_read`],
+    /// which waits for the actual size of the page.
+    pub async fn acquire_read_permit(
         &self,
         objects: usize,
         stop: &CancellationToken,
     ) -> Result<Permit<'_>> {
-        self.admit(self.cost_at_rate(self.estimate(objects)), stop)
+        self.admit(self.cost_at_rate(self.estimate_amount(objects)), stop)
             .await
     }
 
     /// Estimates the size of this many objects from the size of those that were read last.
-    pub fn estimate(&self, objects: usize) -> Amount {
+    pub fn estimate_amount(&self, objects: usize) -> Amount {
         let size = self.ledger.lock().bytes_per_object.unwrap_or(0);
         let bytes = objects.saturating_mul(size);
         Amount { objects, bytes }
@@ -173,7 +173,7 @@ impl RateLimiter {
 
     /// Waits until the rate allows a write of this `amount`. Each retry needs a new permit, because the server may have
     /// carried out a write that seemed to fail.
-    pub async fn before_write(
+    pub async fn acquire_write_permit(
         &self,
         amount: Amount,
         stop: &CancellationToken,
@@ -191,11 +191,11 @@ impl RateLimiter {
         let permit = self
             .admit(self.cost_at_rate(page.into()), &policy.stop)
             .await?;
-        permit.pay(page, &policy.stop).await
+        permit.finish_read(page, &policy.stop).await
     }
 
     fn cost_at_rate(&self, amount: Amount) -> Duration {
-        if self.is_off() {
+        if self.is_unlimited() {
             return Duration::ZERO;
         }
         let seconds = [
@@ -210,7 +210,7 @@ impl RateLimiter {
     async fn admit(&self, cost: Duration, stop: &CancellationToken) -> Result<Permit<'_>> {
         loop {
             let began = Instant::now();
-            if self.is_off() || self.ledger.lock().admit(began, cost) {
+            if self.is_unlimited() || self.ledger.lock().admit(began, cost) {
                 return Ok(Permit {
                     limiter: self,
                     began,
@@ -244,9 +244,9 @@ pub(crate) struct Permit<'a> {
 impl Permit<'_> {
     /// Ends a read that has returned `page`, and waits for the rest of the time that the page costs at the allowed
     /// rate.
-    pub async fn pay(mut self, page: &Page, stop: &CancellationToken) -> Result<()> {
+    pub async fn finish_read(mut self, page: &Page, stop: &CancellationToken) -> Result<()> {
         let limiter = self.limiter;
-        if limiter.is_off() {
+        if limiter.is_unlimited() {
             return Ok(());
         }
         let amount = Amount::from(page);
@@ -265,9 +265,9 @@ impl Permit<'_> {
 
 impl Drop for Permit<'_> {
     fn drop(&mut self) {
-        if !self.limiter.is_off() {
+        if !self.limiter.is_unlimited() {
             let mut ledger = self.limiter.ledger.lock();
-            ledger.end(Instant::now(), self.expected, self.actual);
+            ledger.end_request(Instant::now(), self.expected, self.actual);
         }
     }
 }
@@ -288,13 +288,13 @@ mod tests {
 
     #[test]
     fn a_request_asks_for_half_a_second_and_at_least_one_object() {
-        assert_eq!(limiter(Some(100.0), None).most_objects(), 50);
-        assert_eq!(limiter(Some(0.1), None).most_objects(), 1);
-        assert_eq!(limiter(None, None).most_objects(), usize::MAX);
+        assert_eq!(limiter(Some(100.0), None).max_objects_per_request(), 50);
+        assert_eq!(limiter(Some(0.1), None).max_objects_per_request(), 1);
+        assert_eq!(limiter(None, None).max_objects_per_request(), usize::MAX);
         let both = limiter(Some(100.0), Some(20_000.0));
-        assert_eq!(both.most_objects(), 1);
+        assert_eq!(both.max_objects_per_request(), 1);
         both.ledger.lock().bytes_per_object = Some(1_000);
-        assert_eq!(both.most_objects(), 10);
+        assert_eq!(both.max_objects_per_request(), 10);
     }
 
     #[test]
@@ -312,7 +312,7 @@ mod tests {
         assert!((0..10).all(|_| ledger.admit(start, SECOND)));
         let back = start + 60 * SECOND;
         assert!(!ledger.admit(back, SECOND));
-        (0..10).for_each(|_| ledger.end(back, SECOND, SECOND));
+        (0..10).for_each(|_| ledger.end_request(back, SECOND, SECOND));
         assert!(!ledger.admit(back + WINDOW, SECOND));
         assert!(ledger.admit(back + WINDOW + SECOND, SECOND));
     }
@@ -321,7 +321,7 @@ mod tests {
     fn a_short_page_leaves_its_room_to_others_and_a_huge_one_is_not_stuck() {
         let (mut ledger, now) = (Ledger::default(), Instant::now());
         assert!(ledger.admit(now, 3 * WINDOW) && !ledger.admit(now, SECOND));
-        ledger.end(now, 3 * WINDOW, SECOND);
+        ledger.end_request(now, 3 * WINDOW, SECOND);
         assert!(ledger.admit(now, 9 * SECOND));
     }
 }

@@ -12,7 +12,7 @@ use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::shared::Shared;
+use super::shared::PassState;
 use super::stop;
 use crate::engine::page_size::PageSize;
 use crate::error::{Error, Kind, Reaction, Result};
@@ -31,7 +31,7 @@ pub(super) struct Reader {
 }
 
 impl Reader {
-    pub fn start<S: Source, K: Sink>(shared: &Arc<Shared<S, K>>, lane: &Lane) -> Self {
+    pub fn start<S: Source, K: Sink>(shared: &Arc<PassState<S, K>>, lane: &Lane) -> Self {
         let (sender, pages) = channel(shared.learned_page_size().ahead.max(1));
         let wanted = Arc::new(Notify::new());
         let is_wanted = wanted.clone();
@@ -58,7 +58,7 @@ impl Reader {
 }
 
 async fn read_lane<S: Source, K: Sink>(
-    shared: &Shared<S, K>,
+    shared: &PassState<S, K>,
     mut lane: Lane,
     sender: &Sender<Result<Page>>,
     wanted: &Notify,
@@ -69,10 +69,10 @@ async fn read_lane<S: Source, K: Sink>(
         if size.ahead == 0 {
             wanted.notified().await;
             if let Some(multiple) = *shared.page_multiple.lock() {
-                size.fit_requests(multiple);
+                size.fit_to_write_request(multiple);
             }
         }
-        size.limit_writes(shared.max_batch_objects());
+        size.limit_selected_objects(shared.max_batch_objects());
         // The following page may be requested ahead if the channel has a free slot for it.
         let prefetch_next = sender.capacity() > 0 && size.is_settled;
         let read = read_and_split(shared, &mut lane, &cursor, (&mut size, prefetch_next)).await;
@@ -88,7 +88,7 @@ async fn read_lane<S: Source, K: Sink>(
 }
 
 async fn read_and_split<S: Source, K: Sink>(
-    shared: &Shared<S, K>,
+    shared: &PassState<S, K>,
     lane: &mut Lane,
     cursor: &Cursor,
     size: (&mut PageSize, bool),
@@ -103,7 +103,7 @@ async fn read_and_split<S: Source, K: Sink>(
 /// Reads the page that follows `cursor`. After a failure it retries, then asks for fewer objects, and finally skips the
 /// one object that cannot be read.
 async fn read_page<S: Source, K: Sink>(
-    shared: &Shared<S, K>,
+    shared: &PassState<S, K>,
     lane: &Lane,
     cursor: &Cursor,
     (size, prefetch_next): (&mut PageSize, bool),
@@ -111,13 +111,13 @@ async fn read_page<S: Source, K: Sink>(
     let mut tries = shared.context.policy.tries("read a page");
     let (mut suspicion, mut time_outs) = (Suspicion::default(), TimeOuts::default());
     let (page, permit) = loop {
-        let budget = shared.read_rate.portion(Budget {
+        let budget = shared.read_rate.limit_page_budget(Budget {
             prefetch_next,
             ..size.budget()
         });
         let permit = shared
             .read_rate
-            .before_read(budget.objects as usize, &shared.halt)
+            .acquire_read_permit(budget.objects as usize, &shared.halt)
             .await?;
         let began = Instant::now();
         let error = match shared.source.fetch(lane, cursor, budget).await {
@@ -167,13 +167,13 @@ async fn read_page<S: Source, K: Sink>(
     }
     size.adapt_to_page(&page);
     shared.share_page_size(size);
-    permit.pay(&page, &shared.halt).await?;
+    permit.finish_read(&page, &shared.halt).await?;
     Ok(page)
 }
 
 /// Splits the lane if a worker is idle and enough objects are left.
 async fn split_for_idle_worker<S: Source, K: Sink>(
-    shared: &Shared<S, K>,
+    shared: &PassState<S, K>,
     lane: &mut Lane,
     page: &Page,
 ) -> Result<()> {

@@ -34,7 +34,7 @@ const LOAD_EVERY: Duration = Duration::from_secs(1);
 const GATHERED_EVERY: Duration = Duration::from_secs(1);
 
 /// The unfinished lanes of a pass, with the counts from which the pass continues.
-pub(super) struct Work {
+pub(super) struct PendingLanes {
     pub lanes: VecDeque<Lane>,
     /// The number of objects of the whole pass, if known.
     pub expected: Option<u64>,
@@ -47,7 +47,7 @@ pub(super) struct Work {
 }
 
 /// The state that all lanes of a pass share.
-pub(super) struct Shared<S: Source, K: Sink> {
+pub(super) struct PassState<S: Source, K: Sink> {
     pub source: Arc<S>,
     pub sink: Arc<K>,
     pub context: Context,
@@ -108,13 +108,13 @@ impl LaneQueue {
     }
 }
 
-impl<S: Source, K: Sink> Shared<S, K> {
+impl<S: Source, K: Sink> PassState<S, K> {
     pub fn new(
         (source, sink): (Arc<S>, Arc<K>),
         context: &Context,
         committer: &Committer,
         ids: &Arc<KeptIds>,
-        work: Work,
+        work: PendingLanes,
         far: Option<FarSource>,
     ) -> Self {
         let total = work.expected;
@@ -124,7 +124,7 @@ impl<S: Source, K: Sink> Shared<S, K> {
             && context.tuning.workers.is_none()
             && !page_size::is_limited_by_memory(&context.tuning);
         let (workers, size) = match far {
-            Some(far) if may_add => (far.workers().max(workers), size.for_far_sink(far)),
+            Some(far) if may_add => (far.max_workers().max(workers), size.for_far_sink(far)),
             _ => (workers, size),
         };
         if page_size::is_limited_by_memory(&context.tuning) {
@@ -133,7 +133,7 @@ impl<S: Source, K: Sink> Shared<S, K> {
             ));
         }
         let is_timed = K::NEEDS_INTENT && context.tuning.batch_size.is_none();
-        Shared {
+        PassState {
             source,
             sink,
             committer: committer.clone(),
@@ -168,7 +168,7 @@ impl<S: Source, K: Sink> Shared<S, K> {
     pub fn max_batch_objects(&self) -> usize {
         self.write_size
             .as_ref()
-            .map_or(usize::MAX, |it| it.lock().most())
+            .map_or(usize::MAX, |it| it.lock().max_objects())
     }
 
     /// Reports that the references pass has dealt with this many more objects.
@@ -180,7 +180,7 @@ impl<S: Source, K: Sink> Shared<S, K> {
     }
 
     /// Creates the limit that ends a new lane's batches before they are full.
-    pub fn batch_limit(&self) -> BatchLimit {
+    pub fn new_batch_limit(&self) -> BatchLimit {
         BatchLimit::new(self.has_file_per_batch(), self.commits_early)
     }
 
@@ -206,10 +206,10 @@ impl<S: Source, K: Sink> Shared<S, K> {
     /// True if there are more workers than active and waiting lanes, so that a lane should be split.
     pub fn has_idle_worker(&self) -> bool {
         let workers = self.workers.load(Ordering::Relaxed);
-        self.lane_queue().has_too_few_lanes(workers)
+        self.lock_lane_queue().has_too_few_lanes(workers)
     }
 
-    pub fn lane_queue(&self) -> MutexGuard<'_, LaneQueue> {
+    pub fn lock_lane_queue(&self) -> MutexGuard<'_, LaneQueue> {
         self.lane_queue.lock()
     }
 
@@ -233,8 +233,12 @@ impl<S: Source, K: Sink> Shared<S, K> {
         *reported = Some(Instant::now());
         drop(reported);
         self.context.reporter.event(&Event::Load(Load {
-            workers: self.lane_queue().active as u64,
-            batch_size: self.read_rate.portion(size.budget()).objects.into(),
+            workers: self.lock_lane_queue().active as u64,
+            batch_size: self
+                .read_rate
+                .limit_page_budget(size.budget())
+                .objects
+                .into(),
             memory_bytes: Memory::now().map(|memory| memory.resident),
         }));
     }
@@ -269,7 +273,7 @@ impl<S: Source, K: Sink> Shared<S, K> {
 
     /// Queues a new lane for the next idle worker.
     pub fn add(&self, lane: Lane) {
-        self.lane_queue().queue.push_back(lane);
+        self.lock_lane_queue().queue.push_back(lane);
         self.lane_added.notify_one();
     }
 }

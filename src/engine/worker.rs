@@ -16,7 +16,7 @@ use futures_util::future::BoxFuture;
 use super::committer::Submitted;
 use super::rate::Amount;
 use super::reader::Reader;
-use super::shared::Shared;
+use super::shared::PassState;
 use super::stop;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::event::Event;
@@ -30,7 +30,7 @@ use crate::pipe::{Appetite, Page, Reject, Sink, Source, server_time};
 const CHECKPOINT: usize = 100_000;
 
 /// What the journal needs to know about a batch while its pages are gathered: its keys, its size and its last cursor.
-struct Gathered {
+struct BatchInProgress {
     began: Instant,
     bytes: usize,
     keys: Vec<Key>,
@@ -40,8 +40,8 @@ struct Gathered {
 }
 
 /// Moves the remaining objects of a lane from the source to the sink, batch by batch, and records the lane as finished.
-pub(super) async fn walk<S: Source, K: Sink>(
-    shared: Arc<Shared<S, K>>,
+pub(super) async fn run_lane<S: Source, K: Sink>(
+    shared: Arc<PassState<S, K>>,
     mut lane: Lane,
 ) -> Result<()> {
     if let Some(intent) = lane.intent.clone() {
@@ -51,18 +51,18 @@ pub(super) async fn walk<S: Source, K: Sink>(
     let mut before = None;
     // The cursor that was reached, and the number of unselected objects that were read since the last batch.
     let (mut reached, mut unselected) = (lane.cursor.clone(), 0);
-    let mut limit = shared.batch_limit();
+    let mut limit = shared.new_batch_limit();
     loop {
         let mut batch = shared.sink.begin(&lane);
-        let mut gathered = Gathered::starting_at(reached.clone());
+        let mut gathered = BatchInProgress::starting_at(reached.clone());
         let end = loop {
             let has_moved = gathered.end != lane.cursor;
             let page = tokio::select! {
                 biased;
-                () = limit.wait_until_reached(), if has_moved => break End::Open,
+                () = limit.wait_until_reached(), if has_moved => break BatchEnd::Open,
                 page = reader.next() => match page {
                     Ok(page) => page,
-                    Err(error) => break End::Failed(error),
+                    Err(error) => break BatchEnd::Failed(error),
                 },
             };
             let appetite = shared.sink.append(&mut batch, &page)?;
@@ -72,20 +72,20 @@ pub(super) async fn walk<S: Source, K: Sink>(
             shared.count_gathered(page.keys.len());
             gathered.add(page);
             if is_last {
-                break End::Drained;
+                break BatchEnd::Drained;
             }
             let is_full = appetite == Appetite::Full
                 || is_large_enough(&shared, &gathered)
                 || unselected >= CHECKPOINT;
             if is_full || shared.halt.is_cancelled() {
-                break End::Open;
+                break BatchEnd::Open;
             }
         };
         wait_for_commit(&mut before).await?;
         // Store what was read before the failure, because the network may be down for long.
         let is_overdue = limit.is_reached() && gathered.end != lane.cursor;
         let is_checkpoint =
-            (unselected >= CHECKPOINT || is_overdue) && !matches!(end, End::Drained);
+            (unselected >= CHECKPOINT || is_overdue) && !matches!(end, BatchEnd::Drained);
         reached = gathered.end.clone();
         let objects = gathered.keys.len() as u64;
         if objects > 0 || is_checkpoint {
@@ -96,14 +96,14 @@ pub(super) async fn walk<S: Source, K: Sink>(
                 shared.count_linked(objects);
             }
         }
-        if matches!(end, End::Open) && !shared.halt.is_cancelled() {
+        if matches!(end, BatchEnd::Open) && !shared.halt.is_cancelled() {
             continue;
         }
         wait_for_commit(&mut before).await?;
         return match end {
-            End::Drained => shared.committer.commit(Step::Drained(lane.id).into()).await,
-            End::Failed(error) => Err(error),
-            End::Open => Err(stop::interrupted()),
+            BatchEnd::Drained => shared.committer.commit(Step::Drained(lane.id).into()).await,
+            BatchEnd::Failed(error) => Err(error),
+            BatchEnd::Open => Err(stop::interrupted()),
         };
     }
 }
@@ -117,16 +117,16 @@ async fn wait_for_commit(before: &mut Option<Submitted>) -> Result<()> {
 }
 
 /// Why a lane stops adding pages to its current batch.
-enum End {
+enum BatchEnd {
     /// The batch is full or overdue, or the attempt is stopping. The lane has more objects.
     Open,
     Drained,
     Failed(Error),
 }
 
-impl Gathered {
+impl BatchInProgress {
     fn starting_at(end: Cursor) -> Self {
-        Gathered {
+        BatchInProgress {
             began: Instant::now(),
             bytes: 0,
             keys: Vec::new(),
@@ -158,7 +158,7 @@ impl Gathered {
         Written::of(readable.map(|at| !unwritten.contains(&self.keys[at])))
     }
 
-    fn intent(&self, lane: &Lane) -> Intent {
+    fn to_intent(&self, lane: &Lane) -> Intent {
         Intent {
             seq: lane.seq,
             end: self.end.clone(),
@@ -194,20 +194,23 @@ fn is_intended_batch(read: &[Key], intent: &Intent, recorded: &[Key]) -> bool {
 
 /// True if a batch should get no further page. With a batch size that the user chose, or a rate for writes to a server,
 /// a batch has only one page, because two pages could exceed that limit.
-fn is_large_enough<S: Source, K: Sink>(shared: &Shared<S, K>, gathered: &Gathered) -> bool {
-    let is_paced = K::NEEDS_INTENT && !shared.write_rate.is_off();
+fn is_large_enough<S: Source, K: Sink>(
+    shared: &PassState<S, K>,
+    gathered: &BatchInProgress,
+) -> bool {
+    let is_paced = K::NEEDS_INTENT && !shared.write_rate.is_unlimited();
     (shared.context.tuning.batch_size.is_some() || is_paced) && !gathered.keys.is_empty()
         || gathered.keys.len() >= shared.max_batch_objects()
 }
 
 async fn intend_and_write<S: Source, K: Sink>(
-    shared: &Shared<S, K>,
+    shared: &PassState<S, K>,
     lane: &mut Lane,
     batch: &mut K::Batch,
-    gathered: Gathered,
+    gathered: BatchInProgress,
 ) -> Result<Submitted> {
     if K::NEEDS_INTENT {
-        let step = Step::Intended(lane.id, gathered.intent(lane));
+        let step = Step::Intended(lane.id, gathered.to_intent(lane));
         shared
             .committer
             .commit(Entry {
@@ -224,10 +227,10 @@ async fn intend_and_write<S: Source, K: Sink>(
 }
 
 async fn write_and_submit<S: Source, K: Sink>(
-    shared: &Shared<S, K>,
+    shared: &PassState<S, K>,
     lane: &mut Lane,
     batch: &mut K::Batch,
-    gathered: Gathered,
+    gathered: BatchInProgress,
 ) -> Result<Submitted> {
     let policy = &shared.context.policy;
     let mut tries = policy.tries("store a batch");
@@ -244,7 +247,12 @@ async fn write_and_submit<S: Source, K: Sink>(
         };
         // An archive is written in large pieces, so only the reads of a backup keep the rate.
         let permit = if K::NEEDS_INTENT {
-            Some(shared.write_rate.before_write(amount, &shared.halt).await?)
+            Some(
+                shared
+                    .write_rate
+                    .acquire_write_permit(amount, &shared.halt)
+                    .await?,
+            )
         } else {
             None
         };
@@ -283,7 +291,7 @@ async fn write_and_submit<S: Source, K: Sink>(
     *shared.page_multiple.lock() = Some(gathered.bytes as f64 / receipt.bytes.max(1) as f64);
     receipt.written = gathered.written_objects(&applied.rejects, &applied.left);
     lane.objects += u64::from(receipt.written.count());
-    let Gathered { keys, end, .. } = gathered;
+    let BatchInProgress { keys, end, .. } = gathered;
     let step = Step::Committed(lane.id, Box::new(receipt), end.clone());
     let entry = Entry { step, keys };
     let submitted = shared.committer.submit(entry, applied.rejects)?;
@@ -296,7 +304,7 @@ async fn write_and_submit<S: Source, K: Sink>(
 /// Writes and commits a batch in smaller pieces, each as a batch of its own, after the sink has given up on storing it
 /// `whole`. `piece` is the first piece, and `end` is the cursor after the last one.
 fn write_in_pieces<'a, S: Source, K: Sink>(
-    shared: &'a Shared<S, K>,
+    shared: &'a PassState<S, K>,
     lane: &'a mut Lane,
     whole: &'a mut K::Batch,
     mut piece: Page,
@@ -307,7 +315,7 @@ fn write_in_pieces<'a, S: Source, K: Sink>(
         // the upload replaces no piece.
         let (mut batch, mut gathered) = (
             shared.sink.begin(lane),
-            Gathered::starting_at(lane.cursor.clone()),
+            BatchInProgress::starting_at(lane.cursor.clone()),
         );
         loop {
             write_and_submit(shared, lane, &mut batch, gathered)
@@ -319,7 +327,7 @@ fn write_in_pieces<'a, S: Source, K: Sink>(
             }
             (batch, gathered) = (
                 shared.sink.begin(lane),
-                Gathered::starting_at(lane.cursor.clone()),
+                BatchInProgress::starting_at(lane.cursor.clone()),
             );
             shared.sink.append(&mut batch, &piece)?;
             gathered.add(piece);
@@ -330,7 +338,7 @@ fn write_in_pieces<'a, S: Source, K: Sink>(
                         shared,
                         lane,
                         &mut batch,
-                        Gathered { end, ..gathered },
+                        BatchInProgress { end, ..gathered },
                     )
                     .await;
                 }
@@ -342,7 +350,7 @@ fn write_in_pieces<'a, S: Source, K: Sink>(
 /// Reads and writes a batch again whose intent is in the journal without a receipt. Fails if the source no longer has
 /// the same objects.
 async fn repeat_intended_batch<S: Source, K: Sink>(
-    shared: &Shared<S, K>,
+    shared: &PassState<S, K>,
     lane: &mut Lane,
     intent: &Intent,
 ) -> Result<()> {
@@ -355,7 +363,7 @@ async fn repeat_intended_batch<S: Source, K: Sink>(
             shared.source.again(lane, intent, &keys)
         })
         .await?;
-    let mut gathered = Gathered::starting_at(intent.end.clone());
+    let mut gathered = BatchInProgress::starting_at(intent.end.clone());
     let mut batch = shared.sink.begin(lane);
     shared.sink.append(&mut batch, &page)?;
     gathered.add(page);

@@ -59,7 +59,7 @@ impl WriteSize {
         }
     }
 
-    pub fn most(&self) -> usize {
+    pub fn max_objects(&self) -> usize {
         if self.probes > 0 { 1 } else { self.most }
     }
 
@@ -130,7 +130,7 @@ mod tests {
     /// The sizes and seconds of writes to a server with this overhead and this time for each object.
     fn writes(size: &mut WriteSize, count: usize, overhead: f64, each: f64) -> Vec<(usize, f64)> {
         let write = |_| {
-            let objects = size.most().min(2_000);
+            let objects = size.max_objects().min(2_000);
             let seconds = overhead + each * objects as f64;
             size.record(objects, Duration::from_secs_f64(seconds));
             (objects, seconds)

@@ -62,7 +62,7 @@ impl Bounds {
     };
 
     /// Returns consecutive ranges that together cover all keys, divided after each of the sorted `cuts`.
-    pub(crate) fn between(mut cuts: Vec<Key>) -> Vec<Bounds> {
+    pub(crate) fn from_cuts(mut cuts: Vec<Key>) -> Vec<Bounds> {
         cuts.dedup();
         let starts = std::iter::once(None).chain(cuts.iter().cloned().map(Some));
         let ends = cuts.iter().cloned().map(Some).chain([None]);
@@ -79,7 +79,7 @@ impl Bounds {
     }
 
     /// False if no key of this tenant can lie within these bounds.
-    pub(crate) fn touches(&self, tenant: &Tenant) -> bool {
+    pub(crate) fn may_contain_tenant(&self, tenant: &Tenant) -> bool {
         let Bounds::Keys { after, until } = self else {
             return true;
         };
@@ -87,10 +87,11 @@ impl Bounds {
             && until.as_ref().is_none_or(|it| *tenant <= it.tenant)
     }
 
-    /// Like [`Bounds::touches`], but also false if the bounds begin right after the tenant's last possible key.
+    /// Like [`Bounds::may_contain_tenant`], but also false if the bounds begin right after the tenant's last possible
+    /// key.
     pub(crate) fn reaches(&self, tenant: &Tenant) -> bool {
         let is_passed = |key: &Key| key.tenant == *tenant && key.id == ObjectId::MAX;
-        self.touches(tenant)
+        self.may_contain_tenant(tenant)
             && !matches!(self, Bounds::Keys { after: Some(key), .. } if is_passed(key))
     }
 

@@ -157,6 +157,6 @@ impl fmt::Display for IllegalStep {
 
 impl std::error::Error for IllegalStep {}
 
-pub(super) fn illegal<T>(why: impl Into<String>) -> Result<T, IllegalStep> {
+pub(super) fn illegal_step<T>(why: impl Into<String>) -> Result<T, IllegalStep> {
     Err(IllegalStep { why: why.into() })
 }

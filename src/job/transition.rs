@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::job::lane::{Bounds, Conflicts, Cursor, Intent, Lane, LaneId, Member, Pass, Receipt};
-use crate::job::step::{Facts, IllegalStep, Phase, Step, Summary, Tally, illegal};
+use crate::job::step::{Facts, IllegalStep, Phase, Step, Summary, Tally, illegal_step};
 
 /// The state of a job after all its steps.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,7 +60,7 @@ impl Job {
                 lanes,
                 expected,
             } => self.open_pass(pass, lanes, expected),
-            Step::Split { parent, end, child } => self.split(parent, &end, child),
+            Step::Split { parent, end, child } => self.split_lane(parent, &end, child),
             Step::Intended(lane, intent) => self.record_intent(lane, intent),
             Step::Committed(lane, receipt, cursor) => self.record_receipt(lane, *receipt, cursor),
             Step::Drained(lane) => self.finish_lane(lane),
@@ -127,7 +127,7 @@ impl Job {
 
     fn start_job(&mut self) -> Result<(), IllegalStep> {
         if self.phase != Phase::Planned {
-            return illegal("the job is planned already");
+            return illegal_step("the job is planned already");
         }
         self.phase = Phase::Preparing;
         Ok(())
@@ -138,11 +138,11 @@ impl Job {
             Phase::Preparing => Phase::Preparing,
             Phase::Finishing => Phase::Finishing,
             Phase::Moving(_) if self.open_lanes().next().is_none() => Phase::Finishing,
-            Phase::Moving(_) => return illegal("some workers have not finished"),
-            phase => return illegal(format!("`{stage}` cannot end in {phase:?}")),
+            Phase::Moving(_) => return illegal_step("some workers have not finished"),
+            phase => return illegal_step(format!("`{stage}` cannot end in {phase:?}")),
         };
         if self.stages.contains(&stage) {
-            return illegal(format!("`{stage}` has ended already"));
+            return illegal_step(format!("`{stage}` has ended already"));
         }
         self.stages.push(stage);
         self.facts = facts;
@@ -162,7 +162,7 @@ impl Job {
             _ => false,
         };
         if !may_open {
-            return illegal(format!("{pass:?} cannot begin in {:?}", self.phase));
+            return illegal_step(format!("{pass:?} cannot begin in {:?}", self.phase));
         }
         self.phase = Phase::Moving(pass);
         self.expected = expected;
@@ -179,18 +179,23 @@ impl Job {
 
     fn unfinished_lane(&mut self, id: LaneId) -> Result<&mut Lane, IllegalStep> {
         let Phase::Moving(pass) = self.phase else {
-            return illegal(format!("worker {id} cannot work in {:?}", self.phase));
+            return illegal_step(format!("worker {id} cannot work in {:?}", self.phase));
         };
         match self.lanes.get_mut(id as usize) {
             Some(lane) if lane.pass == pass && !lane.is_drained => Ok(lane),
-            Some(_) => illegal(format!("worker {id} has finished")),
-            None => illegal(format!("there is no worker {id}")),
+            Some(_) => illegal_step(format!("worker {id} has finished")),
+            None => illegal_step(format!("there is no worker {id}")),
         }
     }
 
-    fn split(&mut self, parent: LaneId, end: &Cursor, child: LaneId) -> Result<(), IllegalStep> {
+    fn split_lane(
+        &mut self,
+        parent: LaneId,
+        end: &Cursor,
+        child: LaneId,
+    ) -> Result<(), IllegalStep> {
         if child as usize != self.lanes.len() {
-            return illegal(format!(
+            return illegal_step(format!(
                 "the new worker has number {child}, expected {}",
                 self.lanes.len()
             ));
@@ -202,7 +207,7 @@ impl Job {
             .as_ref()
             .map_or(&lane.cursor, |intent| &intent.end);
         let Some((kept, off)) = lane.bounds.cut(taken, end) else {
-            return illegal(format!(
+            return illegal_step(format!(
                 "the range of worker {parent} cannot be split at {end:?}"
             ));
         };
@@ -215,7 +220,7 @@ impl Job {
     fn record_intent(&mut self, id: LaneId, intent: Intent) -> Result<(), IllegalStep> {
         let lane = self.unfinished_lane(id)?;
         if intent.seq != lane.seq {
-            return illegal(format!(
+            return illegal_step(format!(
                 "worker {id} starts batch {}, expected {}",
                 intent.seq, lane.seq
             ));
@@ -226,7 +231,7 @@ impl Job {
             .as_ref()
             .is_some_and(|pending| *pending != intent)
         {
-            return illegal(format!(
+            return illegal_step(format!(
                 "worker {id} starts batch {} again with other objects",
                 intent.seq
             ));
@@ -243,7 +248,7 @@ impl Job {
     ) -> Result<(), IllegalStep> {
         let lane = self.unfinished_lane(id)?;
         if receipt.lane != id || receipt.seq != lane.seq {
-            return illegal(format!(
+            return illegal_step(format!(
                 "worker {id} commits batch {} of worker {}, expected {}",
                 receipt.seq, receipt.lane, lane.seq
             ));
@@ -251,15 +256,15 @@ impl Job {
         if let Some(intent) = &lane.intent
             && (intent.count != receipt.count || intent.end != cursor)
         {
-            return illegal(format!(
+            return illegal_step(format!(
                 "worker {id} commits batch {} with other objects than it started",
                 receipt.seq
             ));
         }
         // A batch that was replaced by smaller ones is committed empty, only to use up its sequence number.
         let is_given_up = receipt.count == 0 && receipt.rejected == 0 && lane.cursor == cursor;
-        if !is_given_up && !is_forward(&lane.cursor, &cursor) {
-            return illegal(format!(
+        if !is_given_up && !is_cursor_advancing(&lane.cursor, &cursor) {
+            return illegal_step(format!(
                 "worker {id} would go back from {:?} to {cursor:?}",
                 lane.cursor
             ));
@@ -269,7 +274,7 @@ impl Job {
             .checked_add(receipt.rejected)
             .is_none_or(|sum| sum < receipt.count)
         {
-            return illegal(format!(
+            return illegal_step(format!(
                 "batch {} of worker {id} has fewer results than objects",
                 receipt.seq
             ));
@@ -298,7 +303,7 @@ impl Job {
     fn finish_lane(&mut self, id: LaneId) -> Result<(), IllegalStep> {
         let lane = self.unfinished_lane(id)?;
         if lane.intent.is_some() {
-            return illegal(format!("worker {id} finishes before its batch"));
+            return illegal_step(format!("worker {id} finishes before its batch"));
         }
         lane.is_drained = true;
         Ok(())
@@ -306,7 +311,7 @@ impl Job {
 
     fn set_aside(&mut self, member: Member, message: String) -> Result<(), IllegalStep> {
         if matches!(self.phase, Phase::Planned | Phase::Done(_)) {
-            return illegal(format!("no collection can fail in {:?}", self.phase));
+            return illegal_step(format!("no collection can fail in {:?}", self.phase));
         }
         self.set_aside.insert(member, message);
         Ok(())
@@ -314,7 +319,7 @@ impl Job {
 
     fn reopen(&mut self) -> Result<(), IllegalStep> {
         if self.set_aside.is_empty() {
-            return illegal("no collection has failed");
+            return illegal_step("no collection has failed");
         }
         self.set_aside.clear();
         self.stages.clear();
@@ -324,19 +329,19 @@ impl Job {
 
     fn finish_job(&mut self, summary: Summary) -> Result<(), IllegalStep> {
         if !self.set_aside.is_empty() {
-            return illegal("a collection has failed");
+            return illegal_step("a collection has failed");
         }
         match self.phase {
             Phase::Finishing => {
                 self.phase = Phase::Done(summary);
                 Ok(())
             }
-            ref phase => illegal(format!("a job cannot be done in {phase:?}")),
+            ref phase => illegal_step(format!("a job cannot be done in {phase:?}")),
         }
     }
 }
 
-fn is_forward(from: &Cursor, to: &Cursor) -> bool {
+fn is_cursor_advancing(from: &Cursor, to: &Cursor) -> bool {
     match (from, to) {
         (Cursor::Start, Cursor::After(_) | Cursor::At { .. }) => true,
         (Cursor::After(from), Cursor::After(to)) => from < to,

@@ -15,7 +15,7 @@ static DELETIONS: RwLock<()> = RwLock::new(());
 
 /// The four steps that replace a file. A trait, so that a test can check their order.
 trait Disk {
-    fn fill(&mut self, path: &Path, bytes: &[u8]) -> Result<()>;
+    fn write_bytes(&mut self, path: &Path, bytes: &[u8]) -> Result<()>;
     fn sync_data(&mut self) -> Result<()>;
     fn rename(&mut self, from: &Path, to: &Path) -> Result<()>;
     fn sync_folder(&mut self, path: &Path) -> Result<()>;
@@ -26,7 +26,7 @@ trait Disk {
 struct RealDisk(Option<File>);
 
 impl Disk for RealDisk {
-    fn fill(&mut self, path: &Path, bytes: &[u8]) -> Result<()> {
+    fn write_bytes(&mut self, path: &Path, bytes: &[u8]) -> Result<()> {
         let doing = || format!("cannot write `{}`", path.display());
         let mut file = disk::new_temporary(path).doing(doing)?;
         file.write_all(bytes).doing(doing)?;
@@ -59,7 +59,7 @@ pub(super) fn write(path: &Path, bytes: &[u8]) -> Result<()> {
 /// synced.
 pub(super) fn write_relaxed(path: &Path, bytes: &[u8]) -> Result<()> {
     let (mut disk, temporary) = (RealDisk::default(), path.with_added_extension("tmp"));
-    disk.fill(&temporary, bytes)?;
+    disk.write_bytes(&temporary, bytes)?;
     disk.sync_data()?;
     disk.rename(&temporary, path)
 }
@@ -69,13 +69,13 @@ pub(super) fn write_relaxed(path: &Path, bytes: &[u8]) -> Result<()> {
 pub(super) fn write_fast(path: &Path, bytes: &[u8]) -> Result<()> {
     let _no_deletion = DELETIONS.write();
     let (mut disk, temporary) = (RealDisk::default(), path.with_added_extension("tmp"));
-    disk.fill(&temporary, bytes)?;
+    disk.write_bytes(&temporary, bytes)?;
     disk.rename(&temporary, path)
 }
 
 fn write_on(disk: &mut impl Disk, path: &Path, bytes: &[u8]) -> Result<()> {
     let temporary = path.with_added_extension("tmp");
-    disk.fill(&temporary, bytes)?;
+    disk.write_bytes(&temporary, bytes)?;
     // The content must be durable before the name points to it.
     disk.sync_data()?;
     disk.rename(&temporary, path)?;
@@ -150,7 +150,7 @@ mod tests {
     struct Recorder(Vec<String>);
 
     impl Disk for Recorder {
-        fn fill(&mut self, path: &Path, _: &[u8]) -> Result<()> {
+        fn write_bytes(&mut self, path: &Path, _: &[u8]) -> Result<()> {
             self.0.push(format!("fill {}", path.display()));
             Ok(())
         }

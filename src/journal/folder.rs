@@ -16,7 +16,7 @@ use super::{Hooks, KeptIds, Obligation, Opened, Rejects, Rollback, State, Store,
 use crate::count::counted;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::job::{Job, JobId, JobKind};
-use crate::journal::store::record::{FirstRelease, damaged};
+use crate::journal::store::record::{FirstRelease, damaged_journal};
 use crate::journal::store::{file_store, sled_store};
 use crate::journal::{durable, space, stamp};
 use crate::printed;
@@ -53,7 +53,7 @@ impl JobFolder {
         }
     }
 
-    pub(super) fn locked(id: JobId, path: PathBuf, lock: Lock, hooks: Hooks) -> Self {
+    pub(super) fn from_lock(id: JobId, path: PathBuf, lock: Lock, hooks: Hooks) -> Self {
         JobFolder {
             id,
             path,
@@ -91,11 +91,11 @@ impl JobFolder {
         &self.path
     }
 
-    fn file(&self, name: &str) -> PathBuf {
+    fn file_path(&self, name: &str) -> PathBuf {
         self.path.join(name)
     }
 
-    fn writing(&self) -> MutexGuard<'_, ()> {
+    fn lock_for_writing(&self) -> MutexGuard<'_, ()> {
         // The lock is safe to use after a panic, because a file has either its old or its new content.
         self.writing.lock()
     }
@@ -106,7 +106,8 @@ impl JobFolder {
     /// `state.json` names a commit. `state.json` must therefore be written after the first commit. If the journal is
     /// intact but has fewer commits than `state.json` says, [`Opened::rollback`] is set.
     pub fn open_store(&self) -> Result<Opened> {
-        self.hooks.tell_checkpoint(|it| it.unpack(&self.path))?;
+        self.hooks
+            .tell_checkpoint(|it| it.rebuild_local_journal(&self.path))?;
         let state = self.state()?;
         let opened = self.open_checked_journal(&state);
         opened.map_err(|error| match error.kind() {
@@ -123,7 +124,7 @@ impl JobFolder {
     }
 
     fn open_checked_journal(&self, state: &State) -> Result<Opened> {
-        let dir = self.file("journal");
+        let dir = self.file_path("journal");
         if state.is_done && !dir.exists() {
             return Err(Error::new(
                 Kind::Failed,
@@ -142,7 +143,7 @@ impl JobFolder {
         let (expected, found) = (state.commit_number, store.last_number());
         check_journal_exists(found > 0, state)?;
         if let Some(checkpoint) = &self.hooks.checkpoint {
-            store = checkpoint.mirror(&self.path, store);
+            store = checkpoint.mirror_journal(&self.path, store);
         }
         Ok(Opened {
             store: self.hooks.wrap_store(store),
@@ -160,17 +161,17 @@ impl JobFolder {
     /// Like [`JobFolder::state`], without a copy. The state grows with the collections of a job, so use this in a step
     /// for one of them.
     pub(crate) fn shared_state(&self) -> Result<Arc<State>> {
-        self.parsed("state.json", || read_state(&self.path, &self.id))
+        self.read_cached("state.json", || read_state(&self.path, &self.id))
     }
 
     /// The content of the file `name` of the job, as `parse` reads it. The result is kept until the file changes.
     /// `parse` must not call this function.
-    pub(crate) fn parsed<T: Send + Sync + 'static>(
+    pub(crate) fn read_cached<T: Send + Sync + 'static>(
         &self,
         name: &str,
         parse: impl FnOnce() -> Result<T>,
     ) -> Result<Arc<T>> {
-        self.parsed.get(&self.file(name), parse)
+        self.parsed.get(&self.file_path(name), parse)
     }
 
     /// Replaces `state.json` and sets its time of writing. `commit_number` may only name a commit that has returned.
@@ -195,11 +196,11 @@ impl JobFolder {
         change: impl FnOnce(&mut State),
         write: impl FnOnce(&Path, &[u8]) -> Result<()>,
     ) -> Result<State> {
-        let _writing = self.writing();
+        let _writing = self.lock_for_writing();
         let mut state = self.state()?;
         change(&mut state);
         state.updated = stamp::now();
-        let path = self.file("state.json");
+        let path = self.file_path("state.json");
         let written = write(&path, &state.to_json()?);
         self.parsed.forget(&path);
         written.map(|()| state)
@@ -207,7 +208,7 @@ impl JobFolder {
 
     /// Opens `rejects.jsonl`.
     pub fn rejects(&self) -> Result<Rejects> {
-        let rejects = Rejects::open(&self.file("rejects.jsonl"))?;
+        let rejects = Rejects::open(&self.file_path("rejects.jsonl"))?;
         durable::sync_folder(&self.path)?;
         Ok(rejects)
     }
@@ -238,7 +239,7 @@ impl JobFolder {
     }
 
     fn obligation_files(&self) -> Result<Arc<ObligationFiles>> {
-        self.parsed(&obligation_file(0), || ObligationFiles::read(&self.path))
+        self.read_cached(&obligation_file(0), || ObligationFiles::read(&self.path))
     }
 
     /// Records an obligation. Call this before the effect that must be undone. Saving the same obligation again
@@ -259,13 +260,19 @@ impl JobFolder {
         fulfilled: &[Obligation],
         left: Option<Obligation>,
     ) -> Result<()> {
-        let _writing = self.writing();
-        let (first, files) = (self.file(&obligation_file(0)), self.obligation_files()?);
+        let _writing = self.lock_for_writing();
+        let (first, files) = (
+            self.file_path(&obligation_file(0)),
+            self.obligation_files()?,
+        );
         // Without another owner, the list is changed in place.
         self.parsed.forget(&first);
         let mut files = Arc::unwrap_or_clone(files);
         for number in files.exchange(fulfilled, left) {
-            let written = self.write(&self.file(&obligation_file(number)), &files.encode(number)?);
+            let written = self.write(
+                &self.file_path(&obligation_file(number)),
+                &files.encode(number)?,
+            );
             // Another thread may have read the files meanwhile.
             self.parsed.forget(&first);
             written?;
@@ -277,8 +284,8 @@ impl JobFolder {
     /// Durably replaces the named file in the job's folder. Use it for a file of the request or a list for the user; a
     /// record that the job reads again is declared as a [`JobRecord`](super::JobRecord) instead.
     pub(crate) fn save(&self, name: &str, bytes: &[u8]) -> Result<()> {
-        let _writing = self.writing();
-        self.write(&self.file(name), bytes)
+        let _writing = self.lock_for_writing();
+        self.write(&self.file_path(name), bytes)
     }
 
     fn write(&self, path: &Path, bytes: &[u8]) -> Result<()> {
@@ -291,7 +298,8 @@ impl JobFolder {
         if written.is_err() || self.is_hidden {
             return written;
         }
-        self.hooks.tell_checkpoint(|it| it.changed(&self.path))
+        self.hooks
+            .tell_checkpoint(|it| it.record_folder_change(&self.path))
     }
 
     /// Writes `definition.json`. Call this before the collection is deleted.
@@ -345,12 +353,12 @@ impl JobFolder {
     }
 
     /// Reads the named file in the job's folder; `None` if there is none.
-    pub(super) fn bytes(&self, name: &str) -> Result<Option<Vec<u8>>> {
-        durable::read(&self.file(name))
+    pub(super) fn read_bytes(&self, name: &str) -> Result<Option<Vec<u8>>> {
+        durable::read(&self.file_path(name))
     }
 
     fn read_text(&self, name: &str) -> Result<Option<String>> {
-        let path = self.file(name);
+        let path = self.file_path(name);
         let text = durable::read(&path)?.map(String::from_utf8).transpose();
         text.map_err(|cause| {
             let message = format!("`{}` is not text", path.display());
@@ -371,15 +379,17 @@ impl JobFolder {
     }
 
     fn move_journal(&self) -> Result<Option<PathBuf>> {
-        let from = self.file("journal");
+        let from = self.file_path("journal");
         if !from.exists() {
             return Ok(None);
         }
         let time = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%S");
         let name = format!("journal.damaged-{time}");
         let names = std::iter::once(name.clone()).chain((2..).map(|n| format!("{name}-{n}")));
-        let free = names.map(|name| self.file(&name)).find(|to| !to.exists());
-        let to = free.unwrap_or_else(|| self.file(&name)); // one of endlessly many is free
+        let free = names
+            .map(|name| self.file_path(&name))
+            .find(|to| !to.exists());
+        let to = free.unwrap_or_else(|| self.file_path(&name)); // one of endlessly many is free
         durable::rename(&from, &to)?;
         Ok(Some(to))
     }
@@ -389,10 +399,10 @@ impl JobFolder {
         self.hooks
             .tell_checkpoint(|it| it.remove_history(&self.path))?;
         for folder in [
-            self.file("journal"),
-            self.file("versions"),
+            self.file_path("journal"),
+            self.file_path("versions"),
             self.workspace_path(),
-            self.file("facts"),
+            self.file_path("facts"),
         ] {
             durable::delete_unsynced_folder(&folder)?;
         }
@@ -401,13 +411,13 @@ impl JobFolder {
 
     /// The folder for the local files of a backup into an archive of version 2.0. It is deleted with the journal.
     pub(crate) fn workspace_path(&self) -> PathBuf {
-        self.file("archive")
+        self.file_path("archive")
     }
 
     /// Returns the path of the file that records the update times of one collection's objects, and creates its folder.
     /// It is deleted with the journal.
     pub(crate) fn versions_path(&self, member: crate::job::Member) -> Result<PathBuf> {
-        let folder = self.file("versions");
+        let folder = self.file_path("versions");
         durable::create_folder(&folder)?;
         Ok(folder.join(member.to_string()))
     }
@@ -432,7 +442,7 @@ impl JobFolder {
             )
             .with_hint(format!(
                 "they are listed in `{}`",
-                self.file("obligations.json").display()
+                self.file_path("obligations.json").display()
             )));
         }
         self.hooks.tell_checkpoint(|it| it.remove(&self.path))?;
@@ -466,7 +476,7 @@ fn check_journal_exists(is_there: bool, state: &State) -> Result<()> {
     if is_there || state.commit_number == 0 {
         return Ok(());
     }
-    Err(damaged(format!(
+    Err(damaged_journal(format!(
         "it lacks {}",
         counted(state.commit_number, "commit")
     )))

@@ -45,11 +45,11 @@ fn short_hash(text: &str) -> u32 {
 }
 
 /// Parses the name of a job's or a run's folder as a hexadecimal number; `None` if the name is not an id.
-fn number(name: &str) -> Option<u32> {
+fn parse_folder_number(name: &str) -> Option<u32> {
     u32::from_str_radix(JobId::parse(name).ok()?.as_str(), 16).ok()
 }
 
-fn id(number: u32) -> Result<JobId> {
+fn job_id_from_number(number: u32) -> Result<JobId> {
     JobId::parse(&format!("{number:08x}"))
 }
 
@@ -62,7 +62,7 @@ struct Line {
 }
 
 impl Line {
-    fn text(&self, number: u32) -> String {
+    fn to_text(&self, number: u32) -> String {
         let (
             Settled {
                 started,
@@ -94,11 +94,11 @@ impl Line {
 pub(crate) struct Index {
     folder: PathBuf,
     may_write: bool,
-    known: Mutex<Option<Known>>,
+    known: Mutex<Option<IndexContent>>,
 }
 
 #[derive(Debug, Default)]
-struct Known {
+struct IndexContent {
     watch: Watch,
     settled: BTreeMap<u32, Line>,
     unsettled: BTreeSet<u32>,
@@ -115,25 +115,25 @@ impl Index {
         }
     }
 
-    fn file(&self) -> PathBuf {
+    fn file_path(&self) -> PathBuf {
         self.folder.with_extension("index")
     }
 
     /// Calls `look` for each folder that the index does not know as finished. If `look` returns a value, the folder is
     /// indexed with it and not visited again.
-    pub fn visit(&self, mut look: impl FnMut(&JobId) -> Option<Settled>) -> Result<()> {
+    pub fn visit_unsettled(&self, mut look: impl FnMut(&JobId) -> Option<Settled>) -> Result<()> {
         let mut known = self.known.lock();
         let known = known.get_or_insert_with(|| self.read());
         match known.watch.new_names(&self.folder) {
             Some(names) => known
                 .unsettled
-                .extend(names.iter().filter_map(|it| number(it))),
+                .extend(names.iter().filter_map(|it| parse_folder_number(it))),
             None => self
                 .list(known)
                 .doing(|| format!("cannot list `{}`", self.folder.display()))?,
         }
         for number in known.unsettled.clone() {
-            let id = id(number)?;
+            let id = job_id_from_number(number)?;
             known.settled.remove(&number);
             match (
                 fs::symlink_metadata(self.folder.join(id.as_str())),
@@ -145,7 +145,7 @@ impl Index {
                         settled,
                         is_listed: false,
                     };
-                    known.unwritten += &line.text(number);
+                    known.unwritten += &line.to_text(number);
                     known.settled.insert(number, line);
                 }
                 (Err(cause), _) if cause.kind() == ErrorKind::NotFound => {}
@@ -162,22 +162,26 @@ impl Index {
 
     /// Returns the ids of the indexed folders that have this search term, newest first. Terms are compared by their
     /// hashes, so the result may rarely include another folder.
-    pub fn settled_with(&self, term: &str) -> Result<Vec<JobId>> {
+    pub fn settled_with_term(&self, term: &str) -> Result<Vec<JobId>> {
         let (known, term) = (self.known.lock(), short_hash(term));
         let lines = known.iter().flat_map(|it| &it.settled);
         let lines = lines.filter(|(_, line)| line.settled.terms.contains(&term));
         let found = BTreeSet::from_iter(lines.map(|(number, it)| (it.settled.started, *number)));
-        found.into_iter().rev().map(|it| id(it.1)).collect()
+        found
+            .into_iter()
+            .rev()
+            .map(|it| job_id_from_number(it.1))
+            .collect()
     }
 
-    fn list(&self, known: &mut Known) -> io::Result<()> {
+    fn list(&self, known: &mut IndexContent) -> io::Result<()> {
         let entries = match fs::read_dir(&self.folder) {
             Err(cause) if cause.kind() == ErrorKind::NotFound => None,
             entries => Some(entries?),
         };
         for entry in entries.into_iter().flatten() {
             let entry = entry?;
-            let Some(number) = entry.file_name().to_str().and_then(number) else {
+            let Some(number) = entry.file_name().to_str().and_then(parse_folder_number) else {
                 continue;
             };
             // Some file systems list another inode number than the file really has.
@@ -199,10 +203,13 @@ impl Index {
         Ok(())
     }
 
-    fn read(&self) -> Known {
-        let mut known = Known::default();
+    fn read(&self) -> IndexContent {
+        let mut known = IndexContent::default();
         let lines = |file: File| BufReader::new(file).split(b'\n').map_while(io::Result::ok);
-        for line in disk::open_regular(&self.file()).into_iter().flat_map(lines) {
+        for line in disk::open_regular(&self.file_path())
+            .into_iter()
+            .flat_map(lines)
+        {
             known.lines_in_file += 1;
             known.settled.extend(Line::parse(&line));
         }
@@ -211,16 +218,16 @@ impl Index {
 
     /// Appends the new lines to the index file, or rewrites the file if most of it is outdated. Processes that write at
     /// the same time may damage each other's lines, which their checksums reveal.
-    fn write(&self, known: &mut Known) -> io::Result<()> {
+    fn write(&self, known: &mut IndexContent) -> io::Result<()> {
         let mut text = std::mem::take(&mut known.unwritten);
-        let mut file = disk::open_private(&self.file())?;
+        let mut file = disk::open_private(&self.file_path())?;
         if known.lines_in_file > 2 * known.settled.len() {
             file.set_len(0)?;
             known.lines_in_file = 0;
             text = known
                 .settled
                 .iter()
-                .map(|(number, line)| line.text(*number))
+                .map(|(number, line)| line.to_text(*number))
                 .collect();
         }
         known.lines_in_file += text.lines().count();

@@ -189,7 +189,7 @@ pub(crate) struct RecordFile<'a, T> {
 impl<T> RecordFile<'_, T> {
     /// Reads the record; `None` if it was never saved.
     pub fn read(&self) -> Result<Option<T>> {
-        let Some(bytes) = self.folder.bytes(&self.name)? else {
+        let Some(bytes) = self.folder.read_bytes(&self.name)? else {
             return Ok(None);
         };
         let decoded = (self.encoding.decode)(&bytes);
@@ -222,7 +222,7 @@ impl<T> RecordFile<'_, T> {
 
     /// Empties the file of the record, if it has any content.
     pub fn clear(&self) -> Result<()> {
-        match self.folder.bytes(&self.name)? {
+        match self.folder.read_bytes(&self.name)? {
             Some(bytes) if !bytes.is_empty() => self.save_encoded(b""),
             _ => Ok(()),
         }
@@ -234,7 +234,7 @@ impl<T> RecordFile<'_, T> {
         if self.on_restart == OnRestart::Dropped {
             return Ok(None);
         }
-        let bytes = self.folder.bytes(&self.name)?;
+        let bytes = self.folder.read_bytes(&self.name)?;
         Ok(bytes.map(|bytes| InheritedFile {
             name: self.name.clone(),
             bytes,

@@ -33,7 +33,7 @@ impl Holder {
     pub fn this() -> Self {
         Holder {
             pid: std::process::id(),
-            host: stamp::host(),
+            host: stamp::host_name(),
             since: stamp::now(),
         }
     }
@@ -83,7 +83,7 @@ impl Lock {
 }
 
 /// Returns whether any process holds the lock at `path`, and that process if it has written its name already.
-pub(super) fn holder(path: &Path) -> Result<(bool, Option<Holder>)> {
+pub(super) fn lock_holder(path: &Path) -> Result<(bool, Option<Holder>)> {
     let mut file = match File::open(path) {
         Ok(file) => file,
         Err(cause) if cause.kind() == std::io::ErrorKind::NotFound => return Ok((false, None)),
@@ -100,7 +100,7 @@ pub(super) fn holder(path: &Path) -> Result<(bool, Option<Holder>)> {
 }
 
 /// Checks that this file system supports locks. Without them, two processes could work on the same job.
-pub(super) fn check(file: &File, path: &Path) -> Result<()> {
+pub(super) fn check_lock_support(file: &File, path: &Path) -> Result<()> {
     match lock_with_retries(file) {
         Ok(_) => Ok(()),
         Err(cause) => Err(lock_failure_error(cause, path)),
@@ -199,10 +199,10 @@ impl Drop for Claim {
 
 pub(super) fn is_held(folder: &Path) -> bool {
     // If in doubt, treat the folder as in use and keep it.
-    holder(&folder.join("lock")).map_or(true, |(is_held, _)| is_held)
+    lock_holder(&folder.join("lock")).map_or(true, |(is_held, _)| is_held)
 }
 
-pub(super) fn is_older(path: &Path, age: Duration) -> bool {
+pub(super) fn is_older_than(path: &Path, age: Duration) -> bool {
     let modified = fs::metadata(path).and_then(|metadata| metadata.modified());
     modified
         .ok()

@@ -15,14 +15,14 @@ const KEPT: usize = 16;
 pub(crate) struct MergeFolder(PathBuf);
 
 impl StateDir {
-    pub(crate) fn merges(&self, collection: &CollectionName) -> MergeFolder {
+    pub(crate) fn merge_folder(&self, collection: &CollectionName) -> MergeFolder {
         MergeFolder(self.lasting_path().join("merges").join(collection.as_str()))
     }
 }
 
 impl MergeFolder {
     /// Returns the folders of the recorded merges, oldest first.
-    pub fn runs(&self) -> Result<Vec<PathBuf>> {
+    pub fn recorded_merges(&self) -> Result<Vec<PathBuf>> {
         let listed = fs::read_dir(&self.0).and_then(|all| all.map(|it| Ok(it?.path())).collect());
         let mut runs: Vec<PathBuf> = match listed {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
@@ -34,7 +34,7 @@ impl MergeFolder {
 
     /// Creates the folder for a new merge and returns its path. It deletes the oldest folders, so that [`KEPT`] remain.
     pub fn add_run(&self) -> Result<PathBuf> {
-        for old in self.runs()?.iter().rev().skip(KEPT - 1) {
+        for old in self.recorded_merges()?.iter().rev().skip(KEPT - 1) {
             // A failure is ignored, because another process may have deleted the folder first.
             let _ = durable::delete_folder(old);
         }

@@ -81,7 +81,7 @@ impl<T: FromStr + Display> Note<T> {
 impl State {
     /// Adds to this state the notes that a share has set or changed. `copy` is the share's state now, and `original`
     /// the state from which it started.
-    pub(crate) fn take_notes(&mut self, copy: &State, original: &State) {
+    pub(crate) fn adopt_share_notes(&mut self, copy: &State, original: &State) {
         let notes = copy.extra.clone().into_iter();
         let is_changed = |(name, value): &(String, String)| original.extra.get(name) != Some(value);
         self.extra.extend(notes.filter(is_changed));

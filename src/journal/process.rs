@@ -13,7 +13,7 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    pub fn this() -> Self {
+    pub fn current() -> Self {
         let boot = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok();
         let space = std::fs::read_link("/proc/self/ns/pid").ok();
         let among = boot.zip(space);
@@ -24,17 +24,17 @@ impl Process {
     }
 
     /// True if the process ran on this machine in this process namespace, and a process with its id exists there now.
-    pub fn is_seen(&self) -> bool {
+    pub fn is_running_here(&self) -> bool {
         self.is_in_own_namespace() && Path::new("/proc").join(self.pid.to_string()).exists()
     }
 
     /// True if the process is known to have ended, which only its own machine can tell. Call it only for another
     /// process: if the id is that of this process, an earlier one had it.
     pub fn has_ended(&self) -> bool {
-        self.is_in_own_namespace() && (self.pid == std::process::id() || !self.is_seen())
+        self.is_in_own_namespace() && (self.pid == std::process::id() || !self.is_running_here())
     }
 
     fn is_in_own_namespace(&self) -> bool {
-        self.among.is_some() && self.among == Process::this().among
+        self.among.is_some() && self.among == Process::current().among
     }
 }

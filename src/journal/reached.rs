@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 use crate::error::Result;
-use crate::journal::store::record::other_version;
+use crate::journal::store::record::other_version_error;
 
 const VERSION: u8 = 1;
 
@@ -85,6 +85,6 @@ impl Reached {
 pub(super) fn check_version(version: u64) -> Result<()> {
     match version == u64::from(VERSION) {
         true => Ok(()),
-        false => Err(other_version("connections of jobs", version, VERSION)),
+        false => Err(other_version_error("connections of jobs", version, VERSION)),
     }
 }

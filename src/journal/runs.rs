@@ -23,7 +23,8 @@ impl RunFolder {
     /// Replaces the named file in the run's folder. It is durable on return.
     pub fn save(&self, name: &str, bytes: &[u8]) -> Result<()> {
         durable::write(&self.path.join(name), bytes)?;
-        self.hooks.tell_checkpoint(|it| it.changed(&self.path))
+        self.hooks
+            .tell_checkpoint(|it| it.record_folder_change(&self.path))
     }
 
     /// Deletes the folder and its content.
@@ -67,7 +68,7 @@ impl StateDir {
     /// True if a process is working on the run.
     pub(crate) fn is_run_locked(&self, id: &JobId) -> Result<bool> {
         let folder = self.run_folder(id);
-        let (is_held, _) = lock::holder(&folder.join("lock"))?;
+        let (is_held, _) = lock::lock_holder(&folder.join("lock"))?;
         Ok(is_held || self.holder_elsewhere(&folder).is_some())
     }
 

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 
 /// The name of this host, if known.
-pub(super) fn host() -> Option<String> {
+pub(super) fn host_name() -> Option<String> {
     let system = rustix::system::uname();
     Some(system.nodename().to_str().ok()?.trim().to_owned()).filter(|name| !name.is_empty())
 }

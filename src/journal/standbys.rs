@@ -23,7 +23,7 @@ pub(crate) struct StandbyFolder {
 impl StateDir {
     /// The folder for the standby that a job creates.
     pub(crate) fn new_standby(&self, collection: &CollectionName, job: &JobId) -> StandbyFolder {
-        self.standby(format!("{collection}.{job}"))
+        self.standby_folder(format!("{collection}.{job}"))
     }
 
     /// Returns a new folder for an existing collection that `--adopt` turns into a standby.
@@ -32,7 +32,7 @@ impl StateDir {
     }
 
     /// The folders of the standbys with this name, at any server.
-    pub(crate) fn standbys(&self, collection: &CollectionName) -> Result<Vec<StandbyFolder>> {
+    pub(crate) fn standbys_named(&self, collection: &CollectionName) -> Result<Vec<StandbyFolder>> {
         let mut all = self.all_standbys()?;
         all.retain(|it| it.collection() == collection.as_str());
         Ok(all)
@@ -49,12 +49,12 @@ impl StateDir {
         for entry in entries {
             let name = entry.doing(listing)?.file_name().into_string().ok();
             let name = name.filter(|name| !name.starts_with('.'));
-            folders.extend(name.map(|name| self.standby(name)));
+            folders.extend(name.map(|name| self.standby_folder(name)));
         }
         Ok(folders)
     }
 
-    fn standby(&self, name: String) -> StandbyFolder {
+    fn standby_folder(&self, name: String) -> StandbyFolder {
         let path = self.path().join("standbys").join(&name);
         StandbyFolder { name, path }
     }

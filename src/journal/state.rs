@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::{Reached, StoreKind, reached, stamp};
 use crate::error::{Error, Kind, Result};
 use crate::job::{JobId, JobKind, Spec, Tally};
-use crate::journal::store::record::other_version;
+use crate::journal::store::record::other_version_error;
 
 const VERSION: u8 = 1;
 
@@ -113,7 +113,7 @@ impl State {
             archives: Vec::new(),
             retries: 0,
             repeats: 0,
-            host: stamp::host(),
+            host: stamp::host_name(),
             pid: std::process::id(),
             address: None,
             reached: None,
@@ -175,7 +175,7 @@ pub(super) fn check_version(bytes: &[u8], name: &str) -> Result<()> {
     let versioned: Versioned = serde_json::from_slice(bytes).map_err(damaged_file_error)?;
     match versioned.version == u64::from(VERSION) {
         true => Ok(()),
-        false => Err(other_version(
+        false => Err(other_version_error(
             &format!("files `{name}`"),
             versioned.version,
             VERSION,

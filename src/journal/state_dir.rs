@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use super::folder::{JobFolder, identity_file, read_obligations, read_state};
 use super::index::{Index, Settled};
-use super::lock::{self, Claim, Holder, Lock, is_held, is_older};
+use super::lock::{self, Claim, Holder, Lock, is_held, is_older_than};
 use super::note::RUN;
 use super::{Checkpoint, Hooks, Obligation, State, Store, StoreKind, durable, space};
 use crate::disk;
@@ -54,7 +54,7 @@ impl StateDir {
     /// Opens the state directory at `path`, and creates it if it is missing. Checks that it is writable, supports
     /// locks, and has enough free space.
     pub fn open(path: &Path) -> Result<Self> {
-        StateDir::respect_owner(path);
+        StateDir::inherit_directory_owner(path);
         let jobs = path.join("jobs");
         let refused = |error: Error| {
             // `NotFound` would tell the caller that the requested job or collection does not exist.
@@ -88,7 +88,7 @@ impl StateDir {
 
     /// Opens the directory for reading only. Nothing is created or checked; a missing directory has no jobs.
     pub fn look(path: &Path) -> Self {
-        StateDir::respect_owner(path);
+        StateDir::inherit_directory_owner(path);
         StateDir {
             jobs: path.join("jobs"),
             job_index: Arc::new(Index::of(path.join("jobs"), false)),
@@ -100,7 +100,7 @@ impl StateDir {
 
     /// Makes the files that root creates in this state directory from now on belong to the directory's owner, if that
     /// is another user.
-    pub(crate) fn respect_owner(path: &Path) {
+    pub(crate) fn inherit_directory_owner(path: &Path) {
         disk::owner::respect(path, |name| ["jobs", "scratch"].contains(&name));
     }
 
@@ -195,7 +195,7 @@ impl StateDir {
         if state.is_err() && !folder.exists() {
             return None;
         }
-        let (is_running, holder) = match lock::holder(&folder.join("lock")) {
+        let (is_running, holder) = match lock::lock_holder(&folder.join("lock")) {
             Ok((false, _)) if state.as_ref().is_ok_and(|it| !it.is_done) => {
                 let holder = self.holder_elsewhere(&folder);
                 (holder.is_some(), holder)
@@ -228,7 +228,7 @@ impl StateDir {
     /// Every job, oldest first. Jobs with an unreadable state come last, with the reason.
     pub fn jobs(&self) -> Result<Vec<Listed>> {
         // A job may be deleted during the listing.
-        let ids = self.ids()?;
+        let ids = self.list_job_ids()?;
         Ok(oldest_first(
             ids.iter().filter_map(|id| self.job(id)).collect(),
         ))
@@ -238,7 +238,7 @@ impl StateDir {
     /// skips those, so their number does not slow it down.
     pub(crate) fn unsettled_jobs(&self) -> Result<Vec<Listed>> {
         let mut jobs = Vec::new();
-        self.job_index.visit(|id| {
+        self.job_index.visit_unsettled(|id| {
             let job = self.job(id)?;
             let settled = self.index_entry_if_settled(&job);
             jobs.extend(settled.is_none().then_some(job));
@@ -267,7 +267,7 @@ impl StateDir {
     /// must filter it.
     pub(crate) fn jobs_for_run(&self, run: &JobId) -> Result<Vec<Listed>> {
         let mut jobs = self.unsettled_jobs()?;
-        let mut ids = self.job_index.settled_with(run.as_str())?;
+        let mut ids = self.job_index.settled_with_term(run.as_str())?;
         // Another thread may have indexed a job just now, which would then be listed twice.
         ids.retain(|id| jobs.iter().all(|job| job.id != *id));
         jobs.extend(ids.iter().filter_map(|id| self.job(id)));
@@ -282,7 +282,7 @@ impl StateDir {
                 .filter(|it| it.is_done && it.spec.identity == *identity)
         };
         let unsettled = self.unsettled_jobs()?.into_iter().filter_map(wanted);
-        let ids = self.job_index.settled_with(&identity.key())?;
+        let ids = self.job_index.settled_with_term(&identity.key())?;
         let settled = ids.iter().find_map(|id| wanted(self.job(id)?));
         Ok(unsettled
             .chain(settled)
@@ -293,20 +293,20 @@ impl StateDir {
     /// and may have others, so the caller must filter it.
     pub(crate) fn last_jobs_about(&self, identity: &Identity) -> Result<Vec<Listed>> {
         let mut jobs = self.unsettled_jobs()?;
-        let ids = self.job_index.settled_with(&identity.key())?;
+        let ids = self.job_index.settled_with_term(&identity.key())?;
         jobs.extend(ids.iter().take(NEWEST).filter_map(|id| self.job(id)));
         Ok(oldest_first(jobs))
     }
 
-    fn ids(&self) -> Result<Vec<JobId>> {
-        let names = self.names("")?;
+    fn list_job_ids(&self) -> Result<Vec<JobId>> {
+        let names = self.list_folder_names("")?;
         Ok(names
             .iter()
             .filter_map(|name| JobId::parse(name).ok())
             .collect())
     }
 
-    fn names(&self, start: &str) -> Result<Vec<String>> {
+    fn list_folder_names(&self, start: &str) -> Result<Vec<String>> {
         let listing = || format!("cannot list `{}`", self.jobs.display());
         let mut names = Vec::new();
         let entries = match fs::read_dir(&self.jobs) {
@@ -351,7 +351,7 @@ impl StateDir {
         note(&mut state);
         durable::write_relaxed(&hidden.join("state.json"), &state.to_json()?)?;
         let folder =
-            JobFolder::locked(id.clone(), hidden.clone(), lock, self.hooks.clone()).hidden();
+            JobFolder::from_lock(id.clone(), hidden.clone(), lock, self.hooks.clone()).hidden();
         fill(&folder)?;
         durable::sync_folder(&hidden)?;
         let path = self.folder(&id);
@@ -377,7 +377,7 @@ impl StateDir {
                 .with_hint(format!("run `{}` for a list of jobs", printed::jobs_ls())));
         }
         let lock = Lock::take(&folder.join("lock"), &format!("job {id}"))?;
-        Ok(JobFolder::locked(
+        Ok(JobFolder::from_lock(
             id.clone(),
             folder,
             lock,
@@ -440,10 +440,12 @@ impl StateDir {
 
     /// Deletes hidden folders that crashes left behind. Errors are ignored, because such folders do no harm.
     fn delete_abandoned_folders(&self) {
-        for name in self.names(".").unwrap_or_default() {
+        for name in self.list_folder_names(".").unwrap_or_default() {
             let path = self.jobs.join(&name);
             let is_left = name.starts_with(".removed-") && !is_held(&path)
-                || name.starts_with(".new-") && !is_held(&path) && is_older(&path, ABANDONED_AFTER);
+                || name.starts_with(".new-")
+                    && !is_held(&path)
+                    && is_older_than(&path, ABANDONED_AFTER);
             if is_left {
                 let _ = fs::remove_dir_all(&path);
             }
@@ -461,7 +463,7 @@ fn oldest_first(mut jobs: Vec<Listed>) -> Vec<Listed> {
 
 fn check_writable(dir: &Path) -> Result<()> {
     disk::probe(dir, |file| {
-        lock::check(file, dir)?;
+        lock::check_lock_support(file, dir)?;
         disk::check_changeable(file, dir)
     })
 }

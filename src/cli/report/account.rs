@@ -11,7 +11,7 @@ use crate::cli::render::clean;
 use crate::count::{counted, grouped};
 use crate::event::Plan;
 use crate::job::Verdict;
-use crate::journal::history::{Ended, History};
+use crate::journal::history::{AttemptEnd, History};
 
 /// A stage is listed if it has taken this many milliseconds, or a hundredth of the job.
 const NOTABLE: i64 = 1_000;
@@ -32,7 +32,7 @@ pub fn retries(count: u64) -> String {
     )
 }
 
-pub fn ended(ending: Option<&Ended>) -> String {
+pub fn ended(ending: Option<&AttemptEnd>) -> String {
     let Some(ending) = ending else {
         return "killed, or the machine stopped".to_owned();
     };
@@ -44,7 +44,7 @@ pub fn ended(ending: Option<&Ended>) -> String {
 }
 
 pub fn verification(history: &History) -> &'static str {
-    match history.verified() {
+    match history.verify_result() {
         Some(Verdict::Complete) => "verified, no differences",
         Some(Verdict::Incomplete) => "not everything could be compared",
         Some(Verdict::Different) => "differences found",
@@ -55,7 +55,10 @@ pub fn verification(history: &History) -> &'static str {
 /// The names and times of the notable stages.
 pub fn stages(history: &History) -> Vec<[String; 2]> {
     let least = NOTABLE.min(history.millis() / 100).max(1);
-    let notable = history.stages().into_iter().filter(|it| it.1 >= least);
+    let notable = history
+        .millis_by_stage()
+        .into_iter()
+        .filter(|it| it.1 >= least);
     notable
         .map(|(name, millis)| [activity(&clean(&name)), span(millis)])
         .collect()
@@ -63,12 +66,12 @@ pub fn stages(history: &History) -> Vec<[String; 2]> {
 
 /// What is worth saying in the line about a job, such as "3 attempts", "1 outage", "10 retries" and "verified".
 pub fn remarks(history: &History) -> Vec<String> {
-    let (attempts, outages) = (history.attempts(), history.outages().count() as u64);
+    let (attempts, outages) = (history.attempt_count(), history.outages().count() as u64);
     let all = [
         (attempts > 1).then(|| counted(attempts, "attempt")),
         (outages > 0).then(|| counted(outages, "outage")),
         (history.retries() > 0).then(|| retries(history.retries())),
-        (history.verified() == Some(Verdict::Complete)).then(|| "verified".to_owned()),
+        (history.verify_result() == Some(Verdict::Complete)).then(|| "verified".to_owned()),
     ];
     all.into_iter().flatten().collect()
 }

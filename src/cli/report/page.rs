@@ -158,7 +158,7 @@ fn verdict(facts: &Facts<'_>) -> Markup {
     let resume = || format!("to continue, run `{}`", printed::jobs_resume(&state.job));
     html! {
         p.verdict.(class) { span.sign aria-hidden="true" { (sign) } " " (meaning) }
-        @if facts.history.verified().is_some() { p { "Verification: " (account::verification(facts.history)) } }
+        @if facts.history.verify_result().is_some() { p { "Verification: " (account::verification(facts.history)) } }
         @if !state.is_done {
             @if let Some(error) = error { p { (clean(error)) } }
             p { (capitalised(&clean(&hint.unwrap_or_else(resume)))) }
@@ -181,7 +181,7 @@ fn figures(facts: &Facts<'_>) -> Markup {
         ("rejected", grouped(tally.rejected)),
         ("data", numbers::bytes(tally.bytes)),
         ("running time", account::span(history.millis())),
-        ("attempts", grouped(history.attempts())),
+        ("attempts", grouped(history.attempt_count())),
         ("retries", grouped(history.retries())),
         ("repeated batches", grouped(state.repeats)),
     ];
@@ -271,7 +271,7 @@ mod tests {
     use super::*;
     use crate::job::{Identity, JobId, Spec, Tuning};
     use crate::journal::StoreKind;
-    use crate::journal::history::{Ended, RunRecord, Shown};
+    use crate::journal::history::{AttemptEnd, RunRecord, ShownPlan};
 
     const HOSTILE: &str = "\"'><script>alert(1)</script><img src=x onerror=alert(1)>\u{202e}\n&lt;";
 
@@ -293,7 +293,7 @@ mod tests {
         run.stage(10, HOSTILE);
         run.retry(20, 1_000, HOSTILE, HOSTILE);
         run.sample(60_000, true, || None);
-        run.ending = Some(Ended {
+        run.ending = Some(AttemptEnd {
             exit_code: 5,
             error: Some(HOSTILE.to_owned()),
             hint: Some(HOSTILE.to_owned()),
@@ -301,7 +301,7 @@ mod tests {
         let mut history = History::default();
         history.warn(HOSTILE);
         let fields = [(HOSTILE.to_owned(), HOSTILE.to_owned())];
-        Shown::add(&mut history.plans, HOSTILE, &fields);
+        ShownPlan::add(&mut history.plans, HOSTILE, &fields);
         history.with(&run).with(&run)
     }
 

@@ -10,7 +10,7 @@ use crate::error::{Error, Kind};
 use crate::event::{Event, Notice};
 use crate::job::JobId;
 use crate::journal::StateDir;
-use crate::journal::history::{CLOSE, Ended, History, MOVING, RunRecord, Shown};
+use crate::journal::history::{AttemptEnd, CLOSE, History, MOVING, RunRecord, ShownPlan};
 
 /// Each record of a checkpoint carries the history, so an attempt has only this many samples there.
 const SAMPLES_AT_CHECKPOINT: usize = 60;
@@ -50,7 +50,7 @@ struct Slot {
     /// Events belong to the last one. One before it waits for that, as a clear does for its backup.
     open: Vec<Attempt>,
     /// The plans of the next job. During a job there are others, such as that of a comparison.
-    plans: Vec<Shown>,
+    plans: Vec<ShownPlan>,
 }
 
 #[derive(Default)]
@@ -95,7 +95,7 @@ impl Attempt {
             .replace((done, total))
             .is_some_and(|it| it.0 < done)
         {
-            self.run.progressed(now);
+            self.run.end_outage(now);
         }
     }
 
@@ -105,14 +105,14 @@ impl Attempt {
         };
         self.run.advance(now);
         // A sample between two batches would show a standstill and a burst in the place of their speed.
-        let is_moving =
-            self.run.doing().is_some_and(|it| it == MOVING) && self.run.outage().is_none();
+        let is_moving = self.run.latest_stage().is_some_and(|it| it == MOVING)
+            && self.run.current_outage().is_none();
         if !is_moving || self.run.ending.is_some() {
             self.run.sample(now, self.run.ending.is_some(), used_memory);
         }
         let mut run = self.run.clone();
         if jobs.checkpoint().is_some() {
-            run.thin_to(SAMPLES_AT_CHECKPOINT);
+            run.thin_samples_to(SAMPLES_AT_CHECKPOINT);
         }
         jobs.write_history(job, &self.earlier.with(&run));
     }
@@ -181,7 +181,7 @@ impl Recorder {
         let slot = self.slots.of(event);
         self.news.extend(slot.attempt(now).recovery(now));
         match event {
-            Event::Planned(plan) => Shown::add(&mut slot.plans, &plan.title, &plan.fields),
+            Event::Planned(plan) => ShownPlan::add(&mut slot.plans, &plan.title, &plan.fields),
             Event::Started { job, kept, .. } => {
                 let plans = std::mem::take(&mut slot.plans);
                 let attempt = slot.take_up(jobs, job, now);
@@ -201,7 +201,7 @@ impl Recorder {
                     run.stage(now, MOVING);
                 }
                 run.finished(done);
-                run.progressed(now);
+                run.end_outage(now);
                 run.sample(now, false, used_memory);
             }
             Event::Retry {
@@ -264,7 +264,7 @@ impl Recorder {
                 attempt
                     .run
                     .finished(summary.tally.accepted + summary.tally.rejected);
-                attempt.run.ending = Some(Ended::new(summary.verdict.exit_code(), None));
+                attempt.run.ending = Some(AttemptEnd::new(summary.verdict.exit_code(), None));
                 self.close(&mut attempt, None);
                 let stored = self.jobs.as_ref().map(|it| it.history(job));
                 let is_current =
@@ -280,7 +280,7 @@ impl Recorder {
             Notice::Left(job, error) => {
                 if let Some(mut attempt) = slot.take(Some(job)) {
                     (attempt.run.is_part, attempt.run.ending) =
-                        (error.is_none(), Some(Ended::new(0, None)));
+                        (error.is_none(), Some(AttemptEnd::new(0, None)));
                     self.close(&mut attempt, error);
                 }
             }
@@ -291,8 +291,10 @@ impl Recorder {
         let now = self.now();
         match error {
             Some(error) => {
-                attempt.run.ending =
-                    Some(Ended::new(error.kind().exit_code(), Some(error.message())))
+                attempt.run.ending = Some(AttemptEnd::new(
+                    error.kind().exit_code(),
+                    Some(error.message()),
+                ))
             }
             None => attempt.run.succeeded(now, 0),
         }
@@ -321,7 +323,7 @@ impl Recorder {
     /// Records that a second signal ends the process with this exit code.
     pub fn abandon(&mut self, code: u8) {
         for attempt in self.slots.all().iter_mut().flat_map(|it| &mut it.open) {
-            attempt.run.ending = Some(Ended::new(code, Some("ended by a second signal")));
+            attempt.run.ending = Some(AttemptEnd::new(code, Some("ended by a second signal")));
         }
         self.tick();
     }

@@ -65,7 +65,7 @@ async fn check(run: &Run, args: &CheckArgs, limits: Limits) -> Result<Done> {
     let mut damaged = Vec::new();
     let (all, unmatched) = options(&session, &ends, args).await?;
     for pattern in unmatched {
-        outcomes.add(&*run.screen, &pattern.subject, Err(pattern.error()));
+        outcomes.add(&*run.screen, &pattern.subject, Err(pattern.to_error()));
     }
     for options in all {
         let name = options.collection.as_str();

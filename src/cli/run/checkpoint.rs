@@ -8,7 +8,7 @@ use crate::cli::flags::backups::destination;
 use crate::cli::flags::job_commands::JobsCommand;
 use crate::cli::flags::{Command, CommandLine, Environment};
 use crate::cli::run::{Run, connect};
-use crate::commands::{self, Entry};
+use crate::commands::{self, JobOrRun};
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter as _};
 use crate::journal::{Checkpoint, StateDir};
@@ -21,7 +21,7 @@ impl JobPlace {
     /// Sends no request.
     pub fn open(line: &CommandLine, environment: &Environment) -> Result<Self> {
         let home = connect::state_dir(&line.globals, environment);
-        let home = home.inspect(|it| StateDir::respect_owner(it));
+        let home = home.inspect(|it| StateDir::inherit_directory_owner(it));
         let Some(typed) = line.command.checkpoint() else {
             return Ok(JobPlace(None));
         };
@@ -68,14 +68,20 @@ impl JobPlace {
             Command::Jobs(command) => command.id(),
             // A task knows its logs.
             command if command.partition().is_some() => return Ok(Vec::new()),
-            _ => return commands::fetch_checkpoint_logs(checkpoint, &checkpoint.plain_logs()?),
+            _ => {
+                return commands::fetch_checkpoint_logs(
+                    checkpoint,
+                    &checkpoint.unpartitioned_logs()?,
+                );
+            }
         };
         let logs = [
-            checkpoint.plain_logs()?,
+            checkpoint.unpartitioned_logs()?,
             commands::list_logs_of_partitioned_jobs(checkpoint)?,
         ];
         let mut unreadable = commands::fetch_checkpoint_logs(checkpoint, &logs.concat())?;
-        let is_missing = |id: &String| Entry::find(&StateDir::look(checkpoint.path()), id).is_err();
+        let is_missing =
+            |id: &String| JobOrRun::find(&StateDir::look(checkpoint.path()), id).is_err();
         match unreadable.pop_if(|_| id.is_some_and(is_missing)) {
             Some(error) => Err(error),
             None => Ok(unreadable),

@@ -118,7 +118,7 @@ async fn show(run: &Run, args: &ShowArgs) -> Result<Done> {
     for name in &args.names {
         let name = CollectionName::parse(name)?;
         let definition = commands::show_collection(&session, &connection, &name).await?;
-        let summary = commands::summarise(&definition)?;
+        let summary = commands::summarise_schema(&definition)?;
         let definition = definition.value()?;
         run.screen.data_of(
             "definition",

@@ -20,7 +20,7 @@ use crate::cli::report::{account, overview};
 use crate::cli::run::replicas::replace_nodes;
 use crate::commands::request::{Task, Work};
 use crate::commands::run::{RunState, RunStatus};
-use crate::commands::{self, Endpoint, Entry, Recorded, Session};
+use crate::commands::{self, Endpoint, JobOrRun, RecordedCommand, Session};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Remedy, Result};
 use crate::event::{Event, Plan, Reporter};
@@ -139,7 +139,7 @@ fn row(jobs: &StateDir, listed: &Listed) -> Vec<String> {
         let done = state.tally.accepted + state.tally.rejected;
         row[1] = state.spec.identity.noun();
         row[2] = state.collection().to_owned();
-        row[2].extend(commands::run_id_of(state).map(|id| format!(" ({id})")));
+        row[2].extend(commands::partition_run_id(state).map(|id| format!(" ({id})")));
         row[4] = match state.total {
             Some(total) if !state.is_done => {
                 format!("{}/{}", grouped(done), grouped(total))
@@ -193,7 +193,7 @@ pub(super) fn members(listed: &Listed) -> Value {
                 "exit_code": state.last_exit_code(),
                 "started": state.started,
                 "run": commands::run_of(state),
-                "run_id": commands::run_id_of(state),
+                "run_id": commands::partition_run_id(state),
             })
         }
     }
@@ -202,9 +202,9 @@ pub(super) fn members(listed: &Listed) -> Value {
 fn show(run: &Run, args: &JobArgs) -> Result<Done> {
     let state = run.jobs_with_shares()?;
     let all = up_to_date(&state, state.jobs()?);
-    let id = match Entry::find(&state, args.id.as_deref().unwrap_or_default())? {
-        Entry::Job(id) => id,
-        Entry::Run(found) => {
+    let id = match JobOrRun::find(&state, args.id.as_deref().unwrap_or_default())? {
+        JobOrRun::Job(id) => id,
+        JobOrRun::Run(found) => {
             run.print_plan("run", &commands::describe_run(&state, &found, &all)?)?;
             return Ok(Done::default());
         }
@@ -243,8 +243,8 @@ fn reconnect(
 }
 
 /// The connections for a recorded request, if the profiles allow it as they are now.
-fn reconnect_for(run: &Run, recorded: &Recorded) -> Result<Connections> {
-    let Recorded {
+fn reconnect_for(run: &Run, recorded: &RecordedCommand) -> Result<Connections> {
+    let RecordedCommand {
         main,
         source,
         needs,
@@ -271,7 +271,7 @@ async fn run_again(
     flags: &LaterRunFlags,
     session: &Session,
     ends: &Connections,
-    mut recorded: Recorded,
+    mut recorded: RecordedCommand,
 ) -> Result<Done> {
     let request = &mut recorded.request;
     request.limits = run.limits(&flags.job, request.limits.clone())?;
@@ -287,7 +287,7 @@ async fn run_again(
 
 async fn resume(run: &Run, args: &JobsResumeArgs) -> Result<Done> {
     let session = later_session(run, &args.later, args.restart)?;
-    let mut recorded = Entry::find(&session.state, args.id.as_deref().unwrap_or_default())?
+    let mut recorded = JobOrRun::find(&session.state, args.id.as_deref().unwrap_or_default())?
         .to_resume(&session.state)?;
     let ends = reconnect_for(run, &recorded)?;
     let request = &mut recorded.request;
@@ -345,7 +345,7 @@ async fn finish(run: &Run, args: &FinishArgs) -> Result<Done> {
             printed::jobs_ls()
         )));
     };
-    let mut recorded = Recorded::of_job(&session.state, &job.state?)?;
+    let mut recorded = RecordedCommand::of_job(&session.state, &job.state?)?;
     let ends = reconnect_for(run, &recorded)?;
     let request = &mut recorded.request;
     request
@@ -361,7 +361,7 @@ pub(super) async fn retry_rejects(run: &Run, args: &RestoreArgs, id: &str) -> Re
     let id = commands::find_job(&session.state, id)?;
     let options = commands::options_for_rejects(&session, &id, args.definition.force_schema)?;
     let job = commands::state_of_job(&session.state, &id)?;
-    let ends = reconnect_for(run, &Recorded::of_job(&session.state, &job)?)?;
+    let ends = reconnect_for(run, &RecordedCommand::of_job(&session.state, &job)?)?;
     let mut request = Request::restore(options).limits(run.limits(&args.job, Limits::default())?);
     request.limits.skips_index_wait = args.write.no_wait_for_index;
     run.carry_out(&session, &ends, request).await
@@ -372,21 +372,21 @@ async fn cancel(run: &Run, args: &JobsCancelArgs) -> Result<Done> {
     let mut session = run.plain_session(run.jobs()?, Duration::from_secs(20))?;
     session.is_moved = args.moved;
     let jobs = &session.state;
-    let ended = match Entry::find(jobs, &args.id)? {
-        Entry::Job(id)
+    let ended = match JobOrRun::find(jobs, &args.id)? {
+        JobOrRun::Job(id)
             if commands::state_of_job(jobs, &id)
                 .is_err_and(|it| it.kind() == Kind::JournalDamaged) =>
         {
             cancel_damaged_job(run, &session, args, &id).await?;
             None
         }
-        Entry::Job(id) => {
+        JobOrRun::Job(id) => {
             // A damaged run must not keep the job from being cancelled.
             let of_job = RunState::of_job(jobs, &commands::state_of_job(jobs, &id)?);
             cancel_job(run, &session, args, &id).await?;
             of_job.ok().flatten()
         }
-        Entry::Run(found) => {
+        JobOrRun::Run(found) => {
             let (locked, all) = (jobs.open_run(&found.id)?, jobs.jobs()?);
             if found.status(&all) == RunStatus::Done {
                 let message = format!("run {} is finished; there is nothing to cancel", locked.id);
@@ -422,7 +422,7 @@ async fn cancel_damaged_job(
     };
     let cancelled = cancel_job(run, session, args, id).await;
     if cancelled.is_err() {
-        damaged.put_back(session)?;
+        damaged.restore_damaged_state(session)?;
     }
     cancelled
 }
@@ -438,7 +438,7 @@ async fn cancel_job(run: &Run, session: &Session, args: &JobsCancelArgs, id: &Jo
         JobKind::Backup => Purpose::Read,
         _ => Purpose::Write,
     };
-    let source = Endpoint::source_of(&job)?;
+    let source = Endpoint::of_copy_source(&job)?;
     let source = source.as_ref().map(|source| (source, Purpose::Read));
     let ends = reconnect(run, &Endpoint::of(&job), purpose, source)?;
     for target in job.spec.identity.targets().filter(|_| args.remove_target) {

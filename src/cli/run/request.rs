@@ -14,7 +14,7 @@ use crate::cli::run::connect::Connected;
 use crate::cli::run::surroundings::Surroundings;
 use crate::cli::run::{Done, Run};
 use crate::cli::screen::{Screen, Slot};
-use crate::commands::request::{Access, Needs};
+use crate::commands::request::{Access, RequiredAccess};
 use crate::commands::run::{Caller, CollectionResult};
 use crate::commands::session::question::Confirm;
 use crate::commands::{Running, Server, Servers, Session, outline_at};
@@ -77,7 +77,7 @@ impl Connections {
     }
 
     /// Refuses to delete or overwrite a collection that the profile protects now.
-    pub fn check_protected(&self, needs: &Needs) -> Result<()> {
+    pub fn check_protected(&self, needs: &RequiredAccess) -> Result<()> {
         let mut names = needs.destroyed.iter();
         names.try_for_each(|name| refuse_protected(name, &self.main.protect))
     }
@@ -115,7 +115,7 @@ impl Run {
         ends: &Connections,
         mut request: Request,
     ) -> Result<Done> {
-        ends.check_protected(&request.work.needs())?;
+        ends.check_protected(&request.work.required_access())?;
         request.partition = self.line.command.partition();
         let runner = self.runner(session, ends, &mut request)?;
         self.done(session, &request, runner.run(&request).await)

@@ -18,7 +18,9 @@ use crate::cli::numbers;
 use crate::cli::run::access::{refuse_piped_access, restore_if_alone};
 use crate::cli::run::clear::BackupFirst;
 use crate::commands::request::LeftOut;
-use crate::commands::{self, ChosenArchives, OpenedArchives, Reshape, Session, Wishes};
+use crate::commands::{
+    self, ChosenArchives, CommonRestoreOptions, OpenedArchives, Reshape, Session,
+};
 use crate::error::{AdvisedOption, Error, IoContext, Kind, Remedy, Result};
 use crate::event::{Event, Reporter as _};
 use crate::model::{CollectionName, Definition};
@@ -100,7 +102,7 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
     } else {
         if args.replace && args.choice.all {
             let excluded = expand_list(&args.choice.exclude)?;
-            Box::pin(opened.compare_with_server(&session, server, &excluded)).await?;
+            Box::pin(opened.leave_out_unreplaceable(&session, server, &excluded)).await?;
         }
         if asks {
             opened
@@ -215,7 +217,7 @@ pub(super) fn requests_for(
         ..RestoreOptions::new("")
     };
     let protect = &ends.main.protect;
-    let wishes = Wishes {
+    let wishes = CommonRestoreOptions {
         options,
         names: renames(&args.names),
         name_suffix: args.name_suffix.as_deref(),

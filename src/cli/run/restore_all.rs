@@ -13,7 +13,7 @@ use crate::cli::exit::ExitCode;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::restore::RestoreArgs;
 use crate::cli::flags::values::expand_list;
-use crate::commands::request::{Everything, LeftOut};
+use crate::commands::request::{LeftOut, RestoreAllRequest};
 use crate::commands::{
     self, ChosenArchives, EarlierRestore, OpenedArchives, RestoreOperation, Session, Triage,
     Triaged, Unfinished,
@@ -27,7 +27,7 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
     let ends = Connections::to(run.connect(Purpose::Write)?);
     let mut session = run.session(&args.job.tuning, &args.resume)?;
     let everything = everything(run, args, from)?;
-    let mut earlier = EarlierRestore::unfinished(&session, &everything)?;
+    let mut earlier = EarlierRestore::find_unfinished(&session, &everything)?;
     if let Some(earlier) = earlier.as_ref().filter(|_| args.resume.resume)
         && !same_selection::is_continued(run, args, &session, &ends, earlier).await?
     {
@@ -53,7 +53,7 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
     if let Some(earlier) = earlier {
         for (request, recorded) in requests.iter_mut().zip(&earlier.options) {
             if recorded.fills {
-                request.fill();
+                request.set_to_fill_empty();
             }
         }
         left_out.extend(earlier.left_out);
@@ -87,7 +87,7 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
     Ok(done)
 }
 
-fn everything(run: &Run, args: &RestoreArgs, from: &str) -> Result<Everything> {
+fn everything(run: &Run, args: &RestoreArgs, from: &str) -> Result<RestoreAllRequest> {
     let place = commands::absolute_path(&destination(from)?)?;
     let label = args.choice.cluster_label.as_ref();
     let mut exclude = expand_list(&args.choice.exclude)?;
@@ -97,7 +97,7 @@ fn everything(run: &Run, args: &RestoreArgs, from: &str) -> Result<Everything> {
         .map(|it| format!(" --exclude {it}"))
         .collect();
     let at = String::from_iter(run.repeated("at").iter().map(ToString::to_string));
-    Ok(Everything {
+    Ok(RestoreAllRequest {
         source: place.trim_end_matches('/').to_owned()
             + &label.map(|it| format!(" ({it})")).unwrap_or_default(),
         // As it was typed, because an age means another time in each run.
@@ -184,7 +184,7 @@ async fn triage(
                 run.screen.event(&Event::Note(&format!(
                     "`{name}` exists and is empty; the archive is restored into it"
                 )));
-                request.fill();
+                request.set_to_fill_empty();
                 kept.push(request);
             }
             Triage::Done(earlier) => {

@@ -12,7 +12,7 @@ use crate::cli::run::surroundings::{Surroundings, selection_of};
 use crate::cli::run::{Run, unfinished};
 use crate::commands::request::{LeftOut, Work};
 use crate::commands::{
-    self, ChosenArchives, EarlierRestore, Recorded, Session, run_on_blocking_thread,
+    self, ChosenArchives, EarlierRestore, RecordedCommand, Session, run_on_blocking_thread,
 };
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter as _, Silent};
@@ -102,7 +102,7 @@ pub(super) fn hand_over_to_restart(
     {
         return Ok(());
     }
-    let mut request = Recorded::of_job(&session.state, &earlier.job)?.request;
+    let mut request = RecordedCommand::of_job(&session.state, &earlier.job)?.request;
     commands::use_other_archives(session, &earlier.job.job, &mut request, &chosen.paths)
 }
 
@@ -136,7 +136,7 @@ pub(super) fn unfinished_job(run: &Run, args: &RestoreArgs) -> Result<Option<Ear
     );
     let mut all = unfinished::restores_to(&jobs, &server)?.into_iter().rev();
     Ok(all.find_map(|job| {
-        let request = Recorded::of_job(&jobs, &job).ok()?.request;
+        let request = RecordedCommand::of_job(&jobs, &job).ok()?.request;
         let recorded: Surroundings = serde_json::from_value(request.caller).ok()?;
         let Work::Restore(options) = request.work else {
             return None;

@@ -81,7 +81,7 @@ pub(super) async fn choose(
     });
     if names.is_empty() {
         if let Some(first) = unmatched.first() {
-            return Err(first.error());
+            return Err(first.to_error());
         }
         let hint = match needs_list && there.is_empty() {
             true => {

@@ -19,7 +19,7 @@ use crate::cli::flags::job_commands::JobsCommand;
 use crate::cli::flags::restore::is_latest;
 use crate::cli::flags::{Command, CommandLine, Environment, Refusal, env_file};
 use crate::cli::run::checkpoint::JobPlace;
-use crate::commands::{Entry, Recorded, absolute_path};
+use crate::commands::{JobOrRun, RecordedCommand, absolute_path};
 use crate::error::Result;
 use crate::journal::StateDir;
 
@@ -241,7 +241,7 @@ fn named_job(
     line: &CommandLine,
     place: &JobPlace,
     environment: &Environment,
-) -> Result<Option<Recorded>> {
+) -> Result<Option<RecordedCommand>> {
     let jobs = || {
         place.fetch(line)?;
         place
@@ -250,16 +250,17 @@ fn named_job(
     };
     let to_resume = |id: &str| {
         let jobs = jobs()?;
-        Entry::find(&jobs, id)?.to_resume(&jobs).map(Some)
+        JobOrRun::find(&jobs, id)?.to_resume(&jobs).map(Some)
     };
     match &line.command {
         Command::Jobs(JobsCommand::Resume(args)) => args.id.as_deref().map_or(Ok(None), to_resume),
         Command::Jobs(JobsCommand::Finish(args)) => to_resume(&args.run_id),
         Command::Jobs(JobsCommand::Cancel(args)) => {
             let jobs = jobs()?;
-            match Entry::find(&jobs, &args.id)? {
-                Entry::Job(id) => {
-                    Recorded::of_job(&jobs, &crate::commands::state_of_job(&jobs, &id)?).map(Some)
+            match JobOrRun::find(&jobs, &args.id)? {
+                JobOrRun::Job(id) => {
+                    RecordedCommand::of_job(&jobs, &crate::commands::state_of_job(&jobs, &id)?)
+                        .map(Some)
                 }
                 run => run.to_resume(&jobs).map(Some),
             }

@@ -19,7 +19,7 @@ use crate::cli::render::clean;
 use crate::cli::run::checkpoint::JobPlace;
 use crate::cli::run::{Done, Run, connect, jobs};
 use crate::commands::run::{RunState, RunStatus};
-use crate::commands::{self, Recorded, check_resumable};
+use crate::commands::{self, RecordedCommand, check_resumable};
 use crate::count::{counted, counted_of};
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter as _};
@@ -163,7 +163,7 @@ pub(super) fn name_other_backups(run: &Run, address: &str, failed_at: Option<&st
         let identity = &job.spec.identity;
         let is_left = identity.kind == JobKind::Backup
             && failed_at != Some(identity.target.as_str())
-            && commands::run_id_of(&job).is_none()
+            && commands::partition_run_id(&job).is_none()
             && check_resumable(&job).is_ok()
             && jobs.job(&job.job).is_some_and(|it| !it.is_running);
         if is_left {
@@ -253,7 +253,7 @@ fn objection(jobs: &StateDir, job: &State) -> Option<&'static str> {
     if !is_recent(job) {
         return Some("was last active over a week ago");
     }
-    let is_own = Recorded::of_job(jobs, job).is_ok_and(|it| it.is_trusted);
+    let is_own = RecordedCommand::of_job(jobs, job).is_ok_and(|it| it.is_trusted);
     (!is_own).then_some("may belong to another user")
 }
 

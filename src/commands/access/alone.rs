@@ -41,7 +41,10 @@ pub(crate) async fn restore_access_alone(
     if session.is_dry_run {
         return Ok(Verdict::Complete);
     }
-    transfer.apply().await.map_err(|it| transfer.explain(it))?;
+    transfer
+        .apply()
+        .await
+        .map_err(|it| transfer.mention_added_access(it))?;
     if transfer.warn_if_incomplete() {
         return Ok(Verdict::Incomplete);
     }
@@ -53,7 +56,7 @@ impl SavedAccess {
     fn read_rules(&self, session: &Session) -> Result<AccessRules> {
         let storage = inventory::open(Path::new(&self.from), &session.context().policy)?;
         let Runs(runs) = Runs::read(session, &*storage, self.cluster.as_deref())?;
-        stored::rules_of(self.choose_run(&runs)?, &*storage)
+        stored::read_rules_of_run(self.choose_run(&runs)?, &*storage)
     }
 
     fn choose_run<'a>(&self, runs: &'a [RunRecord]) -> Result<&'a RunRecord> {

@@ -46,7 +46,7 @@ impl KeyFile {
             [] => BTreeMap::new(),
             text => serde_json::from_slice(text).map_err(|_| foreign())?,
         };
-        disk::probe(folder_of(path), |_| Ok(())).map_err(refused)?;
+        disk::probe(parent_folder(path), |_| Ok(())).map_err(refused)?;
         let path = path.to_owned();
         Ok(KeyFile { path, keys })
     }
@@ -84,13 +84,13 @@ impl KeyFile {
             file.write_all(format!("{:#}\n", serde_json::json!(self.keys)).as_bytes())?;
             file.sync_contents()?;
             std::fs::rename(&temporary, &self.path)?;
-            disk::sync_folder(folder_of(&self.path)).map(drop)
+            disk::sync_folder(parent_folder(&self.path)).map(drop)
         };
         replace().doing(|| format!("cannot write `{}`", self.path.display()))
     }
 }
 
-fn folder_of(path: &Path) -> &Path {
+fn parent_folder(path: &Path) -> &Path {
     let folder = path.parent().filter(|it| !it.as_os_str().is_empty());
     folder.unwrap_or(Path::new("."))
 }

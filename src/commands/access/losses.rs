@@ -18,7 +18,7 @@ use crate::storage::Storage;
 
 /// The flags with which a restore also brings the roles and users of `run`; none if it has none.
 pub(in crate::commands) fn restoring_flags(run: &RunRecord, storage: &dyn Storage) -> Vec<Flag> {
-    let summary = stored::summary(run, storage);
+    let summary = stored::summarise_access(run, storage);
     if summary.as_ref().is_some_and(AccessSummary::is_empty) {
         return Vec::new();
     }
@@ -65,7 +65,7 @@ pub(crate) fn restore_of_omitted(
     let Some(run) = stored::run_of_archives(session, archives)? else {
         return Ok(None);
     };
-    let storage = &**stored::newest_of(archives)?.place().0;
+    let storage = &**stored::newest_archive(archives)?.place().0;
     let mut flags = restoring_flags(&run, storage);
     if flags.is_empty() {
         return Ok(None);
@@ -132,7 +132,7 @@ pub(in crate::commands) fn watch_earlier_runs(
         if !is_marked && (Some(place) != last || run.is_access_settled()) {
             continue;
         }
-        let saved = stored::summary(run, storage);
+        let saved = stored::summarise_access(run, storage);
         if !has_vanished(run, saved.as_ref(), present) {
             if is_marked {
                 run.mark_access_settled(storage)?;

@@ -20,7 +20,7 @@ const ENCRYPTED: &str = "access.json.age";
 const VERSION: u32 = 1;
 
 #[derive(Serialize, Deserialize)]
-struct Document<T> {
+struct AccessDocument<T> {
     version: u32,
     access: T,
 }
@@ -33,7 +33,7 @@ pub(in crate::commands) fn write(
     encrypt_to: Option<&EncryptTo>,
 ) -> Result<()> {
     run.access = Some(AccessSummary::of(rules));
-    let document = Document {
+    let document = AccessDocument {
         version: VERSION,
         access: rules,
     };
@@ -61,7 +61,7 @@ pub(in crate::commands) fn write(
 /// The roles and users that belong to the newest of these archives: those of its run, or else of the last run before it
 /// that has any.
 pub(super) fn read(session: &Session, archives: &[Archive]) -> Result<AccessRules> {
-    let newest = newest_of(archives)?;
+    let newest = newest_archive(archives)?;
     let storage = &**newest.place().0;
     let Some(run) = run_of_archives(session, archives)? else {
         let path = newest.path();
@@ -73,7 +73,7 @@ pub(super) fn read(session: &Session, archives: &[Archive]) -> Result<AccessRule
             .with_kept("nothing was changed")
             .with_hint("leave --with-access out; only a backup with that flag stores them"));
     };
-    let rules = rules_of(&run, storage)?;
+    let rules = read_rules_of_run(&run, storage)?;
     if !archives
         .iter()
         .any(|it| run.has_archive_with_seal(it.hash()))
@@ -88,7 +88,7 @@ pub(super) fn read(session: &Session, archives: &[Archive]) -> Result<AccessRule
 }
 
 /// The newest of the `archives`, which decides whose roles and users are used.
-pub(super) fn newest_of(archives: &[Archive]) -> Result<&Archive> {
+pub(super) fn newest_archive(archives: &[Archive]) -> Result<&Archive> {
     let newest = archives.iter().max_by_key(|it| it.header().started);
     newest.ok_or_else(|| Error::new(Kind::Usage, "no archive was named"))
 }
@@ -98,7 +98,7 @@ pub(super) fn run_of_archives(
     session: &Session,
     archives: &[Archive],
 ) -> Result<Option<RunRecord>> {
-    let newest = newest_of(archives)?;
+    let newest = newest_archive(archives)?;
     let (header, (storage, _)) = (newest.header(), newest.place());
     if !RunFiles::list_all(&**storage)?
         .iter()
@@ -125,16 +125,16 @@ pub(super) fn run_of_archives(
 
 /// The summary of a run's roles and users. `None` if the run is of an earlier release, and their file is damaged or
 /// needs a missing key.
-pub(in crate::commands) fn summary(
+pub(in crate::commands) fn summarise_access(
     run: &RunRecord,
     storage: &dyn Storage,
 ) -> Option<AccessSummary> {
-    let of_file = || Some(AccessSummary::of(&rules_of(run, storage).ok()?));
+    let of_file = || Some(AccessSummary::of(&read_rules_of_run(run, storage).ok()?));
     run.access.clone().or_else(of_file)
 }
 
 /// The roles and users that `run` has stored.
-pub(super) fn rules_of(run: &RunRecord, storage: &dyn Storage) -> Result<AccessRules> {
+pub(super) fn read_rules_of_run(run: &RunRecord, storage: &dyn Storage) -> Result<AccessRules> {
     let locked = || keyring::locked().within(format_args!("the roles and users of run {}", run.id));
     let bytes = match run.read_attachment(storage, ENCRYPTED)? {
         Some(stored) => Some(keyring::open(&stored).ok_or_else(locked)?),
@@ -144,7 +144,7 @@ pub(super) fn rules_of(run: &RunRecord, storage: &dyn Storage) -> Result<AccessR
 }
 
 fn parse(bytes: &[u8], run: &str) -> Result<AccessRules> {
-    let found = serde_json::from_slice::<Document<AccessRules>>(bytes).ok();
+    let found = serde_json::from_slice::<AccessDocument<AccessRules>>(bytes).ok();
     let found = found.filter(|it| it.version == VERSION);
     found.map(|it| it.access).ok_or_else(|| {
         let message = format!("the roles and users of run {run} have an unknown format");

@@ -112,14 +112,14 @@ impl<'a> Transfer<'a> {
         })
     }
 
-    fn key_file(&self) -> Result<Option<KeyFile>> {
+    fn open_key_file(&self) -> Result<Option<KeyFile>> {
         let path = self.options.new_keys_to.as_deref();
         path.map(KeyFile::open).transpose()
     }
 
     /// The roles, users and assignments that can be added to the target, whose rules are `there`. Also returns the
     /// users who cannot be added, because no file was named for their keys.
-    fn missing_in(&self, there: &AccessRules) -> (Vec<AccessItem>, Vec<&str>) {
+    fn missing_access_items(&self, there: &AccessRules) -> (Vec<AccessItem>, Vec<&str>) {
         let users = self.wanted.users.keys().map(String::as_str);
         let left_out: Vec<&str> = users
             .filter(|it| self.options.new_keys_to.is_none() && !there.users.contains_key(*it))
@@ -137,8 +137,8 @@ impl<'a> Transfer<'a> {
 
     async fn check(&self) -> Result<()> {
         let (session, client) = (self.session, &self.client);
-        let (keys, there) = (self.key_file()?, read_rules(session, client).await?);
-        let (items, left_out) = self.missing_in(&there);
+        let (keys, there) = (self.open_key_file()?, read_rules(session, client).await?);
+        let (items, left_out) = self.missing_access_items(&there);
         let mut plan = Plan::new("add the missing roles, users and assignments");
         plan.field("server", client.address());
         let words: Vec<String> = items.iter().map(ToString::to_string).collect();
@@ -207,7 +207,7 @@ impl<'a> Transfer<'a> {
     }
 
     /// Adds to the `error` of a job that this attempt has added roles or users, if it has.
-    pub fn explain(&self, error: Error) -> Error {
+    pub fn mention_added_access(&self, error: Error) -> Error {
         if !self.has_added.load(Ordering::Relaxed) {
             return error;
         }
@@ -222,11 +222,11 @@ impl<'a> Transfer<'a> {
 
     async fn add_missing(&self) -> Result<()> {
         let (session, client) = (self.session, &self.client);
-        let (mut keys, mut there) = (self.key_file()?, read_rules(session, client).await?);
+        let (mut keys, mut there) = (self.open_key_file()?, read_rules(session, client).await?);
         // Users whom an earlier attempt has created, and whose keys it has lost, count as missing.
         let is_awaited = |user: &str| keys.as_ref().is_some_and(|keys| keys.is_key_pending(user));
         there.users.retain(|name, _| !is_awaited(name));
-        let (items, left_out) = self.missing_in(&there);
+        let (items, left_out) = self.missing_access_items(&there);
         let mut refused = Vec::new();
         for item in &items {
             session.stop.check()?;
@@ -243,7 +243,7 @@ impl<'a> Transfer<'a> {
         }
         // Most replies have no body, so only the lists show what was done.
         let there = read_rules(session, client).await?;
-        let (missing, _) = self.missing_in(&there);
+        let (missing, _) = self.missing_access_items(&there);
         for item in missing.iter().filter(|item| !refused.contains(item)) {
             session.warn(&format!(
                 "{item} is missing, although the server accepted it"
@@ -255,7 +255,7 @@ impl<'a> Transfer<'a> {
         self.report_differences(&there);
         let added = items.iter().filter(|it| !refused.contains(it));
         let added: Vec<&AccessItem> = added.filter(|it| !missing.contains(it)).collect();
-        let note = summary(&added, self.options.new_keys_to.as_deref());
+        let note = describe_added_items(&added, self.options.new_keys_to.as_deref());
         session.reporter.event(&Event::Note(&note));
         Ok(())
     }
@@ -362,7 +362,7 @@ fn required_actions(item: &AccessItem) -> &'static [&'static str] {
     }
 }
 
-fn summary(added: &[&AccessItem], key_file: Option<&Path>) -> String {
+fn describe_added_items(added: &[&AccessItem], key_file: Option<&Path>) -> String {
     let mut counts = [0; 4];
     for item in added {
         counts[match item {

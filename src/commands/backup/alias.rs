@@ -6,7 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::catalog::ALIAS_TAG;
-use crate::commands::backup::job_settings::identity;
+use crate::commands::backup::job_settings::backup_identity;
 use crate::commands::driver::Driver;
 use crate::commands::request::BackupOptions;
 use crate::commands::session::server::Server;
@@ -16,7 +16,7 @@ use crate::journal::State;
 use crate::weaviate::{Collection, Role};
 
 /// The name by which the user has asked for the collection of this backup job: its alias, or else its own name.
-pub(in crate::commands) fn typed_name(job: &State) -> &str {
+pub(in crate::commands) fn requested_collection_name(job: &State) -> &str {
     let mut tags = job
         .spec
         .identity
@@ -37,7 +37,7 @@ pub(in crate::commands) async fn follow_alias(
 ) -> Result<BackupOptions> {
     // A partitioned job does not follow an alias, because its tasks could meet different collections.
     if refusal.kind() != Kind::Usage
-        || identity(&options).is_err()
+        || backup_identity(&options).is_err()
         || driver.request.partition.is_some()
     {
         return Err(refusal);

@@ -44,7 +44,7 @@ pub(super) fn workspace(folder: &JobFolder) -> Workspace {
 }
 
 /// The facts about the collection that decide whether an earlier archive can be the base of its backup.
-pub(super) struct Origin<'a> {
+pub(super) struct BaseRequirements<'a> {
     /// The label or the address of the collection's cluster.
     pub cluster: &'a str,
     pub shards: &'a [String],
@@ -68,10 +68,10 @@ impl Lineage {
         }
     }
 
-    pub fn decide(
+    pub fn choose_base_and_keys(
         session: &Session,
         (request, storage): (&BackupOptions, &Arc<dyn Storage>),
-        origin: &Origin<'_>,
+        origin: &BaseRequirements<'_>,
         shared: &NewArchives,
     ) -> Result<Self> {
         let mut lineage = Lineage {
@@ -93,7 +93,7 @@ impl Lineage {
         }
         if let Some(differential) = &request.differential {
             let series = series_hash(request, origin, lineage.recipients.as_ref());
-            let found = match last_base(&earlier, &series, differential) {
+            let found = match find_latest_base(&earlier, &series, differential) {
                 Ok(_) if origin.reads_again => {
                     Err("objects were missed in the last try".to_owned())
                 }
@@ -130,7 +130,7 @@ impl Lineage {
 
     /// The index of the objects in `base`. The inner error is the reason why it cannot be used, which makes the backup
     /// a full one.
-    pub fn index_of(
+    pub fn read_base_index(
         &self,
         session: &Session,
         storage: &Arc<dyn Storage>,
@@ -198,7 +198,7 @@ fn choose_recipients(
     let new = match &last {
         _ if !wanted.keys.is_empty() => Recipients::of_keys(&wanted.keys)?,
         Some((file, last, _))
-            if last.recipients.is_passphrase() && passphrase_opens(storage, file)? =>
+            if last.recipients.is_passphrase() && passphrase_opens_key_file(storage, file)? =>
         {
             last.recipients.clone()
         }
@@ -221,7 +221,7 @@ fn choose_recipients(
     Ok(new)
 }
 
-fn passphrase_opens(storage: &Arc<dyn Storage>, file: &str) -> Result<bool> {
+fn passphrase_opens_key_file(storage: &Arc<dyn Storage>, file: &str) -> Result<bool> {
     let archive = Archive::find_ours(storage, file)?;
     match archive
         .as_ref()
@@ -236,7 +236,7 @@ fn passphrase_opens(storage: &Arc<dyn Storage>, file: &str) -> Result<bool> {
 /// A hash of everything that a base and its differentials must have in common.
 fn series_hash(
     request: &BackupOptions,
-    origin: &Origin<'_>,
+    origin: &BaseRequirements<'_>,
     recipients: Option<&Recipients>,
 ) -> String {
     let subset = &request.subset;
@@ -259,7 +259,7 @@ fn series_hash(
 }
 
 /// The archive that a new differential of this `series` builds on, or the reason why there is none.
-fn last_base<'a>(
+fn find_latest_base<'a>(
     earlier: &'a Listing,
     series: &str,
     wanted: &Differential,
@@ -309,7 +309,7 @@ fn last_base<'a>(
 fn describe_base(
     storage: &Arc<dyn Storage>,
     archived: &Archived,
-    origin: &Origin<'_>,
+    origin: &BaseRequirements<'_>,
 ) -> Result<Result<Base, String>> {
     let entry = &archived.entry;
     let base = Base {

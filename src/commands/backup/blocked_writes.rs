@@ -25,7 +25,7 @@ use crate::event::Plan;
 use crate::journal::{JobFolder, Note, State};
 use crate::model::Tenant;
 use crate::weaviate::{Client, ShardStatus, reports_refused_batches};
-use watch::{UNBLOCKED, Watch, Watched};
+use watch::{BlockWatch, BlockWatchedSource, UNBLOCKED};
 
 /// A note that is set once the blocked collection has been read. It says why some writes may have been accepted all the
 /// same, and is empty if none were.
@@ -37,7 +37,7 @@ const LIMIT: Note<humantime::Duration> = Note::named("block writes at most");
 /// Records the limit of `--block-writes-at-most` in the job's state, for later attempts that are resumed by the job's
 /// id.
 pub(super) fn record_block_limit(request: &BackupOptions, state: &mut State) {
-    if let Some(limit) = request.block_limit() {
+    if let Some(limit) = request.block_time_limit() {
         LIMIT.set(state, &limit.into());
     }
 }
@@ -48,7 +48,7 @@ pub(super) fn recorded_block_limit(state: &State) -> Result<Option<Duration>> {
 }
 
 impl BackupOptions {
-    fn block_limit(&self) -> Option<Duration> {
+    fn block_time_limit(&self) -> Option<Duration> {
         match self.block_writes {
             Some(BlockedUntil::Read(limit)) => limit,
             _ => None,
@@ -59,17 +59,17 @@ impl BackupOptions {
 impl Backup<'_> {
     /// Wraps `source` so that its reads check the write block and its time limit. Without `--block-writes` the wrapper
     /// does nothing.
-    pub(super) fn watching_block<S>(&self, source: S) -> Watched<S> {
+    pub(super) fn wrap_with_block_watch<S>(&self, source: S) -> BlockWatchedSource<S> {
         let request = &self.request;
         let watch = request.block_writes.map(|_| {
-            Watch::start(
+            BlockWatch::start(
                 &self.client,
                 &self.folder,
                 &request.collection,
-                request.block_limit(),
+                request.block_time_limit(),
             )
         });
-        Watched {
+        BlockWatchedSource {
             source,
             watch: watch.map(Arc::new),
         }
@@ -99,7 +99,7 @@ impl Backup<'_> {
 
     /// Allows writes again after the collection was read, unless a clear follows. Returns a sentence on why some writes
     /// may have been accepted, and on what the block has broken; `None` if there is nothing to tell.
-    pub(super) async fn end_block(&self) -> Result<Option<String>> {
+    pub(super) async fn unblock_writes(&self) -> Result<Option<String>> {
         let Some(until) = self.request.block_writes else {
             return Ok(None);
         };
@@ -107,7 +107,7 @@ impl Backup<'_> {
             Some(why) => why,
             None => {
                 let found = [
-                    self.unblocked_shard().await?,
+                    self.find_unblocked_shard().await?,
                     self.write_block()
                         .describe_unindexed_new_properties()
                         .await?,
@@ -128,7 +128,7 @@ impl Backup<'_> {
         Ok(Some(why).filter(|why| !why.is_empty()))
     }
 
-    async fn unblocked_shard(&self) -> Result<Option<String>> {
+    async fn find_unblocked_shard(&self) -> Result<Option<String>> {
         let shards = self.client.shard_states(&self.request.collection).await?;
         let names = |is_wanted: fn(ShardStatus) -> bool| {
             let shards = shards.iter().filter(move |shard| is_wanted(shard.status));
@@ -216,7 +216,7 @@ pub(super) async fn add_block_to_plan(
         _ => "while the collection is read",
     };
     add_block_estimate(plan, time, when);
-    request.block_limit().map_or(Ok(()), |limit| {
+    request.block_time_limit().map_or(Ok(()), |limit| {
         check_write_block_within_limit(&request.collection, time, limit)
     })
 }

@@ -46,7 +46,7 @@ impl Backup<'_> {
     }
 
     /// The recorded progress of `--verify`, as far as it was made with this very archive.
-    fn verify_progress(&self, archive: &Archive) -> Result<StageProgress> {
+    fn open_verify_progress(&self, archive: &Archive) -> Result<StageProgress> {
         self.open_progress("verify").based_on(&archive.hash())
     }
 
@@ -72,14 +72,18 @@ impl Backup<'_> {
             doing: &format!("verify the archive of `{}`", self.request.collection),
         });
         let (archive, compared) = match self.read_back(job, facts).await {
-            Err(error) if is_damage(&error) => return self.report_damage(facts, &error),
+            Err(error) if is_archive_damage(&error) => {
+                return self.damaged_archive_finding(facts, &error);
+            }
             Err(error)
                 if error.kind() == Kind::Unauthorised && self.lineage.recipients.is_some() =>
             {
-                let sentence = not_compared(error).to_string();
+                let sentence = not_compared_error(error).to_string();
                 return Ok(Verification::finding(Verdict::Incomplete, sentence));
             }
-            Err(error) if error.kind() == Kind::Interrupted => return Err(not_compared(error)),
+            Err(error) if error.kind() == Kind::Interrupted => {
+                return Err(not_compared_error(error));
+            }
             read => read?,
         };
         if archive.is_encrypted() && archive.is_readable() {
@@ -88,7 +92,7 @@ impl Backup<'_> {
         let made = if let Some(compared) = compared {
             stage::make(self.session, &self.folder, std::future::ready(compared)).await
         } else {
-            let progress = self.verify_progress(&archive)?;
+            let progress = self.open_verify_progress(&archive)?;
             let comparison = self.with_identity_checks(self.compare_with_index(job, &progress));
             self.session.stop.cuts_short(Box::pin(comparison)).await
         };
@@ -99,14 +103,14 @@ impl Backup<'_> {
             self.request_new_archive(facts, "the archive differs from the collection".to_owned())?;
         }
         made.or_else(|error| match error.kind() {
-            _ if error.is_transient() => Err(not_compared(error)),
-            Kind::Difference => self.report_damage(facts, &error),
+            _ if error.is_transient() => Err(not_compared_error(error)),
+            Kind::Difference => self.damaged_archive_finding(facts, &error),
             // This error becomes a finding, because a later attempt could not compare the archive either.
             Kind::NotFound | Kind::SourceRefused | Kind::Incompatible => {
-                let sentence = not_compared(error).to_string();
+                let sentence = not_compared_error(error).to_string();
                 Ok(Verification::finding(Verdict::Incomplete, sentence))
             }
-            _ => Err(not_compared(error)),
+            _ => Err(not_compared_error(error)),
         })
     }
 
@@ -126,7 +130,10 @@ impl Backup<'_> {
             if archive.is_readable() {
                 compared = Some(Box::pin(self.compare_with_source(job, facts, &archive)).await);
             }
-            let (progress, stop) = (self.verify_progress(&archive)?, self.session.stop.clone());
+            let (progress, stop) = (
+                self.open_verify_progress(&archive)?,
+                self.session.stop.clone(),
+            );
             run_on_blocking_thread(move || {
                 let check_stored = || {
                     let checked = progress.last_note(CHECKED_PIECES)?.unwrap_or(0);
@@ -162,9 +169,9 @@ impl Backup<'_> {
         match self.reuse_inspection(facts).await? {
             // No check of the identity is needed before: the comparison ends with a check of the shard names, and if
             // these are still those of the job, they have been all the time.
-            Some(source) => Box::pin(self.compare(job, archive, Some(source))).await,
+            Some(source) => Box::pin(self.run_comparison(job, archive, Some(source))).await,
             None => {
-                self.with_identity_checks(Box::pin(self.compare(job, archive, None)))
+                self.with_identity_checks(Box::pin(self.run_comparison(job, archive, None)))
                     .await
             }
         }
@@ -208,13 +215,13 @@ impl Backup<'_> {
         }))
     }
 
-    async fn compare(
+    async fn run_comparison(
         &self,
         job: &Job,
         archive: &Archive,
         source: Option<Inspected>,
     ) -> Result<Comparison> {
-        let (session, since) = (self.session, self.since_backup()?);
+        let (session, since) = (self.session, self.late_change_judge()?);
         let mut found = verify_backup(
             session,
             archive.clone(),
@@ -224,7 +231,7 @@ impl Backup<'_> {
             source,
             BackupComparison {
                 must_be_still: self.is_before_clear,
-                progress: self.verify_progress(archive)?,
+                progress: self.open_verify_progress(archive)?,
             },
         )
         .await?;
@@ -251,7 +258,7 @@ impl Backup<'_> {
 
     /// The finding that the archive is damaged. For a differential, a full backup is requested first, because the
     /// damage may be in its base.
-    fn report_damage(&self, facts: &BackupFacts, error: &Error) -> Result<Verification> {
+    fn damaged_archive_finding(&self, facts: &BackupFacts, error: &Error) -> Result<Verification> {
         if self.differential_survey()?.is_some() {
             self.request_new_archive(facts, error.to_string())?;
         }
@@ -262,7 +269,7 @@ impl Backup<'_> {
     /// follow. Does nothing if this job may not be repeated.
     fn request_new_archive(&self, facts: &BackupFacts, why: String) -> Result<()> {
         // An archive that cannot be opened needs no mark.
-        if self.may_repeat()
+        if self.may_repeat_backup()
             && let Ok(archive) = open_without_key(&self.storage, &facts.created()?.archive)
         {
             record::mark_different(&archive)?;
@@ -299,7 +306,7 @@ impl Backup<'_> {
     }
 }
 
-fn is_damage(error: &Error) -> bool {
+fn is_archive_damage(error: &Error) -> bool {
     let is_permanent = !error.is_transient();
     is_permanent
         && matches!(
@@ -308,6 +315,6 @@ fn is_damage(error: &Error) -> bool {
         )
 }
 
-fn not_compared(error: Error) -> Error {
+fn not_compared_error(error: Error) -> Error {
     error.within("the archive was not compared with the collection")
 }

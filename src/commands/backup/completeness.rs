@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 
 use crate::archive::Assurance;
 use crate::commands::backup::FILLER;
-use crate::commands::backup::facts::{AtEnd, BackupFacts, Census, Compared};
+use crate::commands::backup::facts::{BackupFacts, Census, Compared, FinalInspection};
 use crate::commands::backup::job::Backup;
 use crate::commands::listing::key_merge::KeyStream as _;
 use crate::commands::listing::keys::Keys;
@@ -46,7 +46,7 @@ impl Backup<'_> {
         &self,
         job: &Job,
         facts: &BackupFacts,
-    ) -> Result<AtEnd> {
+    ) -> Result<FinalInspection> {
         let name = &self.request.collection;
         let found = lookup::read_schema_of_required_collection(
             self.session,
@@ -80,20 +80,20 @@ impl Backup<'_> {
         self.warn_of_unrestorable_parts(job, &now)?;
         let is_changed = !definitions_match(&at_start, &now)?.is_empty();
         let (aliases, unlisted_aliases) = self.client.visible_aliases(name).await?;
-        Ok(AtEnd {
+        Ok(FinalInspection {
             counted,
             uncounted,
             definition: is_changed.then_some(now),
             aliases,
             unlisted_aliases,
-            interrupted: self.end_block().await?,
+            interrupted: self.unblock_writes().await?,
         })
     }
 
     /// Why the archive may lack objects, one sentence each. Any of them marks it as incomplete and gives exit code 3.
     pub(super) fn incompleteness_reasons(&self, facts: &BackupFacts) -> Result<Vec<String>> {
-        let mut doubts = Vec::from_iter(unlisted_objects(facts.compared()?));
-        doubts.extend(self.missing_proof()?);
+        let mut doubts = Vec::from_iter(describe_unlisted_objects(facts.compared()?));
+        doubts.extend(self.missing_proof_reason()?);
         replicas::verdict_on_missing_replicas(&self.folder, &mut doubts)?;
         doubts.extend(facts.tenants.as_ref().and_then(|it| it.doubt.clone()));
         let filler = FILLER.of(&self.state)?;
@@ -225,7 +225,10 @@ impl Backup<'_> {
             return Ok(survey.listed);
         }
         let unselected = self.unselected.load(Ordering::Relaxed);
-        Ok(job.tally.accepted + job.tally.rejected - self.activated_objects(job) + unselected)
+        Ok(
+            job.tally.accepted + job.tally.rejected - self.objects_in_activated_tenants(job)
+                + unselected,
+        )
     }
 
     /// The server's counts of those `tenants` that are active. `None` if only some objects are selected, or if replicas
@@ -328,7 +331,7 @@ impl Backup<'_> {
     }
 
     /// The number of objects in activated tenants, which were counted while they were active.
-    fn activated_objects(&self, job: &Job) -> u64 {
+    fn objects_in_activated_tenants(&self, job: &Job) -> u64 {
         let tallies = job.receipts.iter().flat_map(|receipt| &receipt.tenants);
         tallies
             .filter(|tally| self.seen.to_activate.contains(&tally.tenant))
@@ -337,7 +340,11 @@ impl Backup<'_> {
     }
 
     /// The number of selected ids that were found in any tenant; `None` without ids or tenants.
-    pub(super) async fn distinct_ids(&self, job: &Job, facts: &BackupFacts) -> Result<Option<u64>> {
+    pub(super) async fn count_found_ids(
+        &self,
+        job: &Job,
+        facts: &BackupFacts,
+    ) -> Result<Option<u64>> {
         if self.request.subset.selected_ids_that_must_exist().is_none()
             || self.seen.tenants.is_empty()
         {
@@ -358,7 +365,7 @@ impl Backup<'_> {
 
 /// A sentence about the objects that the server counts and does not list, if there are any. The archive may then be
 /// incomplete.
-fn unlisted_objects(compared: &Compared) -> Option<String> {
+fn describe_unlisted_objects(compared: &Compared) -> Option<String> {
     (compared.unlisted > 0).then(|| {
         format!(
             "not in the archive: {} that the server counts but does not list",
@@ -368,7 +375,7 @@ fn unlisted_objects(compared: &Compared) -> Option<String> {
 }
 
 /// A sentence that says why the aliases are not in the archive; `None` if they are.
-pub(super) fn unlisted_aliases(facts: &BackupFacts) -> Option<String> {
+pub(super) fn describe_unlisted_aliases(facts: &BackupFacts) -> Option<String> {
     let why = facts.at_end().ok()?.unlisted_aliases.as_ref()?;
     Some(format!("the aliases are not in the archive: {why}"))
 }
@@ -411,7 +418,7 @@ pub(super) fn notes_on_changes(
         ));
     }
     notes.extend(facts.tenants.iter().flat_map(|it| it.notes.clone()));
-    notes.extend(unlisted_aliases(facts));
+    notes.extend(describe_unlisted_aliases(facts));
     notes.extend(
         facts
             .at_end()

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use crate::catalog::{self, Reading};
-use crate::commands::backup::job_settings::{identity, is_append_only, is_piped, storage_of};
+use crate::commands::backup::job_settings::{
+    backup_identity, is_append_only, is_piped, open_job_destination,
+};
 use crate::commands::backup::{BASE, lease};
 use crate::commands::driver::checkpoint::take_over_log;
 use crate::commands::live::identity::{check_server_address_unchanged, is_at_job_address};
@@ -25,7 +27,7 @@ pub(super) use crate::commands::session::notes::DISCARDED;
 /// Removes an unfinished backup: its hidden archive, its lease and its folder.
 pub(super) fn discard(folder: JobFolder, state: &State) -> Result<()> {
     let identity = &state.spec.identity;
-    let storage = storage_of(identity)?;
+    let storage = open_job_destination(identity)?;
     // The state of a job whose own was damaged does not name the archive.
     let name = match ARCHIVE.of(state)? {
         None if DISCARDED.is_in(state) => {
@@ -90,7 +92,7 @@ pub(in crate::commands) async fn cancel(
 }
 
 /// Removes the unfinished backup of a collection that the server says is deleted. Nothing is left to undo there.
-pub(in crate::commands) async fn discard_orphan(
+pub(in crate::commands) async fn discard_orphaned_backup(
     session: &Session,
     server: &Server,
     request: &BackupOptions,
@@ -98,7 +100,7 @@ pub(in crate::commands) async fn discard_orphan(
     if session.is_dry_run {
         return Ok(());
     }
-    let (client, identity) = (server.new_client(Role::Source)?, identity(request)?);
+    let (client, identity) = (server.new_client(Role::Source)?, backup_identity(request)?);
     let _hold = match session.state.checkpoint() {
         Some(it) => take_over_log(session, it, &it.log_name(&identity.key())).await?,
         None => None,

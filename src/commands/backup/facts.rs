@@ -49,7 +49,7 @@ impl engine::Stage for Stage {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct BackupFacts {
     created: Option<Created>,
-    at_end: Option<AtEnd>,
+    at_end: Option<FinalInspection>,
     compared: Option<Compared>,
     verification: Option<Verification>,
     /// With `--ids` and tenants: how many of the ids were found.
@@ -77,7 +77,7 @@ pub(super) struct Created {
 
 /// The result of [`Stage::LookAgain`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct AtEnd {
+pub(super) struct FinalInspection {
     /// The server's count of the objects after all were read.
     pub counted: u64,
     /// The number of activated tenants whose count differs from the number of objects read, and of changed tenants.
@@ -133,11 +133,11 @@ impl BackupFacts {
         require_stage_result(Stage::Create, self.created.as_ref())
     }
 
-    pub fn set_at_end(&mut self, at_end: AtEnd) {
+    pub fn set_at_end(&mut self, at_end: FinalInspection) {
         self.at_end = Some(at_end);
     }
 
-    pub fn at_end(&self) -> Result<&AtEnd> {
+    pub fn at_end(&self) -> Result<&FinalInspection> {
         require_stage_result(Stage::LookAgain, self.at_end.as_ref())
     }
 

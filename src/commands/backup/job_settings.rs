@@ -39,7 +39,7 @@ const CLUSTER: &str = "cluster label";
 /// The separator of tags and of keys in a setting. They contain no comma themselves.
 const COMMA: &str = ",";
 
-pub(in crate::commands) fn identity(request: &BackupOptions) -> Result<Identity> {
+pub(in crate::commands) fn backup_identity(request: &BackupOptions) -> Result<Identity> {
     request.check_append_only()?;
     // Every option is named, so that a new one does not compile until it is decided here.
     let BackupOptions {
@@ -90,9 +90,9 @@ pub(in crate::commands) fn identity(request: &BackupOptions) -> Result<Identity>
             .chain(is_append_only.then_some(append_only))
             .chain(delivery.as_ref().map(|_| piped))
             .chain(block_writes.map(|_| blocked))
-            .chain(labels.settings())
+            .chain(labels.identity_settings())
             .chain(differential.map(|_| (DIFFERENTIAL.to_owned(), "yes".to_owned())))
-            .chain(encrypt_to.iter().map(EncryptTo::setting))
+            .chain(encrypt_to.iter().map(EncryptTo::identity_setting))
             .collect(),
         ..Identity::of(JobKind::Backup, collection.as_str(), &destination)
     };
@@ -101,7 +101,7 @@ pub(in crate::commands) fn identity(request: &BackupOptions) -> Result<Identity>
 
 /// Opens the destination of the job with this `identity`. It retries only briefly, because the user sees no progress
 /// meanwhile.
-pub(super) fn storage_of(identity: &Identity) -> Result<Arc<dyn Storage>> {
+pub(super) fn open_job_destination(identity: &Identity) -> Result<Arc<dyn Storage>> {
     let writing = Writing {
         is_group_readable: identity.setting(READERS).is_some(),
         is_append_only: is_append_only(identity),
@@ -120,7 +120,7 @@ pub fn put_beside_archive(state: &State, what: &str, bytes: &[u8]) -> Result<Opt
     let Some(name) = archive.and_then(Path::file_name).and_then(OsStr::to_str) else {
         return Ok(None);
     };
-    let storage = storage_of(identity)?;
+    let storage = open_job_destination(identity)?;
     // An archive for standard output is deleted at the end.
     if !storage.exists(name)? && !storage.is_folder(name)? {
         return Ok(None);
@@ -130,7 +130,7 @@ pub fn put_beside_archive(state: &State, what: &str, bytes: &[u8]) -> Result<Opt
 
 impl EncryptTo {
     /// The setting in a job's identity that says for whom the archive is encrypted.
-    fn setting(&self) -> (String, String) {
+    fn identity_setting(&self) -> (String, String) {
         let who = match self.keys.is_empty() {
             true => "a passphrase".to_owned(),
             false => self.keys.join(COMMA),
@@ -179,7 +179,7 @@ pub(in crate::commands) fn is_piped(state: &State) -> bool {
 
 impl Labels {
     /// The settings in a job's identity for those labels that are not empty.
-    fn settings(&self) -> impl Iterator<Item = (String, String)> {
+    fn identity_settings(&self) -> impl Iterator<Item = (String, String)> {
         let all = [
             (TAGS, self.tags.join(COMMA)),
             (NOTE, self.note.clone()),

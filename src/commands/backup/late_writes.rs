@@ -51,7 +51,7 @@ impl Backup<'_> {
             self.session.stop.check()?;
             let next = keys.next().await?;
             if let Some((key, times)) = &next {
-                recent.extend((times.updated >= earliest).then(|| Lacking::fingerprint(key)));
+                recent.extend((times.updated >= earliest).then(|| Lacking::hash_key(key)));
                 walk.count_key(key);
                 if !walk.is_step_due() {
                     continue;
@@ -69,7 +69,7 @@ impl Backup<'_> {
 
     /// The facts with which one comparison tells changes since the start of the backup from objects that the backup has
     /// missed.
-    pub(super) fn since_backup(&self) -> Result<SinceBackup> {
+    pub(super) fn late_change_judge(&self) -> Result<SinceBackup> {
         let recent = RECENT_OBJECTS.in_folder(&self.folder).read()?;
         Ok(SinceBackup {
             ids: self.selection.ids.clone(),
@@ -98,7 +98,7 @@ impl Backup<'_> {
     ) -> Result<bool> {
         let undecided = match since
             .lacking
-            .undecided()
+            .undecided_tenants()
             .filter(|_| since.has_true_versions)
         {
             Some(undecided) if !undecided.is_empty() => undecided,

@@ -62,16 +62,16 @@ use crate::model::matches_glob;
 use crate::pipe::Selection;
 use crate::storage::{Places, Storage, Writing};
 use crate::weaviate::{Client, Role};
-use base_and_keys::{Lineage, Origin};
+use base_and_keys::{BaseRequirements, Lineage};
 pub(crate) use destination::{check_destination_is_there, mark_destination};
 use discard::discard;
-pub(super) use discard::{cancel, discard_orphan};
+pub(super) use discard::{cancel, discard_orphaned_backup};
 pub(super) use job::complete_if_killed;
 use job::{Backup, FinishedBackup, SEALED_STATE};
 pub use job_settings::put_beside_archive;
-pub(super) use job_settings::{add_recorded_options, identity, is_piped};
+pub(super) use job_settings::{add_recorded_options, backup_identity, is_piped};
 use lease::{Lease, LeaseRequest};
-pub(super) use next_backup::{Follow, is_recent};
+pub(super) use next_backup::{FollowUpBackup, is_recent};
 use plan::{describe_size, plan};
 use point::EarlierArchives;
 use point_start::PointStart;
@@ -114,11 +114,11 @@ impl BackupOptions {
 
     /// The storage whose root is the destination.
     pub(super) fn storage(&self, session: &Session) -> Result<Arc<dyn Storage>> {
-        self.storage_among(session, &Places::default())
+        self.open_shared_storage(session, &Places::default())
     }
 
     /// The storage whose root is the destination. It reuses the connections that earlier jobs have left in `places`.
-    pub(super) fn storage_among(
+    pub(super) fn open_shared_storage(
         &self,
         session: &Session,
         places: &Places,
@@ -129,7 +129,7 @@ impl BackupOptions {
         };
         let storage = places.open(&self.destination, &session.context().policy, writing)?;
         Ok(match session.state.checkpoint() {
-            Some(checkpoint) => checkpoint.fence(storage),
+            Some(checkpoint) => checkpoint.wrap_with_ownership_check(storage),
             None => storage,
         })
     }
@@ -142,16 +142,16 @@ pub(super) fn back_up<'a>(
     server: &'a Server,
     request: &'a BackupOptions,
     storage: Arc<dyn Storage>,
-    follow: Follow,
+    follow: FollowUpBackup,
 ) -> Running<'a, Outcome> {
-    let (is_before_clear, destination) = (follow == Follow::Always, storage.clone());
+    let (is_before_clear, destination) = (follow == FollowUpBackup::Always, storage.clone());
     let operation = move |follow| {
         Ok::<_, Error>(BackupOperation {
             session: driver.session,
             request,
             client: server.new_client(Role::Source)?,
             storage: storage.clone(),
-            identity: identity(request)?,
+            identity: backup_identity(request)?,
             destination_flag: driver
                 .enclosing_work
                 .as_ref()
@@ -173,13 +173,13 @@ pub(super) fn back_up<'a>(
         let (mut earlier, mut replaced) = (None, None);
         let outcome = loop {
             let outcome = driver.plan_and_run(&mut job).await;
-            let is_repeated = matches!(job.sequel, Some(Sequel::ReadAgain(_)));
+            let is_repeated = matches!(job.sequel, Some(RepeatReason::ReadAgain(_)));
             match job.sequel {
                 None => break outcome?,
-                Some(Sequel::ReadAgain(archive)) => replaced = archive,
-                Some(Sequel::NewBackup) => earlier = Some(outcome?),
+                Some(RepeatReason::ReadAgain(archive)) => replaced = archive,
+                Some(RepeatReason::NewBackup) => earlier = Some(outcome?),
             }
-            (driver.unfinished, job) = (Unfinished::Resume, operation(Follow::Never)?);
+            (driver.unfinished, job) = (Unfinished::Resume, operation(FollowUpBackup::Never)?);
             job.is_repeated = is_repeated;
         };
         if let Some(archive) = replaced.filter(|_| outcome.exit_code == 0 && request.verify) {
@@ -194,7 +194,7 @@ pub(super) fn back_up<'a>(
 }
 
 /// The reason why another backup job follows in the same command. Each reason applies at most once.
-enum Sequel {
+enum RepeatReason {
     /// The next job reads all objects again. The value is the name of the archive that it replaces, if that was
     /// finished.
     ReadAgain(Option<String>),
@@ -213,10 +213,10 @@ struct BackupOperation<'a> {
     /// True if a clear follows that was confirmed only for the collection of the earlier job.
     is_confirmed_step: bool,
     is_before_clear: bool,
-    follow: Follow,
-    /// True for the job after [`Sequel::ReadAgain`], however old the first one has become.
+    follow: FollowUpBackup,
+    /// True for the job after [`RepeatReason::ReadAgain`], however old the first one has become.
     is_repeated: bool,
-    sequel: Option<Sequel>,
+    sequel: Option<RepeatReason>,
     new_archives: Option<&'a NewArchives>,
     is_catalogued_by_run: bool,
 }
@@ -281,7 +281,7 @@ impl BackupOperation<'_> {
 
     /// Inspects the collection of a job that continues with the tenants in its `roster`. Also returns the start of the
     /// restore point that the roster has recorded.
-    async fn inspect_again(
+    async fn inspect_for_resume(
         &self,
         found: &LiveCollection,
         mut reads: ReadScope<'_>,
@@ -307,7 +307,7 @@ impl BackupOperation<'_> {
     }
 
     /// Decides what a new archive builds on, or reads that from the job that is `continued`.
-    fn lineage(
+    fn decide_lineage(
         &self,
         continued: Option<&Earlier>,
         seen: &InspectedSource,
@@ -316,14 +316,14 @@ impl BackupOperation<'_> {
         if let Some(earlier) = continued {
             return Lineage::of(&earlier.folder);
         }
-        let origin = Origin {
+        let origin = BaseRequirements {
             cluster: self.request.labels.cluster_at(self.client.address()),
             shards: &seen.incarnation.shards,
             reads_again,
         };
         let own = NewArchives::default();
         let shared = self.new_archives.unwrap_or(&own);
-        Lineage::decide(self.session, (self.request, &self.storage), &origin, shared)
+        Lineage::choose_base_and_keys(self.session, (self.request, &self.storage), &origin, shared)
     }
 
     /// The guard that stops the `claimed` job if its collection is replaced. The plan has just checked the collection.
@@ -356,7 +356,7 @@ impl BackupOperation<'_> {
 
     /// Removes the records that a finished job no longer needs, from its folder and from the destination. A failure
     /// costs only space, or a false alarm that names its fix.
-    fn tidy_up(&self, folder: &JobFolder, summary: &Summary, had_marks: bool) {
+    fn remove_spent_records(&self, folder: &JobFolder, summary: &Summary, had_marks: bool) {
         let _ = Roster::clear(folder);
         let _ = SEALED_STATE.in_folder(folder).clear();
         if had_marks && let Err(error) = self.earlier_archives().remove_spent_marks() {
@@ -365,7 +365,7 @@ impl BackupOperation<'_> {
         }
         if summary.verdict == Verdict::Complete
             && self.request.inactive == Inactive::Activate
-            && let Some(dropped) = self.dropped_backup()
+            && let Some(dropped) = self.dropped_backup_mark()
             && let Err(error) = dropped.clear(&*self.storage)
         {
             self.session
@@ -402,7 +402,7 @@ impl Operation for BackupOperation<'_> {
         let (mut activated, mut reads_again) = (BTreeSet::new(), self.is_repeated);
         let mut roster = None;
         if let Some(earlier) = earlier.filter(|it| !it.is_refused() && !session.is_dry_run) {
-            activated = earlier.activated(&request.collection)?;
+            activated = earlier.activated_tenants(&request.collection)?;
             reads_again |= self.is_read_again(earlier)?;
             if earlier.continues()
                 && found.definition.has_tenants()?
@@ -428,10 +428,12 @@ impl Operation for BackupOperation<'_> {
             ))
         };
         let (mut seen, mut point) = match roster {
-            Some(roster) => Box::pin(self.inspect_again(&found, reads, &activated, roster)).await?,
+            Some(roster) => {
+                Box::pin(self.inspect_for_resume(&found, reads, &activated, roster)).await?
+            }
             None => (inspect(reads).await?, None),
         };
-        let lineage = self.lineage(continued, &seen, reads_again)?;
+        let lineage = self.decide_lineage(continued, &seen, reads_again)?;
         if let Some(marks) = &marks {
             point =
                 Some(
@@ -639,7 +641,7 @@ impl Operation for BackupOperation<'_> {
             session,
         };
         let outcome = session
-            .run_job_or_share(&verb, claimed, alias::typed_name(&before))
+            .run_job_or_share(&verb, claimed, alias::requested_collection_name(&before))
             .await;
         let is_done = matches!(outcome, Ok(Some(_)));
         in_use.is_kept = !is_done;
@@ -671,23 +673,25 @@ impl Operation for BackupOperation<'_> {
             Err(error) if must_read_again(&folder, &error)? => {
                 let archive = (is_replaceable && has_published_archive(&folder.state()?))
                     .then(|| archive_name(&folder));
-                self.sequel = Some(Sequel::ReadAgain(archive.transpose()?));
+                self.sequel = Some(RepeatReason::ReadAgain(archive.transpose()?));
                 return Err(error);
             }
-            Err(error) if request.delivery.is_some() => return Err(close_failed(&folder, error)?),
+            Err(error) if request.delivery.is_some() => {
+                return Err(close_undelivered_job(&folder, error)?);
+            }
             Err(error) => {
                 return Err(session.discard_refused_job(folder, error, discard));
             }
         };
         ended?;
-        self.tidy_up(&folder, &summary, had_marks);
+        self.remove_spent_records(&folder, &summary, had_marks);
         next_backup::announce_earlier_archive(session, &before, is_followed);
         let outcome = Outcome {
             archive: Some(storage.path(&archive_name(&folder)?)),
             unarchived: stage::unarchived(&folder)?,
             ..Outcome::from(summary)
         };
-        self.sequel = is_followed.then_some(Sequel::NewBackup);
+        self.sequel = is_followed.then_some(RepeatReason::NewBackup);
         Ok(outcome)
     }
 }
@@ -698,7 +702,7 @@ fn must_read_again(folder: &JobFolder, error: &Error) -> Result<bool> {
 }
 
 /// Closes a job whose archive could not be delivered: its reader is gone, so nobody can resume it.
-fn close_failed(folder: &JobFolder, error: Error) -> Result<Error> {
+fn close_undelivered_job(folder: &JobFolder, error: Error) -> Result<Error> {
     folder.update_state(|state| {
         state.is_done = true;
         state.exit_code = Some(error.kind().exit_code());

@@ -13,7 +13,7 @@ use crate::journal::State;
 
 /// Whether a new backup starts after an earlier job was finished.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::commands) enum Follow {
+pub(in crate::commands) enum FollowUpBackup {
     /// No backup follows, because the job was everything that the user asked for.
     Never,
     /// A new backup follows unless the archive [is recent](is_recent).
@@ -23,13 +23,13 @@ pub(in crate::commands) enum Follow {
     Always,
 }
 
-impl Follow {
+impl FollowUpBackup {
     /// True if a new backup starts after this job.
     pub fn is_due(self, session: &Session, state: &State) -> Result<bool> {
         Ok(match self {
-            Follow::Never => false,
-            Follow::IfOld => !is_recent(session, time_since(state.started_at()?)),
-            Follow::Always => has_published_archive(state),
+            FollowUpBackup::Never => false,
+            FollowUpBackup::IfOld => !is_recent(session, time_since(state.started_at()?)),
+            FollowUpBackup::Always => has_published_archive(state),
         })
     }
 }

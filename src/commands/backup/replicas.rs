@@ -37,13 +37,14 @@ impl Backup<'_> {
         }
         let list = || async move {
             let active = self.seen.active_tenants().cloned().collect();
-            list_until_replicas_agree(self.session, client, name, active, &self.active_keys()).await
+            list_until_replicas_agree(self.session, client, name, active, &self.active_id_source())
+                .await
         };
         self.seen.presence.repeat_after_tenant_changes(list).await
     }
 
     /// A source that lists the ids of all objects in the active tenants, selected or not.
-    fn active_keys(&self) -> CollectionSource {
+    fn active_id_source(&self) -> CollectionSource {
         self.seen
             .live
             .new_object_source(Fields::Keys, self.seen.active_tenants().cloned())
@@ -57,13 +58,13 @@ impl Backup<'_> {
         }
         self.client.clear_evidence(&self.request.collection);
         let policy = self.session.context().policy.apart();
-        let (listed, _) = reconcile::count(&policy, &self.active_keys(), 0).await?;
+        let (listed, _) = reconcile::count(&policy, &self.active_id_source(), 0).await?;
         Ok(listed == read)
     }
 
     /// Resets the evidence about replicas, and records whether they are compared. It must run before this attempt reads
     /// its first page. `is_first` is true if nothing that earlier attempts have read counts.
-    pub(super) fn begin_reading(&self, is_first: bool) -> Result<()> {
+    pub(super) fn reset_replica_evidence(&self, is_first: bool) -> Result<()> {
         self.client.clear_evidence(&self.request.collection);
         self.record_replica_checks(is_first)
     }
@@ -121,7 +122,7 @@ impl Backup<'_> {
     }
 
     /// The reason why the archive is incomplete, if it must be proven to have the objects of all replicas and is not.
-    pub(super) fn missing_proof(&self) -> Result<Option<String>> {
+    pub(super) fn missing_proof_reason(&self) -> Result<Option<String>> {
         let record = self.assurance();
         let is_needed = self.request.block_writes.is_some()
             || record.verdict_on_read_completeness()? != Verdict::Complete;

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use crate::archive::{Archive, Assurance, Format};
-use crate::commands::backup::{Follow, back_up, check_destination};
+use crate::commands::backup::{FollowUpBackup, back_up, check_destination};
 use crate::commands::driver::Driver;
 use crate::commands::listing::reconcile;
 use crate::commands::live::assurance::check_complete_read_is_provable;
@@ -26,7 +26,7 @@ pub(in crate::commands) struct SafetyBackup {
 
 impl SafetyBackup {
     /// Makes and verifies the archive in a job of its own. `verb` names the job that follows it, for messages.
-    pub async fn make(
+    pub async fn create_and_verify(
         driver: &Driver<'_>,
         server: &Server,
         client: &Client,
@@ -47,7 +47,7 @@ impl SafetyBackup {
         wanted.verify = true;
         check_complete_read_is_provable(session, client, &wanted.collection, "--backup-to").await?;
         let storage = wanted.storage(session).map_err(unsaved)?;
-        let outcome = back_up(driver, server, &wanted, storage, Follow::Always).await;
+        let outcome = back_up(driver, server, &wanted, storage, FollowUpBackup::Always).await;
         let outcome = outcome.map_err(unsaved)?;
         let (0, Some(path)) = (outcome.exit_code, &outcome.archive) else {
             let found = outcome
@@ -76,7 +76,7 @@ impl SafetyBackup {
     }
 
     /// Lowers `last_update` to just before the earliest change in the `live` collection that the archive lacks.
-    pub async fn exclude_changes(
+    pub async fn lower_to_first_change(
         &mut self,
         session: &Session,
         live: &CollectionSource,

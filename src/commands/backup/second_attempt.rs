@@ -60,14 +60,14 @@ pub(super) fn witness_renewal_rule(
 }
 
 impl Backup<'_> {
-    pub(super) fn may_repeat(&self) -> bool {
+    pub(super) fn may_repeat_backup(&self) -> bool {
         can_start_over(&self.request, &self.state) && !READ_AGAIN.is_in(&self.state)
     }
 
     /// Returns an error that ends the job and makes another backup follow, for the reason `why`. Does nothing if this
     /// job may not be repeated.
     pub(super) fn repeat_because(&self, why: String) -> Result<()> {
-        if !self.may_repeat() {
+        if !self.may_repeat_backup() {
             return Ok(());
         }
         let state = self.folder.update_state(|state| REASON.set(state, &why))?;

@@ -26,7 +26,7 @@ impl Backup<'_> {
         self.session.reporter.event(&Event::Stage { doing });
         let ranges = match wanted {
             _ if self.request.schema_only => vec![Bounds::ALL_KEYS],
-            Some(wanted) => self.ranges_of_list(wanted, numbers.0)?,
+            Some(wanted) => self.divide_wanted_keys(wanted, numbers.0)?,
             None => {
                 let seen = &self.seen;
                 let ranges = seen.presence.repeat_after_tenant_changes(|| async move {
@@ -45,7 +45,7 @@ impl Backup<'_> {
     }
 
     /// Divides the `count` objects that a differential reads into about `lanes` ranges of equal size.
-    fn ranges_of_list(&self, count: u64, lanes: u32) -> Result<Vec<Bounds>> {
+    fn divide_wanted_keys(&self, count: u64, lanes: u32) -> Result<Vec<Bounds>> {
         let lane_of = |at: u64| u128::from(at) * u128::from(lanes) / u128::from(count.max(1));
         let mut cuts = Vec::new();
         for (at, entry) in (0..).zip(workspace(&self.folder).list(List::Wanted)?.after(None)) {
@@ -55,6 +55,6 @@ impl Backup<'_> {
             }
             cuts.extend((at + 1 < count && lane_of(at + 1) > lane_of(at)).then_some(key));
         }
-        Ok(Bounds::between(cuts))
+        Ok(Bounds::from_cuts(cuts))
     }
 }

@@ -7,7 +7,7 @@
 use std::sync::{Arc, OnceLock};
 
 use crate::archive::{ArchiveSink, Batch, Ending, Header, StreamedDocument, Trailer};
-use crate::commands::backup::blocked_writes::watch::Watch;
+use crate::commands::backup::blocked_writes::watch::BlockWatch;
 use crate::commands::session::pipes::Delivery;
 use crate::error::Result;
 use crate::format::Codec;
@@ -52,16 +52,16 @@ pub(super) struct StreamSink {
     stream: Arc<Stream>,
     sent: ArchiveSink,
     local: ArchiveSink,
-    keeps: Contents,
+    keeps: ContentsMask,
     /// The watch over blocked writes, if there are any. A slow reader must not prolong the block beyond its limit.
-    watch: Option<Arc<Watch>>,
+    watch: Option<Arc<BlockWatch>>,
 }
 
 /// A mask that shows the properties and vectors of objects if it holds true, and otherwise only their ids and times.
 #[derive(Clone, Copy)]
-struct Contents(bool);
+struct ContentsMask(bool);
 
-impl Mask for Contents {
+impl Mask for ContentsMask {
     fn shows_property(&self, _: usize, _: &str) -> bool {
         self.0
     }
@@ -84,13 +84,13 @@ impl StreamSink {
         stream: &Arc<Stream>,
         local: ArchiveSink,
         keeps_contents: bool,
-        watch: Option<Arc<Watch>>,
+        watch: Option<Arc<BlockWatch>>,
     ) -> Result<Self> {
         Ok(StreamSink {
             stream: stream.clone(),
             sent: ArchiveSink::streaming(&stream.document)?,
             local,
-            keeps: Contents(keeps_contents),
+            keeps: ContentsMask(keeps_contents),
             watch,
         })
     }

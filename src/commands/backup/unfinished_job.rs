@@ -62,7 +62,7 @@ impl BackupOperation<'_> {
                     Resumption::AsItIs
                 }
                 IsSameCollection::Unknown(_)
-                    if !PLANNED.is_in(state) && !earlier.has_committed()? =>
+                    if !PLANNED.is_in(state) && !earlier.may_have_committed_batch()? =>
                 {
                     Resumption::PlanAgain
                 }
@@ -85,7 +85,8 @@ impl BackupOperation<'_> {
             }
         }
         self.undo_changes(earlier, &same).await?;
-        let is_known = same.is_yes() || is_vouched_in_place(session, &earlier.state, client, &same);
+        let is_known =
+            same.is_proven() || is_vouched_in_place(session, &earlier.state, client, &same);
         let starts_anew = !earlier.continues() || has_published_archive(&earlier.state);
         if self.is_confirmed_step && starts_anew && !is_known {
             let may_activate = request.inactive == Inactive::Activate;
@@ -123,7 +124,7 @@ impl BackupOperation<'_> {
 
     /// The file at the destination that says that a backup of this collection which was to activate tenants was
     /// dropped. `None` for a backup of only a part.
-    pub(super) fn dropped_backup(&self) -> Option<DroppedBackup> {
+    pub(super) fn dropped_backup_mark(&self) -> Option<DroppedBackup> {
         let request = self.request;
         let cluster = request.labels.cluster_at(self.client.address());
         let is_whole = !request.schema_only
@@ -138,7 +139,7 @@ impl BackupOperation<'_> {
         let is_dropped = earlier.fate != Fate::Restarts
             && Inactive::is_activating(&earlier.state.spec.identity)
             && self.request.inactive != Inactive::Activate;
-        match self.dropped_backup().filter(|_| is_dropped) {
+        match self.dropped_backup_mark().filter(|_| is_dropped) {
             Some(dropped) => dropped.save(&*self.storage, earlier.state.job.as_str()),
             None => Ok(()),
         }
@@ -214,7 +215,7 @@ impl BackupOperation<'_> {
         obligations::release_temporary_write_blocks(session, folder, client).await?;
         let owes = !folder.obligations()?.is_empty();
         let home = state.address.as_deref();
-        if owes && !same.is_yes() && home.is_some_and(|home| home != client.address()) {
+        if owes && !same.is_proven() && home.is_some_and(|home| home != client.address()) {
             // At another address, only proof shows that this is the collection in which tenants were activated.
             let why = "the job belongs to another server";
             return Err(obligations::cannot_undo_error(state, folder, why));

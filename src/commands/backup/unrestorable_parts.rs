@@ -169,7 +169,7 @@ impl Backup<'_> {
             self.session.warn(&format!(
                 "objects of `{}` differ in the dimensions of {}; a restore rejects those with the rarer dimensions, and exits with 3",
                 self.request.collection,
-                vector_words(&name)
+                describe_vector(&name)
             ));
         }
         Ok(())
@@ -192,7 +192,7 @@ fn vectors_of_mixed_dimensions(job: &Job, definition: &Definition) -> Result<BTr
     Ok(&mixed - &unindexed)
 }
 
-fn vector_words(name: &str) -> String {
+fn describe_vector(name: &str) -> String {
     match name {
         "" => "the vector without a name".to_owned(),
         name => format!("the vector `{name}`"),
@@ -201,7 +201,7 @@ fn vector_words(name: &str) -> String {
 
 fn undeclared_warning(definition: &Definition, members: &[&str]) -> Result<String> {
     let words = |member: &&str| match member.strip_prefix(VECTOR) {
-        Some(name) => vector_words(name),
+        Some(name) => describe_vector(name),
         None => format!("`{member}`"),
     };
     Ok(format!(

@@ -1,7 +1,7 @@
 //! The stages of a backup, and the source and sink that copy its objects.
 
 use crate::commands::backup::FILLER;
-use crate::commands::backup::completeness::{notes_on_changes, unlisted_aliases};
+use crate::commands::backup::completeness::{describe_unlisted_aliases, notes_on_changes};
 use crate::commands::backup::facts::{BackupFacts, Stage};
 use crate::commands::backup::job::Backup;
 use crate::commands::backup::stream::StreamSink;
@@ -77,7 +77,7 @@ impl Verb for Backup<'_> {
             Stage::Compare => {
                 facts.set_compared(self.compare_ids(job, &facts).await?);
                 facts.tenants = self.tenants_at_end(job).await?;
-                facts.distinct_ids = self.distinct_ids(job, &facts).await?;
+                facts.distinct_ids = self.count_found_ids(job, &facts).await?;
             }
             Stage::SealAgain => self.seal(job, &facts, Some(facts.compared()?.census))?,
             Stage::Publish => self.publish(&facts)?,
@@ -96,12 +96,12 @@ impl Verb for Backup<'_> {
             self.record_replica_checks(false)?;
             let unfinished = self.unfinished_archive(facts)?;
             let sink = unfinished.reopen(&job.receipts_in_order(), self.sink_options())?;
-            let source = self.watching_block(self.wanted_objects()?);
+            let source = self.wrap_with_block_watch(self.changed_objects_source()?);
             let ends = Ends::new(source, sink).expecting(Some(survey.wanted));
-            let ends = ends.committing_early(is_often_interrupted);
+            let ends = ends.with_early_commits(is_often_interrupted);
             return Ok(ends.with_lanes(self.lanes_of_shares().await?));
         }
-        self.begin_reading(job.receipts.is_empty())?;
+        self.reset_replica_evidence(job.receipts.is_empty())?;
         let tenants = if !self.request.schema_only {
             self.seen.chosen.clone()
         } else {
@@ -111,7 +111,7 @@ impl Verb for Backup<'_> {
         let source = source.with_counter_of_unselected_objects(self.unselected.clone());
         let source =
             source.with_read_counts_from_receipts(&job.receipts_in_order(), &self.selection);
-        let source = self.watching_block(source);
+        let source = self.wrap_with_block_watch(source);
         let unfinished = self.unfinished_archive(facts)?;
         let sink = unfinished.reopen(&job.receipts_in_order(), self.sink_options())?;
         let watch = source.watch.clone();
@@ -123,7 +123,7 @@ impl Verb for Backup<'_> {
             None => Ends::new(source, sink),
         };
         let ends = ends.expecting(Some(facts.created()?.counted));
-        let ends = ends.committing_early(is_often_interrupted);
+        let ends = ends.with_early_commits(is_often_interrupted);
         Ok(ends.with_lanes(self.lanes_of_shares().await?))
     }
 
@@ -155,7 +155,7 @@ impl Verb for Backup<'_> {
         left_out.extend(missing_tenants);
         let is_whole = job.tally.rejected == 0
             && left_out.is_empty()
-            && unlisted_aliases(facts).is_none()
+            && describe_unlisted_aliases(facts).is_none()
             && facts.at_end()?.interrupted.is_none();
         notes.extend(left_out);
         if let Some(job) = FILLER.of(&self.state)? {

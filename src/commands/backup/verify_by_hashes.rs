@@ -96,7 +96,7 @@ impl ComparedHashes {
 
 impl Backup<'_> {
     /// Compares the hashes of all objects, from where an earlier attempt has stopped.
-    async fn merge_hashes(
+    async fn compare_remaining_hashes(
         &self,
         job: &Job,
         since: &SinceBackup,
@@ -111,9 +111,9 @@ impl Backup<'_> {
             return Ok(found);
         }
         let shape = Shape::of(&self.definition_at_start()?)?;
-        let live = self.live_versions(Some(shape), &walk, &found.listed)?;
+        let live = self.stream_live_versions(Some(shape), &walk, &found.listed)?;
         let mut pairs = KeyMerge::new(
-            Following::key(walk.cursor(), self.index_entries(job)?),
+            Following::after_key(walk.cursor(), self.index_entries(job)?),
             live,
         );
         let mut step = ComparedHashes::default();
@@ -127,7 +127,9 @@ impl Backup<'_> {
                 }
             }
             step.listed = pairs.streams_mut().1.take_listed();
-            let lacking = since.lacking.part_in(step.listed.counts.keys());
+            let lacking = since
+                .lacking
+                .findings_for_tenants(step.listed.counts.keys());
             walk.record_until(next.as_ref().map(|it| &it.0), &(&step, lacking))?;
             found.add(std::mem::take(&mut step));
             self.session
@@ -144,7 +146,7 @@ impl Backup<'_> {
         job: &Job,
         progress: &StageProgress,
     ) -> Result<Verification> {
-        let since = self.since_backup()?;
+        let since = self.late_change_judge()?;
         let ComparedHashes {
             digests,
             objects,
@@ -153,7 +155,7 @@ impl Backup<'_> {
             named,
             mut explained,
             ..
-        } = self.merge_hashes(job, &since, progress).await?;
+        } = self.compare_remaining_hashes(job, &since, progress).await?;
         let digests = digests.map(Digest);
         let sentence = |key| format!("archive and collection differ in object {key}");
         let mut findings = Vec::from_iter(named.iter().map(sentence));

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::archive::{Entries, Hashing, Indexed};
-use crate::commands::backup::blocked_writes::watch::Watched;
+use crate::commands::backup::blocked_writes::watch::BlockWatchedSource;
 use crate::commands::backup::job::Backup;
 use crate::commands::listing::key_merge::{KeyStream, Next};
 use crate::commands::listing::keys::PageItems;
@@ -40,7 +40,7 @@ pub(super) struct LiveVersion {
 
 /// A stream of the versions of all selected objects in the collection, in the order of their keys.
 pub(super) struct LiveVersions<'a> {
-    pages: Pages<Box<Watched<ActivatingSource>>>,
+    pages: Pages<Box<BlockWatchedSource<ActivatingSource>>>,
     /// The schema by which contents are hashed; `None` if only keys and times are read.
     shape: Option<Arc<Shape>>,
     page: PageItems<LiveVersion>,
@@ -50,7 +50,7 @@ pub(super) struct LiveVersions<'a> {
 impl Backup<'_> {
     /// A stream of the versions of the objects in the rest of a `walk`, before which earlier attempts have `listed`
     /// some objects. It reads the contents, too, if there is a `shape` to hash them by.
-    pub(super) fn live_versions(
+    pub(super) fn stream_live_versions(
         &self,
         shape: Option<Arc<Shape>>,
         walk: &KeyWalk,
@@ -65,7 +65,7 @@ impl Backup<'_> {
         if has_published_archive(&self.folder.state()?) {
             source = source.with_unreadable_tenant_handling(IfUnreadable::Ignore);
         }
-        let source = self.watching_block(source);
+        let source = self.wrap_with_block_watch(source);
         let rest = Vec::from_iter(walk.rest().cloned());
         Ok(LiveVersions {
             pages: self
@@ -93,7 +93,7 @@ impl LiveVersions<'_> {
         Listed::of(self.page.take_listed(), &self.live.client, &self.live.name)
     }
 
-    fn versions_in(&self, page: Page) -> Result<Vec<(Key, LiveVersion)>> {
+    fn versions_of_page(&self, page: Page) -> Result<Vec<(Key, LiveVersion)>> {
         let hashes = self.shape.as_ref().map(|shape| hash_objects(&page, shape));
         let mut hashes = hashes.transpose()?.into_iter().flatten();
         let version = |(key, times)| {
@@ -123,7 +123,7 @@ impl KeyStream for LiveVersions<'_> {
                 return Ok(None);
             };
             let unselected = std::mem::take(&mut page.unselected);
-            let versions = self.versions_in(page)?;
+            let versions = self.versions_of_page(page)?;
             self.page.refill(versions, unselected);
         }
     }

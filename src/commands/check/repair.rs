@@ -109,7 +109,7 @@ struct RepairOperation<'a> {
 
 impl RepairOperation<'_> {
     async fn show_and_check(&self, plan: &ScanPlan) -> Result<()> {
-        self.session.show_plan(&describe(plan));
+        self.session.show_plan(&describe_repair_plan(plan));
         let activates =
             (!plan.to_activate.is_empty()).then_some(StepNeedingPermission::ActivateTenants);
         let steps = [Some(StepNeedingPermission::UpdateObjects), activates];
@@ -123,7 +123,7 @@ impl RepairOperation<'_> {
     }
 }
 
-fn describe(scan: &ScanPlan) -> Plan {
+fn describe_repair_plan(scan: &ScanPlan) -> Plan {
     let mut plan = Plan::new(format!("repair the indexes of `{}`", scan.name));
     plan.server(scan.client.address(), &scan.version)
         .member("collection", scan.name.as_str())
@@ -178,7 +178,7 @@ impl Operation for RepairOperation<'_> {
             return Ok(Vec::new());
         }
         Ok(vec![
-            Risk::DataLoss(plan.name.clone()).into_question(describe(plan)),
+            Risk::DataLoss(plan.name.clone()).into_question(describe_repair_plan(plan)),
         ])
     }
 
@@ -312,7 +312,7 @@ impl Verb for Repair<'_> {
             });
         }
         report.mended = mended;
-        let summary = Some(summary_of(&report));
+        let summary = Some(repair_summary(&report));
         // Changes may be left to undo, because a tenant may have been deactivated between the two writes of an object.
         undo_temporary_changes(self.session, &self.plan.client, &self.mending.folder).await?;
         Ok(RepairFacts { summary })
@@ -328,7 +328,7 @@ impl Verb for Repair<'_> {
     }
 }
 
-fn summary_of(report: &CheckReport) -> Summary {
+fn repair_summary(report: &CheckReport) -> Summary {
     let mut notes = vec![format!(
         "this attempt has repaired {}",
         counted(report.mended, "object")

@@ -34,13 +34,13 @@ pub(crate) struct CheckReport {
     pub closed: Vec<String>,
     pub(super) skips_inactive: bool,
     /// The missed objects, by tenant, by index, and by whether they are in the index and only not reached.
-    holes: BTreeMap<(Tenant, Index, bool), Holes>,
+    holes: BTreeMap<(Tenant, Index, bool), MissedObjects>,
     gaps: CheckGaps,
 }
 
 /// The objects of one tenant that searches miss in one index.
 #[derive(Debug, Default)]
-struct Holes {
+struct MissedObjects {
     count: u64,
     first_ids: Vec<String>,
 }

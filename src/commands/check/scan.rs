@@ -150,7 +150,7 @@ impl<'a> Scan<'a> {
         // A request could activate a tenant that was deactivated since the plan.
         self.remove_closed(&mut window).await?;
         while !window.is_empty() {
-            match Box::pin(self.search(&mut window)).await {
+            match Box::pin(self.search_window(&mut window)).await {
                 Ok(true) => break,
                 Ok(false) => {}
                 Err(error) if error.kind() == Kind::Interrupted => return Err(error),
@@ -170,7 +170,7 @@ impl<'a> Scan<'a> {
 
     /// Searches for every object of the tenants in `window`, and adds the misses to the report. Returns false if
     /// searches have failed and the window has lost a tenant, so that it must be scanned again.
-    async fn search(&mut self, window: &mut Vec<Tenant>) -> Result<bool> {
+    async fn search_window(&mut self, window: &mut Vec<Tenant>) -> Result<bool> {
         let (session, ScanPlan { client, name, .. }) = (self.session, self.plan);
         if let Some(first) = window.first().filter(|_| !self.is_grpc_confirmed) {
             lookup::check_grpc_is_same_server(session, client, name, first).await?;
@@ -236,14 +236,16 @@ impl<'a> Scan<'a> {
         if names.is_empty() {
             return Ok(false);
         }
-        let active = self.with_status(&names, TenantStatus::Hot).await?;
+        let active = self
+            .tenants_having_status(&names, TenantStatus::Hot)
+            .await?;
         window.retain(|it| it.name().is_some_and(|name| active.contains(name)));
         names.retain(|name| !active.contains(name));
         self.report.closed.extend_from_slice(&names);
         Ok(!names.is_empty())
     }
 
-    async fn with_status(
+    async fn tenants_having_status(
         &self,
         tenants: &[String],
         status: TenantStatus,

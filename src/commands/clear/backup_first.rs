@@ -21,7 +21,7 @@ use crate::printed::{Flag, PrintedCommand, Verb};
 
 /// Backs up and verifies what the clear will delete, and returns the archive. Fails if objects have changed since the
 /// backup and the clear could not spare them.
-pub(super) async fn save(
+pub(super) async fn back_up_before_clear(
     driver: &Driver<'_>,
     server: &Server,
     request: &ClearOptions,
@@ -29,7 +29,8 @@ pub(super) async fn save(
     destination: &Path,
 ) -> Result<ArchivedCopy> {
     let (session, wanted) = (driver.session, backup_request(request, destination)?);
-    let mut saved = SafetyBackup::make(driver, server, &plan.client, wanted, "clear").await?;
+    let mut saved =
+        SafetyBackup::create_and_verify(driver, server, &plan.client, wanted, "clear").await?;
     if saved.unarchived > 0 {
         // Tenants that were activated for the backup are inactive again, and cannot be compared.
         if plan.method != ClearMethod::ById || request.delete_schema || !plan.to_activate.is_empty()
@@ -37,7 +38,7 @@ pub(super) async fn save(
             return Err(changed_since_backup(saved.unarchived, &saved.path));
         }
         saved
-            .exclude_changes(session, &plan.source(request)?)
+            .lower_to_first_change(session, &plan.id_source(request)?)
             .await?;
     }
     saved.announce(session);
@@ -71,7 +72,7 @@ fn undo_command(archive: &str, tenants: Option<&[&str]>) -> Option<PrintedComman
 
 /// Allows the writes again that the backup has blocked, after the clear could not start. Returns the `error` that
 /// prevented the start.
-pub(super) async fn unblock(
+pub(super) async fn unblock_after_failure(
     session: &Session,
     request: &ClearOptions,
     plan: &ClearPlan,

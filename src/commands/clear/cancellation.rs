@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::commands::clear::recreate::{Recreation, Undone};
+use crate::commands::clear::recreate::{Recreation, UndoOutcome};
 use crate::commands::live::identity::check_server_address_unchanged;
 use crate::commands::live::obligations;
 use crate::commands::session::Session;
@@ -21,7 +21,7 @@ pub(super) async fn undo_deletion(
     session: &Session,
     (folder, state): (&Arc<JobFolder>, &State),
     client: &Arc<Client>,
-) -> Result<Undone> {
+) -> Result<UndoOutcome> {
     let name = CollectionName::parse(&state.spec.identity.source)?;
     let recreation = Recreation {
         client: client.clone(),
@@ -33,7 +33,7 @@ pub(super) async fn undo_deletion(
     let undone = recreation
         .discharge(&session.first_contact_policy())
         .await?;
-    if undone == Undone::Deletion {
+    if undone == UndoOutcome::Deletion {
         session.reporter.event(&Event::Note(&format!(
             "the deleted collection `{name}` is re-created without objects"
         )));
@@ -70,7 +70,7 @@ pub(in crate::commands) async fn cancel(
         check_server_address_unchanged(session, state, &client)?;
         let undone = undo_deletion(session, (&folder, state), &client).await?;
         obligations::undo_changes_of_cancelled_job(session, (&folder, state), &client).await?;
-        if undone == Undone::Replaced {
+        if undone == UndoOutcome::Replaced {
             close_keeping_schema(session, &folder)?;
         }
     }

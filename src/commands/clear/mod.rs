@@ -44,7 +44,7 @@ use archived_copy::ArchivedCopy;
 pub(super) use cancellation::cancel;
 pub use plan::ClearPlan;
 pub(super) use plan::plan_clear;
-use recreate::{Planned, Recreation};
+use recreate::{ConfirmedDeletion, Recreation};
 use verb::Clear;
 
 /// The note with the latest update time of the objects that a clear by id may delete, in Unix milliseconds by the
@@ -72,7 +72,7 @@ const WRITES: &str = "writes";
 
 impl ClearInactive {
     /// Returns the name and value that record this choice in a job's identity; `None` for the default.
-    fn setting(self) -> Option<(String, String)> {
+    fn identity_setting(self) -> Option<(String, String)> {
         let word = match self {
             ClearInactive::Refuse => return None,
             ClearInactive::Activate => "activated",
@@ -84,7 +84,7 @@ impl ClearInactive {
 }
 
 /// Builds the identity of a clear: the options that a later attempt must match to resume the job.
-pub(super) fn identity(request: &ClearOptions, method: ClearMethod) -> Identity {
+pub(super) fn clear_identity(request: &ClearOptions, method: ClearMethod) -> Identity {
     // Every option is named, so that a new one does not compile until it is decided here.
     let ClearOptions {
         collection,
@@ -109,7 +109,7 @@ pub(super) fn identity(request: &ClearOptions, method: ClearMethod) -> Identity 
     } else if method != ClearMethod::Auto {
         settings.push(("method".to_owned(), method.name().to_owned()));
     }
-    settings.extend(inactive.setting());
+    settings.extend(inactive.identity_setting());
     if *with_new {
         settings.push((NEW.to_owned(), "deleted".to_owned()));
     }
@@ -139,7 +139,7 @@ pub(super) fn clear<'a>(
                 Some(plan) => plan.client.clone(),
                 None => server.new_client(Role::Target)?,
             },
-            key: identity(request, ClearMethod::Auto),
+            key: clear_identity(request, ClearMethod::Auto),
             confirmed,
             is_unloaded: false,
         };
@@ -244,7 +244,7 @@ impl Operation for ClearOperation<'_> {
     }
 
     fn job_identity(&self, plan: &ClearPlan) -> Identity {
-        identity(self.request, plan.method)
+        clear_identity(self.request, plan.method)
     }
 
     async fn dry_run(&self, _: &ClearPlan, _: Option<&Earlier>) -> Result<()> {
@@ -296,7 +296,13 @@ impl Operation for ClearOperation<'_> {
     ) -> Result<Vec<Obligation>> {
         if let Some(earlier) = earlier.filter(|it| it.fate == Fate::Restarts) {
             plan.undone = Some(
-                unfinished_job::undo(self.session, self.request, &self.client, earlier).await?,
+                unfinished_job::undo_unfinished_clear(
+                    self.session,
+                    self.request,
+                    &self.client,
+                    earlier,
+                )
+                .await?,
             );
         }
         Ok(Vec::new())
@@ -321,7 +327,12 @@ impl Operation for ClearOperation<'_> {
         }
         match self.back_up_and_create(plan, new).await {
             Ok(claimed) => Ok(claimed),
-            Err(error) => Err(backup_first::unblock(self.session, self.request, plan, error).await),
+            Err(error) => {
+                Err(
+                    backup_first::unblock_after_failure(self.session, self.request, plan, error)
+                        .await,
+                )
+            }
         }
     }
 
@@ -361,7 +372,13 @@ impl ClearOperation<'_> {
                 enclosing_work: Some(self.options_to_record()),
                 ..new.driver.clone()
             };
-            let saved = backup_first::save(&driver, self.server, request, plan, destination);
+            let saved = backup_first::back_up_before_clear(
+                &driver,
+                self.server,
+                request,
+                plan,
+                destination,
+            );
             let archived = saved.await?;
             if unfinished_job::has_deactivated_tenants(session, request, plan).await? {
                 *plan = unfinished_job::plan_again(session, request, plan).await?;
@@ -379,7 +396,7 @@ impl ClearOperation<'_> {
         };
         new.create(self.job_identity(plan), fill, |state| {
             state.incarnation = Some(plan.incarnation.shards.clone());
-            state.total = Some(plan.objects());
+            state.total = Some(plan.object_count());
             state.address = Some(plan.client.address().to_owned());
             if let Some(archived) = &plan.archived {
                 archived.record_in_state(state);
@@ -440,7 +457,7 @@ fn build_clear_verb<'a>(
         client: plan.client.clone(),
         name: request.collection.clone(),
         folder: claimed.folder.clone(),
-        planned: Some(Planned {
+        planned: Some(ConfirmedDeletion {
             counts: plan.counts.clone(),
             tenants: plan.tenants.clone(),
             archive: plan.archived.clone(),

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use crate::commands::clear::archived_copy::ArchivedCopy;
 use crate::commands::clear::collection_identity::identify_cleared_collection;
 use crate::commands::clear::method::{choose_method, usage_error};
-use crate::commands::clear::recreate::{self, Undone};
-use crate::commands::clear::selected_count::{Selected, total};
+use crate::commands::clear::recreate::{self, UndoOutcome};
+use crate::commands::clear::selected_count::{CountedSelection, total_objects};
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions, LAST_UPDATE};
 use crate::commands::earlier::Earlier;
 use crate::commands::live::handle::{CollectionHandle, Fields};
@@ -38,7 +38,7 @@ pub struct ClearPlan {
     /// True if this attempt continues an unfinished job that the user has already confirmed.
     pub is_resumed: bool,
     /// What undoing an unfinished job has done to the collection since this plan was made; `None` if no job was undone.
-    pub(super) undone: Option<Undone>,
+    pub(super) undone: Option<UndoOutcome>,
     /// The archive of `--backup-to`, once it is made.
     pub(super) archived: Option<ArchivedCopy>,
     pub(super) found: LiveCollection,
@@ -58,39 +58,41 @@ pub struct ClearPlan {
     /// The server's time before anything was counted, in Unix milliseconds, if it tells it.
     pub(super) server_time: Option<i64>,
     /// The objects to delete.
-    pub(super) selected: Selected,
+    pub(super) selected: CountedSelection,
 }
 
 impl ClearPlan {
     /// True if objects that are written after the plan do not matter: they are kept, deleted as well, or archived first.
-    pub(super) fn allows_new(&self, request: &ClearOptions) -> bool {
+    pub(super) fn tolerates_new_objects(&self, request: &ClearOptions) -> bool {
         let is_by_id = self.method == ClearMethod::ById && !request.delete_schema;
         request.with_new || request.block_writes || is_by_id && self.server_time.is_some()
     }
 
     /// Returns a source that lists the ids of the objects to delete in the active tenants.
-    pub(super) fn source(&self, request: &ClearOptions) -> Result<CollectionSource> {
+    pub(super) fn id_source(&self, request: &ClearOptions) -> Result<CollectionSource> {
         let chosen = active_selected_tenants(request, &self.found, &self.tenants)?;
         let source = self.live.new_object_source(Fields::Keys, chosen);
         Ok(source.only(self.selected.selection.clone()))
     }
 
     /// The number of objects that are deleted.
-    pub(super) fn objects(&self) -> u64 {
-        self.selected.count.unwrap_or_else(|| total(&self.counts))
+    pub(super) fn object_count(&self) -> u64 {
+        self.selected
+            .count
+            .unwrap_or_else(|| total_objects(&self.counts))
     }
 
     /// True if this plan deletes nothing beyond the plan that the user was `shown`: it has the same tenants, and no
     /// more objects unless new ones are allowed.
-    pub(super) fn is_within(&self, shown: &ClearPlan, request: &ClearOptions) -> bool {
-        let is_more = self.objects() > shown.objects();
+    pub(super) fn deletes_no_more_than(&self, shown: &ClearPlan, request: &ClearOptions) -> bool {
+        let is_more = self.object_count() > shown.object_count();
         // A tenant that an unfinished job has activated is inactive again after the job was undone.
         let is_as_shown = |(now, shown): (&TenantState, &TenantState)| {
             now == shown || now.name == shown.name && now.status == TenantStatus::Cold
         };
         let has_same_tenants = self.tenants.len() == shown.tenants.len()
             && self.tenants.iter().zip(&shown.tenants).all(is_as_shown);
-        has_same_tenants && (!is_more || self.allows_new(request))
+        has_same_tenants && (!is_more || self.tolerates_new_objects(request))
     }
 }
 
@@ -132,8 +134,9 @@ pub(in crate::commands) async fn plan_clear(
     };
     let live = CollectionHandle::new(session, &client, name, &found.definition);
     let seen = (&live, &found);
-    let selected = Selected::count_matching(session, request, seen, &counts, server_time).await?;
-    let count = selected.count.unwrap_or_else(|| total(&counts));
+    let selected =
+        CountedSelection::count_matching(session, request, seen, &counts, server_time).await?;
+    let count = selected.count.unwrap_or_else(|| total_objects(&counts));
     let first = active_selected_tenants(request, &found, &tenants)?
         .into_iter()
         .next();
@@ -141,7 +144,7 @@ pub(in crate::commands) async fn plan_clear(
         lookup::check_grpc_is_same_server(session, &client, name, &tenant).await?;
     }
     let looked = (&*client, &found, live.choose_read_plan(Fields::Keys));
-    let objects = (total(&counts), selected.count);
+    let objects = (total_objects(&counts), selected.count);
     let mut plan = build_displayed_plan(
         request,
         looked,
@@ -547,19 +550,24 @@ async fn is_already_confirmed(
     }
     let same = identify_cleared_collection(session, request, client, (folder, state)).await?;
     // The job may already have re-created the collection, unless it is certain that nothing was deleted.
-    if recreate::may_have_deleted(folder)? && !same.is_yes() {
+    if recreate::may_have_deleted(folder)? && !same.is_proven() {
         return Ok(true);
     }
     // The user confirmed fewer objects than there are now. A deletion by id keeps the new ones.
     let is_by_id = *method == ClearMethod::ById && !request.delete_schema;
     let allows_new =
         request.with_new || request.block_writes || is_by_id && LAST_UPDATE.is_in(state);
-    if !allows_new && state.total.is_none_or(|agreed| plan.objects() > agreed) {
+    if !allows_new
+        && state
+            .total
+            .is_none_or(|agreed| plan.object_count() > agreed)
+    {
         return Ok(false);
     }
     Ok(match same {
         IsSameCollection::Unknown(_) => {
-            earlier.has_committed()? || is_vouched_in_place(session, state, client, &same)
+            earlier.may_have_committed_batch()?
+                || is_vouched_in_place(session, state, client, &same)
         }
         // A different collection is refused later.
         IsSameCollection::Yes(_) | IsSameCollection::No(_) => true,

@@ -1,6 +1,6 @@
 //! Checks that a server re-creates a schema exactly, with a scratch collection.
 
-use crate::commands::clear::recreate::{Recreation, create, not_deleted_error};
+use crate::commands::clear::recreate::{Recreation, create_from_schema, not_deleted_error};
 use crate::commands::live::obligations::definition::SavedSchema;
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::journal::Obligation;
@@ -17,16 +17,16 @@ impl Recreation {
     pub async fn check_with_scratch(&self) -> Result<()> {
         let kept = self.saved_schema()?;
         let name = CollectionName::parse(&format!("{SCRATCH}{}", self.folder.id()))?;
-        let owed = match self.owed_scratch(&name)? {
+        let owed = match self.find_scratch_obligation(&name)? {
             // An earlier try created it: a collection with this name is ours.
             Some(owed) => {
                 self.delete_scratch(&name).await?;
                 owed
             }
-            None => self.claim_scratch(&name).await?,
+            None => self.record_scratch_obligation(&name).await?,
         };
         let wanted = with_name(&kept.definition, &name)?;
-        let compared = self.try_scratch(&kept, &wanted).await;
+        let compared = self.create_and_compare_scratch(&kept, &wanted).await;
         if compared.as_ref().is_err_and(Error::is_transient) {
             // Keep the obligation, because the server may still carry out the request that it did not answer. The next
             // try deletes the scratch collection first.
@@ -69,9 +69,13 @@ impl Recreation {
 
     /// Creates the scratch collection with its tenants, and fails if its schema reads back differently. The tenants are
     /// created because the server may limit their number.
-    async fn try_scratch(&self, kept: &SavedSchema, wanted: &Definition) -> Result<()> {
-        let made = create(&self.client, wanted).await?;
-        compare(&self.client, kept, wanted, &made)?;
+    async fn create_and_compare_scratch(
+        &self,
+        kept: &SavedSchema,
+        wanted: &Definition,
+    ) -> Result<()> {
+        let made = create_from_schema(&self.client, wanted).await?;
+        require_equal_schema(&self.client, kept, wanted, &made)?;
         // Inactive tenants cost the server next to nothing.
         let inactive = |tenant: &TenantState| TenantState {
             status: TenantStatus::Cold,
@@ -94,14 +98,14 @@ impl Recreation {
         }
     }
 
-    fn owed_scratch(&self, scratch: &CollectionName) -> Result<Option<Obligation>> {
+    fn find_scratch_obligation(&self, scratch: &CollectionName) -> Result<Option<Obligation>> {
         let is_it = |owed: &Obligation| matches!(owed, Obligation::ScratchCollection { name, .. } if *name == scratch.as_str());
         Ok(self.folder.obligations()?.into_iter().find(is_it))
     }
 
     /// Records and returns the obligation to delete the scratch collection. Fails if a collection or an alias with its
     /// name exists already.
-    async fn claim_scratch(&self, name: &CollectionName) -> Result<Obligation> {
+    async fn record_scratch_obligation(&self, name: &CollectionName) -> Result<Obligation> {
         match self.client.collection(name).await? {
             Collection::Missing => {}
             Collection::Found(_) | Collection::Alias(_) => {
@@ -125,7 +129,7 @@ impl Recreation {
     }
 }
 
-fn compare(
+fn require_equal_schema(
     client: &Client,
     kept: &SavedSchema,
     wanted: &Definition,

@@ -11,7 +11,7 @@ use crate::model::Tenant;
 use crate::pipe::Selection;
 
 /// The selection of a clear, with the number of objects that match it.
-pub(super) struct Selected {
+pub(super) struct CountedSelection {
     pub selection: Selection,
     /// The number of matching objects; `None` if everything is selected.
     pub count: Option<u64>,
@@ -19,10 +19,10 @@ pub(super) struct Selected {
     pub first: Vec<Witness>,
 }
 
-impl Selected {
+impl CountedSelection {
     /// Builds the selection of a clear without reading or counting any object.
-    pub fn unread(request: &ClearOptions, found: &LiveCollection) -> Result<Self> {
-        Ok(Selected {
+    pub fn without_counting(request: &ClearOptions, found: &LiveCollection) -> Result<Self> {
+        Ok(CountedSelection {
             selection: request.subset.selection_for_schema(&found.definition)?,
             count: None,
             first: Vec::new(),
@@ -38,7 +38,7 @@ impl Selected {
         counts: &[(Tenant, u64)],
         server_time: Option<i64>,
     ) -> Result<Self> {
-        let mut selected = Selected::unread(request, found)?;
+        let mut selected = CountedSelection::without_counting(request, found)?;
         if !selected.selection.selects_objects() || !found.is_there {
             return Ok(selected);
         }
@@ -70,6 +70,6 @@ impl Selected {
 }
 
 /// The number of objects in all tenants.
-pub(super) fn total(counts: &[(Tenant, u64)]) -> u64 {
+pub(super) fn total_objects(counts: &[(Tenant, u64)]) -> u64 {
     counts.iter().map(|(_, count)| count).sum()
 }

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use crate::commands::clear::cancellation::{close_keeping_schema, undo_deletion};
 use crate::commands::clear::collection_identity::identify_cleared_collection;
 use crate::commands::clear::plan::{ClearPlan, active_selected_tenants, plan_clear};
-use crate::commands::clear::recreate::{self, Undone};
-use crate::commands::clear::selected_count::total;
+use crate::commands::clear::recreate::{self, UndoOutcome};
+use crate::commands::clear::selected_count::total_objects;
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions, new_plan_hint};
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::identity::{
@@ -27,12 +27,12 @@ use crate::weaviate::{Client, TenantStatus};
 
 /// Undoes the unfinished job. A collection that it has deleted is re-created, because only that job knows it. Tenants
 /// that it has activated are deactivated, if this is still the same collection.
-pub(super) async fn undo(
+pub(super) async fn undo_unfinished_clear(
     session: &Session,
     request: &ClearOptions,
     client: &Arc<Client>,
     earlier: &Earlier,
-) -> Result<Undone> {
+) -> Result<UndoOutcome> {
     let (folder, state, name) = (&earlier.folder, &earlier.state, &request.collection);
     let undone = undo_deletion(session, (folder, state), client).await?;
     if !folder.obligations()?.is_empty() {
@@ -41,7 +41,7 @@ pub(super) async fn undo(
         obligations::undo_changes_if_identified(session, earlier.job(), (client, name), &same)
             .await?;
     }
-    if undone == Undone::Replaced {
+    if undone == UndoOutcome::Replaced {
         close_keeping_schema(session, folder)?;
     }
     Ok(undone)
@@ -81,7 +81,8 @@ pub(super) async fn plan_again(
 ) -> Result<ClearPlan> {
     let now = plan_clear(session, &shown.client, request, None).await?;
     // The plan may have seen the new collection before it had its tenants and its references.
-    let is_completed = shown.undone == Some(Undone::Deletion) && now.objects() <= shown.objects();
+    let is_completed =
+        shown.undone == Some(UndoOutcome::Deletion) && now.object_count() <= shown.object_count();
     if !shown.found.is_there || is_completed {
         return Ok(now);
     }
@@ -89,7 +90,9 @@ pub(super) async fn plan_again(
     // The witnesses may all be in tenants that the unfinished job had activated.
     let same =
         identify_collection(&session.context().policy, &shown.client, name, &shown.marks).await?;
-    if (same.is_yes() || same.has_no_comparable_witness()) && now.is_within(shown, request) {
+    if (same.is_proven() || same.has_no_comparable_witness())
+        && now.deletes_no_more_than(shown, request)
+    {
         return Ok(now);
     }
     let message = format!("collection `{name}` changed since the plan was shown");
@@ -200,7 +203,7 @@ pub(super) async fn check_as_planned(
     }
     // The counts of single replicas are unreliable, so the comparison with the archive takes their place.
     let is_count_useless = request.backup_to.is_some() && client.counts_one_replica(name);
-    if plan.allows_new(request) || is_count_useless {
+    if plan.tolerates_new_objects(request) || is_count_useless {
         return Ok(());
     }
     let tenants: Vec<Tenant> = plan
@@ -212,7 +215,7 @@ pub(super) async fn check_as_planned(
         .server_handle(client)
         .count_in(name, &tenants)
         .await?;
-    if count > total(&plan.counts) {
+    if count > total_objects(&plan.counts) {
         return Err(changed(&format!(
             "it now holds {}",
             counted(count, "object")

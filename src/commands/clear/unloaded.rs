@@ -9,7 +9,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use crate::commands::clear::plan::ClearPlan;
-use crate::commands::clear::selected_count::Selected;
+use crate::commands::clear::selected_count::CountedSelection;
 use crate::commands::clear::{ClearMethod, ClearOptions};
 use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::identity::IdentityMarks;
@@ -91,7 +91,7 @@ pub(super) async fn plan_removal(
         marks: IdentityMarks::of_shards(Vec::new()),
         live: CollectionHandle::new(session, client, name, &found.definition),
         server_time: None,
-        selected: Selected::unread(request, &found)?,
+        selected: CountedSelection::without_counting(request, &found)?,
         found,
     })
 }

@@ -257,7 +257,7 @@ pub fn definitions_in(session: &Session, file: &Path) -> Result<Vec<Definition>>
         Ok(definition)
     };
     let all = read_definitions(file)?.into_iter();
-    let all = all.map(|it| without_objects(session, it));
+    let all = all.map(|it| strip_exported_objects(session, it));
     all.collect::<Result<Vec<_>>>()?
         .into_iter()
         .map(translated)
@@ -266,7 +266,7 @@ pub fn definitions_in(session: &Session, file: &Path) -> Result<Vec<Definition>>
 
 /// Removes the objects and the other lists that an export has beside the members of its schema, with a note. The only list in
 /// a schema is that of its properties.
-fn without_objects(session: &Session, definition: Definition) -> Result<Definition> {
+fn strip_exported_objects(session: &Session, definition: Definition) -> Result<Definition> {
     let Value::Object(members) = definition.value()? else {
         return Ok(definition);
     };
@@ -286,7 +286,7 @@ fn without_objects(session: &Session, definition: Definition) -> Result<Definiti
 
 fn read_definitions(file: &Path) -> Result<Vec<Definition>> {
     let text = if file.is_file() {
-        read_small(file)?
+        read_small_file(file)?
     } else {
         None
     };
@@ -323,7 +323,7 @@ const ONLY_SCHEMA: &str =
 const LARGEST_DEFINITION: u64 = 16 << 20;
 
 /// The text of a file; `None` if it is too large for a definition, or not text.
-fn read_small(file: &Path) -> Result<Option<String>> {
+fn read_small_file(file: &Path) -> Result<Option<String>> {
     use std::io::Read as _;
     let doing = || format!("cannot read `{}`", file.display());
     let mut text = Vec::new();

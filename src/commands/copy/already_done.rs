@@ -28,7 +28,7 @@ pub(super) async fn outcome_if_unchanged(
     let identity = &state.spec.identity;
     if session.is_dry_run
         || identity.merge
-        || !are_finished_targets_unchanged(session, &super::targets(group), state).await?
+        || !are_finished_targets_unchanged(session, &super::target_plans(group), state).await?
     {
         return Ok(None);
     }

@@ -84,7 +84,10 @@ impl CollectionCopy<'_> {
 
     /// Divides tenants of the source into windows, each with only a few tenants that must be activated in the target.
     /// Returns each window with its tenants' names in the source and in the target.
-    pub(super) fn windows(&self, tenants: &[Tenant]) -> Vec<(Vec<Tenant>, Vec<Tenant>)> {
+    pub(super) fn divide_into_windows(
+        &self,
+        tenants: &[Tenant],
+    ) -> Vec<(Vec<Tenant>, Vec<Tenant>)> {
         let is_borrowed = |it: &Tenant| self.target.inactive.is_borrowed(it);
         let windows = group_tenants_to_activate_together(tenants.iter(), is_borrowed).into_iter();
         windows
@@ -105,7 +108,7 @@ impl CollectionCopy<'_> {
         tenants: &[Tenant],
         comparison: ComparisonOf<'_>,
     ) -> Result<()> {
-        for (window, in_target) in self.windows(tenants) {
+        for (window, in_target) in self.divide_into_windows(tenants) {
             if let Some(last) = in_target.last()
                 && self.is_left_to_count(count, &window)
             {

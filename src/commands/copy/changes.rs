@@ -75,7 +75,7 @@ pub(super) struct Changes {
 
 impl Changes {
     /// True if no difference between source and target is left.
-    pub fn are_none(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         let (gone, copied_late) = (self.gone, self.copied_late);
         *self
             == Changes {
@@ -147,7 +147,7 @@ impl End {
             .await
     }
 
-    fn only(self, selection: &Selection) -> Self {
+    fn with_selection(self, selection: &Selection) -> Self {
         End {
             keys: self.keys.only(selection.clone()),
             objects: self.objects.only(selection.clone()),
@@ -157,7 +157,11 @@ impl End {
 
     /// Makes the source show its objects as the target gets them: in the target's tenant, and converted to the target's
     /// schema.
-    fn converted(self, moved: Option<TenantMove>, conversion: Option<Arc<Conversion>>) -> Self {
+    fn with_conversion(
+        self,
+        moved: Option<TenantMove>,
+        conversion: Option<Arc<Conversion>>,
+    ) -> Self {
         End {
             keys: self.keys.shown_in(moved.clone()),
             objects: self.objects.shown_in(moved).converted(conversion),
@@ -167,7 +171,7 @@ impl End {
 
     /// Tells the readers how many objects the collection has, so that they can request a few selected ids directly
     /// instead of scanning it.
-    pub fn among(self, objects: u64) -> Self {
+    pub fn with_object_count(self, objects: u64) -> Self {
         let count = || [(Tenant::NONE, objects)];
         End {
             keys: self.keys.counted(count()),
@@ -179,7 +183,7 @@ impl End {
 
 /// Returns the property types and vectors that the source's objects have once they are written to a target with this
 /// schema.
-pub(super) fn written_shape(target: &Definition, renames: &Renames) -> Result<Arc<Shape>> {
+pub(super) fn schema_as_written(target: &Definition, renames: &Renames) -> Result<Arc<Shape>> {
     Shape::stored(&with_names(target, &renames.reversed())?, renames.clone())
 }
 
@@ -242,10 +246,10 @@ impl Comparison {
             false => BTreeSet::new(),
         };
         let selection = request.subset.selection_for_schema(definition)?;
-        let shape = written_shape(made, &renames)?;
+        let shape = schema_as_written(made, &renames)?;
         let target = CollectionHandle::new(session, target, &request.name, made);
         // Each object counts against `--rate` only once, when it is read from the source.
-        target.rate.lift();
+        target.rate.remove_limits();
         let written: Vec<Tenant> = tenants
             .iter()
             .map(|it| request.tenant_in_target(it))
@@ -253,8 +257,8 @@ impl Comparison {
         Ok(Comparison {
             policy: session.context().policy,
             source: End::new(source, tenants, with_vectors, shape)
-                .only(&selection)
-                .converted(request.moved.clone(), conversion),
+                .with_selection(&selection)
+                .with_conversion(request.moved.clone(), conversion),
             target: End::new(target, &written, with_vectors, Shape::of(made)?),
             began: 0,
             rejected: BTreeSet::new(),
@@ -275,8 +279,8 @@ impl Comparison {
             ..Selection::default()
         };
         Comparison {
-            source: self.source.only(selection),
-            target: self.target.only(&of_target),
+            source: self.source.with_selection(selection),
+            target: self.target.with_selection(&of_target),
             is_filtered: !selection.filters.is_empty(),
             ..self
         }
@@ -311,7 +315,7 @@ impl Comparison {
 
     /// The number of these objects that the target has.
     pub async fn count_in_target(&self, keys: &[Key]) -> Result<u64> {
-        let there = self.contents(&self.target, keys).await?;
+        let there = self.read_contents(&self.target, keys).await?;
         Ok(there.len() as u64)
     }
 
@@ -339,8 +343,8 @@ impl Comparison {
     }
 
     /// Returns how many objects are read and compared in one request, within the limits of their size and of `--rate`.
-    pub fn group_size(&self) -> usize {
-        let most = self.source.live.rate.most_objects().min(GROUP);
+    pub fn objects_per_request(&self) -> usize {
+        let most = self.source.live.rate.max_objects_per_request().min(GROUP);
         self.source.objects.ids_at_once().min(most)
     }
 
@@ -359,7 +363,7 @@ impl Comparison {
 
     /// Reads these objects from source and target, and adds each to `found`, either as changed or as equal with its
     /// update time.
-    async fn compare(&self, keys: &[Key], found: &mut ComparedGroup) -> Result<()> {
+    async fn compare_objects(&self, keys: &[Key], found: &mut ComparedGroup) -> Result<()> {
         let (ours, theirs) = self.read_both_contents(keys).await?;
         for key in keys {
             let Some(content) = ours.get(key) else {
@@ -385,13 +389,13 @@ impl Comparison {
             return Ok(Default::default());
         }
         let (ours, theirs) = tokio::join!(
-            self.contents(&self.source, keys),
-            self.contents(&self.target, keys)
+            self.read_contents(&self.source, keys),
+            self.read_contents(&self.target, keys)
         );
         Ok((ours?, theirs?))
     }
 
-    async fn contents(&self, end: &End, keys: &[Key]) -> Result<Contents> {
+    async fn read_contents(&self, end: &End, keys: &[Key]) -> Result<Contents> {
         let page = end.read(keys).await?;
         self.hasher(end).hash_objects(&*page.objects)
     }
@@ -412,7 +416,7 @@ impl Comparison {
         may_expire: bool,
     ) -> Result<Vec<Key>> {
         let ours = self.hasher(&self.source).hash_objects(&*page.objects)?;
-        let theirs = self.contents(&self.target, written).await?;
+        let theirs = self.read_contents(&self.target, written).await?;
         let is_altered = |key: &&Key| match (ours.get(key), theirs.get(key)) {
             (Some(ours), Some(theirs)) => !ours.is_matched_by_existing_object(theirs),
             _ => !may_expire,
@@ -477,7 +481,7 @@ impl Differences<'_> {
     ) -> Result<Option<ComparedGroup>> {
         let (mut found, mut doubtful) = (ComparedGroup::default(), Vec::new());
         while found.ends_step.is_none()
-            && found.changed.len() + doubtful.len() < self.of.group_size()
+            && found.changed.len() + doubtful.len() < self.of.objects_per_request()
         {
             let Some((key, pair)) = self.keys.next().await? else {
                 if found.changed.is_empty() && doubtful.is_empty() {
@@ -509,7 +513,7 @@ impl Differences<'_> {
             let vanished = found.changed.iter().filter(|it| it.1 == Change::Vanished);
             file.add(vanished.map(|(key, _)| (key.clone(), Version::Uncertain)))?;
         }
-        self.of.compare(&doubtful, &mut found).await?;
+        self.of.compare_objects(&doubtful, &mut found).await?;
         Ok(Some(found))
     }
 }

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::commands::copy::CopyOptions;
-use crate::commands::copy::changes::{Comparison, written_shape};
+use crate::commands::copy::changes::{Comparison, schema_as_written};
 use crate::commands::copy::facts::{Created, MemberFacts, Settled};
-use crate::commands::copy::first_sync_writes::Sent;
-use crate::commands::copy::job_settings::{is_reshaped, switches_aliases};
-use crate::commands::copy::source::{Matched, OnRead, PassSource, VersionRecorder};
+use crate::commands::copy::first_sync_writes::SentObjects;
+use crate::commands::copy::job_settings::{has_changed_schema, switches_aliases};
+use crate::commands::copy::source::{OnRead, PassSource, PatternSource, VersionRecorder};
 use crate::commands::listing::reconcile;
 use crate::commands::listing::versions::Versions;
 use crate::commands::live::handle::Fields;
@@ -111,7 +111,7 @@ impl CollectionCopy<'_> {
     /// the properties that the user has removed.
     pub fn created(&self, made: PreparedCollection) -> Result<Created> {
         let mut removed = BTreeSet::new();
-        if is_reshaped(&self.target.folder.state()?) {
+        if has_changed_schema(&self.target.folder.state()?) {
             let lacking =
                 MissingProperties::between_schemas(&self.source_definition, &made.definition)?;
             removed.extend(lacking.names().into_iter().map(str::to_owned));
@@ -181,7 +181,7 @@ impl CollectionCopy<'_> {
     }
 
     /// Returns the alias that `--switch-alias` should point at the target, if any attempt of the job has named one.
-    pub fn alias(&self) -> Result<Option<String>> {
+    pub fn alias_to_switch(&self) -> Result<Option<String>> {
         COPY_SWITCH_ALIAS
             .of_member(self.number)
             .of(&self.target.folder.state()?)
@@ -189,7 +189,7 @@ impl CollectionCopy<'_> {
 
     /// Describes what the user asked for and no copy can move, one sentence each: offloaded tenants, blob hashes, and
     /// selected ids that do not exist.
-    pub fn uncopyable_parts(&self, job: &Job, facts: &MemberFacts) -> Result<Vec<String>> {
+    pub fn describe_uncopyable_parts(&self, job: &Job, facts: &MemberFacts) -> Result<Vec<String>> {
         let mut left_out = Vec::new();
         let offloaded = &self.seen.offloaded;
         if !offloaded.is_empty() {
@@ -290,7 +290,7 @@ impl CollectionCopy<'_> {
         source: &Definition,
         made: &'s Definition,
     ) -> Result<SinkFactory<'s>> {
-        let shape = written_shape(made, &self.target.renames)?;
+        let shape = schema_as_written(made, &self.target.renames)?;
         Ok(SinkFactory {
             known_equal: None,
             target: &self.target,
@@ -304,7 +304,7 @@ impl CollectionCopy<'_> {
                 hidden_vectors: self.selection.left_out.clone(),
                 ..ContentHasher::ignoring_properties(shape, BTreeSet::new())
             },
-            is_stored_as_read: !is_reshaped(&self.target.folder.state()?),
+            is_stored_as_read: !has_changed_schema(&self.target.folder.state()?),
             has_repeated_ids: false,
             updated_until: None,
         })
@@ -329,12 +329,12 @@ impl CollectionCopy<'_> {
         receipts.retain(|receipt| job.lane(receipt.lane).is_some_and(is_own));
         let source = source.with_read_counts_from_receipts(&receipts, &self.selection);
         let versions = self.version_recorder()?;
-        let sink = self.first_pass(job, facts, versions.file.clone())?;
+        let sink = self.open_first_pass_sink(job, facts, versions.file.clone())?;
         let now = Definitions {
             source: self.source_definition.clone(),
             target: facts.created()?.made.definition.clone(),
         };
-        let sent = Sent::open(&target.folder, self.number, &self.comparison(&now, &[])?)?;
+        let sent = SentObjects::open(&target.folder, self.number, &self.comparison(&now, &[])?)?;
         let source = PassSource {
             on_read: OnRead::Record(versions, sent.map(Box::new)),
             matched: self.pattern_source()?,
@@ -350,9 +350,9 @@ impl CollectionCopy<'_> {
         Ok(CATCH_UP.is_in(&state) || switches_aliases(&state))
     }
 
-    pub fn pattern_source(&self) -> Result<Matched> {
+    pub fn pattern_source(&self) -> Result<PatternSource> {
         let may_go = self.request.is_matched && !self.is_live_migration()?;
-        Ok(Matched(may_go.then(|| self.seen.live.clone())))
+        Ok(PatternSource(may_go.then(|| self.seen.live.clone())))
     }
 
     /// Ends the work on a collection whose source was deleted. The target keeps what it has.
@@ -397,7 +397,7 @@ impl CollectionCopy<'_> {
         )?
         .only(&self.selection);
         Ok(Comparison {
-            source: comparison.source.among(self.seen.count),
+            source: comparison.source.with_object_count(self.seen.count),
             began: self.began,
             ..comparison
         })

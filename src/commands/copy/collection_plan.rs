@@ -119,7 +119,7 @@ pub(in crate::commands) struct CollectionPlan {
 impl CollectionPlan {
     /// Inspects the source and the target of each request, and returns their plans. `known` has what an unfinished job
     /// has recorded about each, and is empty without such a job.
-    pub(super) async fn all(
+    pub(super) async fn plan_each_collection(
         session: &Session,
         requests: &[CopyOptions],
         ends: Vec<Ends>,
@@ -160,7 +160,7 @@ impl CollectionPlan {
             .subset
             .selection_for_schema(&ends.found.definition)?;
         let activated = &earlier.activated;
-        let reads = request.reads();
+        let reads = request.read_scope();
         let seen =
             InspectedSource::inspect(session, &ends.source, &ends.found, reads, activated).await?;
         if let Some(tenant) = request.moved_tenant().filter(|_| seen.chosen.is_empty()) {
@@ -189,13 +189,13 @@ impl CollectionPlan {
         let is_standby =
             request.sync.is_some() && !earlier.is_claimed && matches!(there, Collection::Found(_));
         if is_standby {
-            record::check(session, request, [&ends.source, &ends.target])?;
+            record::require_recorded_standby(session, request, [&ends.source, &ends.target])?;
         }
         let mut target = TargetPlan {
             client: ends.target.clone(),
             version: ends.version.clone(),
             name: request.name.clone(),
-            rules: request.rules(),
+            rules: request.target_rules(),
             fitted: adapt_schema_to_server_version(&wanted.definition, &ends.version)?,
             compares_schema: true,
             filled: BTreeSet::new(),
@@ -242,7 +242,7 @@ impl CollectionPlan {
     }
 
     /// The active tenants that the job may write in the target.
-    pub async fn active_in_target(
+    pub async fn active_target_tenants(
         &self,
         session: &Session,
         found: &Definition,
@@ -293,7 +293,7 @@ impl CollectionPlan {
         let marks = namesake.seen.collect_identity_marks().await?;
         let policy = session.context().policy;
         let same = identity::identify_collection(&policy, target, name, &marks).await?;
-        if !same.is_yes() || identity::are_different_clusters(&policy, source, target).await? {
+        if !same.is_proven() || identity::are_different_clusters(&policy, source, target).await? {
             return Ok(());
         }
         let (one, two) = (source.address(), target.address());

@@ -53,7 +53,7 @@ impl CollectionPlan {
         selected.retain(|it| {
             self.selection.has_property(&it.name) && !(request.skip_references && it.is_reference())
         });
-        let mut look = Look {
+        let mut look = ConversionFindings {
             omitted: implicitly_dropped_properties(
                 &selected,
                 &target.properties()?,
@@ -145,7 +145,7 @@ impl CollectionPlan {
     async fn scan_source(
         &self,
         conversion: Option<Arc<Conversion>>,
-        look: &mut Look,
+        look: &mut ConversionFindings,
         reads_all: bool,
     ) -> Result<()> {
         let (live, counts) = (&self.seen.live, self.seen.counts.iter().cloned());
@@ -174,7 +174,7 @@ struct Misfits {
 }
 
 /// What a scan of the source has found so far about how its objects fit the changed schema.
-struct Look {
+struct ConversionFindings {
     /// The paths of the properties that the target lacks.
     omitted: Vec<String>,
     key: Key,
@@ -186,15 +186,15 @@ struct Look {
     fitting: u64,
 }
 
-fn has_value(value: &Value, path: &[&str]) -> bool {
+fn has_value_at(value: &Value, path: &[&str]) -> bool {
     match (value, path) {
-        (Value::Array(all), [_, ..]) => all.iter().any(|it| has_value(it, path)),
-        (_, [name, rest @ ..]) => has_value(&value[*name], rest),
+        (Value::Array(all), [_, ..]) => all.iter().any(|it| has_value_at(it, path)),
+        (_, [name, rest @ ..]) => has_value_at(&value[*name], rest),
         (_, []) => !value.is_null(),
     }
 }
 
-impl Visit for Look {
+impl Visit for ConversionFindings {
     fn object(&mut self, key: &Key, _: Times) -> Result<()> {
         self.key = key.clone();
         Ok(())
@@ -203,7 +203,8 @@ impl Visit for Look {
     fn property(&mut self, name: &str, json: &str) -> Result<()> {
         let is_found = |path: &&String| {
             let path = Vec::from_iter(path.split('.'));
-            path[0] == name && serde_json::from_str(json).is_ok_and(|it| has_value(&it, &path[1..]))
+            path[0] == name
+                && serde_json::from_str(json).is_ok_and(|it| has_value_at(&it, &path[1..]))
         };
         if let Some(path) = self.omitted.iter().find(is_found) {
             self.with_omitted

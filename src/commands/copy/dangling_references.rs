@@ -71,7 +71,10 @@ impl CollectionCopy<'_> {
                 .await?;
             found.extend(
                 target
-                    .with_tenants_active(&tenant, self.dangling_among(&comparison, keys))
+                    .with_tenants_active(
+                        &tenant,
+                        self.keys_with_dangling_references(&comparison, keys),
+                    )
                     .await?,
             );
             for name in inactive {
@@ -83,7 +86,11 @@ impl CollectionCopy<'_> {
 
     /// Returns those of `keys` whose objects in the target lack only dangling references. Their tenant must be active
     /// in source and target.
-    async fn dangling_among(&self, comparison: &Comparison, keys: &[Key]) -> Result<Vec<Key>> {
+    async fn keys_with_dangling_references(
+        &self,
+        comparison: &Comparison,
+        keys: &[Key],
+    ) -> Result<Vec<Key>> {
         let hasher = |end: &End| ContentHasher {
             references: comparison.references.clone(),
             computed: comparison.computed.clone(),
@@ -97,7 +104,7 @@ impl CollectionCopy<'_> {
             &|_, _| true,
         );
         let mut found = Vec::new();
-        for keys in keys.chunks(comparison.group_size()) {
+        for keys in keys.chunks(comparison.objects_per_request()) {
             let (ours, theirs) = (
                 source.read_listing_unreadable(keys).await?,
                 target.read_listing_unreadable(keys).await?,

@@ -155,7 +155,7 @@ pub(super) struct CutOver {
 impl CutOver {
     /// True if the target lacked nothing of the source.
     pub fn is_complete(&self) -> bool {
-        self.changes.are_none() && self.caught_up.rejects.is_empty()
+        self.changes.is_empty() && self.caught_up.rejects.is_empty()
     }
 }
 
@@ -176,7 +176,7 @@ impl MemberFacts {
         require_stage_result(Stage::Create, self.created.as_ref())
     }
 
-    pub fn catch_up(&mut self, done: CaughtUp) {
+    pub fn record_catch_up(&mut self, done: CaughtUp) {
         self.caught_up = Some(done);
     }
 
@@ -193,7 +193,7 @@ impl MemberFacts {
 
     /// Stores the result of the cut-over, which also counts as the result of the catch-up, of the comparison and of the
     /// alias switch.
-    pub fn cut_over(&mut self, done: CutOver) {
+    pub fn record_cut_over(&mut self, done: CutOver) {
         self.caught_up = Some(done.caught_up.clone());
         self.changes = Some(done.changes);
         self.is_switched = done.is_switched;
@@ -205,7 +205,7 @@ impl MemberFacts {
         self.cut_over.as_ref()
     }
 
-    pub fn switch(&mut self, is_switched: bool) {
+    pub fn record_alias_switch(&mut self, is_switched: bool) {
         self.is_switched = Some(is_switched);
     }
 
@@ -218,7 +218,7 @@ impl MemberFacts {
         require_stage_result(Stage::Compare, self.changes.as_ref())
     }
 
-    pub fn settled(&self) -> Result<&Settled> {
+    pub fn settle_result(&self) -> Result<&Settled> {
         require_stage_result(Stage::Settle, self.settled.as_ref())
     }
 }

@@ -17,7 +17,7 @@ const PAGE: Budget = Budget::of(1_000, 4 << 20);
 
 /// The hashes of the objects that a first sync has sent to its standby. They are kept in files of versions, in the
 /// place of update times.
-pub(super) struct Sent {
+pub(super) struct SentObjects {
     /// For each object, the hash of the contents that the job was last about to write.
     intended: Versions,
     /// For each object, the hash of the job's own contents that the standby had when the job was last resumed.
@@ -26,7 +26,7 @@ pub(super) struct Sent {
     hashers: [ContentHasher; 2],
 }
 
-impl Sent {
+impl SentObjects {
     /// Opens the record of what the job has sent to one standby; `None` if the job keeps no such record.
     pub fn open(
         folder: &JobFolder,
@@ -42,7 +42,7 @@ impl Sent {
             ..comparison.hasher(end)
         };
         let is_new = !path.with_extension("found").exists();
-        let sent = Sent {
+        let sent = SentObjects {
             intended: Versions::open(&path.with_extension("sent"))?,
             found: Versions::open(&path.with_extension("found"))?,
             hashers: [&comparison.source, &comparison.target].map(hasher),
@@ -55,7 +55,8 @@ impl Sent {
 
     /// Durably records the hashes of a page's objects. Call it before they are written to the standby.
     pub fn intend(&self, page: &Page) -> Result<()> {
-        self.intended.add(fingerprints(&self.hashers[0], page)?)?;
+        self.intended
+            .add(hash_page_objects(&self.hashers[0], page)?)?;
         self.intended.make_durable()
     }
 
@@ -72,7 +73,7 @@ impl Sent {
                 .page_reader_for_ranges(&standby.objects, vec![Bounds::ALL_KEYS], PAGE);
         while let Some(page) = pages.next().await? {
             let mut new = Vec::new();
-            for (key, fingerprint) in fingerprints(&self.hashers[1], &page)? {
+            for (key, fingerprint) in hash_page_objects(&self.hashers[1], &page)? {
                 if found.of(&key)? == Some(fingerprint) {
                     continue;
                 }
@@ -88,7 +89,7 @@ impl Sent {
 }
 
 /// Returns the hash of each object in a page, without its references, sorted by key.
-fn fingerprints(hasher: &ContentHasher, page: &Page) -> Result<Vec<(Key, Version)>> {
+fn hash_page_objects(hasher: &ContentHasher, page: &Page) -> Result<Vec<(Key, Version)>> {
     let contents = hasher.hash_objects(&*page.objects)?.into_iter();
     let mut all = Vec::from_iter(
         contents.map(|(key, it)| (key, Version::Updated(it.hash_without_references_as_i64()))),

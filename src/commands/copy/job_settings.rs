@@ -39,8 +39,8 @@ const REVECTORIZE: Flag = Flag::named("revectorize");
 const VECTORS_LEFT_OUT: Note<String> = Note::named("vectors left out");
 
 /// Builds the identity of a copy: the options that a later attempt must match to resume the job.
-pub(super) fn identity(requests: &[CopyOptions]) -> Result<Identity> {
-    let request = first(requests)?;
+pub(super) fn copy_identity(requests: &[CopyOptions]) -> Result<Identity> {
+    let request = first_collection(requests)?;
     // Every option is named, so that a new one does not compile until it is decided here.
     let CopyOptions {
         tenants,
@@ -114,14 +114,14 @@ pub(super) fn identity(requests: &[CopyOptions]) -> Result<Identity> {
 
 /// Returns the entry of the job's first collection, which stands for all because they share servers and settings. Fails
 /// if there is none.
-pub(super) fn first<T>(group: &[T]) -> Result<&T> {
+pub(super) fn first_collection<T>(group: &[T]) -> Result<&T> {
     group
         .first()
         .ok_or_else(|| Error::new(Kind::Usage, "no collection was named"))
 }
 
 /// True if the job gives its targets a schema that the user has changed.
-pub(super) fn is_reshaped(state: &State) -> bool {
+pub(super) fn has_changed_schema(state: &State) -> bool {
     state.spec.identity.setting(DEFINITION).is_some()
 }
 
@@ -172,7 +172,11 @@ pub(super) fn record_options(request: &CopyOptions, member: Member, state: &mut 
 }
 
 /// Records in the state of a new job the vectors of one collection that it does not copy.
-pub(super) fn note_vectors(left_out: &BTreeSet<String>, member: Member, state: &mut State) {
+pub(super) fn record_skipped_vectors(
+    left_out: &BTreeSet<String>,
+    member: Member,
+    state: &mut State,
+) {
     if !left_out.is_empty() {
         let names = Vec::from_iter(left_out.iter().cloned()).join(",");
         VECTORS_LEFT_OUT.of_member(member).set(state, &names);

@@ -58,16 +58,16 @@ pub(super) use cancel::cancel;
 use collection_copy::CollectionCopy;
 use collection_plan::{CollectionPlan, Ends};
 pub(super) use job_settings::add_recorded_options;
-use job_settings::first;
+use job_settings::first_collection;
 use plan::plan;
 pub(super) use sync::index_repair::RepairedStandby;
 pub(super) use sync::lag::StandbyLag;
 pub(super) use unfinished_job::decode_definitions;
-pub(super) use unloaded::copy_what_loads;
+pub(super) use unloaded::copy_loaded_collections;
 use verb::Copy;
 
 impl CopyOptions {
-    fn reads(&self) -> ReadScope<'_> {
+    fn read_scope(&self) -> ReadScope<'_> {
         ReadScope {
             within: None,
             collection: &self.collection,
@@ -89,7 +89,7 @@ impl CopyOptions {
     }
 
     /// Returns the rules that the copy's options set for the target collection, such as whether it may be merged into.
-    fn rules(&self) -> TargetRules {
+    fn target_rules(&self) -> TargetRules {
         TargetRules {
             words: RestoreOrCopyWording::COPY,
             merge: self.merge,
@@ -128,8 +128,8 @@ async fn try_copy(
         let mut operation =
             CopyOperation::connect(driver.session, source, target, requests).await?;
         operation.access = driver.access;
-        let (identity, ends) = (&operation.identity, operation.servers()?);
-        Box::pin(sync::stopped_job::cancel_opposite(
+        let (identity, ends) = (&operation.identity, operation.both_clients()?);
+        Box::pin(sync::stopped_job::cancel_reverse_sync(
             driver.session,
             identity,
             [source, target],
@@ -138,7 +138,7 @@ async fn try_copy(
         .await?;
         let mut driver = driver.clone();
         // A sync resumes its unfinished job without `--resume`, because a scheduler repeats the same command.
-        if first(requests)?.sync.is_some() && driver.unfinished == Unfinished::Refuse {
+        if first_collection(requests)?.sync.is_some() && driver.unfinished == Unfinished::Refuse {
             driver.unfinished = Unfinished::Resume;
         }
         let outcome = driver.plan_and_run(&mut operation).await;
@@ -182,7 +182,7 @@ impl<'a> CopyOperation<'a> {
             ));
         }
         Ok(CopyOperation {
-            identity: job_settings::identity(requests)?,
+            identity: job_settings::copy_identity(requests)?,
             ends: Ends::connect(session, source, target, requests).await?,
             requests: requests.to_vec(),
             access: None,
@@ -195,24 +195,26 @@ impl<'a> CopyOperation<'a> {
     /// True if this sync simply replaces the unfinished `earlier` one, which it does if that job has created no
     /// standby. The standbys' records show the new job what is left to do.
     fn replaces_earlier_sync(&self, earlier: &Earlier) -> Result<bool> {
-        let are_syncs = first(&self.requests)?.sync.is_some() && is_sync_job(&earlier.state);
+        let are_syncs =
+            first_collection(&self.requests)?.sync.is_some() && is_sync_job(&earlier.state);
         Ok(are_syncs && CreatedCollection::all_of_job(&earlier.folder, &earlier.state)?.is_empty())
     }
 
     /// Returns the clients of the source's and the target's server, which all collections share.
-    fn servers(&self) -> Result<&Ends> {
-        first(&self.ends)
+    fn both_clients(&self) -> Result<&Ends> {
+        first_collection(&self.ends)
     }
 
     /// Fails if a target refers to a collection that will not exist, or if applications already use a target.
     async fn check_group(&self, group: &[CollectionPlan], earlier: Option<&Earlier>) -> Result<()> {
-        receiver::refuse_targets_in_use(self.session, &self.servers()?.target, earlier).await?;
+        receiver::refuse_targets_in_use(self.session, &self.both_clients()?.target, earlier)
+            .await?;
         if earlier.is_some_and(|it| it.fate == Fate::Restarts) {
             group
                 .iter()
                 .try_for_each(CollectionPlan::check_not_in_use)?;
         }
-        receiver::check_reference_properties_of_targets(self.session, &targets(group)).await
+        receiver::check_reference_properties_of_targets(self.session, &target_plans(group)).await
     }
 }
 
@@ -224,25 +226,30 @@ impl Operation for CopyOperation<'_> {
     }
 
     fn check_same_servers(&self, job: &State) -> Result<()> {
-        check_server_address_unchanged(self.session, job, &self.servers()?.target)?;
+        check_server_address_unchanged(self.session, job, &self.both_clients()?.target)?;
         check_server_address_unchanged(
             self.session,
             &state_with_source_as_target(job)?,
-            &self.servers()?.source,
+            &self.both_clients()?.source,
         )
     }
 
     async fn are_written_targets_gone(&self, job: &State) -> Result<bool> {
         // A sync and a live migration have changed more than their targets, so only the user may discard such a job.
-        let request = first(&self.requests)?;
+        let request = first_collection(&self.requests)?;
         Ok(request.sync.is_none()
             && request.block_writes.is_none()
-            && receiver::are_all_written_targets_gone(self.session, &self.servers()?.target, job)
-                .await?)
+            && receiver::are_all_written_targets_gone(
+                self.session,
+                &self.both_clients()?.target,
+                job,
+            )
+            .await?)
     }
 
     async fn questions_before_restart(&self, earlier: &Earlier) -> Result<Vec<Question>> {
-        receiver::questions_before_restart(self.session, &self.servers()?.target, earlier).await
+        receiver::questions_before_restart(self.session, &self.both_clients()?.target, earlier)
+            .await
     }
 
     async fn check_source_and_undo_changes(&self, earlier: &mut Earlier) -> Result<()> {
@@ -258,7 +265,7 @@ impl Operation for CopyOperation<'_> {
         }
         receiver::undo_earlier_nudges_and_activations(
             self.session,
-            &self.servers()?.target,
+            &self.both_clients()?.target,
             earlier,
         )
         .await
@@ -269,8 +276,13 @@ impl Operation for CopyOperation<'_> {
             Some(earlier) => unfinished_job::recorded_ends(earlier, &self.requests)?,
             None => Vec::new(),
         };
-        let mut group =
-            CollectionPlan::all(self.session, &self.requests, self.ends.clone(), known).await?;
+        let mut group = CollectionPlan::plan_each_collection(
+            self.session,
+            &self.requests,
+            self.ends.clone(),
+            known,
+        )
+        .await?;
         let continued = earlier.filter(|it| it.continues());
         for (member, planned) in (0..).zip(&mut group) {
             let recorded = continued.map(|it| job_settings::vectors_left_out(&it.state, member));
@@ -288,7 +300,7 @@ impl Operation for CopyOperation<'_> {
             let targets = group.iter_mut().map(|it| &mut it.target).collect();
             Box::pin(receiver::plan_all_tenant_activations(self.session, targets)).await?;
         }
-        plan::blocked_writes::estimate(self.session, &mut group).await?;
+        plan::blocked_writes::estimate_block_time(self.session, &mut group).await?;
         Ok(group)
     }
 
@@ -346,8 +358,8 @@ impl Operation for CopyOperation<'_> {
         self.check_group(group, earlier).await?;
         // Name both servers, because either address may come from the environment.
         let (source, target) = (
-            self.servers()?.source.address(),
-            self.servers()?.target.address(),
+            self.both_clients()?.source.address(),
+            self.both_clients()?.target.address(),
         );
         if source != target {
             let note = format!("the copy reads from {source} and writes to {target}");
@@ -389,7 +401,7 @@ impl Operation for CopyOperation<'_> {
         let mut targets = Vec::from_iter(new.map(|planned| &mut planned.target));
         let deletion = receiver::delete_restarted_targets(
             self.session,
-            &self.servers()?.target,
+            &self.both_clients()?.target,
             &mut targets,
             earlier,
         );
@@ -409,7 +421,7 @@ impl Operation for CopyOperation<'_> {
         group: &mut Vec<CollectionPlan>,
         new: NewJob<'_>,
     ) -> Result<ClaimedJob> {
-        let (group, ends) = (&*group, self.servers()?);
+        let (group, ends) = (&*group, self.both_clients()?);
         let mut marks = Vec::new();
         for planned in group {
             let name = &planned.request.collection;
@@ -427,8 +439,8 @@ impl Operation for CopyOperation<'_> {
             !it.is_standby && it.seen.to_activate.is_empty() && !it.request.subset.selects_objects()
         };
         let note_targets =
-            receiver::state_initializer_for_new_job(self.session, targets(group)).await?;
-        let server_time = first(group)?.seen.server_time;
+            receiver::state_initializer_for_new_job(self.session, target_plans(group)).await?;
+        let server_time = first_collection(group)?.seen.server_time;
         new.create(self.identity.clone(), fill, |state| {
             let total = || group.iter().map(|it| it.seen.count).sum();
             state.total = group.iter().all(is_known).then(total);
@@ -439,7 +451,7 @@ impl Operation for CopyOperation<'_> {
                 first_sync_writes::RECORDS_SENT.set(state);
             }
             for (member, planned) in (0..).zip(group) {
-                job_settings::note_vectors(&planned.selection.left_out, member, state);
+                job_settings::record_skipped_vectors(&planned.selection.left_out, member, state);
             }
             if let Some(time) = server_time {
                 SERVER_START_TIME.set(state, &time);
@@ -463,8 +475,11 @@ impl Operation for CopyOperation<'_> {
             access: self.access.filter(|_| !only_syncs),
         };
         let run = Box::pin(self.session.run_job(&job, claimed, &subject));
-        let outcome =
-            migration::target_in_use::with_heartbeat(first(&verb.receiver.members)?, run).await;
+        let outcome = migration::target_in_use::with_heartbeat(
+            first_collection(&verb.receiver.members)?,
+            run,
+        )
+        .await;
         for member in &verb.receiver.members {
             member.undo_temporary_changes(&outcome).await?;
         }
@@ -473,7 +488,7 @@ impl Operation for CopyOperation<'_> {
             Err(error) if verb.is_sync() => {
                 verb.receiver.clean_up_after_failure(&error).await;
                 // A failure is ignored, because the next sync replaces a job that stays unfinished.
-                let _ = sync::stopped_job::close_refused(&verb.receiver.folder, &error);
+                let _ = sync::stopped_job::close_refused_job(&verb.receiver.folder, &error);
                 Err(error)
             }
             Err(error) => Err(verb.receiver.close_failed_attempt(error).await),
@@ -493,7 +508,7 @@ fn build_copy_verb<'a>(
     claimed: &ClaimedJob,
 ) -> Result<Copy<'a>> {
     let (session, state) = (operation.session, &claimed.state);
-    let targets = Target::open_all(session, &targets(&group), claimed)?;
+    let targets = Target::open_all(session, &target_plans(&group), claimed)?;
     let members = group
         .into_iter()
         .zip(targets)
@@ -511,7 +526,7 @@ fn build_copy_verb<'a>(
     })
 }
 
-fn targets(group: &[CollectionPlan]) -> Vec<&TargetPlan> {
+fn target_plans(group: &[CollectionPlan]) -> Vec<&TargetPlan> {
     group.iter().map(|planned| &planned.target).collect()
 }
 

@@ -97,7 +97,7 @@ impl CollectionCopy<'_> {
         stage.note(COPIES_LATE, &true)?;
         let (progress, mut copied) = (stage.based_on(&COPIES_LATE)?.outlasting_writes(), 0);
         let mut walk = progress.resume(|step: u64| copied += step)?;
-        for (window, in_target) in self.windows(tenants) {
+        for (window, in_target) in self.divide_into_windows(tenants) {
             if let Some(last) = in_target.last().filter(|it| walk.reaches(it)) {
                 let copier = Copier::new(self, now, comparison(&window)?)?;
                 let copy = Box::pin(self.copy_missing_in_window(&copier, &mut walk, last));

@@ -42,7 +42,7 @@ impl CollectionCopy<'_> {
         }
         let tally = summary.tally;
         let digests = facts.shared.verified_digests();
-        let left_blocked = left_blocked::total(&self.target.folder)?;
+        let left_blocked = left_blocked::total_blocked_time(&self.target.folder)?;
         let mut report = json!({
             "source": self.request.collection.as_str(),
             "collection": self.target.name.as_str(),
@@ -185,7 +185,7 @@ impl CollectionCopy<'_> {
                 counted(self.seen.skipped.len() as u64, "inactive tenant")
             ));
         }
-        if let expired @ 1.. = facts.settled()?.expired {
+        if let expired @ 1.. = facts.settle_result()?.expired {
             notes.push(format!("left out: {}", counted(expired, "expired object")));
         }
         notes.extend(self.target.expected_effect_notes()?);
@@ -235,7 +235,7 @@ impl CollectionCopy<'_> {
                 notes.push(format!("writes that name `{name}` instead of the alias had to wait {time} longer (--drain)"));
             }
         }
-        if let Some(time) = left_blocked::total(folder)? {
+        if let Some(time) = left_blocked::total_blocked_time(folder)? {
             let (name, time) = (&self.request.collection, humantime::format_duration(time));
             notes.push(format!(
                 "interrupted attempts had left writes to `{name}` blocked for up to {time} in total"
@@ -251,7 +251,7 @@ impl CollectionCopy<'_> {
         if facts.is_switched() == Some(false) {
             let remedy = match facts.changes()?.removed {
                 _ if !self.target.has_passed_search_check()? => "copy to a new collection",
-                _ if !self.uncopyable_parts(job, facts)?.is_empty() => {
+                _ if !self.describe_uncopyable_parts(job, facts)?.is_empty() => {
                     "check what was left out, then copy again or switch the alias yourself"
                 }
                 0 => "stop the writes to the source and copy again with --merge",
@@ -270,7 +270,7 @@ impl CollectionCopy<'_> {
         }
         let is_late = CATCH_UP.is_in(&folder.state()?) && facts.caught_up().is_none()
             || block_writes(&folder.state()?)?.is_some() && facts.cut_over_done().is_none()
-            || self.alias()?.is_some() && facts.is_switched().is_none();
+            || self.alias_to_switch()?.is_some() && facts.is_switched().is_none();
         if is_late {
             notes.push("an earlier attempt had finished the collection, so the new flags of this attempt were not applied to it".to_owned());
             return Ok(Verdict::Incomplete);
@@ -281,13 +281,13 @@ impl CollectionCopy<'_> {
     /// Describes what the target lacks besides rejected objects, such as aliases and offloaded tenants, and what the
     /// block has damaged, one sentence each.
     fn describe_omissions(&self, job: &Job, facts: &MemberFacts) -> Result<Vec<String>> {
-        let mut left_out = self.uncopyable_parts(job, facts)?;
+        let mut left_out = self.describe_uncopyable_parts(job, facts)?;
         left_out.extend(
             DAMAGE
                 .of_member(self.number)
                 .of(&self.target.folder.state()?)?,
         );
-        let settled = facts.settled()?;
+        let settled = facts.settle_result()?;
         if let Some(why) = &settled.unlisted {
             left_out.push(format!("the aliases were not copied: {why}"));
         }

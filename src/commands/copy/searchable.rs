@@ -9,7 +9,7 @@ use tokio::sync::OnceCell;
 use crate::archive::Training;
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::MemberFacts;
-use crate::commands::copy::first_sync_writes::Sent;
+use crate::commands::copy::first_sync_writes::SentObjects;
 use crate::commands::copy::job_settings::block_writes;
 use crate::commands::copy::migration::batch::Copier;
 use crate::commands::listing::pages::Pages;
@@ -96,7 +96,7 @@ impl CopiedObjects<'_> {
         let mut readable = keys.to_vec();
         let in_source = |key: &Key| member.request.tenant_in_source(&key.tenant).clone();
         readable.retain(|key| active.binary_search(&in_source(key)).is_ok());
-        let sent = Sent::open(&member.target.folder, member.number, &copier.comparison)?;
+        let sent = SentObjects::open(&member.target.folder, member.number, &copier.comparison)?;
         let intend = |page: Page| {
             sent.as_ref()
                 .map_or(Ok(()), |it| it.intend(&page))

@@ -24,7 +24,7 @@ impl<'a> CollectionCopy<'a> {
         Ok(versions.with_extension("left"))
     }
 
-    pub(super) fn first_pass(
+    pub(super) fn open_first_pass_sink(
         &self,
         job: &Job,
         facts: &MemberFacts,
@@ -96,7 +96,7 @@ impl<'a> CollectionCopy<'a> {
                 on_read,
             },
             first_pass: Box::new(move |_, page| {
-                let left = left.as_ref().map(|it| it.among(&page.keys));
+                let left = left.as_ref().map(|it| it.versions_of_keys(&page.keys));
                 let left = left.transpose()?.unwrap_or_default();
                 let outcome = |key| {
                     let is_rejected = rejected.contains(key);

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use crate::commands::copy::first_sync_writes::Sent;
+use crate::commands::copy::first_sync_writes::SentObjects;
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::tenants::activation::ActivatingSource;
@@ -17,9 +17,9 @@ use crate::weaviate::Collection;
 
 /// The handle of a source that a pattern has selected, or `None` for any other source. Applications may delete such a
 /// source without stopping the job.
-pub(super) struct Matched(pub Option<CollectionHandle>);
+pub(super) struct PatternSource(pub Option<CollectionHandle>);
 
-impl Matched {
+impl PatternSource {
     /// True if `error` came from the deletion of a source that a pattern has selected. It asks the server whether the
     /// collection still exists.
     pub async fn is_deleted(&self, error: &Error) -> bool {
@@ -73,7 +73,7 @@ impl VersionRecorder {
 /// What the source of a copy's pass does with each page that it reads.
 pub(super) enum OnRead {
     /// The objects pass records the update time of every object, and in a first sync also its hash.
-    Record(VersionRecorder, Option<Box<Sent>>),
+    Record(VersionRecorder, Option<Box<SentObjects>>),
     /// The references pass records the update times of the existing objects that the objects pass has left to it.
     RecordLeft(VersionRecorder, Arc<Versions>),
     /// The references pass hides the properties of existing objects that the merge has kept. It reads the target to
@@ -86,7 +86,7 @@ pub(super) enum OnRead {
 /// The source collection of a copy's pass, with what is done to each page that is read.
 pub(super) struct PassSource {
     pub source: ActivatingSource,
-    pub matched: Matched,
+    pub matched: PatternSource,
     pub on_read: OnRead,
 }
 
@@ -98,7 +98,7 @@ impl PassSource {
                 sent.iter().try_for_each(|it| it.intend(&page))?;
             }
             OnRead::RecordLeft(versions, left) => {
-                let left = left.among(&page.keys)?;
+                let left = left.versions_of_keys(&page.keys)?;
                 versions.record(&page.only(|key| left.contains(key)))?;
             }
             OnRead::HideKept(existing, inactive) => {

@@ -31,7 +31,7 @@ pub(super) fn recorded_ends(
     let known = |request: &CopyOptions| {
         Ok(RecordedEnds {
             is_claimed: CreatedCollection::find_record_of_creation(&owed, &request.name).is_some(),
-            activated: earlier.activated(&request.collection)?,
+            activated: earlier.activated_tenants(&request.collection)?,
             definition: definitions.next().map(Definition::parse).transpose()?,
         })
     };
@@ -54,7 +54,7 @@ impl CopyOperation<'_> {
         if !is_continued {
             blocked_writes::mark_blocks_as_temporary(folder)?;
         }
-        left_blocked::release(session, folder, client).await?;
+        left_blocked::release_earlier_block(session, folder, client).await?;
         let policy = session.context().policy;
         let marks = IdentityMarks::read_for_copy_source(folder, name)?;
         let same = match request.inactive {

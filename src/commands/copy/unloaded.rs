@@ -17,7 +17,7 @@ use crate::weaviate::{Client, Role, TenantStatus};
 
 /// Copies the requested collections, without those that a server has not loaded. Returns the outcome of the job, and
 /// the collections that were left out.
-pub(in crate::commands) async fn copy_what_loads(
+pub(in crate::commands) async fn copy_loaded_collections(
     driver: &Driver<'_>,
     [source, target]: [&Server; 2],
     requests: &[CopyOptions],

@@ -104,7 +104,7 @@ pub(crate) fn protect_checkpoint(session: &Session, request: &Request) -> Result
         _ => (false, None),
     };
     if let Some(destination) = append_only {
-        checkpoint.append_only_at(lookup::absolute_path(destination)?.as_ref());
+        checkpoint.inherit_append_only(lookup::absolute_path(destination)?.as_ref());
     }
     if is_encrypted && !checkpoint.has_key() {
         session.warn(&format!(
@@ -151,13 +151,13 @@ pub(crate) fn server_checking_lease_before_writes(
         .filter_map(|it| it.state.ok())
     {
         if !job.is_done && job.spec.identity.setting(Identity::APPEND_ONLY).is_some() {
-            checkpoint.append_only_at(job.spec.identity.target.as_ref());
+            checkpoint.inherit_append_only(job.spec.identity.target.as_ref());
         }
     }
     let stop = session.stop.clone();
     let timeout = server.connection.write_timeout;
     let policy = session.context().policy.apart();
-    checkpoint.serve(&policy, timeout, Arc::new(move || stop.ask()))?;
+    checkpoint.prepare_for_jobs(&policy, timeout, Arc::new(move || stop.ask()))?;
     let gate = move || match checkpoint.check_leases(false) {
         Err(error) if error.kind() == Kind::Exhausted => Err(Error::transient(error.message())),
         checked => checked,
@@ -178,7 +178,7 @@ pub(crate) async fn take_over_log(
     if let Some(holder) = checkpoint.active_holder(log) {
         session.warn(&format!("taking the job over from {holder}"));
     }
-    let hold = checkpoint.hold(log)?;
+    let hold = checkpoint.take_over_log(log)?;
     wait_for_previous_owner(session, &hold).await?;
     Ok(Some(hold))
 }
@@ -187,7 +187,7 @@ pub(crate) async fn take_over_log(
 /// no conditional write that would stop that process. There is no wait if the previous owner had nothing to write. An
 /// unfinished restore that may have written objects is also marked to be verified.
 pub(crate) async fn wait_for_previous_owner(session: &Session, hold: &Hold) -> Result<()> {
-    let Some(time) = hold.contest() else {
+    let Some(time) = hold.previous_owner_write_time() else {
         return Ok(());
     };
     let mut may_write = false;
@@ -218,7 +218,7 @@ pub(crate) async fn wait_for_previous_owner(session: &Session, hold: &Hold) -> R
         };
         session.stop.cuts_short(wait).await?;
     }
-    hold.end_contest();
+    hold.dismiss_previous_owner();
     Ok(())
 }
 

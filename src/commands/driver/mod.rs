@@ -242,7 +242,7 @@ impl<'a> Driver<'a> {
         }
         if let Some(earlier) = Earlier::find(session, key, self.unfinished)? {
             if earlier.is_refused() {
-                return Err(earlier.refusal(session));
+                return Err(earlier.unfinished_job_error(session));
             }
             operation.check_same_servers(&earlier.state)?;
             if holder.is_some() && key.kind != JobKind::Clear {
@@ -340,7 +340,7 @@ impl<'a> Driver<'a> {
             Box::pin(operation.run_job(plan, claimed)).await,
             self.access,
         ) {
-            (Err(error), Some(access)) => Err(access.explain(error)),
+            (Err(error), Some(access)) => Err(access.mention_added_access(error)),
             (Err(error), None) => Err(error),
             // Most jobs have already added the roles and users before their first object.
             (Ok(outcome), _) => self.add_roles_and_users().await.map(|()| outcome),
@@ -390,7 +390,9 @@ impl<'a> Driver<'a> {
         identity: &Identity,
     ) -> Result<()> {
         match earlier {
-            Some(earlier) if earlier.is_refused() => Err(earlier.refusal(self.session)),
+            Some(earlier) if earlier.is_refused() => {
+                Err(earlier.unfinished_job_error(self.session))
+            }
             Some(earlier) => earlier.check_settings(self.session, identity),
             None => Ok(()),
         }
@@ -663,9 +665,9 @@ mod tests {
     fn a_job_whose_journal_is_lost_may_have_committed() {
         let state = tempfile::tempdir().unwrap();
         let mut earlier = unfinished_backup_job(&state);
-        assert!(!earlier.has_committed().unwrap());
+        assert!(!earlier.may_have_committed_batch().unwrap());
         JOURNAL_LOST.set(&mut earlier.state);
-        assert!(earlier.has_committed().unwrap());
+        assert!(earlier.may_have_committed_batch().unwrap());
     }
 
     #[test]
@@ -680,7 +682,7 @@ mod tests {
             };
             earlier.folder.save_obligation(&owed).unwrap();
         }
-        let activated = earlier.activated(&CollectionName::parse("Article").unwrap());
+        let activated = earlier.activated_tenants(&CollectionName::parse("Article").unwrap());
         assert_eq!(Vec::from_iter(activated.unwrap()), ["a", "c"]);
     }
 }

@@ -24,7 +24,7 @@ use crate::commands::session::shares::{
 };
 use crate::error::{Error, Kind, Result};
 use crate::job::{JobId, JobKind, Lane, Tally};
-use crate::journal::checkpoint::{Seed, ShareRecord};
+use crate::journal::checkpoint::{JobSnapshot, ShareRecord};
 use crate::journal::{Checkpoint, JobFolder, State, StateDir};
 use crate::model::CollectionName;
 use crate::weaviate::Role;
@@ -118,21 +118,21 @@ impl<'a> PartitionedJobShares<'a> {
     /// begun.
     pub fn read_share_record(&self, index: u32) -> Result<Option<ShareRecord<'a>>> {
         self.checkpoint
-            .share(&self.checkpoint_log_name_of_share(index))
+            .read_share(&self.checkpoint_log_name_of_share(index))
     }
 
     /// Takes a snapshot of the whole job, from which each share starts. It omits the archive's working files that only
     /// the end of the job reads. The log of the whole job must be in focus.
-    pub fn snapshot_for_shares(&self) -> Seed {
+    pub fn snapshot_for_shares(&self) -> JobSnapshot {
         let skipped = Workspace::lists_for_the_end().map(|name| format!("archive/{name}"));
-        self.checkpoint.seed(&skipped)
+        self.checkpoint.take_share_snapshot(&skipped)
     }
 
     /// Starts the share with the number `index` as a copy of `seed`, the snapshot of the whole job. The share's log
     /// must be in focus, and held by this process.
-    pub fn begin_share(&self, index: u32, seed: &Seed) -> Result<()> {
+    pub fn begin_share(&self, index: u32, seed: &JobSnapshot) -> Result<()> {
         self.checkpoint
-            .branch(&self.checkpoint_log_name_of_share(index), seed, || {
+            .start_share(&self.checkpoint_log_name_of_share(index), seed, || {
                 let folder = &StateDir::look(self.checkpoint.path()).open_job(&self.job)?;
                 // The obligations stay with the whole job, so the share drops its copies of them.
                 for owed in folder.obligations()? {
@@ -183,7 +183,7 @@ impl<'a> PartitionedJobShares<'a> {
             if job.open_lanes().any(is_in_share) {
                 job = share.add_to(&folder, &mut *store, job)?;
             }
-            after.take_notes(&share.state, &before);
+            after.adopt_share_notes(&share.state, &before);
             after.retries += share.state.retries;
             after.repeats += share.state.repeats;
             for (name, all) in names.iter().zip(&mut witnesses) {
@@ -252,7 +252,7 @@ impl<'a> PartitionedJobShares<'a> {
             .filter(|it| begun.contains(it))
         {
             let log = self.checkpoint_log_name_of_share(index);
-            checkpoint.focus(&log)?;
+            checkpoint.restrict_to_log(&log)?;
             let _hold = take_over_log(session, checkpoint, &log).await?;
             // A share that was killed as it began has no folder.
             if session.state.folder(&self.job).exists() {
@@ -270,7 +270,7 @@ impl<'a> PartitionedJobShares<'a> {
                 .await?;
             }
         }
-        checkpoint.focus(&whole_job_log_name(&self.run_id))
+        checkpoint.restrict_to_log(&whole_job_log_name(&self.run_id))
     }
 }
 
@@ -298,7 +298,7 @@ pub(crate) fn sum_up_share_progress(
         let Some(shares) =
             PartitionedJobShares::of_job(checkpoint, &whole)?.filter(|_| is_in_shares)
         else {
-            checkpoint.note_sharer(&whole.job, None);
+            checkpoint.note_share_worker(&whole.job, None);
             continue;
         };
         let mut tally = Tally::default();
@@ -318,7 +318,7 @@ pub(crate) fn sum_up_share_progress(
             retries += share.state.retries;
             done += u32::from(SHARE_DONE.is_in(&share.state));
             running += u32::from(share.holder().is_some());
-            let lately = share.writer_within(gap).filter(|_| !gap.is_zero());
+            let lately = share.recent_writer(gap).filter(|_| !gap.is_zero());
             holder = share.holder().or(holder).or(lately);
         }
         let stage = format!("{done} of {} shares done, {running} running", shares.count);
@@ -333,7 +333,7 @@ pub(crate) fn sum_up_share_progress(
         local.open_job(&whole.job)?.note_state(|state| {
             (state.tally, state.retries, state.stage) = (tally, retries, stage);
         })?;
-        checkpoint.note_sharer(&whole.job, holder);
+        checkpoint.note_share_worker(&whole.job, holder);
     }
     Ok(())
 }

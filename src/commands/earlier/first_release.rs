@@ -21,8 +21,8 @@ pub(in crate::commands) fn convert_job(folder: &JobFolder) -> Result<State> {
     if state.is_done || state.reached.is_some() || !folder.has_journal_of_first_release() {
         return Ok(state);
     }
-    let mut marks = IdentityMarks::of_shards(shards(folder, &state)?);
-    marks.add_witnesses(witnesses(folder, &state)?);
+    let mut marks = IdentityMarks::of_shards(recorded_shards(folder, &state)?);
+    marks.add_witnesses(recorded_witnesses(folder, &state)?);
     marks.save(folder)?;
     let began = job_start_millis(&state)?;
     folder.update_state(|state| {
@@ -43,7 +43,7 @@ pub(in crate::commands) fn convert_job(folder: &JobFolder) -> Result<State> {
 }
 
 /// The shards of the job's collection. A restore had them in its obligations first, and in a note later.
-fn shards(folder: &JobFolder, state: &State) -> Result<Vec<String>> {
+fn recorded_shards(folder: &JobFolder, state: &State) -> Result<Vec<String>> {
     if let Some(noted) = Note::<String>::named("incarnation").of(state)? {
         return Ok(Incarnation::from_text(&noted).shards);
     }
@@ -58,7 +58,7 @@ fn shards(folder: &JobFolder, state: &State) -> Result<Vec<String>> {
 }
 
 /// A restore had its witnesses only in the journal.
-fn witnesses(folder: &JobFolder, state: &State) -> Result<Vec<Witness>> {
+fn recorded_witnesses(folder: &JobFolder, state: &State) -> Result<Vec<Witness>> {
     #[derive(Default, Deserialize)]
     struct ClearedCollection {
         witnesses: Vec<Witness>,

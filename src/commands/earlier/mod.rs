@@ -79,12 +79,12 @@ impl Earlier {
     }
 
     /// True if the job has committed a batch, or may have. Opens its journal.
-    pub fn has_committed(&self) -> Result<bool> {
+    pub fn may_have_committed_batch(&self) -> Result<bool> {
         Ok(JOURNAL_LOST.is_in(&self.state) || self.folder.open_store()?.job.tally.batches > 0)
     }
 
     /// The tenants of a collection that the job has activated and not deactivated again.
-    pub fn activated(&self, name: &CollectionName) -> Result<BTreeSet<String>> {
+    pub fn activated_tenants(&self, name: &CollectionName) -> Result<BTreeSet<String>> {
         let owed = self.folder.obligations()?.into_iter();
         let activated = owed.filter_map(|owed| match owed {
             Obligation::WokenTenants {
@@ -118,7 +118,7 @@ impl Earlier {
 
     /// The error for a command that meets this unfinished job without `--resume` or `--restart`. It leaves the decision
     /// to the user.
-    pub fn refusal(&self, session: &Session) -> Error {
+    pub fn unfinished_job_error(&self, session: &Session) -> Error {
         let State { job, stopped, .. } = &self.state;
         // After a kill the tally in the state is a little behind, and that in the journal is not. A dry run does not
         // open the journal, because that changes its files.

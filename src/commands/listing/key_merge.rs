@@ -62,7 +62,7 @@ pub(crate) struct Following<S> {
 }
 
 impl<S> Following<S> {
-    pub fn key(key: Option<&Key>, stream: S) -> Self {
+    pub fn after_key(key: Option<&Key>, stream: S) -> Self {
         let key = key.cloned();
         Following { stream, key }
     }

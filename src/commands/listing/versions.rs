@@ -97,7 +97,7 @@ impl Versions {
         versions
             .file
             .set_len(offset)
-            .doing(|| versions.cannot_write())?;
+            .doing(|| versions.write_failure_text())?;
         Ok(versions)
     }
 
@@ -129,7 +129,7 @@ impl Versions {
         self.add(run)
     }
 
-    fn cannot_write(&self) -> String {
+    fn write_failure_text(&self) -> String {
         format!("cannot write `{}`", self.path.display())
     }
 
@@ -138,12 +138,12 @@ impl Versions {
         let mut versions: Vec<(Key, Version)> = versions.into_iter().collect();
         versions.sort_by(|one, two| one.0.cmp(&two.0));
         for entries in versions.chunks(MAX_RUN) {
-            let bytes = encode(entries)?;
+            let bytes = encode_versions(entries)?;
             let mut runs = self.runs.lock();
             let offset = runs.last().map_or(0, |run| run.end);
             self.file
                 .write_all_at(&bytes, offset)
-                .doing(|| self.cannot_write())?;
+                .doing(|| self.write_failure_text())?;
             runs.extend(Run::of(entries, offset, offset + bytes.len() as u64));
         }
         Ok(())
@@ -165,13 +165,15 @@ impl Versions {
 
     /// Makes the recorded versions durable.
     pub fn make_durable(&self) -> Result<()> {
-        self.file.sync_contents().doing(|| self.cannot_write())
+        self.file
+            .sync_contents()
+            .doing(|| self.write_failure_text())
     }
 
     /// Forgets all versions. No reader may be in use.
     pub fn clear(&self) -> Result<()> {
         self.runs.lock().clear();
-        self.file.set_len(0).doing(|| self.cannot_write())
+        self.file.set_len(0).doing(|| self.write_failure_text())
     }
 
     /// A reader of the versions that are recorded now, for the keys `after` one and up to `until`.
@@ -210,7 +212,10 @@ impl Versions {
     }
 
     /// Those of the `keys` that have a recorded version. They may be given in any order.
-    pub fn among<'k>(&self, keys: impl IntoIterator<Item = &'k Key>) -> Result<BTreeSet<Key>> {
+    pub fn versions_of_keys<'k>(
+        &self,
+        keys: impl IntoIterator<Item = &'k Key>,
+    ) -> Result<BTreeSet<Key>> {
         let sorted = Vec::from_iter(BTreeSet::from_iter(keys.into_iter().cloned()));
         let (mut recorded, mut found) = (self.around(&sorted), BTreeSet::new());
         for key in sorted {
@@ -232,7 +237,7 @@ impl Versions {
         let entries = blake3::hash(&body)
             .as_bytes()
             .starts_with(checksum)
-            .then(|| decode(&body))??;
+            .then(|| decode_versions(&body))??;
         Some((entries, offset + (HEAD + length) as u64))
     }
 }
@@ -248,7 +253,7 @@ impl Run {
     }
 }
 
-fn encode(entries: &[(Key, Version)]) -> Result<Vec<u8>> {
+fn encode_versions(entries: &[(Key, Version)]) -> Result<Vec<u8>> {
     let (mut body, mut keys) = (Vec::with_capacity(entries.len() * 25), PackedKeys::new());
     for (key, version) in entries {
         keys.write(key, &mut body)?;
@@ -259,7 +264,7 @@ fn encode(entries: &[(Key, Version)]) -> Result<Vec<u8>> {
     Ok([&length[..], checksum, &body].concat())
 }
 
-fn decode(mut body: &[u8]) -> Option<Vec<(Key, Version)>> {
+fn decode_versions(mut body: &[u8]) -> Option<Vec<(Key, Version)>> {
     let (mut entries, mut keys) = (Vec::new(), PackedKeys::new());
     while !body.is_empty() {
         let (key, rest) = keys.read(body)?;
@@ -419,7 +424,7 @@ mod tests {
     fn bodies() -> [Vec<u8>; 1] {
         let entries = [("", 1), ("a", 1), ("a", 2)]
             .map(|(tenant, id)| (key(tenant, id), Version::Updated(5)));
-        [encode(&entries).unwrap().split_off(HEAD)]
+        [encode_versions(&entries).unwrap().split_off(HEAD)]
     }
 
     /// Reads a file with the input as two runs with correct checksums, and as a torn end.
@@ -429,8 +434,11 @@ mod tests {
             let (length, checksum) = ((body.len() as u32).to_le_bytes(), blake3::hash(body));
             let run = [&length[..], &checksum.as_bytes()[..8], body].concat();
             std::fs::write(file.path(), [&run[..], &run, body].concat()).unwrap();
-            if let Some(entries) = decode(body) {
-                assert_eq!(decode(&encode(&entries).unwrap()[HEAD..]), Some(entries));
+            if let Some(entries) = decode_versions(body) {
+                assert_eq!(
+                    decode_versions(&encode_versions(&entries).unwrap()[HEAD..]),
+                    Some(entries)
+                );
             }
             !all(Versions::open(file.path()).unwrap().between(None, None)).is_empty()
         }

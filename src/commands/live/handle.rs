@@ -136,14 +136,17 @@ impl CollectionHandle {
         ranges: Vec<Bounds>,
         most: Budget,
     ) -> Pages<R> {
-        Pages::of(&self.policy, READ_OBJECTS, source, ranges, most).at(self.rate.clone())
+        Pages::of(&self.policy, READ_OBJECTS, source, ranges, most).with_rate(self.rate.clone())
     }
 
     /// Reads the objects with the given keys, which must be sorted, and returns those that exist as one page.
     pub async fn read_by_keys(&self, source: &CollectionSource, keys: &[Key]) -> Result<Page> {
-        let permit = self.rate.before_read(keys.len(), &self.policy.stop).await?;
+        let permit = self
+            .rate
+            .acquire_read_permit(keys.len(), &self.policy.stop)
+            .await?;
         let page = self.policy.run(READ_OBJECTS, || source.these(keys)).await?;
-        permit.pay(&page, &self.policy.stop).await?;
+        permit.finish_read(&page, &self.policy.stop).await?;
         Ok(page)
     }
 
@@ -165,10 +168,13 @@ impl CollectionHandle {
                 }
                 read => Ok(read),
             };
-            let permit = self.rate.before_read(part.len(), &self.policy.stop).await?;
+            let permit = self
+                .rate
+                .acquire_read_permit(part.len(), &self.policy.stop)
+                .await?;
             match (self.policy.run(READ_OBJECTS, read).await?, part) {
                 (Ok(page), _) if part.len() == keys.len() => {
-                    permit.pay(&page, &self.policy.stop).await?;
+                    permit.finish_read(&page, &self.policy.stop).await?;
                     return Ok(page);
                 }
                 (Ok(_), _) => {}

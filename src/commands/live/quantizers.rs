@@ -96,13 +96,15 @@ pub(crate) async fn record_training_states(
         return Ok(());
     }
     let record = TrainingRecord::read(folder, &live.name)?;
-    let new = states.iter().filter(|it| record.state_of(it.0).is_none());
+    let new = states
+        .iter()
+        .filter(|it| record.state_of_tenant(it.0).is_none());
     let new = new.filter_map(|it| Some((short_hash_of_tenant_name(it.0), (*it.1)?)));
     let mut all = TrainedByTenant::from_iter(new);
     if all.is_empty() && !record.0.is_empty() {
         return Ok(());
     }
-    let part = part_name(&live.name, record.open_part());
+    let part = file_name_suffix(&live.name, record.open_part());
     TRAINED_QUANTIZERS
         .in_folder(folder, &part)
         .update(|before| {
@@ -124,7 +126,7 @@ pub(crate) async fn record_training_of_activated_tenants(
     }
     // The target of a copy may have the name of its source.
     let is_copy = folder.shared_state()?.spec.identity.kind == JobKind::Copy;
-    let is_known = |tenant: &Tenant| record.state_of(tenant).is_some();
+    let is_known = |tenant: &Tenant| record.state_of_tenant(tenant).is_some();
     if is_copy && live.client.role() == Role::Target || tenants.iter().all(is_known) {
         return Ok(());
     }
@@ -139,7 +141,7 @@ pub(crate) fn recorded_training_states(
     tenants: &[Tenant],
 ) -> Result<BTreeMap<Tenant, Option<bool>>> {
     let record = TrainingRecord::read(folder, name)?;
-    let state = |tenant: &Tenant| (tenant.clone(), record.state_of(tenant));
+    let state = |tenant: &Tenant| (tenant.clone(), record.state_of_tenant(tenant));
     Ok(tenants.iter().map(state).collect())
 }
 
@@ -150,9 +152,9 @@ impl TrainingRecord {
     fn read(folder: &JobFolder, name: &CollectionName) -> Result<Self> {
         let mut parts = Vec::new();
         loop {
-            let part = part_name(name, parts.len());
+            let part = file_name_suffix(name, parts.len());
             let read = || TRAINED_QUANTIZERS.in_folder(folder, &part).read();
-            let part = folder.parsed(&JobFolder::collection_file_name(TOPIC, &part), read)?;
+            let part = folder.read_cached(&JobFolder::collection_file_name(TOPIC, &part), read)?;
             if part.is_none() {
                 return Ok(TrainingRecord(parts));
             }
@@ -165,7 +167,7 @@ impl TrainingRecord {
     }
 
     /// The first answer that was recorded for a tenant.
-    fn state_of(&self, tenant: &Tenant) -> Option<bool> {
+    fn state_of_tenant(&self, tenant: &Tenant) -> Option<bool> {
         let key = short_hash_of_tenant_name(tenant);
         self.parts().find_map(|it| it.get(&key).copied())
     }
@@ -178,7 +180,7 @@ impl TrainingRecord {
 }
 
 /// What follows the topic in the name of a file of the record. No collection has a dot in its name.
-fn part_name(name: &CollectionName, number: usize) -> String {
+fn file_name_suffix(name: &CollectionName, number: usize) -> String {
     match number {
         0 => name.to_string(),
         _ => format!("{name}.{number}"),

@@ -34,18 +34,18 @@ pub(super) fn remove_defaults(verb: &str, options: &mut Value) -> Result<()> {
         // Restores and copies are one job each and form no run, so their options are not hashed.
         _ => return Ok(()),
     };
-    remove(options, &defaults, released, "");
+    remove_default_members(options, &defaults, released, "");
     Ok(())
 }
 
-fn remove(options: &mut Value, defaults: &Value, released: &str, prefix: &str) {
+fn remove_default_members(options: &mut Value, defaults: &Value, released: &str, prefix: &str) {
     let Some(members) = options.as_object_mut() else {
         return;
     };
     members.retain(|name, value| {
         let (path, below) = (format!("{prefix}{name}"), format!("{prefix}{name}."));
         if released.split(' ').any(|it| it.starts_with(&below)) {
-            remove(value, &defaults[name], released, &below);
+            remove_default_members(value, &defaults[name], released, &below);
         }
         released.split(' ').any(|it| it == path) || *value != defaults[name]
     });
@@ -60,7 +60,7 @@ mod tests {
         let defaults = json!({"old": 0, "new": true, "part": {"old": 0, "new": 5, "set": 0}});
         let mut options = defaults.clone();
         options["part"]["set"] = json!(1);
-        remove(&mut options, &defaults, "old part part.old", "");
+        remove_default_members(&mut options, &defaults, "old part part.old", "");
         assert_eq!(options, json!({"old": 0, "part": {"old": 0, "set": 1}}));
     }
 }

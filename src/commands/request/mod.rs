@@ -36,7 +36,7 @@ pub use copy::{BlockWrites, CopyOptions};
 pub(crate) use drill::{DrillOptions, DrillSettings};
 pub use limits::Limits;
 pub(crate) use partition::{Partition, Task};
-pub(crate) use restore::Everything;
+pub(crate) use restore::RestoreAllRequest;
 pub use restore::{RestoreOptions, Retry};
 
 const VERSION: u32 = 1;
@@ -109,7 +109,7 @@ impl LeftOut {
         }
     }
 
-    pub fn error(&self) -> Error {
+    pub fn to_error(&self) -> Error {
         let error = Error::new(self.kind, &self.message);
         let error = self.kept.iter().fold(error, Error::with_kept);
         let error = self.cause.iter().cloned().fold(error, Error::with_cause);
@@ -128,7 +128,7 @@ pub(crate) enum Access {
 }
 
 /// The access to its servers that a request needs. The caller checks at every start that it is allowed.
-pub(crate) struct Needs {
+pub(crate) struct RequiredAccess {
     pub main: Access,
     /// The access to the source of a copy; `None` for other verbs.
     pub source: Option<Access>,
@@ -167,9 +167,9 @@ impl Work {
         }
     }
 
-    pub fn needs(&self) -> Needs {
+    pub fn required_access(&self) -> RequiredAccess {
         let either = |is_higher: bool, higher, lower| if is_higher { higher } else { lower };
-        let mut needs = Needs {
+        let mut needs = RequiredAccess {
             main: Access::Destroy,
             source: None,
             destroyed: Vec::new(),
@@ -222,7 +222,7 @@ impl Work {
     pub fn hash_of_options(&self) -> Result<String> {
         let (mut work, mut hasher) = (self.clone(), blake3::Hasher::new());
         work.make_paths_absolute()?;
-        for (place, ids) in work.ids() {
+        for (place, ids) in work.id_sets() {
             if let Some(name) = place.and_then(|at| self.members().get(at).copied()) {
                 hasher.update(name.as_str().as_bytes());
             }
@@ -244,7 +244,7 @@ impl Work {
     }
 
     fn make_paths_absolute(&mut self) -> Result<()> {
-        for path in self.paths() {
+        for path in self.paths_mut() {
             *path = lookup::absolute_path(path)?.into();
         }
         Ok(())
@@ -252,8 +252,8 @@ impl Work {
 
     /// The ids of `--ids`, each set with the index of its collection, or without an index if all collections have the
     /// same.
-    fn ids(&mut self) -> Vec<(Option<usize>, IdSet)> {
-        let mut subsets = self.subsets();
+    fn id_sets(&mut self) -> Vec<(Option<usize>, IdSet)> {
+        let mut subsets = self.subsets_mut();
         let differ = subsets.windows(2).any(|pair| pair[0].ids != pair[1].ids);
         if !differ {
             subsets.truncate(1);
@@ -263,7 +263,7 @@ impl Work {
             .collect()
     }
 
-    fn subsets(&mut self) -> Vec<&mut Subset> {
+    fn subsets_mut(&mut self) -> Vec<&mut Subset> {
         match self {
             Work::Backup(all) => all.iter_mut().map(|it| &mut it.subset).collect(),
             Work::Restore(all) => all.iter_mut().map(|it| &mut it.subset).collect(),
@@ -273,7 +273,7 @@ impl Work {
         }
     }
 
-    fn paths(&mut self) -> Vec<&mut PathBuf> {
+    fn paths_mut(&mut self) -> Vec<&mut PathBuf> {
         match self {
             Work::Backup(all) => all.iter_mut().map(|it| &mut it.destination).collect(),
             Work::Restore(all) => all
@@ -323,9 +323,9 @@ impl Request {
         save: impl Fn(&str, &[u8]) -> Result<()>,
     ) -> Result<()> {
         work.make_paths_absolute()?;
-        let ids = work.ids();
+        let ids = work.id_sets();
         for (place, ids) in &ids {
-            save(&file_of_ids(*place), &ids.to_bytes())?;
+            save(&ids_file_name(*place), &ids.to_bytes())?;
         }
         let request = Request {
             selector: self.selector.clone(),
@@ -369,11 +369,11 @@ impl Request {
         }
         let mut request: Request = serde_json::from_slice(&text).map_err(unreadable)?;
         let read_ids = |place| {
-            let name = file_of_ids(place);
+            let name = ids_file_name(place);
             let ids = read(&name)?.as_deref().and_then(IdSet::from_bytes);
             ids.ok_or_else(|| damaged(&name))
         };
-        let mut subsets = request.work.subsets();
+        let mut subsets = request.work.subsets_mut();
         if request.has_ids && request.own_ids.is_empty() {
             let ids = read_ids(None)?;
             subsets.iter_mut().for_each(|it| it.ids = Some(ids.clone()));
@@ -385,7 +385,7 @@ impl Request {
     }
 }
 
-fn file_of_ids(place: Option<usize>) -> String {
+fn ids_file_name(place: Option<usize>) -> String {
     place.map_or("ids".to_owned(), |at| format!("ids-{at}"))
 }
 

@@ -88,7 +88,7 @@ impl Work {
     fn options_by_name(&self) -> Result<std::collections::BTreeMap<String, String>> {
         let mut work = self.clone();
         work.make_paths_absolute()?;
-        let ids = work.subsets().iter().find_map(|it| it.ids.clone());
+        let ids = work.subsets_mut().iter().find_map(|it| it.ids.clone());
         let ids = ids.map(|ids| blake3::hash(&ids.to_bytes()).to_hex()[..16].to_owned());
         let mut all = std::collections::BTreeMap::from([("ids".into(), ids.unwrap_or_default())]);
         let by_verb = serde_json::to_value(&work).map_err(super::recording_error)?;

@@ -71,7 +71,7 @@ pub struct RestoreOptions {
     pub(crate) moved_aliases: Vec<String>,
     /// Set for `col restore --all`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) everything: Option<Everything>,
+    pub(crate) everything: Option<RestoreAllRequest>,
     /// True to take the tenants that the archive has left out from the older archives beside it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_restore_point: bool,
@@ -106,7 +106,7 @@ pub struct RestoreOptions {
 
 /// What `col restore --all` was asked for. Its archives may be others when the same command runs again.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Everything {
+pub(crate) struct RestoreAllRequest {
     /// The destination, and the label of the server if one is given.
     pub source: String,
     /// The values of `--at` and `--exclude`.
@@ -115,7 +115,7 @@ pub(crate) struct Everything {
 
 impl RestoreOptions {
     /// Changes these options so that the restore adds the objects to an existing empty collection, and overwrites none.
-    pub(crate) fn fill(&mut self) {
+    pub(crate) fn set_to_fill_empty(&mut self) {
         (self.fills, self.merge, self.force_schema) = (true, true, true);
         self.on_conflict = ConflictPolicy::Skip;
     }

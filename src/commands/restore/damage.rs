@@ -35,7 +35,7 @@ fn replaces_only_damaged(job: &State, wanted: &Identity) -> bool {
 }
 
 /// The unfinished restores that have found an archive damaged, and so need another one.
-fn waiting_jobs(state: &StateDir) -> Vec<State> {
+fn jobs_awaiting_other_archive(state: &StateDir) -> Vec<State> {
     let jobs = state.unsettled_jobs().into_iter().flatten();
     let waits = |job: &State| {
         let mut members = (0..).zip(&job.spec.identity.collections);
@@ -48,11 +48,11 @@ fn waiting_jobs(state: &StateDir) -> Vec<State> {
 
 /// True if an unfinished restore has found an archive damaged, and so needs another one.
 pub(crate) fn has_waiting_restore(state: &StateDir) -> bool {
-    !waiting_jobs(state).is_empty()
+    !jobs_awaiting_other_archive(state).is_empty()
 }
 
 /// Stores a new identity and new `archives` in the job's state, and frees its old archives for `backups prune`.
-fn switch_archives(folder: &JobFolder, identity: Identity, archives: &[&Path]) -> Result<()> {
+fn replace_job_archives(folder: &JobFolder, identity: Identity, archives: &[&Path]) -> Result<()> {
     let old = folder.state()?;
     folder.update_state(|state| {
         state.spec.identity = identity;
@@ -98,13 +98,13 @@ pub(crate) fn use_other_archives(
         identity.archive_hash = job.spec.identity.archive_hash;
     }
     let archives: Vec<&Path> = all.iter().map(|it| it.archive.as_path()).collect();
-    switch_archives(&folder, identity, &archives)?;
+    replace_job_archives(&folder, identity, &archives)?;
     request.save(request.work.clone(), |name, bytes| folder.save(name, bytes))
 }
 
 impl RestoreOperation<'_> {
     /// The identity of the job for these archives.
-    pub(in crate::commands) fn identity_of(
+    pub(in crate::commands) fn identity_for_archives(
         session: &Session,
         all: &[RestoreOptions],
     ) -> Result<Identity> {
@@ -117,7 +117,7 @@ impl RestoreOperation<'_> {
         if session.unfinished != Unfinished::Resume || session.is_dry_run {
             return Ok(());
         }
-        for job in waiting_jobs(&session.state) {
+        for job in jobs_awaiting_other_archive(&session.state) {
             let identity = Identity {
                 source: wanted.source.clone(),
                 archive_hash: wanted.archive_hash.clone(),
@@ -139,7 +139,7 @@ impl RestoreOperation<'_> {
                     .iter()
                     .map(|it| it.archive.as_path())
                     .collect();
-                return switch_archives(&folder, identity, &archives);
+                return replace_job_archives(&folder, identity, &archives);
             }
         }
         Ok(())
@@ -202,7 +202,7 @@ impl RestoreOperation<'_> {
 
 /// The hint for a damaged archive that cannot even be opened, which names an older archive to restore instead. `None`
 /// if there is no older one.
-pub(super) fn remedy_for_unreadable(session: &Session, path: &Path) -> Option<String> {
+pub(super) fn unreadable_archive_hint(session: &Session, path: &Path) -> Option<String> {
     if !session.is_dry_run {
         record::remove_from_catalogue(path);
     }

@@ -33,7 +33,7 @@ pub(super) async fn dry_run(
         .get()
         .filter(|_| selects)
         .map(|it| it.count);
-    let mut plan = plan::plan_with(planned, &conflicts, selected);
+    let mut plan = plan::plan_with_counts(planned, &conflicts, selected);
     let (archive, selection) = (&planned.archive, &planned.selection);
     let objects = selected.unwrap_or_else(|| planned.expected_object_count());
     estimate::add_restore_estimate_to_plan(session, &mut plan, archive, selection, objects).await;

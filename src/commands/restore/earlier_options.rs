@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use super::ArchivePlan;
 use super::damage::is_damaged;
 use crate::commands::receiver::are_all_written_targets_gone;
-use crate::commands::request::{Everything, LeftOut, Request, RestoreOptions, Work};
+use crate::commands::request::{LeftOut, Request, RestoreAllRequest, RestoreOptions, Work};
 use crate::commands::session::Session;
 use crate::commands::session::notes::HAS_ITS_ARCHIVE;
 use crate::commands::session::server::Server;
@@ -25,9 +25,9 @@ pub(crate) struct EarlierRestore {
 impl EarlierRestore {
     /// The unfinished job that restores what is `wanted`, if there is one. That job keeps its archives, whatever has
     /// been backed up since it began.
-    pub fn unfinished(session: &Session, wanted: &Everything) -> Result<Option<Self>> {
+    pub fn find_unfinished(session: &Session, wanted: &RestoreAllRequest) -> Result<Option<Self>> {
         let identity = Identity {
-            settings: wanted.settings().to_vec(),
+            settings: wanted.identity_settings().to_vec(),
             ..Identity::of(JobKind::Restore, "", "")
         };
         if let Some(checkpoint) = session.state.checkpoint() {

@@ -12,7 +12,9 @@ use crate::commands::receiver::{
 };
 use crate::commands::request::RestoreOptions;
 use crate::commands::restore::group::Group;
-use crate::commands::restore::triage::{first_missing_target, needs_user_decision, possible_cost};
+use crate::commands::restore::triage::{
+    first_missing_target, needs_user_decision, possible_vector_cost,
+};
 use crate::commands::session::Session;
 use crate::error::{Error, Result};
 use crate::event::Silent;
@@ -90,7 +92,7 @@ impl<'a> Forecaster<'a> {
             let named = |text| (planned.target.name.to_string(), text);
             self.forecast
                 .costs
-                .extend(possible_cost(&planned)?.map(named));
+                .extend(possible_vector_cost(&planned)?.map(named));
             let omitted = empty_blob_hashes_warning(&planned.target.fitted.definition)?;
             self.forecast.omissions.extend(omitted.map(named));
             self.targets.push(planned.target);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::archive::Archive;
 use crate::commands::receiver::check_reference_properties_of_targets;
-use crate::commands::restore::job_identity::{Part, identity};
+use crate::commands::restore::job_identity::{Part, restore_identity};
 use crate::commands::restore::replacement_checks::check_archive;
 use crate::commands::restore::tenant_move::with_moved_tenant;
 use crate::commands::restore::{ArchivePlan, RestoreOperation, RestoreOptions};
@@ -93,7 +93,7 @@ impl Group {
                 wanted,
             });
         }
-        let mut identity = identity(requests, &parts)?;
+        let mut identity = restore_identity(requests, &parts)?;
         // Each request has only those values of `--tenant` that fit its collection, and the identity needs all of them.
         let mut known = BTreeSet::from_iter(identity.tenants.clone());
         let words = requests.iter().flat_map(|it| it.tenants.clone());
@@ -131,7 +131,7 @@ impl RestoreOperation<'_> {
     /// The archives whose collections refer, directly or through others, to one that is neither restored with them nor
     /// on the server. Each is returned as its index in the job, with the error. They have to wait if other archives of
     /// the same command cannot be read.
-    pub async fn without_targets(&self) -> Result<Vec<(usize, Error)>> {
+    pub async fn archives_lacking_reference_targets(&self) -> Result<Vec<(usize, Error)>> {
         let (mut group, mut found) = (self.look_up_targets().await?, Vec::new());
         while let Err(error) =
             check_reference_properties_of_targets(self.session, &super::targets(&group)).await

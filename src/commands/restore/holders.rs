@@ -85,10 +85,10 @@ impl RestoreOperation<'_> {
                 continue;
             }
             let continued = earlier.filter(|it| it.continues()).map(|it| &it.state);
-            if let Some(sources) = self.recorded_sources(member, continued)? {
+            if let Some(sources) = self.recorded_holders(member, continued)? {
                 let parts = reopen_holders(archive, &sources)?;
                 found.push((member, Some((sources, parts))));
-            } else if self.may_search(member, continued)? {
+            } else if self.may_search_holders(member, continued)? {
                 searches.push(self.prepare_search(member, earlier).await?);
             } else {
                 found.push((member, None));
@@ -96,7 +96,8 @@ impl RestoreOperation<'_> {
         }
         if !searches.is_empty() {
             let session = self.session.clone();
-            let searched = run_on_blocking_thread(move || search_all(&session, searches)).await?;
+            let searched =
+                run_on_blocking_thread(move || search_all_holders(&session, searches)).await?;
             found.extend(searched.into_iter().map(|it| (it.0, Some(it.1))));
         }
         if found.is_empty() {
@@ -119,7 +120,7 @@ impl RestoreOperation<'_> {
 
     /// The holders that are recorded for the collection `member` by the `continued` job, or by the job whose rejects
     /// are sent again. `None` if there is no record for this archive.
-    fn recorded_sources(
+    fn recorded_holders(
         &self,
         member: usize,
         continued: Option<&State>,
@@ -143,7 +144,7 @@ impl RestoreOperation<'_> {
 
     /// True if holders may be searched for the collection `member`. False for an archive that is restored alone, also
     /// by a `continued` job that began that way.
-    fn may_search(&self, member: usize, continued: Option<&State>) -> Result<bool> {
+    fn may_search_holders(&self, member: usize, continued: Option<&State>) -> Result<bool> {
         let request = &self.requests[member];
         if !request.is_restore_point || request.retry.is_some() {
             return Ok(false);
@@ -227,7 +228,10 @@ fn reopen_holders(archive: &Archive, sources: &TenantSources) -> Result<Vec<Held
 
 /// Runs the searches for holders, reading each destination once. Returns the holders with the number of their archive
 /// in the job. Blocks.
-fn search_all(session: &Session, searches: Vec<PendingSearch>) -> Result<Vec<(usize, Holders)>> {
+fn search_all_holders(
+    session: &Session,
+    searches: Vec<PendingSearch>,
+) -> Result<Vec<(usize, Holders)>> {
     let mut by_folder: BTreeMap<_, Vec<PendingSearch>> = BTreeMap::new();
     for search in searches {
         let folder = search.archive.place().0.path("");

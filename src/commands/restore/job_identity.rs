@@ -7,7 +7,7 @@ use crate::archive::{Archive, ColumnOptions, Reading, Selection};
 use crate::commands::compare::verify::stage;
 use crate::commands::live::lookup;
 use crate::commands::receiver::{WantedSchema, check_all_distance_metrics, incompatible_error};
-use crate::commands::request::{Everything, RestoreOptions, Retry};
+use crate::commands::request::{RestoreAllRequest, RestoreOptions, Retry};
 use crate::commands::restore::precheck::tenants::foreign_tenants;
 use crate::error::{Error, Kind, Result};
 use crate::job::{ConflictPolicy, Identity, JobKind};
@@ -92,7 +92,7 @@ impl Part {
         part.archive = self.archive.defined_by(&told)?;
         let mut definition = definition.clone();
         if request.force_schema
-            && let Some(wider) = with_columns_of(&definition, &part.archive)?
+            && let Some(wider) = add_missing_columns(&definition, &part.archive)?
         {
             told.reading.definitions = vec![wider.clone()];
             (part.archive, definition) = (self.archive.defined_by(&told)?, wider);
@@ -111,7 +111,7 @@ impl Part {
 }
 
 /// The `definition` with a new property for each column of `file` that it lacks; `None` if there is nothing to add.
-fn with_columns_of(definition: &Definition, file: &Archive) -> Result<Option<Definition>> {
+fn add_missing_columns(definition: &Definition, file: &Archive) -> Result<Option<Definition>> {
     let Some(columns) = file.columns().filter(|it| !it.undeclared.is_empty()) else {
         return Ok(None);
     };
@@ -141,8 +141,8 @@ fn with_properties_of(definition: &Definition, other: &Definition) -> Result<Def
     Definition::parse(class.to_string())
 }
 
-impl Everything {
-    pub(super) fn settings(&self) -> [(String, String); 2] {
+impl RestoreAllRequest {
+    pub(super) fn identity_settings(&self) -> [(String, String); 2] {
         [
             (Identity::EVERYTHING, &self.source),
             ("selection", &self.selection),
@@ -152,7 +152,7 @@ impl Everything {
 }
 
 /// The identity of the job that restores these `parts`. A later attempt continues the job only if its identity matches.
-pub(super) fn identity(requests: &[RestoreOptions], parts: &[Part]) -> Result<Identity> {
+pub(super) fn restore_identity(requests: &[RestoreOptions], parts: &[Part]) -> Result<Identity> {
     let [request, ..] = requests else {
         return Err(Error::new(Kind::Usage, "no archive was named"));
     };
@@ -203,7 +203,7 @@ pub(super) fn identity(requests: &[RestoreOptions], parts: &[Part]) -> Result<Id
     }
     let names: Vec<&str> = parts.iter().map(|part| part.name.as_str()).collect();
     let archived = parts.iter().map(|part| &part.archive.header().collection);
-    let mut settings = Vec::from_iter(reshape_setting(requests, parts));
+    let mut settings = Vec::from_iter(changed_schema_setting(requests, parts));
     settings.extend(reading_settings(reading, columns)?);
     if *skip_references {
         settings.push((REFERENCES.to_owned(), "no".to_owned()));
@@ -224,13 +224,13 @@ pub(super) fn identity(requests: &[RestoreOptions], parts: &[Part]) -> Result<Id
                 .map(|alias| (format!("alias of {name}"), alias)),
         );
     }
-    settings.extend(retry.iter().map(Retry::setting));
+    settings.extend(retry.iter().map(Retry::identity_setting));
     let retry = retry.as_ref();
     settings.extend(
         everything
             .iter()
             .filter(|_| retry.is_none())
-            .flat_map(Everything::settings),
+            .flat_map(RestoreAllRequest::identity_settings),
     );
     // The program decides whether an empty collection is filled or a new one is created, so the identity is the same
     // for both.
@@ -252,7 +252,7 @@ pub(super) fn identity(requests: &[RestoreOptions], parts: &[Part]) -> Result<Id
 }
 
 /// The setting with a hash of the schemas of all targets, if the user has changed any of them.
-fn reshape_setting(requests: &[RestoreOptions], parts: &[Part]) -> Option<(String, String)> {
+fn changed_schema_setting(requests: &[RestoreOptions], parts: &[Part]) -> Option<(String, String)> {
     if requests.iter().all(|request| request.reshape.is_empty()) {
         return None;
     }

@@ -24,7 +24,7 @@ use crate::model::CollectionName;
 use crate::printed::Flag;
 use crate::weaviate::Collection;
 
-pub(super) fn some_names(names: &BTreeSet<String>) -> String {
+pub(super) fn abridge_names(names: &BTreeSet<String>) -> String {
     some_of(&Vec::from_iter(names.iter().map(String::as_str)))
 }
 
@@ -44,7 +44,7 @@ impl RestoreOptions {
     }
 
     /// The part of a printed command that restores these `tenants` of `archive` into `target`.
-    fn tenant_restore(
+    fn tenant_restore_arguments(
         &self,
         archive: &Archive,
         target: &CollectionName,
@@ -101,7 +101,7 @@ impl CollectionRestore<'_> {
         if !not_searched.is_empty() {
             notes.push(format!(
                 "inactive or offloaded tenants are not in the archive and are not restored: {}",
-                some_names(&not_searched)
+                abridge_names(&not_searched)
             ));
         }
         // Tenants without their objects would keep a later merge from using their holders.
@@ -161,7 +161,7 @@ impl CollectionRestore<'_> {
 
     /// Names the `dwindled` tenants, which the merge has left alone although they have lost half of their objects or
     /// more, together with the command that adds the archived ones.
-    pub(super) fn judge_dwindled(
+    pub(super) fn verdict_on_shrunken_tenants(
         &self,
         dwindled: &BTreeSet<String>,
         group: &[CollectionRestore<'_>],
@@ -172,7 +172,7 @@ impl CollectionRestore<'_> {
         }
         notes.push(format!(
             "these tenants exist and are left alone, but have at most half of their archived objects: {}",
-            some_names(dwindled)
+            abridge_names(dwindled)
         ));
         // The note about the gap has a command for the others.
         let unreported = dwindled - &self.tenants_in_gaps(|cause| *cause == GapCause::OnServer);
@@ -201,7 +201,7 @@ impl CollectionRestore<'_> {
             if !own.is_empty() || listed.any(|tenant| wanted.contains(&tenant.name)) {
                 all.push(
                     it.request
-                        .tenant_restore(&it.archive, &it.target.name, own)?,
+                        .tenant_restore_arguments(&it.archive, &it.target.name, own)?,
                 );
             }
         }
@@ -348,7 +348,7 @@ fn missing_tenant_warnings(
         let own = restores
             .iter()
             .filter(|it| collections.contains(&it.collection));
-        let names = some_names(&own.flat_map(|it| it.tenants.iter().cloned()).collect());
+        let names = abridge_names(&own.flat_map(|it| it.tenants.iter().cloned()).collect());
         warnings.push(format!(
             "`{}` still lacks tenants that older archives hold: {names}; to add them, run {command}",
             collections.join("`, `")

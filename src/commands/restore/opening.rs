@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::RestoreOperation;
-use super::damage::remedy_for_unreadable;
+use super::damage::unreadable_archive_hint;
 use crate::archive::{Archive, Reading};
 use crate::commands::inventory::{ChosenArchives, warn_of_losses_before};
 use crate::commands::receiver::Reshape;
@@ -19,7 +19,7 @@ use crate::storage::hurried;
 use crate::weaviate::with_names;
 
 /// The options that the user has given for all archives of one restore command.
-pub(crate) struct Wishes<'a> {
+pub(crate) struct CommonRestoreOptions<'a> {
     /// The options that all archives share: everything but the archive, the new name, the schema and the alias.
     pub options: RestoreOptions,
     /// The values of `--name`: each new name, after the old one if that was given.
@@ -39,9 +39,9 @@ pub(crate) struct OpenedArchives {
 }
 
 /// The result of opening one archive: the name of its collection, and the request that restores it.
-type Opened = Result<(CollectionName, RestoreOptions)>;
+type OpenedArchive = Result<(CollectionName, RestoreOptions)>;
 
-impl Wishes<'_> {
+impl CommonRestoreOptions<'_> {
     pub fn open(&self, session: &Session, chosen: &ChosenArchives) -> Result<OpenedArchives> {
         let (mut all, mut archived, mut files) =
             (OpenedArchives::default(), Vec::new(), Vec::new());
@@ -50,7 +50,7 @@ impl Wishes<'_> {
         }
         self.check_one_name(&files)?;
         let open = |file: &PathBuf| {
-            let (found, file) = (self.collections_in(session, file), file.clone());
+            let (found, file) = (self.open_collections_in(session, file), file.clone());
             found.into_iter().map(move |found| (file.clone(), found))
         };
         let opened = Vec::from_iter(files.iter().flat_map(open));
@@ -67,7 +67,7 @@ impl Wishes<'_> {
                 }
                 Err(error) => all
                     .left_out
-                    .push(self.leave_out(session, &file, error, count)?),
+                    .push(self.left_out_record(session, &file, error, count)?),
             }
         }
         if all.left_out.is_empty() {
@@ -81,7 +81,7 @@ impl Wishes<'_> {
 
     /// The record that `file` is left out because of `error`. Returns an error instead if the others among the `count`
     /// collections cannot be restored without it.
-    fn leave_out(
+    fn left_out_record(
         &self,
         session: &Session,
         file: &Path,
@@ -89,7 +89,7 @@ impl Wishes<'_> {
         count: usize,
     ) -> Result<LeftOut> {
         if error.kind() == Kind::Difference
-            && let Some(hint) = remedy_for_unreadable(session, file)
+            && let Some(hint) = unreadable_archive_hint(session, file)
         {
             return Err(Error::new(error.kind(), error.message())
                 .with_nothing_written()
@@ -113,7 +113,7 @@ impl Wishes<'_> {
     }
 
     /// Opens `file`, and returns one result for it, or one for each collection if it is a document with several.
-    fn collections_in(&self, session: &Session, file: &Path) -> Vec<Opened> {
+    fn open_collections_in(&self, session: &Session, file: &Path) -> Vec<OpenedArchive> {
         let request = RestoreOptions {
             archive: file.to_owned(),
             ..self.options.clone()
@@ -143,7 +143,7 @@ impl Wishes<'_> {
         all.iter().map(one).collect()
     }
 
-    fn open_one(&self, session: &Session, mut request: RestoreOptions) -> Opened {
+    fn open_one(&self, session: &Session, mut request: RestoreOptions) -> OpenedArchive {
         let definitions = request.reading.definitions.clone();
         let archive = Archive::open_with(
             &request.archive,
@@ -197,7 +197,7 @@ impl Wishes<'_> {
         let mut names = self.names.iter();
         let new = names.find(|(old, _)| {
             old.as_deref()
-                .is_none_or(|old| means_collection(old, archived))
+                .is_none_or(|old| names_collection(old, archived))
         });
         new.map(|(_, new)| CollectionName::parse(new)).transpose()
     }
@@ -221,7 +221,7 @@ impl Wishes<'_> {
     /// name.
     fn check_old_names(&self, archived: &[CollectionName]) -> Result<()> {
         let mut old = self.names.iter().filter_map(|(old, _)| old.as_deref());
-        let Some(old) = old.find(|old| !archived.iter().any(|name| means_collection(old, name)))
+        let Some(old) = old.find(|old| !archived.iter().any(|name| names_collection(old, name)))
         else {
             return Ok(());
         };
@@ -241,7 +241,7 @@ impl OpenedArchives {
         }
         let operation = RestoreOperation::open(session, server, self.requests.clone())?;
         let mut places = BTreeSet::new();
-        for (place, error) in operation.without_targets().await? {
+        for (place, error) in operation.archives_lacking_reference_targets().await? {
             let file = self.requests[place].archive.display().to_string();
             self.left_out.push(LeftOut::of(&file, &error));
             places.insert(place);
@@ -262,10 +262,10 @@ impl OpenedArchives {
         }
         let operation = RestoreOperation::open(session, server, self.requests.clone())?;
         let mut places = BTreeSet::new();
-        for place in operation.untouched_by_tenants().await? {
+        for place in operation.collections_needing_no_write().await? {
             let archived = archived_name(&self.requests[place]);
             if let Some(name) =
-                archived.filter(|it| !named.iter().any(|word| means_collection(word, it)))
+                archived.filter(|it| !named.iter().any(|word| names_collection(word, it)))
             {
                 let note = format!("`{name}` has no tenants, and stays as it is");
                 session.reporter.event(&Event::Note(&note));
@@ -332,7 +332,7 @@ fn assign_aliases(
                 .name
                 .iter()
                 .chain([*old])
-                .any(|it| means_collection(named, it)),
+                .any(|it| names_collection(named, it)),
             None => archived.len() == 1,
         });
         match found {
@@ -380,6 +380,6 @@ fn rename_in_schemas(archived: &[CollectionName], requests: &mut [RestoreOptions
 
 /// True if the `typed` text means the collection `name`. The server capitalises the first letter of a name, so the two
 /// may differ in that.
-fn means_collection(typed: &str, name: &CollectionName) -> bool {
+fn names_collection(typed: &str, name: &CollectionName) -> bool {
     CollectionName::parse(typed).is_ok_and(|typed| typed == *name)
 }

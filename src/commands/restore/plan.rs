@@ -8,7 +8,7 @@ use crate::event::Plan;
 
 /// The plan that is shown before the restore of one archive, and with its questions.
 pub(super) fn plan(planned: &ArchivePlan) -> Plan {
-    plan_with(planned, describe_conflicts(planned), None)
+    plan_with_counts(planned, describe_conflicts(planned), None)
 }
 
 /// The text for the plan about possible conflicts with existing objects, as far as they are known without a comparison.
@@ -22,7 +22,11 @@ pub(super) fn describe_conflicts(planned: &ArchivePlan) -> &'static str {
 
 /// The plan of the restore of one archive, with this text about `conflicts`. `selected` is the number of objects that
 /// match the selection, if they were counted.
-pub(super) fn plan_with(planned: &ArchivePlan, conflicts: &str, selected: Option<u64>) -> Plan {
+pub(super) fn plan_with_counts(
+    planned: &ArchivePlan,
+    conflicts: &str,
+    selected: Option<u64>,
+) -> Plan {
     let request = &planned.request;
     let (archive, name) = (&planned.archive, &planned.target.name);
     let path = request.archive.display();

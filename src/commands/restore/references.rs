@@ -39,7 +39,7 @@ impl CollectionRestore<'_> {
                 let written = lanes.iter().find(|it| it.bounds == lane.bounds);
                 let outcome = |(at, key)| {
                     FirstPassOutcome::from_written_and_rejected_flags(
-                        written.is_some_and(|it| it.has(at)),
+                        written.is_some_and(|it| it.has_position(at)),
                         rejected.contains(key),
                     )
                 };
@@ -99,7 +99,7 @@ impl WrittenLane {
         WrittenLane { bounds, batches }
     }
 
-    fn has(&self, at: u64) -> bool {
+    fn has_position(&self, at: u64) -> bool {
         let next = self.batches.partition_point(|(first, _)| *first <= at);
         let batch = next
             .checked_sub(1)

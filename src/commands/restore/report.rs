@@ -55,7 +55,7 @@ impl CollectionRestore<'_> {
             notes.push(missing);
             verdict = verdict.max(Verdict::Incomplete);
         }
-        notes.extend(self.remarks()?);
+        notes.extend(self.informational_notes()?);
         notes.extend(self.missing_training(facts)?);
         let expired = self
             .target
@@ -97,7 +97,7 @@ impl CollectionRestore<'_> {
         verdict = verdict.max(self.verdict_on_alias_switch(facts, notes)?);
         let with_tenants = verdict
             .max(self.verdict_on_inactive_tenants(group, notes)?)
-            .max(self.judge_dwindled(&facts.dwindled, group, notes)?);
+            .max(self.verdict_on_shrunken_tenants(&facts.dwindled, group, notes)?);
         self.note_own_verdict(verdict, with_tenants)?;
         Ok(with_tenants)
     }
@@ -266,7 +266,7 @@ impl CollectionRestore<'_> {
     }
 
     /// Information for the report that does not mean a loss.
-    fn remarks(&self) -> Result<Vec<String>> {
+    fn informational_notes(&self) -> Result<Vec<String>> {
         if self.request.retry.is_some() {
             // The earlier job has reported everything else.
             return Ok(Vec::new());

@@ -25,7 +25,7 @@ const RETRIED: &str = "rejects of job";
 
 impl Retry {
     /// The setting that names the earlier job in the identity of the new job.
-    pub(super) fn setting(&self) -> (String, String) {
+    pub(super) fn identity_setting(&self) -> (String, String) {
         (RETRIED.to_owned(), self.job.to_string())
     }
 }
@@ -47,7 +47,7 @@ impl RestoreOperation<'_> {
             printed::jobs_resume(&id),
             printed::jobs_cancel(&id)
         );
-        Err(earlier.refusal(self.session).with_hint(hint))
+        Err(earlier.unfinished_job_error(self.session).with_hint(hint))
     }
 }
 
@@ -60,7 +60,7 @@ pub(in crate::commands) fn for_rejects(
 ) -> Result<()> {
     let folder = session.state.open_job(id)?;
     let state = folder.state()?;
-    restrict_to_rejects(requests, id, &state, &rejects_of(&folder, &state)?)?;
+    restrict_to_rejects(requests, id, &state, &read_job_rejects(&folder, &state)?)?;
     let policy = session.context().policy;
     for request in requests {
         request.verify = false;
@@ -132,7 +132,7 @@ fn restrict_to_rejects(
 
 /// The text of the list of rejected objects of a finished restore. Fails for any other job, and for one without
 /// rejects.
-fn rejects_of(folder: &JobFolder, state: &State) -> Result<String> {
+fn read_job_rejects(folder: &JobFolder, state: &State) -> Result<String> {
     let (id, kind) = (&state.job, state.spec.identity.kind);
     if kind != JobKind::Restore || state.spec.identity.is_repair() {
         let noun = state.spec.identity.noun();
@@ -227,7 +227,7 @@ impl Copied {
             marks.push(identify_retry_target(session, identity, &folder, planned).await?);
         }
         Ok(Some(Copied {
-            rejects: rejects_of(&folder, &state)?,
+            rejects: read_job_rejects(&folder, &state)?,
             marks,
             since: SERVER_START_TIME.of(&state)?.filter(|_| retry.is_merge),
         }))

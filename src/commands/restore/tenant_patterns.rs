@@ -26,7 +26,7 @@ use crate::printed::{self, Flag};
 const PAGE: Budget = Budget::of(1_000, 4 << 20);
 
 /// A collection with tenants, and the values of `--tenant` that match no tenant in its archive.
-struct Misfit {
+struct UnmatchedPatterns {
     /// The index of the collection's request among the opened archives.
     place: usize,
     request: RestoreOptions,
@@ -56,7 +56,7 @@ impl OpenedArchives {
             if !archive.is_ours() && self.requests.len() == 1 {
                 return Ok(());
             }
-            let Some(names) = tenants_in(session, request, archive).await? else {
+            let Some(names) = tenants_of_archive(session, request, archive).await? else {
                 continue;
             };
             let fits =
@@ -65,7 +65,7 @@ impl OpenedArchives {
             fitting.extend(own);
             if !words.is_empty() {
                 let (request, archive) = (request.clone(), archive.clone());
-                misfits.push(Misfit {
+                misfits.push(UnmatchedPatterns {
                     place,
                     request,
                     archive,
@@ -96,7 +96,7 @@ impl OpenedArchives {
         Ok(())
     }
 
-    fn drop_unmatched_patterns(&mut self, session: &Session, misfits: &[Misfit]) {
+    fn drop_unmatched_patterns(&mut self, session: &Session, misfits: &[UnmatchedPatterns]) {
         let (mut places, mut untouched) = (BTreeSet::new(), Vec::new());
         for misfit in misfits {
             let words = &mut self.requests[misfit.place].tenants;
@@ -120,7 +120,7 @@ impl OpenedArchives {
 }
 
 /// The tenants that an archive has or lists; `None` for a collection without tenants.
-async fn tenants_in(
+async fn tenants_of_archive(
     session: &Session,
     request: &RestoreOptions,
     archive: &Archive,
@@ -174,7 +174,10 @@ impl InOlderArchive {
 }
 
 /// Finds the values of `--tenant` that match tenants in an archive older than the chosen one. It does blocking I/O.
-fn search_older_archives(session: &Session, misfits: &[Misfit]) -> Result<Vec<InOlderArchive>> {
+fn search_older_archives(
+    session: &Session,
+    misfits: &[UnmatchedPatterns],
+) -> Result<Vec<InOlderArchive>> {
     let chosen = misfits
         .iter()
         .filter(|it| it.request.is_restore_point && it.archive.is_ours());
@@ -235,7 +238,7 @@ fn tenants_read_by(archive: &Archive) -> Vec<String> {
     names.filter(|it| !skipped.contains(it)).collect()
 }
 
-impl Misfit {
+impl UnmatchedPatterns {
     fn found_in(&self, older: &CatalogArchive, word: String) -> InOlderArchive {
         let (name, file) = (self.archive.header().collection.as_str(), &older.entry.file);
         let message = format!(
@@ -284,7 +287,7 @@ fn flags_for_older_archive(request: &RestoreOptions) -> Vec<Flag> {
     flags
 }
 
-fn unmatched_pattern_error(word: &str, misfits: &[Misfit]) -> Error {
+fn unmatched_pattern_error(word: &str, misfits: &[UnmatchedPatterns]) -> Error {
     let names = Vec::from_iter(
         misfits
             .iter()

@@ -177,7 +177,7 @@ impl RestoreOperation<'_> {
             "`{}`",
             PrintedCommand::same().with([Flag::Exclude(archived)])
         );
-        let merge = restore_with_linked(planned, group)?
+        let merge = restore_command_with_linked(planned, group)?
             .with([Flag::Merge, Flag::on_conflict("newer"), Flag::Verify])
             .with(planned.request.flags_to_repeat());
         let removal = PrintedCommand::of(Verb::Remove, name);
@@ -186,7 +186,7 @@ impl RestoreOperation<'_> {
                 .nonempty_target_error(planned, holds, &merge, &without)
                 .await);
         }
-        match serious_difference(&planned.target.fitted.definition, found)? {
+        match incompatible_schema_difference(&planned.target.fitted.definition, found)? {
             None => self
                 .refuse_vectorization_cost(planned)
                 .await
@@ -289,7 +289,7 @@ impl RestoreOperation<'_> {
     /// Fails if the server would compute vectors and the user has not confirmed the cost. Reads the archive only if its
     /// table of contents leaves that open.
     async fn refuse_vectorization_cost(&self, planned: &ArchivePlan) -> Result<()> {
-        if possible_cost(planned)?.is_none() {
+        if possible_vector_cost(planned)?.is_none() {
             return Ok(());
         }
         refuse_unconfirmed_vectorization(unconfirmed_cost(self.session, planned, None).await?)
@@ -337,7 +337,7 @@ impl RestoreOperation<'_> {
 
     /// The indexes of the collections without tenants that a restore of some tenants has no reason to write to. One
     /// that the others refer to is needed only if it is missing.
-    pub async fn untouched_by_tenants(&self) -> Result<BTreeSet<usize>> {
+    pub async fn collections_needing_no_write(&self) -> Result<BTreeSet<usize>> {
         let (group, mut needed) = (self.look_up_targets().await?, BTreeSet::new());
         let mut waiting = Vec::new();
         for planned in &group {
@@ -360,7 +360,7 @@ impl RestoreOperation<'_> {
 
 /// A description of the vectors that the server may have to compute, judged by the archive's table of contents alone.
 /// `None` if there are none.
-pub(super) fn possible_cost(planned: &ArchivePlan) -> Result<Option<String>> {
+pub(super) fn possible_vector_cost(planned: &ArchivePlan) -> Result<Option<String>> {
     let archive = &planned.archive;
     let tenants = archive
         .trailer()
@@ -386,7 +386,10 @@ pub(super) fn possible_cost(planned: &ArchivePlan) -> Result<Option<String>> {
 
 /// The restore of the `planned` archive, together with those of the `group` that references tie to it. A reference can be
 /// written only if its target exists, so such collections return with one command.
-fn restore_with_linked(planned: &ArchivePlan, group: &[ArchivePlan]) -> Result<PrintedCommand> {
+fn restore_command_with_linked(
+    planned: &ArchivePlan,
+    group: &[ArchivePlan],
+) -> Result<PrintedCommand> {
     let refers_to = |one: &ArchivePlan, other: &ArchivePlan| {
         let targets = one.stored.last_definition().referred_collections()?;
         Ok::<_, Error>(targets.contains(&other.stored.header().collection))
@@ -465,7 +468,10 @@ fn refuse_held_references(planned: &ArchivePlan, held: &BTreeSet<String>) -> Res
 
 /// A description of a difference between the schemas that would make the archived objects mean something else in the
 /// collection that was `found`. `None` if there is no such difference.
-fn serious_difference(wanted: &Definition, found: &Definition) -> Result<Option<String>> {
+fn incompatible_schema_difference(
+    wanted: &Definition,
+    found: &Definition,
+) -> Result<Option<String>> {
     let what = if wanted.has_tenants()? != found.has_tenants()? {
         "only one of it and its archive has tenants"
     } else if vector_names(wanted)? != vector_names(found)? {

@@ -16,7 +16,7 @@ use crate::error::{Error, Result};
 use crate::printed::{PrintedCommand, Verb};
 
 /// True if a restore may do without some of these collections. Those of `--replace` and `--switch-alias` go back together.
-fn is_divisible(requests: &[RestoreOptions]) -> bool {
+fn may_omit_collections(requests: &[RestoreOptions]) -> bool {
     let is_plain_merge = |it: &RestoreOptions| {
         it.merge && !it.replace && it.switch_alias.is_none() && it.retry.is_none()
     };
@@ -25,7 +25,7 @@ fn is_divisible(requests: &[RestoreOptions]) -> bool {
 
 impl RestoreOperation<'_> {
     /// Runs a restore. Returns its result, and the collections that it has left out because they are not loaded.
-    pub(in crate::commands) async fn restore_what_loads(
+    pub(in crate::commands) async fn restore_loaded_collections(
         driver: &Driver<'_>,
         server: &Server,
         requests: &[RestoreOptions],
@@ -37,8 +37,9 @@ impl RestoreOperation<'_> {
                 request: &request,
                 ..driver.clone()
             };
-            let may_divide =
-                is_divisible(&all) && !driver.is_resumed_by_id && request.partition.is_none();
+            let may_divide = may_omit_collections(&all)
+                && !driver.is_resumed_by_id
+                && request.partition.is_none();
             let error = match restore(&driver, server, &all).await {
                 Err(error) if may_divide && error.unloaded().is_some() => error,
                 outcome => return (outcome, left_out),
@@ -122,9 +123,9 @@ impl RestoreOperation<'_> {
             .unloaded()
             .and_then(|unloaded| parts.find(|it| it.name.as_str() == unloaded.collection));
         let is_chosen = self.requests.iter().all(|it| it.is_restore_point);
-        let Some(part) = broken
-            .filter(|_| is_chosen && self.requests.len() > 1 && !is_divisible(&self.requests))
-        else {
+        let Some(part) = broken.filter(|_| {
+            is_chosen && self.requests.len() > 1 && !may_omit_collections(&self.requests)
+        }) else {
             return error;
         };
         error.with_further_hint(&format!(

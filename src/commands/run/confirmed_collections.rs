@@ -22,9 +22,9 @@ const FILE: &str = "identity.json";
 
 /// The identity marks of each collection that could be inspected when the run started, by its name.
 #[derive(Default)]
-pub(super) struct Confirmed(BTreeMap<String, IdentityMarks>);
+pub(super) struct ConfirmedCollections(BTreeMap<String, IdentityMarks>);
 
-impl Confirmed {
+impl ConfirmedCollections {
     /// Reads the identity marks of the collections with these `names`. One that is missing, forbidden or not loaded is
     /// no error here, because its job reports that.
     pub async fn inspect(
@@ -35,14 +35,14 @@ impl Confirmed {
         let mut all = BTreeMap::new();
         client.stop_waiting_for_shards();
         for name in names {
-            match marks_of(session, client, name).await {
+            match read_identity_marks(session, client, name).await {
                 Ok(marks) => all.extend(marks.map(|marks| (name.to_string(), marks))),
                 Err(error) if error.unloaded().is_some() => {}
                 Err(error) if is_resumable(error.kind().exit_code()) => return Err(error),
                 Err(_) => drop(all.insert(name.to_string(), IdentityMarks::default())),
             }
         }
-        Ok(Confirmed(all))
+        Ok(ConfirmedCollections(all))
     }
 
     pub fn save(&self, folder: &RunFolder) -> Result<()> {
@@ -54,7 +54,7 @@ impl Confirmed {
     pub fn read(session: &Session, run: &JobId) -> Result<Self> {
         let text = session.state.read_of_run(run, FILE)?.unwrap_or_default();
         serde_json::from_slice(&text)
-            .map(Confirmed)
+            .map(ConfirmedCollections)
             .map_err(|cause| {
                 let path = session.state.run_folder(run).join(FILE);
                 Error::new(
@@ -106,7 +106,7 @@ impl Confirmed {
 }
 
 /// The marks that identify the collection `name`; `None` if there is no such collection.
-async fn marks_of(
+async fn read_identity_marks(
     session: &Session,
     client: &Arc<Client>,
     name: &CollectionName,

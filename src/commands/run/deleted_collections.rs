@@ -44,7 +44,7 @@ pub(super) async fn has_vanished(
 
 /// Takes the `vanished` collections, given by their numbers, out of the run. If no other one is left, they count as
 /// failed after all.
-pub(super) async fn leave_out(
+pub(super) async fn leave_out_vanished(
     driver: &Driver<'_>,
     server: &Server,
     vanished: Vec<(usize, Result<Outcome>)>,
@@ -63,7 +63,7 @@ pub(super) async fn leave_out(
         let note = format!("`{name}` was deleted while the backup ran, and is left out");
         session.reporter.event(&Event::Note(&note));
         outcomes.vanished.push(name.to_owned());
-        if let Err(error) = backup::discard_orphan(session, server, &all[number]).await {
+        if let Err(error) = backup::discard_orphaned_backup(session, server, &all[number]).await {
             session.warn(&format!("the unfinished job of `{name}` is kept: {error}"));
         }
     }

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::recorded_request::Recorded;
-use super::{RunState, RunStatus, is_verdict};
+use super::recorded_request::RecordedCommand;
+use super::{RunState, RunStatus, is_verdict_code};
 use crate::commands::driver::checkpoint::{server_checking_lease_before_writes, take_over_log};
 use crate::commands::driver::partitioned::PartitionedJobShares;
 use crate::commands::earlier::first_release;
@@ -35,7 +35,7 @@ pub fn list_jobs(state: &StateDir) -> Result<Vec<Listed>> {
 /// The job whose id starts with `id`; a few letters are usually enough.
 pub fn find_job(state: &StateDir, id: &str) -> Result<JobId> {
     let all = state.jobs()?;
-    let has_run_id = |job: &State| run_id_of(job).as_deref() == Some(id);
+    let has_run_id = |job: &State| partition_run_id(job).as_deref() == Some(id);
     if let Some(job) = all
         .iter()
         .find(|it| it.state.as_ref().is_ok_and(has_run_id))
@@ -61,17 +61,17 @@ pub fn find_job(state: &StateDir, id: &str) -> Result<JobId> {
 }
 
 /// The job or the run that an id names.
-pub(crate) enum Entry {
+pub(crate) enum JobOrRun {
     Job(JobId),
     Run(Box<RunState>),
 }
 
-impl Entry {
+impl JobOrRun {
     /// The job whose id starts with `id`, or else the run.
     pub fn find(jobs: &StateDir, id: &str) -> Result<Self> {
         let error = match find_job(jobs, id) {
             Err(error) if error.kind() == Kind::NotFound => error,
-            found => return found.map(Entry::Job),
+            found => return found.map(JobOrRun::Job),
         };
         let mut runs = jobs.run_ids()?;
         runs.retain(|run| !id.is_empty() && run.as_str().starts_with(id));
@@ -79,15 +79,15 @@ impl Entry {
             return Err(error);
         };
         let found = RunState::read(jobs, run)?.ok_or(error)?;
-        Ok(Entry::Run(Box::new(found)))
+        Ok(JobOrRun::Run(Box::new(found)))
     }
 
     /// The recorded request that a resume of this job or run continues. Refuses what is done, or what another process
     /// works on.
-    pub fn to_resume(&self, jobs: &StateDir) -> Result<Recorded> {
+    pub fn to_resume(&self, jobs: &StateDir) -> Result<RecordedCommand> {
         match self {
-            Entry::Job(id) => Recorded::to_resume(jobs, &state_of_job(jobs, id)?),
-            Entry::Run(run) => Recorded::of_run(jobs, RunState::clone(run)),
+            JobOrRun::Job(id) => RecordedCommand::to_resume(jobs, &state_of_job(jobs, id)?),
+            JobOrRun::Run(run) => RecordedCommand::of_run(jobs, RunState::clone(run)),
         }
     }
 }
@@ -120,7 +120,7 @@ pub(crate) fn describe_run(jobs: &StateDir, run: &RunState, listed: &[Listed]) -
     }
     let mut members = Vec::new();
     for name in &run.collections {
-        let job = run.job_for(listed, name);
+        let job = run.job_for_collection(listed, name);
         let found = job.and_then(|job| listed.iter().find(|it| it.id == job.job));
         let (status, code) = (
             found.map_or("not started", status),
@@ -135,7 +135,7 @@ pub(crate) fn describe_run(jobs: &StateDir, run: &RunState, listed: &[Listed]) -
         members.push(json!({"collection": name, "job": job, "status": status, "exit_code": code}));
     }
     plan.member("members", members)
-        .field("folder", folder_of_run(jobs, run).display());
+        .field("folder", run_location(jobs, run).display());
     Ok(plan)
 }
 
@@ -223,7 +223,7 @@ pub fn describe_job(jobs: &StateDir, listed: &Listed) -> Result<Plan> {
         plan.field("unfinished change", change);
     }
     plan.member("unfinished_changes", owed);
-    plan.field("folder", folder_of(jobs, &state.job).display());
+    plan.field("folder", job_location(jobs, &state.job).display());
     Ok(plan)
 }
 
@@ -240,7 +240,7 @@ pub fn status(listed: &Listed) -> &'static str {
 
 /// True for a job that was given up, which shows in an exit code that no verdict has.
 fn has_failed(state: &State) -> bool {
-    state.exit_code.is_some_and(|code| !is_verdict(code))
+    state.exit_code.is_some_and(|code| !is_verdict_code(code))
 }
 
 /// The options that send the rejected objects of a finished restore again. With `force_schema`, differences of the
@@ -251,7 +251,7 @@ pub(crate) fn options_for_rejects(
     force_schema: bool,
 ) -> Result<Vec<RestoreOptions>> {
     let job = state_of_job(&session.state, id)?;
-    let mut all = match Recorded::of_job(&session.state, &job)?.request.work {
+    let mut all = match RecordedCommand::of_job(&session.state, &job)?.request.work {
         Work::Restore(all) => all,
         _ => Vec::new(),
     };
@@ -290,7 +290,7 @@ pub(crate) fn cancel<'a>(
             }
             JobKind::Restore => {
                 // A damaged request must not keep the job from being cancelled.
-                let archives = match Recorded::of_job(&session.state, &state)
+                let archives = match RecordedCommand::of_job(&session.state, &state)
                     .map(|it| it.request.work)
                 {
                     Ok(Work::Restore(all)) => all.into_iter().map(|it| it.archive).collect(),
@@ -350,7 +350,7 @@ pub(crate) fn cancel_run(session: &Session, run: &RunState) -> Result<()> {
         let left = run
             .collections
             .iter()
-            .filter(|name| run.job_for(&listed, name).is_none());
+            .filter(|name| run.job_for_collection(&listed, name).is_none());
         let left: Vec<&str> = left.map(String::as_str).collect();
         let mut note = format!("run {id} is cancelled");
         if !left.is_empty() {
@@ -431,13 +431,13 @@ fn remove_job(state: &StateDir, id: &JobId) -> Result<()> {
 }
 
 /// The path at which a job is kept: its folder, or its log in the checkpoint.
-fn folder_of(jobs: &StateDir, id: &JobId) -> PathBuf {
+fn job_location(jobs: &StateDir, id: &JobId) -> PathBuf {
     let in_checkpoint = |it: &Arc<Checkpoint>| Some(it.storage().path(&it.log_of_job(id)?));
     let log = jobs.checkpoint().and_then(in_checkpoint);
     log.unwrap_or_else(|| jobs.folder(id))
 }
 
-fn folder_of_run(jobs: &StateDir, run: &RunState) -> PathBuf {
+fn run_location(jobs: &StateDir, run: &RunState) -> PathBuf {
     match jobs.checkpoint() {
         Some(checkpoint) => checkpoint.storage().path(&checkpoint.log_name(&run.key)),
         None => jobs.run_folder(&run.id),
@@ -445,6 +445,6 @@ fn folder_of_run(jobs: &StateDir, run: &RunState) -> PathBuf {
 }
 
 /// The value of `--run-id`, if the job is partitioned.
-pub(crate) fn run_id_of(job: &State) -> Option<String> {
+pub(crate) fn partition_run_id(job: &State) -> Option<String> {
     RUN_ID.of(job).ok().flatten()
 }

@@ -21,7 +21,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 
 use super::access::{self, Transfer};
-use super::backup::{self, Follow};
+use super::backup::{self, FollowUpBackup};
 use super::check::repair;
 use super::driver::Driver;
 use super::driver::checkpoint;
@@ -42,7 +42,7 @@ pub(crate) use outcomes::{combined_exit_code, is_resumable};
 use partition_task::TaskOfJob;
 use recorder::Recorder;
 pub use results::CollectionResult;
-pub(crate) use state::{RunState, RunStatus, is_verdict};
+pub(crate) use state::{RunState, RunStatus, is_verdict_code};
 
 /// Gives each of the jobs that run at the same time a reporter, by the number of its slot.
 pub(crate) type SlotReporters = Arc<dyn Fn(usize) -> Arc<dyn Reporter> + Send + Sync>;
@@ -69,7 +69,7 @@ pub(crate) enum NamedBy<'a> {
 
 impl Caller {
     /// Does all that the request asks for. One collection that fails does not stop the others.
-    pub fn carry_out<'a>(
+    pub fn run_request<'a>(
         &'a self,
         request: &'a Request,
         named: NamedBy<'a>,
@@ -135,7 +135,8 @@ impl Caller {
         let mut outcome = match &request.work {
             Work::Restore(all) if all.is_empty() && !request.left_out.is_empty() => return Ok(()),
             Work::Restore(all) => {
-                let restored = restore::RestoreOperation::restore_what_loads(driver, server, all);
+                let restored =
+                    restore::RestoreOperation::restore_loaded_collections(driver, server, all);
                 let (outcome, left_out) = Box::pin(restored).await;
                 for part in &left_out {
                     outcomes.leave_out(&*session.reporter, part);
@@ -149,7 +150,7 @@ impl Caller {
                 target.replicas = source
                     .replicas
                     .of_second_end(&request.limits.target_node_urls, is_same);
-                let copied = copy::copy_what_loads(driver, [&source, &target], all);
+                let copied = copy::copy_loaded_collections(driver, [&source, &target], all);
                 let (outcome, left_out) = Box::pin(copied).await;
                 for part in &left_out {
                     outcomes.leave_out(&*session.reporter, part);
@@ -157,7 +158,9 @@ impl Caller {
                 outcome?
             }
             Work::Drill(all) => {
-                let ran = self.run_members(driver, server, named, outcomes).await;
+                let ran = self
+                    .run_job_per_collection(driver, server, named, outcomes)
+                    .await;
                 for group in all.iter().filter(|_| !session.is_dry_run) {
                     let name = group.collection.as_str();
                     if outcomes.finished().any(|(subject, _)| subject == name) {
@@ -168,7 +171,9 @@ impl Caller {
                 return ran;
             }
             Work::Backup(_) | Work::Clear(_) | Work::Repair(_) => {
-                return self.run_members(driver, server, named, outcomes).await;
+                return self
+                    .run_job_per_collection(driver, server, named, outcomes)
+                    .await;
             }
         };
         if let Some(transfer) = &transfer {
@@ -183,7 +188,7 @@ impl Caller {
     }
 
     /// Runs one job for each collection, some at the same time.
-    async fn run_members(
+    async fn run_job_per_collection(
         &self,
         driver: &Driver<'_>,
         server: &Server,
@@ -204,7 +209,7 @@ impl Caller {
             _ => None,
         };
         let mut waiting: VecDeque<usize> = match &run {
-            Some(run) => run.schedule(driver, outcomes)?.into(),
+            Some(run) => run.remaining_collections(driver, outcomes)?.into(),
             None => (0..request.work.members().len()).collect(),
         };
         let (mut recorders, new) = (Vec::new(), &NewArchives::default());
@@ -238,13 +243,13 @@ impl Caller {
             let archives = outcomes.finished().filter_map(|(_, it)| it.archive.clone());
             compare_with_previous(session, &archives.collect::<Vec<_>>(), new);
         }
-        let marked = run
-            .as_ref()
-            .map_or(Ok(()), |run| retention::mark_repeats(session, &run.state));
+        let marked = run.as_ref().map_or(Ok(()), |run| {
+            retention::mark_repeated_archives(session, &run.state)
+        });
         match (marked, &request.work) {
             (Err(error), _) => outcomes.add(&*session.reporter, "--keep-last", Err(error)),
             (Ok(()), Work::Backup(all)) if !outcomes.is_interrupted() => {
-                retention::keep_last(session, all, outcomes).await;
+                retention::apply_retention(session, all, outcomes).await;
             }
             _ => {}
         }
@@ -270,7 +275,7 @@ impl Caller {
         let servers =
             &Vec::from_iter((0..slots).map(|_| server.with_clients_reusing_connections()));
         let start = |slot: usize, number: usize| async move {
-            let session = &self.session_of(session, slot, slots);
+            let session = &self.session_for_slot(session, slot, slots);
             let driver = Driver {
                 session,
                 run: open.map(|run| &run.state.id),
@@ -282,7 +287,7 @@ impl Caller {
                 if let Some(run) = open {
                     run.check_confirmed(names[number]).await?;
                 }
-                run_member(&driver, &servers[slot], number, &new.places).await
+                run_collection_job(&driver, &servers[slot], number, &new.places).await
             };
             let outcome = job.await;
             let is_exhausted = outcome
@@ -318,11 +323,11 @@ impl Caller {
             running.extend(waiting.pop_front().map(|number| start(slot, number)));
         }
         drop(running);
-        deleted_collections::leave_out(driver, server, vanished, outcomes).await;
+        deleted_collections::leave_out_vanished(driver, server, vanished, outcomes).await;
     }
 
     /// The session of one of the jobs that run at the same time. They share the limits of rate and memory.
-    fn session_of(&self, session: &Session, slot: usize, slots: usize) -> Session {
+    fn session_for_slot(&self, session: &Session, slot: usize, slots: usize) -> Session {
         Session {
             reporter: self
                 .slots
@@ -357,7 +362,7 @@ fn check_request(request: &Request) -> Result<()> {
 /// the size of an archive does not grow with the run.
 const MAX_NAMES_IN_HEADER: usize = 100;
 
-async fn run_member(
+async fn run_collection_job(
     driver: &Driver<'_>,
     server: &Server,
     number: usize,
@@ -378,11 +383,11 @@ async fn run_member(
             let is_whole_request = driver.is_resumed_by_id && driver.run.is_none()
                 || driver.request.partition.is_some();
             let follow = if is_whole_request {
-                Follow::Never
+                FollowUpBackup::Never
             } else {
-                Follow::IfOld
+                FollowUpBackup::IfOld
             };
-            let storage = options.storage_among(driver.session, places)?;
+            let storage = options.open_shared_storage(driver.session, places)?;
             let error =
                 match backup::back_up(driver, server, &options, storage.clone(), follow).await {
                     Ok(outcome) => return Ok(outcome),

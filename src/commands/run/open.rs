@@ -20,9 +20,9 @@ use crate::commands::driver::Driver;
 use crate::commands::driver::checkpoint;
 use crate::commands::live::lookup;
 use crate::commands::request::{BackupOptions, ClearMethod, ClearOptions, Request, Work};
-use crate::commands::run::confirmed_collections::Confirmed;
+use crate::commands::run::confirmed_collections::ConfirmedCollections;
 use crate::commands::run::outcomes::{Outcomes, is_resumable};
-use crate::commands::run::state::{RunState, RunStatus, is_verdict};
+use crate::commands::run::state::{RunState, RunStatus, is_verdict_code};
 use crate::commands::session::notes::time_since;
 use crate::commands::session::server::Server;
 use crate::commands::session::{Outcome, Session, Unfinished, with_resume_hint};
@@ -42,7 +42,7 @@ pub(super) struct Run<'a> {
     pub state: RunState,
     client: Arc<Client>,
     /// The identities of the confirmed collections, for a clear that is resumed by its id.
-    confirmed: Option<Confirmed>,
+    confirmed: Option<ConfirmedCollections>,
     _hold: Option<Hold>,
 }
 
@@ -63,7 +63,7 @@ impl<'a> Run<'a> {
             None => key_with_label(driver, key, &options)?,
         };
         named.map_or(Ok(()), |run| check_address(session, run, &address))?;
-        let _hold = hold_checkpoint(driver, &key, named.is_none().then_some(&options)).await?;
+        let _hold = take_over_run_log(driver, &key, named.is_none().then_some(&options)).await?;
         let continued = match named {
             Some(run) => {
                 let folder = session.state.open_run(&run.id)?;
@@ -80,8 +80,8 @@ impl<'a> Run<'a> {
         );
         let confirmed = match named {
             _ if !is_clear => None,
-            Some(run) => Some(Confirmed::read(session, &run.id)?),
-            None => Some(Confirmed::inspect(session, &client, &names).await?),
+            Some(run) => Some(ConfirmedCollections::read(session, &run.id)?),
+            None => Some(ConfirmedCollections::inspect(session, &client, &names).await?),
         };
         let (repeats_after, started, folder) = match continued {
             Some((folder, run)) => (run.repeats_after, run.started, folder),
@@ -123,7 +123,7 @@ impl<'a> Run<'a> {
             Some(confirmed)
                 if self
                     .state
-                    .job_for(
+                    .job_for_collection(
                         &self.session.state.jobs_for_run(&self.state.id)?,
                         name.as_str(),
                     )
@@ -148,7 +148,7 @@ impl<'a> Run<'a> {
         let all = last_runs(self.session, &self.state.key)?.into_iter();
         for run in all.filter(|run| run.id != self.state.id) {
             let is_replaced =
-                is_verdict(code) || time_since(run.started) > self.session.resume_within;
+                is_verdict_code(code) || time_since(run.started) > self.session.resume_within;
             // At a checkpoint a finished run is not kept, because every process reads all runs there.
             let is_kept =
                 run.status(jobs) == RunStatus::Done && self.session.state.checkpoint().is_none();
@@ -165,11 +165,15 @@ impl<'a> Run<'a> {
 
     /// The numbers of the collections that are left to do: interrupted ones first, those that are done again last. The
     /// results of the others are added to `outcomes`.
-    pub fn schedule(&self, driver: &Driver<'_>, outcomes: &mut Outcomes) -> Result<Vec<usize>> {
+    pub fn remaining_collections(
+        &self,
+        driver: &Driver<'_>,
+        outcomes: &mut Outcomes,
+    ) -> Result<Vec<usize>> {
         let (session, mut due) = (self.session, Vec::new());
         let jobs = session.state.jobs_for_run(&self.state.id)?;
         for job in jobs.iter().filter_map(|job| job.state.as_ref().ok()) {
-            if !job.is_done && self.state.has_started(job) && !self.state.has(job) {
+            if !job.is_done && self.state.has_started_job(job) && !self.state.has(job) {
                 let (id, name) = (&job.job, job.collection());
                 session.warn(&format!(
                     "`{name}` is no longer selected, and its job is unfinished; run `{}` if it \
@@ -179,7 +183,7 @@ impl<'a> Run<'a> {
             }
         }
         for (number, name) in self.state.collections.iter().enumerate() {
-            let job = match self.state.job_for(&jobs, name) {
+            let job = match self.state.job_for_collection(&jobs, name) {
                 Some(job) if job.is_done => job,
                 job => {
                     due.push((u8::from(job.is_none()), number));
@@ -241,7 +245,7 @@ impl<'a> Run<'a> {
         }
         let has_job = |name: &str| {
             self.state
-                .job_for(&jobs, name)
+                .job_for_collection(&jobs, name)
                 .is_some_and(|job| !job.is_done)
         };
         let lacks_hint = |(subject, error): &mut (String, Error)| {
@@ -263,7 +267,7 @@ impl<'a> Run<'a> {
 
 /// Takes over the log of this command's runs at their checkpoint; `None` without a checkpoint. A typed command, which
 /// has `options`, takes a run from a process that is alive only to continue it.
-async fn hold_checkpoint(
+async fn take_over_run_log(
     driver: &Driver<'_>,
     key: &str,
     options: Option<&String>,
@@ -291,15 +295,15 @@ async fn hold_checkpoint(
 fn last_runs(session: &Session, key: &str) -> Result<Vec<RunState>> {
     let (jobs, mut runs) = (&session.state, Vec::new());
     let read = |id: &JobId| RunState::read(jobs, id).ok().flatten();
-    jobs.run_index.visit(|id| {
+    jobs.run_index.visit_unsettled(|id| {
         let run = read(id)?;
-        if run.exit_code.is_some_and(is_verdict) && jobs.checkpoint().is_none() {
+        if run.exit_code.is_some_and(is_verdict_code) && jobs.checkpoint().is_none() {
             return Some(Settled::new(run.started, [&run.key, ""]));
         }
         runs.extend((run.key == key).then_some(run));
         None
     })?;
-    let settled = jobs.run_index.settled_with(key)?;
+    let settled = jobs.run_index.settled_with_term(key)?;
     for run in settled.iter().filter_map(read).filter(|run| run.key == key) {
         let is_last = run.exit_code == Some(0) || time_since(run.started) > session.resume_within;
         runs.push(run);
@@ -413,7 +417,7 @@ fn check_address(session: &Session, run: &RunState, here: &str) -> Result<()> {
 fn is_backed_up(session: &Session, options: &BackupOptions, job: &State) -> Result<bool> {
     let exists = |name: &str| options.storage(session)?.exists(name);
     Ok(job.exit_code == Some(0)
-        && job.spec.identity == backup::identity(options)?
+        && job.spec.identity == backup::backup_identity(options)?
         && (!options.verify || stage::WANTED.is_in(job))
         && is_recent(session, time_since(job.started_at()?))
         // If the destination cannot be reached, the new backup reports it.
@@ -425,8 +429,8 @@ fn is_cleared(driver: &Driver<'_>, options: &ClearOptions, job: &State) -> Resul
     let methods = [ClearMethod::Auto, ClearMethod::Recreate, ClearMethod::ById];
     let is_same = methods
         .iter()
-        .any(|method| clear::identity(options, *method) == job.spec.identity);
+        .any(|method| clear::clear_identity(options, *method) == job.spec.identity);
     let is_recent = is_recent(driver.session, time_since(job.started_at()?));
-    Ok(job.exit_code.is_some_and(is_verdict)
+    Ok(job.exit_code.is_some_and(is_verdict_code)
         && (driver.is_resumed_by_id || is_same && is_recent && !options.delete_schema))
 }

@@ -65,11 +65,11 @@ impl Outcomes {
     /// The error that this subject has failed with.
     pub(super) fn error_of(&self, subject: &str) -> Option<Error> {
         let found = self.errors.iter().rfind(|it| it.subject == subject);
-        found.map(LeftOut::error)
+        found.map(LeftOut::to_error)
     }
 
     /// Empty outcomes for a process that only plans a partitioned job or runs one of its shares.
-    pub(super) fn of_step() -> Self {
+    pub(super) fn for_partition_step() -> Self {
         Outcomes {
             is_step: true,
             ..Outcomes::default()
@@ -98,7 +98,7 @@ impl Outcomes {
     /// shown.
     pub(super) fn leave_out(&mut self, reporter: &dyn Reporter, part: &LeftOut) {
         self.left_out.insert(part.subject.clone());
-        self.add(reporter, &part.subject, Err(part.error()));
+        self.add(reporter, &part.subject, Err(part.to_error()));
     }
 
     /// Adds the names of the finished collections to what the last error says is kept, which otherwise speaks only of

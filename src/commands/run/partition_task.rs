@@ -21,7 +21,7 @@ use crate::commands::session::{Outcome, Session, Unfinished, outcome_of_finished
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
-use crate::journal::checkpoint::{Hold, Seed};
+use crate::journal::checkpoint::{Hold, JobSnapshot};
 use crate::journal::{Checkpoint, Flag, State};
 use crate::printed::{self, PrintedCommand, Verb};
 use crate::weaviate::Role;
@@ -41,7 +41,7 @@ pub(super) struct TaskOfJob<'a> {
 }
 
 /// The state of the whole partitioned job, once no other process has to be waited for.
-enum Whole {
+enum WholeJobState {
     /// The job has come as far as was asked.
     Ready(Box<State>),
     /// This process holds the job, and must bring it as far as was asked.
@@ -82,7 +82,7 @@ impl<'a> TaskOfJob<'a> {
         self.driver.session
     }
 
-    fn note(&self, text: &str) {
+    fn print_note(&self, text: &str) {
         self.session().reporter.event(&Event::Note(text));
     }
 
@@ -94,7 +94,7 @@ impl<'a> TaskOfJob<'a> {
         if whole.is_done {
             return match task {
                 Task::Share(_) => Err(self.already_finished_error(&whole)),
-                Task::Rest | Task::Finish => self.repeat_result(&whole, outcomes),
+                Task::Rest | Task::Finish => self.add_finished_result(&whole, outcomes),
             };
         }
         let shares = PartitionedJobShares::of_job(self.checkpoint, &whole)?
@@ -109,7 +109,7 @@ impl<'a> TaskOfJob<'a> {
             let is_running =
                 || Ok::<_, Error>(shares.read_share_record(*index)?.and_then(|it| it.holder()));
             if task != Task::Rest || is_running()?.is_none() {
-                self.do_share(&shares, *index, &seed).await?;
+                self.run_share(&shares, *index, &seed).await?;
             }
         }
         if !own.is_empty() {
@@ -119,7 +119,7 @@ impl<'a> TaskOfJob<'a> {
         match task {
             _ if missing.is_empty() => self.finish(&shares, outcomes).await,
             Task::Share(index) => {
-                self.note(&format!(
+                self.print_note(&format!(
                     "share {index} is committed; job {} is not finished: {}",
                     whole.job,
                     describe_missing_shares(&missing, shares.count)
@@ -154,7 +154,7 @@ impl<'a> TaskOfJob<'a> {
             let Some(share) = shares.read_share_record(*index)? else {
                 continue;
             };
-            self.note(&match (share.holder(), &share.state.stopped) {
+            self.print_note(&match (share.holder(), &share.state.stopped) {
                 (Some(holder), _) => format!("share {index} is running: {holder}"),
                 (None, Some(it)) => format!(
                     "share {index} has stopped with exit code {}: {}",
@@ -167,19 +167,23 @@ impl<'a> TaskOfJob<'a> {
     }
 
     /// The state of the job in the checkpoint's log that this process currently works with.
-    fn job(&self) -> Result<Option<State>> {
+    fn read_job_state(&self) -> Result<Option<State>> {
         let listed = self.session().state.jobs()?.pop();
         listed.map(|it| it.state).transpose()
     }
 
     /// Waits until the whole job `is_ready`, or until this process holds it. `doing` is what is left to do.
-    async fn await_whole(&self, is_ready: fn(&State) -> bool, doing: &str) -> Result<Whole> {
+    async fn wait_for_whole_job(
+        &self,
+        is_ready: fn(&State) -> bool,
+        doing: &str,
+    ) -> Result<WholeJobState> {
         let (session, log) = (self.session(), whole_job_log_name(&self.partition.run_id));
         let (mut pause, mut has_said) = (Duration::from_millis(100), false);
         loop {
-            self.checkpoint.focus(&log)?;
-            match self.job()? {
-                Some(job) if is_ready(&job) => return Ok(Whole::Ready(job.into())),
+            self.checkpoint.restrict_to_log(&log)?;
+            match self.read_job_state()? {
+                Some(job) if is_ready(&job) => return Ok(WholeJobState::Ready(job.into())),
                 Some(job) => self.check_settings(&job)?,
                 None => {}
             }
@@ -187,10 +191,10 @@ impl<'a> TaskOfJob<'a> {
                 Ok(hold) => {
                     return wait_for_previous_owner(session, &hold)
                         .await
-                        .map(|()| Whole::Held(hold));
+                        .map(|()| WholeJobState::Held(hold));
                 }
                 Err(Some(holder)) if !std::mem::replace(&mut has_said, true) => {
-                    self.note(&format!("waiting for {holder}, which {doing}"));
+                    self.print_note(&format!("waiting for {holder}, which {doing}"));
                 }
                 Err(_) => {}
             }
@@ -206,10 +210,13 @@ impl<'a> TaskOfJob<'a> {
     /// The state of the whole job once it has its plan, which this task makes if no other one has.
     async fn ensure_planned(&self) -> Result<State> {
         let is_planned = |job: &State| PLANNED.is_in(job);
-        match self.await_whole(is_planned, "makes the plan").await? {
-            Whole::Ready(job) if job.is_done => Ok(*job),
-            Whole::Ready(job) => self.check_settings(&job).map(|()| *job),
-            Whole::Held(_hold) => self.drive_until(&self.driver, &PLANNED).await,
+        match self
+            .wait_for_whole_job(is_planned, "makes the plan")
+            .await?
+        {
+            WholeJobState::Ready(job) if job.is_done => Ok(*job),
+            WholeJobState::Ready(job) => self.check_settings(&job).map(|()| *job),
+            WholeJobState::Held(_hold) => self.run_until_flag(&self.driver, &PLANNED).await,
         }
     }
 
@@ -253,11 +260,11 @@ impl<'a> TaskOfJob<'a> {
 
     /// Drives the job of the current log through a part of its work, at whose end it has this `flag` and nothing to
     /// undo. Returns its state.
-    async fn drive_until(&self, driver: &Driver<'_>, flag: &Flag) -> Result<State> {
-        let mut own = Outcomes::of_step();
+    async fn run_until_flag(&self, driver: &Driver<'_>, flag: &Flag) -> Result<State> {
+        let mut own = Outcomes::for_partition_step();
         let driven = self.caller.run_jobs(driver, self.named, &mut own).await;
         let error = driven.err().or(own.error.map(|(_, error)| error));
-        match self.job()? {
+        match self.read_job_state()? {
             Some(job) if flag.is_in(&job) && self.checkpoint.check_not_fenced().is_ok() => Ok(job),
             _ => Err(error.map_or_else(
                 || self.cancelled_error(),
@@ -266,19 +273,19 @@ impl<'a> TaskOfJob<'a> {
         }
     }
 
-    async fn do_share(
+    async fn run_share(
         &self,
         shares: &PartitionedJobShares<'_>,
         index: u32,
-        seed: &Seed,
+        seed: &JobSnapshot,
     ) -> Result<()> {
         let (session, log) = (self.session(), shares.checkpoint_log_name_of_share(index));
-        self.checkpoint.focus(&log)?;
+        self.checkpoint.restrict_to_log(&log)?;
         let hold = take_over_log(session, self.checkpoint, &log).await?;
-        if self.job()?.is_none() {
+        if self.read_job_state()?.is_none() {
             shares.begin_share(index, seed)?;
         }
-        self.note(&format!("this is share {index} of {}", shares.count));
+        self.print_note(&format!("this is share {index} of {}", shares.count));
         // The rate is that of the whole job; the memory is that of this machine.
         let mut own = session.clone();
         own.tuning = session.tuning.shared_by(shares.count as usize);
@@ -287,13 +294,13 @@ impl<'a> TaskOfJob<'a> {
             session: &own,
             ..self.driver.clone()
         };
-        let job = self.drive_until(&driver, &SHARE_DONE).await?.job;
+        let job = self.run_until_flag(&driver, &SHARE_DONE).await?.job;
         if let Some(owed) = session.state.obligations_of(&job)?.first() {
             let message = format!("share {index} has not undone a temporary change: {owed}");
             return Err(Error::new(Kind::Exhausted, message).with_hint("run this task again"));
         }
         // The flag is only known to be in the log once a record has followed it.
-        self.checkpoint.push_held()?;
+        self.checkpoint.write_held_logs()?;
         drop(hold);
         shares.mark_share_done_at_checkpoint(index)
     }
@@ -304,19 +311,20 @@ impl<'a> TaskOfJob<'a> {
         outcomes: &mut Outcomes,
     ) -> Result<()> {
         let is_done = |job: &State| job.is_done;
-        let _hold = match self.await_whole(is_done, "finishes the job").await? {
-            Whole::Ready(job) => return self.repeat_result(&job, outcomes),
-            Whole::Held(hold) => hold,
+        let _hold = match self.wait_for_whole_job(is_done, "finishes the job").await? {
+            WholeJobState::Ready(job) => return self.add_finished_result(&job, outcomes),
+            WholeJobState::Held(hold) => hold,
         };
         outcomes.is_step = false;
-        self.job()?.ok_or_else(|| self.cancelled_error())?;
-        self.note("all shares are committed; this process finishes the job");
+        self.read_job_state()?
+            .ok_or_else(|| self.cancelled_error())?;
+        self.print_note("all shares are committed; this process finishes the job");
         shares.merge_share_results(self.session())?;
         let finished = self
             .caller
             .run_jobs(&self.driver, self.named, outcomes)
             .await;
-        if self.job()?.is_some_and(|job| job.is_done) {
+        if self.read_job_state()?.is_some_and(|job| job.is_done) {
             shares.delete_share_data_from_checkpoint();
         }
         let explain = |error| with_restart_hint(error, self.partition);
@@ -328,7 +336,7 @@ impl<'a> TaskOfJob<'a> {
     }
 
     /// Adds the result of a `job` that another process has finished to `outcomes`.
-    fn repeat_result(&self, job: &State, outcomes: &mut Outcomes) -> Result<()> {
+    fn add_finished_result(&self, job: &State, outcomes: &mut Outcomes) -> Result<()> {
         let (session, mut archive) = (self.session(), None);
         if let Work::Backup(all) = &self.driver.request.work {
             let log = whole_job_log_name(&self.partition.run_id);
@@ -345,7 +353,7 @@ impl<'a> TaskOfJob<'a> {
                 }
             }
         }
-        self.note(&format!("job {} is finished already", job.job));
+        self.print_note(&format!("job {} is finished already", job.job));
         let outcome = Outcome {
             archive,
             ..outcome_of_finished_job(session, job)?

@@ -6,8 +6,8 @@ use std::path::Path;
 
 use super::{NamedBy, RunState, RunStatus};
 use crate::commands::live::identity;
-use crate::commands::request::{self, Limits, Needs, Request, Work};
-use crate::commands::run::released_jobs::work_of;
+use crate::commands::request::{self, Limits, Request, RequiredAccess, Work};
+use crate::commands::run::released_jobs::rebuild_work;
 use crate::commands::session::notes::time_since;
 use crate::commands::{backup, copy, restore};
 use crate::error::{Error, Kind, Result};
@@ -35,7 +35,7 @@ impl Endpoint {
     }
 
     /// The source of a copy; `None` for other jobs.
-    pub fn source_of(job: &State) -> Result<Option<Self>> {
+    pub fn of_copy_source(job: &State) -> Result<Option<Self>> {
         let is_copy = job.spec.identity.kind == JobKind::Copy;
         let state = is_copy
             .then(|| identity::state_with_source_as_target(job))
@@ -45,17 +45,17 @@ impl Endpoint {
 }
 
 /// The request of a job or a run, and where it was carried out.
-pub(crate) struct Recorded {
+pub(crate) struct RecordedCommand {
     pub request: Request,
     pub main: Endpoint,
     pub source: Option<Endpoint>,
-    pub needs: Needs,
+    pub needs: RequiredAccess,
     /// False if somebody else could have written the request. Nothing in it may then start a program.
     pub is_trusted: bool,
     run: Option<RunState>,
 }
 
-impl Recorded {
+impl RecordedCommand {
     /// The request that a resume of `job` continues: that of the whole run, if the job belongs to one. Refuses what
     /// cannot be resumed now.
     pub fn to_resume(jobs: &StateDir, job: &State) -> Result<Self> {
@@ -63,12 +63,12 @@ impl Recorded {
         if let Some(run) = RunState::of_job(jobs, job)?
             && run.status(&jobs.unsettled_jobs()?) != RunStatus::Done
         {
-            let mut recorded = Recorded::of_run(jobs, run)?;
+            let mut recorded = RecordedCommand::of_run(jobs, run)?;
             recorded.is_trusted &= is_private_to_user(&jobs.folder(id));
             return Ok(recorded);
         }
         check_resumable(job)?;
-        Recorded::of_job(jobs, job)
+        RecordedCommand::of_job(jobs, job)
     }
 
     /// The request of a run that has something left to do.
@@ -91,8 +91,8 @@ impl Recorded {
         })?;
         // A confirmation in advance does not hold for what the collections contain days later.
         request.is_forced &= time_since(run.started) <= request.limits.resume_within;
-        Ok(Recorded {
-            needs: request.work.needs(),
+        Ok(RecordedCommand {
+            needs: request.work.required_access(),
             request,
             main: Endpoint {
                 id: id.clone(),
@@ -115,7 +115,7 @@ impl Recorded {
                     tuning: job.spec.tuning.clone(),
                     ..Limits::default()
                 };
-                Request::new(work_of(jobs, job)?, limits)
+                Request::new(rebuild_work(jobs, job)?, limits)
             }
         };
         match &mut request.work {
@@ -139,24 +139,24 @@ impl Recorded {
                 request.is_forced &= time_since(job.started_at()?) <= request.limits.resume_within
             }
         }
-        let (mut needs, identity) = (request.work.needs(), &job.spec.identity);
+        let (mut needs, identity) = (request.work.required_access(), &job.spec.identity);
         if identity.merge {
             // The destroyed collections are taken from the job's identity, because the archives of a restore, which may
             // name them, are not open yet.
             needs.destroyed = identity.targets().map(str::to_owned).collect();
         }
-        Ok(Recorded {
+        Ok(RecordedCommand {
             needs,
             request,
             main: Endpoint::of(job),
-            source: Endpoint::source_of(job)?,
+            source: Endpoint::of_copy_source(job)?,
             is_trusted: is_private_to_user(&folder),
             run: None,
         })
     }
 
     /// How the user has named the work.
-    pub fn named(&self) -> NamedBy<'_> {
+    pub fn named_by(&self) -> NamedBy<'_> {
         self.run.as_ref().map_or(NamedBy::Job, NamedBy::Run)
     }
 }

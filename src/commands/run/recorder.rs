@@ -23,7 +23,7 @@ pub(super) fn update_catalogues(session: &Session, work: &Work, new: &NewArchive
     };
     let session = session.with_short_retries();
     for options in BTreeMap::from_iter(all.iter().map(|it| (&it.destination, it))).values() {
-        let storage = options.storage_among(&session, &new.places);
+        let storage = options.open_shared_storage(&session, &new.places);
         if let Err(error) = storage.and_then(|it| new.catalogue(&*it)) {
             session.warn(&format!(
                 "the new archives are not in the catalogue: {error}"
@@ -123,7 +123,9 @@ impl<'a> Recorder<'a> {
         outcomes: &Outcomes,
         rules: Option<&AccessRules>,
     ) -> Result<()> {
-        let storage = self.options.storage_among(session, &self.new.places)?;
+        let storage = self
+            .options
+            .open_shared_storage(session, &self.new.places)?;
         let archives = outcomes.finished();
         let archives: BTreeMap<&str, &Path> = archives
             .filter_map(|(name, outcome)| Some((name, outcome.archive.as_deref()?)))

@@ -23,24 +23,26 @@ use crate::model::{CollectionName, Definition, IdSet};
 
 /// The verb and the options of `job`, rebuilt from its state. The caller adds the options that its notes record, as for
 /// every job.
-pub(in crate::commands) fn work_of(jobs: &StateDir, job: &State) -> Result<Work> {
-    let (identity, subset) = (&job.spec.identity, subset(jobs, job)?);
+pub(in crate::commands) fn rebuild_work(jobs: &StateDir, job: &State) -> Result<Work> {
+    let (identity, subset) = (&job.spec.identity, rebuild_subset(jobs, job)?);
     Ok(match identity.kind {
-        JobKind::Backup => Work::Backup(vec![backup(identity, subset)?]),
-        JobKind::Restore => Work::Restore(restores(jobs, job, &subset)?),
-        JobKind::Copy => Work::Copy(copies(identity, &subset)?),
-        JobKind::Clear => Work::Clear(vec![clear(identity, subset)?]),
+        JobKind::Backup => Work::Backup(vec![rebuild_backup_options(identity, subset)?]),
+        JobKind::Restore => Work::Restore(rebuild_restore_options(jobs, job, &subset)?),
+        JobKind::Copy => Work::Copy(rebuild_copy_options(identity, &subset)?),
+        JobKind::Clear => Work::Clear(vec![rebuild_clear_options(identity, subset)?]),
     })
 }
 
-fn subset(jobs: &StateDir, job: &State) -> Result<Subset> {
+fn rebuild_subset(jobs: &StateDir, job: &State) -> Result<Subset> {
     let identity = &job.spec.identity;
     let ids = identity.setting(Identity::IDS).map(|_| {
         let ids = jobs
             .ids_of(&job.job)?
             .as_deref()
             .and_then(IdSet::from_bytes);
-        ids.ok_or_else(|| damaged(format!("the ids that job {} recorded are missing", job.job)))
+        ids.ok_or_else(|| {
+            damaged_job_error(format!("the ids that job {} recorded are missing", job.job))
+        })
     });
     Ok(Subset {
         filter: identity.filter.clone(),
@@ -50,7 +52,7 @@ fn subset(jobs: &StateDir, job: &State) -> Result<Subset> {
     })
 }
 
-fn inactive(identity: &Identity) -> Inactive {
+fn rebuild_inactive_choice(identity: &Identity) -> Inactive {
     match identity.setting("inactive tenants") {
         None => Inactive::Refuse,
         Some("activated" | "woken") => Inactive::Activate,
@@ -58,7 +60,7 @@ fn inactive(identity: &Identity) -> Inactive {
     }
 }
 
-fn backup(identity: &Identity, subset: Subset) -> Result<BackupOptions> {
+fn rebuild_backup_options(identity: &Identity, subset: Subset) -> Result<BackupOptions> {
     let text = |name: &str| identity.setting(name).unwrap_or_default().to_owned();
     Ok(BackupOptions {
         format: Format::parse(&identity.format)?,
@@ -66,7 +68,7 @@ fn backup(identity: &Identity, subset: Subset) -> Result<BackupOptions> {
         schema_only: !identity.with_data,
         skip_vectors: !identity.with_vectors,
         tenants: identity.tenants.clone(),
-        inactive: inactive(identity),
+        inactive: rebuild_inactive_choice(identity),
         subset,
         is_group_readable: identity.setting("readers").is_some(),
         block_writes: identity.setting("writes").map(|_| BlockedUntil::Read(None)),
@@ -89,7 +91,11 @@ struct NamedArchive {
     name: Option<String>,
 }
 
-fn restores(jobs: &StateDir, job: &State, subset: &Subset) -> Result<Vec<RestoreOptions>> {
+fn rebuild_restore_options(
+    jobs: &StateDir,
+    job: &State,
+    subset: &Subset,
+) -> Result<Vec<RestoreOptions>> {
     let identity = &job.spec.identity;
     let archives = match Note::<String>::named("archives").of(job)? {
         Some(archives) => decode(&archives)?,
@@ -145,11 +151,11 @@ fn restores(jobs: &StateDir, job: &State, subset: &Subset) -> Result<Vec<Restore
     archives.into_iter().map(options).collect()
 }
 
-fn copies(identity: &Identity, subset: &Subset) -> Result<Vec<CopyOptions>> {
+fn rebuild_copy_options(identity: &Identity, subset: &Subset) -> Result<Vec<CopyOptions>> {
     let options = |(source, target)| {
         Ok(CopyOptions {
             tenants: identity.tenants.clone(),
-            inactive: inactive(identity),
+            inactive: rebuild_inactive_choice(identity),
             subset: subset.clone(),
             skip_vectors: !identity.with_vectors,
             skip_references: identity.setting("references").is_some(),
@@ -172,7 +178,7 @@ fn copies(identity: &Identity, subset: &Subset) -> Result<Vec<CopyOptions>> {
 
 /// The options of a clear with this `identity`. They have no `--backup-to`, because that backup was done before the job
 /// was created.
-fn clear(identity: &Identity, subset: Subset) -> Result<ClearOptions> {
+fn rebuild_clear_options(identity: &Identity, subset: Subset) -> Result<ClearOptions> {
     Ok(ClearOptions {
         delete_schema: identity.setting("definition").is_some(),
         method: identity
@@ -193,10 +199,11 @@ fn clear(identity: &Identity, subset: Subset) -> Result<ClearOptions> {
 }
 
 fn decode<T: DeserializeOwned>(text: &str) -> Result<T> {
-    serde_json::from_str(text)
-        .map_err(|cause| damaged("the job's record of its archives is damaged").with_cause(cause))
+    serde_json::from_str(text).map_err(|cause| {
+        damaged_job_error("the job's record of its archives is damaged").with_cause(cause)
+    })
 }
 
-fn damaged(message: impl Into<String>) -> Error {
+fn damaged_job_error(message: impl Into<String>) -> Error {
     Error::new(Kind::JournalDamaged, message).with_restart_hint(Restart::pass_to("start over"))
 }

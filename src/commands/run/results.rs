@@ -8,9 +8,9 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use super::{Outcomes, is_verdict};
+use super::{Outcomes, is_verdict_code};
 use crate::catalog::split_collection_from_archive_name;
-use crate::commands::backup::alias::typed_name;
+use crate::commands::backup::alias::requested_collection_name;
 use crate::commands::request::{LeftOut, Request, RestoreOptions, Work};
 use crate::error::Error;
 use crate::job::{JobId, Verdict};
@@ -38,7 +38,7 @@ impl CollectionResult {
     /// The result for a collection that needs no job, because the earlier `job` has restored it from this archive.
     pub(crate) fn already_restored(request: &RestoreOptions, job: &JobId) -> Self {
         CollectionResult {
-            collection: target_of(request),
+            collection: restore_target_name(request),
             exit_code: Some(Verdict::Complete.exit_code()),
             job: Some(job.clone()),
             archive: Some(request.archive.display().to_string()),
@@ -46,7 +46,7 @@ impl CollectionResult {
         }
     }
 
-    fn fail(&mut self, error: Error) {
+    fn set_error(&mut self, error: Error) {
         self.exit_code = Some(error.kind().exit_code());
         self.error = Some(error);
     }
@@ -78,7 +78,9 @@ impl Outcomes {
                 let names = work.members().into_iter().map(CollectionName::as_str);
                 let names = names.filter(|name| !self.vanished.iter().any(|it| it == name));
                 Vec::from_iter(names.map(|name| {
-                    let job = states.iter().rfind(|job| typed_name(job) == name);
+                    let job = states
+                        .iter()
+                        .rfind(|job| requested_collection_name(job) == name);
                     self.result_of_member(name, jobs, job)
                 }))
             }
@@ -103,7 +105,7 @@ impl Outcomes {
             result.exit_code = Some(outcome.exit_code);
             result.archive = outcome.archive.as_ref().map(|it| it.display().to_string());
         } else if let Some(error) = self.error_of(subject) {
-            result.fail(error);
+            result.set_error(error);
         }
         result
     }
@@ -133,9 +135,10 @@ impl Outcomes {
         job: Option<&State>,
     ) -> Vec<CollectionResult> {
         let targets = match work {
-            Work::Restore(all) => {
-                Vec::from_iter(all.iter().map(|it| (target_of(it), Some(&it.archive))))
-            }
+            Work::Restore(all) => Vec::from_iter(
+                all.iter()
+                    .map(|it| (restore_target_name(it), Some(&it.archive))),
+            ),
             Work::Copy(all) => {
                 Vec::from_iter(all.iter().map(|it| (Some(it.name.to_string()), None)))
             }
@@ -176,7 +179,7 @@ fn take_own_verdict(result: &mut CollectionResult, entry: &Value) {
     let code = entry["exit_code"]
         .as_u64()
         .and_then(|it| u8::try_from(it).ok());
-    if code == result.exit_code || !code.is_some_and(is_verdict) {
+    if code == result.exit_code || !code.is_some_and(is_verdict_code) {
         return;
     }
     let was_compared = !entry["digests"].is_null() || !entry["target_digest"].is_null();
@@ -187,18 +190,18 @@ fn take_own_verdict(result: &mut CollectionResult, entry: &Value) {
 
 /// Whether the comparison of `job` has found no difference, as `jobs show` reports it; `None` if there was none.
 fn is_verified(jobs: &StateDir, job: &State) -> Option<bool> {
-    let verdict = jobs.history(&job.job).verified();
+    let verdict = jobs.history(&job.job).verify_result();
     verdict.map(|it| it == Verdict::Complete)
 }
 
 /// The collection that a restore writes, as far as that is known without a job.
-fn target_of(request: &RestoreOptions) -> Option<String> {
+fn restore_target_name(request: &RestoreOptions) -> Option<String> {
     let archived = request.opened.as_ref().map(|it| &it.header().collection);
     let name = request.name.as_ref().or(archived).map(ToString::to_string);
-    name.or_else(|| collection_of(&request.archive))
+    name.or_else(|| collection_of_archive(&request.archive))
 }
 
-fn collection_of(archive: &Path) -> Option<String> {
+fn collection_of_archive(archive: &Path) -> Option<String> {
     let (name, _) = split_collection_from_archive_name(archive.file_name()?.to_str()?)?;
     Some(name.to_owned())
 }
@@ -211,10 +214,10 @@ fn result_of_left_out(part: &LeftOut) -> CollectionResult {
     let mut result = CollectionResult {
         collection: is_collection
             .then(|| subject.clone())
-            .or_else(|| collection_of(subject.as_ref())),
+            .or_else(|| collection_of_archive(subject.as_ref())),
         archive: (!is_collection).then(|| subject.clone()),
         ..CollectionResult::default()
     };
-    result.fail(part.error());
+    result.set_error(part.to_error());
     result
 }

@@ -18,7 +18,7 @@ use crate::job::JobKind;
 
 /// Marks every complete archive of a run except the first one of its collection, so that retention counts the run once.
 /// In a restart loop, an earlier run has made the first one.
-pub(super) fn mark_repeats(session: &Session, run: &RunState) -> Result<()> {
+pub(super) fn mark_repeated_archives(session: &Session, run: &RunState) -> Result<()> {
     let (jobs, mut counted) = (session.state.jobs_for_run(&run.id)?, BTreeSet::new());
     for job in run.members(&jobs).filter(|job| job.exit_code == Some(0)) {
         let is_repeat = !counted.insert(job.collection()) || run.repeats_after.is_some();
@@ -30,7 +30,11 @@ pub(super) fn mark_repeats(session: &Session, run: &RunState) -> Result<()> {
 }
 
 /// Prunes the groups of the archives that were made without any problem.
-pub(super) async fn keep_last(session: &Session, all: &[BackupOptions], outcomes: &mut Outcomes) {
+pub(super) async fn apply_retention(
+    session: &Session,
+    all: &[BackupOptions],
+    outcomes: &mut Outcomes,
+) {
     let mut requests: Vec<PruneRequest> = Vec::new();
     for (name, outcome) in outcomes
         .finished()

@@ -5,7 +5,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::commands::backup::alias::typed_name;
+use crate::commands::backup::alias::requested_collection_name;
 use crate::commands::run::outcomes::is_resumable;
 use crate::commands::session::notes::{RUN, time_since};
 use crate::error::{Error, Kind, Result};
@@ -88,12 +88,12 @@ impl RunState {
 
     /// True if the job belongs to this run.
     pub fn has(&self, job: &State) -> bool {
-        let own = typed_name(job);
-        self.has_started(job) && self.collections.iter().any(|name| name == own)
+        let own = requested_collection_name(job);
+        self.has_started_job(job) && self.collections.iter().any(|name| name == own)
     }
 
     /// True if this run has started the job, even if its pattern no longer matches the job's collection.
-    pub(super) fn has_started(&self, job: &State) -> bool {
+    pub(super) fn has_started_job(&self, job: &State) -> bool {
         RUN.of(job)
             .is_ok_and(|id| id.as_deref() == Some(self.id.as_str()))
     }
@@ -105,9 +105,14 @@ impl RunState {
     }
 
     /// The job that is to do the work for a collection: the unfinished one, or else the last one.
-    pub fn job_for<'a>(&'a self, jobs: &'a [Listed], collection: &str) -> Option<&'a State> {
-        let is_for =
-            |job: &&State| job.spec.identity.kind == self.kind && typed_name(job) == collection;
+    pub fn job_for_collection<'a>(
+        &'a self,
+        jobs: &'a [Listed],
+        collection: &str,
+    ) -> Option<&'a State> {
+        let is_for = |job: &&State| {
+            job.spec.identity.kind == self.kind && requested_collection_name(job) == collection
+        };
         let states = jobs.iter().filter_map(|job| job.state.as_ref().ok());
         states
             .filter(is_for)
@@ -137,7 +142,7 @@ impl RunState {
     pub fn status(&self, jobs: &[Listed]) -> RunStatus {
         match self.exit_code {
             _ if self.members(jobs).any(|job| !job.is_done) => RunStatus::Unfinished,
-            Some(code) if is_verdict(code) => RunStatus::Done,
+            Some(code) if is_verdict_code(code) => RunStatus::Done,
             Some(code) if !is_resumable(code) => RunStatus::Failed,
             _ => RunStatus::Unfinished,
         }
@@ -155,7 +160,7 @@ pub(crate) enum RunStatus {
 }
 
 /// True for the exit code of a job that has reached its end.
-pub(crate) fn is_verdict(code: u8) -> bool {
+pub(crate) fn is_verdict_code(code: u8) -> bool {
     let verdicts = [Verdict::Complete, Verdict::Incomplete, Verdict::Different];
     verdicts.iter().any(|verdict| verdict.exit_code() == code)
 }

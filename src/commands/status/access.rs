@@ -30,7 +30,7 @@ impl StatusContext<'_> {
             let is_last = last.is_some_and(|it| it.id == run.id) && !run.is_access_settled();
             is_last || run.cluster == self.choice.server && run.has_vanished_access()
         });
-        let saved = watched.map(|run| (run, stored::summary(run, storage)));
+        let saved = watched.map(|run| (run, stored::summarise_access(run, storage)));
         let saved =
             Vec::from_iter(saved.filter(|it| it.1.as_ref().is_none_or(|it| !it.is_empty())));
         if saved.is_empty() {

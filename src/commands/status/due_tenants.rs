@@ -20,11 +20,11 @@ const ONLY_CHANGED: &str = "365d";
 impl StatusContext<'_> {
     /// Makes a suggested `backup` read the inactive tenants that are due, whatever the profile says about them.
     pub fn reading_due_tenants(&self, backup: PrintedCommand) -> PrintedCommand {
-        self.activating_every(backup, ONLY_CHANGED)
+        self.with_activation_interval(backup, ONLY_CHANGED)
     }
 
     /// Gives a suggested `backup` the flag `--activate-every` with this `time`, unless the profile has that setting.
-    fn activating_every(&self, backup: PrintedCommand, time: &str) -> PrintedCommand {
+    fn with_activation_interval(&self, backup: PrintedCommand, time: &str) -> PrintedCommand {
         let flag = Flag::ActivateEvery(time.to_owned());
         backup
             .without(&Flag::ActivateTenants)
@@ -96,7 +96,7 @@ impl StatusContext<'_> {
         let overdue: u64 = old.map(|it| it.tenants.saturating_sub(it.offloaded)).sum();
         let name = &newest.entry.collection;
         let time = humantime::format_duration(every).to_string();
-        let backup = self.activating_every(self.suggested_backup_command(), &time);
+        let backup = self.with_activation_interval(self.suggested_backup_command(), &time);
         (overdue > 0).then(|| {
             let message = format!(
                 "no backup has read {} of `{name}` in the last {}",

@@ -203,7 +203,7 @@ impl StateDirFindings {
         address: &str,
         request: &StatusRequest,
     ) -> Result<()> {
-        let all = StandbyLag::all(&StateDir::look(state.lasting_path()))?;
+        let all = StandbyLag::read_all(&StateDir::look(state.lasting_path()))?;
         let own = all
             .iter()
             .filter(|it| it.source_address == address || it.address == address);

@@ -30,7 +30,7 @@ impl StatusContext<'_> {
 
     /// The tenants of one collection that have vanished, each with the last of the two newest archives that lists it.
     /// Awaited tenants have a problem of their own.
-    fn vanished_from(&self, chosen: &CollectionChoice<'_>) -> Vec<AwaitedTenants> {
+    fn vanished_tenants_of(&self, chosen: &CollectionChoice<'_>) -> Vec<AwaitedTenants> {
         let archives = &self.choice.holdings.archives;
         let awaited = self.overview.iter().flat_map(|it| &it.awaited);
         let awaited = awaited.filter(|it| archives[it.place].entry.collection == chosen.collection);
@@ -54,7 +54,11 @@ impl StatusContext<'_> {
     }
 
     /// The restore of one of the `vanished` tenants, for archives that hide their names. The operator fills the name in.
-    fn restore_of_unnamed(&self, vanished: &[AwaitedTenants], flags: Vec<Flag>) -> PrintedCommand {
+    fn unnamed_tenant_restore_command(
+        &self,
+        vanished: &[AwaitedTenants],
+        flags: Vec<Flag>,
+    ) -> PrintedCommand {
         let entries = vanished.iter().rev();
         let entries = entries.map(|it| self.catalog_entry_of_archive_at(it.place));
         let newest =
@@ -82,8 +86,11 @@ impl StatusContext<'_> {
             !self.is_target_of_unfinished_job(it.collection)
                 && !reported.contains(&it.collection.to_owned())
         });
-        let mut vanished =
-            Vec::from_iter(checked.into_iter().flat_map(|it| self.vanished_from(it)));
+        let mut vanished = Vec::from_iter(
+            checked
+                .into_iter()
+                .flat_map(|it| self.vanished_tenants_of(it)),
+        );
         let all = BTreeSet::from_iter(vanished.iter().flat_map(|it| it.tenants.iter().copied()));
         let last_printed = *all.iter().take(MAX_PRINTED_TENANTS).next_back()?;
         let entries = vanished
@@ -111,7 +118,7 @@ impl StatusContext<'_> {
                 .flags_for_suggested_restore_of(collections.iter().copied()),
         );
         let remedy = if names.is_empty() {
-            let restore = self.restore_of_unnamed(&vanished, flags);
+            let restore = self.unnamed_tenant_restore_command(&vanished, flags);
             format!(
                 "only if that was not intended, bring one back with `{restore}` and the key of the \
                  archives (--decrypt-with or --passphrase-file)"

@@ -5,7 +5,7 @@ use std::slice;
 use std::sync::Arc;
 
 use super::requests::{BackupRequest, ClearRequest, CopyRequest, RestoreRequest};
-use crate::commands::backup::{Follow, back_up};
+use crate::commands::backup::{FollowUpBackup, back_up};
 use crate::commands::check::repair;
 use crate::commands::clear::{self as clearing, ClearPlan};
 use crate::commands::copy::{self as copying, CopyOperation};
@@ -16,8 +16,8 @@ use crate::commands::live::lookup;
 use crate::commands::request::{ClearMethod, CopyOptions, Limits, Request, RestoreOptions, Work};
 use crate::commands::restore::{self as restoring, RestoreOperation};
 use crate::commands::run::jobs;
-use crate::commands::run::recorded_request::{Recorded, check_resumable};
-use crate::commands::run::released_jobs::work_of;
+use crate::commands::run::recorded_request::{RecordedCommand, check_resumable};
+use crate::commands::run::released_jobs::rebuild_work;
 use crate::commands::session::question::{Question, Risk};
 use crate::commands::session::server::{Server, Servers};
 use crate::commands::session::{Outcome, Running, Session, Unfinished};
@@ -87,7 +87,7 @@ pub async fn backup_into(
         &server,
         &options,
         storage,
-        Follow::IfOld,
+        FollowUpBackup::IfOld,
     )
     .await
 }
@@ -98,7 +98,7 @@ pub async fn plan_clear(session: &Session, request: &ClearRequest) -> Result<Cle
         Server::from_connection(&request.connection).new_client(Role::Target)?,
         request.options(),
     );
-    let key = clearing::identity(&options, ClearMethod::Auto);
+    let key = clearing::clear_identity(&options, ClearMethod::Auto);
     let earlier = match Earlier::find(session, &key, session.unfinished) {
         // The clear itself refuses a job that is running.
         Err(error) if error.kind() == Kind::Locked && session.unfinished == Unfinished::Refuse => {
@@ -174,7 +174,7 @@ pub async fn without_targets(
 ) -> Result<Vec<(usize, Error)>> {
     let (server, options) = restore_options(requests)?;
     RestoreOperation::open(session, &server, options)?
-        .without_targets()
+        .archives_lacking_reference_targets()
         .await
 }
 
@@ -341,7 +341,7 @@ pub async fn resume_copy(
 fn resume<'a>(session: &'a Session, job: &'a State, servers: &'a Servers) -> Running<'a, Outcome> {
     Box::pin(async move {
         let (request, server) = (
-            &Recorded::of_job(&session.state, job)?.request,
+            &RecordedCommand::of_job(&session.state, job)?.request,
             &servers.main,
         );
         let mut driver = Driver {
@@ -351,8 +351,10 @@ fn resume<'a>(session: &'a Session, job: &'a State, servers: &'a Servers) -> Run
         };
         let mut work = request.work.clone();
         if work.kind() != job.spec.identity.kind {
-            driver.enclosing_work =
-                Some(std::mem::replace(&mut work, work_of(&session.state, job)?));
+            driver.enclosing_work = Some(std::mem::replace(
+                &mut work,
+                rebuild_work(&session.state, job)?,
+            ));
         }
         let empty = || {
             Error::new(
@@ -368,7 +370,7 @@ fn resume<'a>(session: &'a Session, job: &'a State, servers: &'a Servers) -> Run
                     server,
                     options,
                     options.storage(session)?,
-                    Follow::Never,
+                    FollowUpBackup::Never,
                 )
                 .await
             }

@@ -19,12 +19,12 @@ const METADATA: &str = "metadata.json";
 /// The most bytes that are read of a manifest or of `metadata.json`.
 const LONGEST: u64 = 1 << 30;
 
-pub(super) struct Fenced {
+pub(super) struct FencedStorage {
     pub inner: Arc<dyn Storage>,
     pub checkpoint: Arc<Checkpoint>,
 }
 
-impl Fenced {
+impl FencedStorage {
     /// Fails if another process has taken the job over. With `always`, asks the checkpoint even if the lease is still
     /// valid. Other errors are ignored here, because they stop the job at its next step.
     fn check_still_owner(&self, always: bool) -> Result<()> {
@@ -57,7 +57,7 @@ impl Fenced {
     }
 }
 
-impl Storage for Fenced {
+impl Storage for FencedStorage {
     fn put(&self, key: &str, bytes: &[u8]) -> Result<()> {
         if !matches!(key.rsplit_once('/'), Some((_, MANIFEST | METADATA))) {
             return self.storage_for_change()?.put(key, bytes);
@@ -65,7 +65,7 @@ impl Storage for Fenced {
         let before = read_bytes(&*self.inner, key, LONGEST)?;
         // A process that takes over and finds this file also needs the job's files that were made for it, so record
         // those first.
-        self.checkpoint.push_held()?;
+        self.checkpoint.write_held_logs()?;
         if self.inner.is_append_only() {
             return self.inner.put(key, bytes);
         }
@@ -90,7 +90,7 @@ impl Storage for Fenced {
     }
 
     fn impatient(&self) -> Option<Arc<dyn Storage>> {
-        Some(Arc::new(Fenced {
+        Some(Arc::new(FencedStorage {
             inner: self.inner.impatient()?,
             checkpoint: self.checkpoint.clone(),
         }))

@@ -1,7 +1,7 @@
 //! Fuzzes the records of a checkpoint, with a correct checksum around changed content.
 
 use super::Checkpoint;
-use super::record::{Change, Content, Folder, Folders, Head, History, seal};
+use super::record::{Change, Content, Folder, Folders, Head, History, encode_record};
 use crate::fuzz::fuzz;
 use crate::job::JobKind;
 use crate::journal::store::record::{decode, encode};
@@ -44,13 +44,24 @@ fn take_over(input: &[u8]) -> bool {
     };
     let temp = tempfile::tempdir().unwrap();
     let checkpoint = Checkpoint::open(temp.path(), temp.path(), temp.path()).unwrap();
-    let (log, key) = (checkpoint.log(LOG), format!("{LOG}/{:010}", head.number));
+    let (log, key) = (
+        checkpoint.log_by_name(LOG),
+        format!("{LOG}/{:010}", head.number),
+    );
     std::fs::create_dir_all(temp.path().join(LOG)).unwrap();
-    std::fs::write(temp.path().join(key), seal(&head, &folders).unwrap()).unwrap();
+    std::fs::write(
+        temp.path().join(key),
+        encode_record(&head, &folders).unwrap(),
+    )
+    .unwrap();
     if log.take().is_err() {
         return false;
     }
-    let _ = (log.contest(), log.check_lease(true), checkpoint.share(LOG));
+    let _ = (
+        log.previous_owner_write_time(),
+        log.check_lease(true),
+        checkpoint.read_share(LOG),
+    );
     let job = StateDir::open(checkpoint.path()).and_then(|jobs| jobs.open_job(&id()));
     let _ = job.and_then(|job| job.open_store());
     log.release().is_ok()

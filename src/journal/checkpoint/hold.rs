@@ -24,7 +24,7 @@ pub(crate) struct Hold {
 
 impl Hold {
     /// Starts the thread that writes a record every few seconds into a log that this process has just taken.
-    pub(super) fn keep(log: Arc<Log>, on_fenced: Option<OnFenced>) -> Result<Self> {
+    pub(super) fn start_heartbeat(log: Arc<Log>, on_fenced: Option<OnFenced>) -> Result<Self> {
         let own = log.clone();
         let beat = move || {
             match own.push() {
@@ -48,13 +48,13 @@ impl Hold {
 
     /// Returns how long the previous owner of the log may still write to a server; `None` if no such process can be
     /// writing.
-    pub fn contest(&self) -> Option<Duration> {
-        self.log.contest()
+    pub fn previous_owner_write_time(&self) -> Option<Duration> {
+        self.log.previous_owner_write_time()
     }
 
     /// Notes that the previous owner of the log can no longer write to a server, or that its writes do not matter.
-    pub fn end_contest(&self) {
-        self.log.end_contest();
+    pub fn dismiss_previous_owner(&self) {
+        self.log.dismiss_previous_owner();
     }
 
     /// The ids of the jobs or runs in the log.

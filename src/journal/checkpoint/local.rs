@@ -8,7 +8,7 @@ use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
 use super::record::{Change, Folder, History, Segment, is_plain_name};
-use super::shelf::Shelf;
+use super::shelf::CheckpointStore;
 use crate::disk;
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::job::{JobId, Step};
@@ -31,13 +31,13 @@ const ALWAYS_READ: u64 = 1 << 20;
 const FULL_SEGMENT: usize = 64 << 10;
 
 /// The length of a file and the time of its last change.
-type Stamp = (u64, i64, i64);
+type FileStamp = (u64, i64, i64);
 
 pub(super) struct LocalFolder {
     path: PathBuf,
     id: JobId,
     /// The length and modification time that each file had when it was last recorded or unpacked.
-    stamps: HashMap<String, Stamp>,
+    stamps: HashMap<String, FileStamp>,
     has_history: bool,
 }
 
@@ -58,10 +58,15 @@ impl LocalFolder {
     }
 
     /// Empties the local folder, and writes into it the top-level files of the recorded `folder`.
-    pub fn unpack_files(&mut self, shelf: &Shelf, log: &str, folder: &Folder) -> Result<()> {
+    pub fn unpack_files(
+        &mut self,
+        shelf: &CheckpointStore,
+        log: &str,
+        folder: &Folder,
+    ) -> Result<()> {
         self.remove()?;
         for (name, content) in &folder.files {
-            self.write(name, &shelf.bytes(log, content)?)?;
+            self.write(name, &shelf.read_content(log, content)?)?;
         }
         self.has_history = folder.history.is_none();
         if self.has_history {
@@ -74,7 +79,12 @@ impl LocalFolder {
     }
 
     /// Rebuilds the job's journal, rejects and subfolders from the recorded history, unless that was done already.
-    pub fn unpack_history(&mut self, shelf: &Shelf, log: &str, folder: &Folder) -> Result<()> {
+    pub fn unpack_history(
+        &mut self,
+        shelf: &CheckpointStore,
+        log: &str,
+        folder: &Folder,
+    ) -> Result<()> {
         let Some(history) = folder.history.as_ref().filter(|_| !self.has_history) else {
             return Ok(());
         };
@@ -91,7 +101,7 @@ impl LocalFolder {
         }
         files.retain(|name, _| !history.skipped.iter().any(|it| name.starts_with(it)));
         for (name, content) in &files {
-            self.write(checked_path(name)?, &shelf.bytes(log, content)?)?;
+            self.write(checked_path(name)?, &shelf.read_content(log, content)?)?;
         }
         let mut intended = history.intended.clone();
         for entry in entries.iter_mut().rev() {
@@ -111,7 +121,7 @@ impl LocalFolder {
     /// nothing is synced.
     fn write(&mut self, name: &str, bytes: &[u8]) -> Result<()> {
         let about = write_file(&self.path.join(name), bytes)?;
-        self.stamps.insert(name.to_owned(), stamp(&about));
+        self.stamps.insert(name.to_owned(), file_stamp(&about));
         Ok(())
     }
 
@@ -153,16 +163,21 @@ impl LocalFolder {
     }
 
     /// Updates the recorded `folder` with the local files that have changed, and uploads the large ones as blobs.
-    pub fn record_files(&mut self, shelf: &Shelf, log: &str, folder: &mut Folder) -> Result<()> {
+    pub fn record_files(
+        &mut self,
+        shelf: &CheckpointStore,
+        log: &str,
+        folder: &mut Folder,
+    ) -> Result<()> {
         let of_file = format!("{}-file-", self.id);
-        for (name, now) in files_in(&self.path)? {
+        for (name, now) in list_file_stamps(&self.path)? {
             let is_own = name == "lock" || name == REJECTS && folder.history.is_some();
             let known = folder.files.get(&name);
             let is_same = self.stamps.get(&name) == Some(&now) && known.is_some();
             if !(is_own || is_same && now.0 > ALWAYS_READ)
                 && let Some(bytes) = durable::read(&self.path.join(&name))?
             {
-                let content = shelf.content((log, &of_file), bytes, known)?;
+                let content = shelf.store_content((log, &of_file), bytes, known)?;
                 folder.files.insert(name.clone(), content);
                 self.stamps.insert(name, now);
             }
@@ -172,12 +187,12 @@ impl LocalFolder {
         };
         let of_history = self.history_blob_prefix();
         for subfolder in SUBFOLDERS {
-            for (name, now) in files_in(&self.path.join(subfolder))? {
+            for (name, now) in list_file_stamps(&self.path.join(subfolder))? {
                 let name = format!("{subfolder}/{name}");
                 if self.stamps.get(&name) != Some(&now)
                     && let Some(bytes) = durable::read(&self.path.join(&name))?
                 {
-                    let content = shelf.content((log, &of_history), bytes, None)?;
+                    let content = shelf.store_content((log, &of_history), bytes, None)?;
                     last.changes.push(Change::File(name.clone(), content));
                     self.stamps.insert(name, now);
                 }
@@ -197,7 +212,7 @@ impl LocalFolder {
 /// Returns the changes in a job's history, oldest first. With `since_branch`, returns only those that a share has made
 /// itself.
 pub(super) fn history_changes(
-    shelf: &Shelf,
+    shelf: &CheckpointStore,
     log: &str,
     history: &History,
     since_branch: bool,
@@ -210,7 +225,7 @@ pub(super) fn history_changes(
             }
             backwards.push(change);
         }
-        next = before.map(|it| shelf.segment(log, &it)).transpose()?;
+        next = before.map(|it| shelf.read_segment(log, &it)).transpose()?;
     }
     backwards.reverse();
     Ok(backwards)
@@ -242,13 +257,13 @@ pub(super) fn write_file(path: &Path, bytes: &[u8]) -> Result<fs::Metadata> {
     write().doing(|| format!("cannot write `{}`", path.display()))
 }
 
-fn stamp(about: &fs::Metadata) -> Stamp {
+fn file_stamp(about: &fs::Metadata) -> FileStamp {
     (about.len(), about.mtime(), about.mtime_nsec())
 }
 
 /// Lists the files of a folder with their lengths and modification times, without temporary files. A missing folder has
 /// none.
-fn files_in(folder: &Path) -> Result<Vec<(String, Stamp)>> {
+fn list_file_stamps(folder: &Path) -> Result<Vec<(String, FileStamp)>> {
     let list = || {
         let mut files = Vec::new();
         for entry in fs::read_dir(folder)? {
@@ -256,7 +271,7 @@ fn files_in(folder: &Path) -> Result<Vec<(String, Stamp)>> {
             let name = entry.file_name().to_string_lossy().into_owned();
             match entry.metadata() {
                 Ok(about) if about.is_file() && is_plain_name(&name) && !name.ends_with(".tmp") => {
-                    files.push((name, stamp(&about)));
+                    files.push((name, file_stamp(&about)));
                 }
                 Err(cause) if cause.kind() != ErrorKind::NotFound => return Err(cause),
                 _ => {}

@@ -13,7 +13,7 @@ use jiff::Timestamp;
 
 use super::local::LocalFolder;
 use super::record::{Content, Folder, Folders, Head, History, Writer};
-use super::shelf::{self, Shelf};
+use super::shelf::{self, CheckpointStore};
 use crate::error::{Error, Kind, Result};
 use crate::job::Step;
 use crate::journal::{Entry, Holder};
@@ -33,8 +33,8 @@ const CLOCK_ERROR: Duration = Duration::from_mins(10);
 const TRIES: u32 = 100;
 
 /// The state that all logs of a checkpoint share within one process.
-pub(super) struct Common {
-    pub shelf: Shelf,
+pub(super) struct SharedLogState {
+    pub shelf: CheckpointStore,
     /// The state directory with the local folders.
     pub root: PathBuf,
     pub writer: Writer,
@@ -47,7 +47,7 @@ pub(super) struct Common {
     pub outage: OnceLock<(Kind, String)>,
 }
 
-impl Common {
+impl SharedLogState {
     pub fn check_not_fenced(&self) -> Result<()> {
         if let Some((kind, message)) = self.outage.get() {
             return Err(Error::new(*kind, message.clone()));
@@ -73,8 +73,8 @@ impl Common {
 
 pub(super) struct Log {
     pub name: String,
-    common: Arc<Common>,
-    known: Mutex<Known>,
+    common: Arc<SharedLogState>,
+    known: Mutex<CachedRecord>,
     /// While this process holds the log: the number of its last record, and when it last saw that no other record
     /// follows.
     lease: Mutex<Option<(u64, Instant)>>,
@@ -83,7 +83,7 @@ pub(super) struct Log {
 }
 
 /// The last record that this process has read or written, with the changes since.
-struct Known {
+struct CachedRecord {
     head: Head,
     folders: Folders,
     /// When this process first saw the record with this number.
@@ -97,11 +97,11 @@ struct Known {
 
 impl Log {
     /// Creates the handle of a log without reading any of its records.
-    pub fn new(name: &str, common: &Arc<Common>) -> Self {
+    pub fn new(name: &str, common: &Arc<SharedLogState>) -> Self {
         Log {
             name: name.to_owned(),
             common: common.clone(),
-            known: Mutex::new(Known {
+            known: Mutex::new(CachedRecord {
                 head: Head::default(),
                 folders: Folders::new(),
                 since: Instant::now(),
@@ -114,7 +114,7 @@ impl Log {
         }
     }
 
-    fn known(&self) -> MutexGuard<'_, Known> {
+    fn lock_cached_record(&self) -> MutexGuard<'_, CachedRecord> {
         self.known.lock()
     }
 
@@ -123,20 +123,20 @@ impl Log {
     }
 
     pub fn head(&self) -> Head {
-        self.known().head.clone()
+        self.lock_cached_record().head.clone()
     }
 
     pub fn folders(&self) -> Folders {
-        self.known().folders.clone()
+        self.lock_cached_record().folders.clone()
     }
 
     pub fn folder_names(&self) -> Vec<String> {
-        self.known().folders.keys().cloned().collect()
+        self.lock_cached_record().folders.keys().cloned().collect()
     }
 
     /// Reads the last record of the log into memory, and leaves the local folders as they are.
     pub fn read(&self) -> Result<()> {
-        let (shelf, mut known) = (&self.common.shelf, self.known());
+        let (shelf, mut known) = (&self.common.shelf, self.lock_cached_record());
         for _ in 0..TRIES {
             let numbers = shelf.record_numbers(&self.name)?;
             let record = match numbers.last().copied().unwrap_or(0) {
@@ -163,15 +163,15 @@ impl Log {
     /// not rebuilt yet.
     pub fn fetch(&self) -> Result<()> {
         self.read()?;
-        let unpacked = self.unpack_files(&mut self.known());
+        let unpacked = self.unpack_files(&mut self.lock_cached_record());
         unpacked.or_else(|_| {
             // Try once more, because a process that has just released the log deletes the blobs of its earlier records.
             self.read()?;
-            self.unpack_files(&mut self.known())
+            self.unpack_files(&mut self.lock_cached_record())
         })
     }
 
-    fn unpack_files(&self, known: &mut Known) -> Result<()> {
+    fn unpack_files(&self, known: &mut CachedRecord) -> Result<()> {
         if known.is_unpacked {
             return Ok(());
         }
@@ -189,7 +189,7 @@ impl Log {
 
     /// Completes the local folders of the log's jobs with their journals, rejects and subfolders.
     pub fn unpack(&self) -> Result<()> {
-        let known = &mut *self.known();
+        let known = &mut *self.lock_cached_record();
         self.unpack_files(known)?;
         for (local, folder) in known.local.values_mut().zip(known.folders.values()) {
             local.unpack_history(&self.common.shelf, &self.name, folder)?;
@@ -199,14 +199,18 @@ impl Log {
 
     /// Deletes the local copies of the log's folders. The checkpoint is not changed.
     pub fn delete_local_folders(&self) -> Result<()> {
-        let mut known = self.known();
+        let mut known = self.lock_cached_record();
         known.local.values_mut().try_for_each(LocalFolder::remove)
     }
 
     /// Replaces the folders of a log that this process holds. It unpacks the new `folders`, lets `prepare` change the
     /// local copies, and records the result.
-    pub fn replace(&self, folders: Folders, prepare: impl FnOnce() -> Result<()>) -> Result<()> {
-        let mut known = self.known();
+    pub fn replace_folders(
+        &self,
+        folders: Folders,
+        prepare: impl FnOnce() -> Result<()>,
+    ) -> Result<()> {
+        let mut known = self.lock_cached_record();
         (known.folders, known.is_unpacked) = (folders, false);
         let prepared = self.unpack_files(&mut known).and_then(|()| prepare());
         if prepared.is_err() {
@@ -215,7 +219,7 @@ impl Log {
         }
         // Record the files anew, because the log that the folders come from may delete its blobs.
         known.folders.values_mut().for_each(|it| it.files.clear());
-        prepared.and_then(|()| self.push_locked(&mut known, true))
+        prepared.and_then(|()| self.write_record_locked(&mut known, true))
     }
 
     /// Returns the other process that holds the log, if its last record is at most [`SILENCE`] old. That age depends on
@@ -230,7 +234,7 @@ impl Log {
     /// Returns the other process that holds the log, unless it is presumed dead. That needs [`SILENCE`] without a
     /// record by this process's own clock, or a record older than [`CLOCK_ERROR`].
     pub fn awaited_holder(&self) -> Option<Holder> {
-        let known = self.known();
+        let known = self.lock_cached_record();
         let is_silent = known.since.elapsed() > SILENCE || known.head.age() > CLOCK_ERROR;
         let rival = known.head.other_holder(&self.common.writer);
         rival.filter(|_| !is_silent).map(|it| it.holder.clone())
@@ -256,7 +260,7 @@ impl Log {
         if self.active_holder().is_none() {
             self.unpack()?;
         }
-        if !self.write_record(&mut self.known(), true)? {
+        if !self.write_record(&mut self.lock_cached_record(), true)? {
             return Ok(false);
         }
         self.unpack().map(|()| true)
@@ -264,19 +268,19 @@ impl Log {
 
     /// Returns how long the previous owner of the log may still write to a server; `None` if no such process can be
     /// writing.
-    pub fn contest(&self) -> Option<Duration> {
+    pub fn previous_owner_write_time(&self) -> Option<Duration> {
         let head = self.head();
         head.is_contested
             .then(|| LEASE.saturating_add(head.write_timeout))
     }
 
     /// Notes for the next record that no previous owner of the log can write to a server any more.
-    pub fn end_contest(&self) {
-        self.known().head.is_contested = false;
+    pub fn dismiss_previous_owner(&self) {
+        self.lock_cached_record().head.is_contested = false;
     }
 
     /// Creates the next record of the log. Returns false if another process has created it first.
-    fn write_record(&self, known: &mut Known, is_held: bool) -> Result<bool> {
+    fn write_record(&self, known: &mut CachedRecord, is_held: bool) -> Result<bool> {
         let (shelf, own) = (&self.common.shelf, &self.common.writer);
         self.common.check_not_fenced()?;
         let (began, last) = (Instant::now(), &known.head);
@@ -324,10 +328,10 @@ impl Log {
 
     /// Writes a record with the current content of the local folders. It is durable on return.
     pub fn push(&self) -> Result<()> {
-        self.push_locked(&mut self.known(), self.is_held())
+        self.write_record_locked(&mut self.lock_cached_record(), self.is_held())
     }
 
-    fn push_locked(&self, known: &mut Known, is_held: bool) -> Result<()> {
+    fn write_record_locked(&self, known: &mut CachedRecord, is_held: bool) -> Result<()> {
         let shelf = &self.common.shelf;
         self.common.check_not_fenced()?;
         let mut folders = known.local.values_mut().zip(known.folders.values_mut());
@@ -349,7 +353,7 @@ impl Log {
 
     /// Adds the new local folder `name` to the log, removes the `finished` ones from it, and writes a record.
     pub fn add(&self, name: &str, history: Option<History>, finished: &[String]) -> Result<()> {
-        let mut known = self.known();
+        let mut known = self.lock_cached_record();
         for name in finished {
             known.folders.remove(name);
             known.local.remove(name);
@@ -358,30 +362,30 @@ impl Log {
         let local = LocalFolder::new(&self.common.root, name)?;
         known.folders.insert(name.into(), Folder { files, history });
         known.local.insert(name.into(), local);
-        self.push_locked(&mut known, self.is_held())
+        self.write_record_locked(&mut known, self.is_held())
     }
 
     /// Removes a job's or a run's folder from the log, and writes a record.
     pub fn remove(&self, name: &str) -> Result<()> {
-        let mut known = self.known();
+        let mut known = self.lock_cached_record();
         known.folders.remove(name);
         known.local.remove(name);
-        self.push_locked(&mut known, self.is_held())
+        self.write_record_locked(&mut known, self.is_held())
     }
 
     /// Removes the history of a job whose journal is deleted from the log, and writes a record.
     pub fn remove_history(&self, name: &str) -> Result<()> {
-        let mut known = self.known();
+        let mut known = self.lock_cached_record();
         if let Some(folder) = known.folders.get_mut(name) {
             folder.history = None;
         }
-        self.push_locked(&mut known, self.is_held())
+        self.write_record_locked(&mut known, self.is_held())
     }
 
     /// Adds journal entries to the history of the job in the folder `name`, and writes a record. Receipts, splits and
     /// finished lanes wait for the next record, because their work is safe to repeat.
     pub fn append(&self, name: &str, entries: &[Entry]) -> Result<()> {
-        let known = &mut *self.known();
+        let known = &mut *self.lock_cached_record();
         let history = known
             .folders
             .get_mut(name)
@@ -397,7 +401,7 @@ impl Log {
         };
         match entries.iter().all(may_wait) {
             true => self.common.check_not_fenced(),
-            false => self.push_locked(known, self.is_held()),
+            false => self.write_record_locked(known, self.is_held()),
         }
     }
 
@@ -423,7 +427,7 @@ impl Log {
 
     /// Deletes the log's old records. After the store has refused one deletion, no other is tried.
     pub fn delete_old_records(&self) {
-        let obsolete = std::mem::take(&mut self.known().obsolete);
+        let obsolete = std::mem::take(&mut self.lock_cached_record().obsolete);
         let remove = |number| self.common.shelf.remove(&self.name, number);
         if !self.keeps_all.load(Ordering::Relaxed) {
             let is_refused = obsolete.into_iter().try_for_each(remove).is_err();
@@ -439,9 +443,10 @@ impl Log {
         let listed = self
             .common
             .check_not_fenced()
-            .and_then(|()| shelf.names(&data));
-        let mut known = self.known();
-        let pushed = listed.and_then(|blobs| self.push_locked(&mut known, false).map(|()| blobs));
+            .and_then(|()| shelf.list_names(&data));
+        let mut known = self.lock_cached_record();
+        let pushed =
+            listed.and_then(|blobs| self.write_record_locked(&mut known, false).map(|()| blobs));
         *self.lease.lock() = None;
         let mut blobs = pushed?;
         for (local, folder) in known.local.values().zip(known.folders.values()) {
@@ -481,8 +486,8 @@ mod tests {
             .shelf
             .create(&head, &Folders::new())
             .unwrap();
-        let log = checkpoint.log(&head.log);
+        let log = checkpoint.log_by_name(&head.log);
         log.take().unwrap();
-        assert_eq!(log.contest(), Some(Duration::MAX));
+        assert_eq!(log.previous_owner_write_time(), Some(Duration::MAX));
     }
 }

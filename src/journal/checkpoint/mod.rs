@@ -31,18 +31,18 @@ use crate::retry::Policy;
 use crate::storage::{self, Storage};
 use crate::sync::Mutex;
 pub(crate) use cipher::{Cipher, KeyName, Keys};
-use fenced::Fenced;
+use fenced::FencedStorage;
 pub(crate) use hold::Hold;
 use hold::OnFenced;
-use log::{Common, Log};
+use log::{Log, SharedLogState};
 use record::{History, Writer};
 use scratch::Scratch;
-pub(crate) use shares::{Seed, ShareRecord};
-use shelf::{JOBS, Shelf};
+pub(crate) use shares::{JobSnapshot, ShareRecord};
+use shelf::{CheckpointStore, JOBS};
 
 /// The place that `--checkpoint` names, with the logs and the local copies of jobs that this process has read from it.
 pub(crate) struct Checkpoint {
-    common: Arc<Common>,
+    common: Arc<SharedLogState>,
     scratch: Scratch,
     /// The state directory of the user.
     home: PathBuf,
@@ -63,14 +63,14 @@ impl Checkpoint {
     /// Opens the checkpoint at `place`, and creates a scratch state directory in `scratch`. `home` is the user's own
     /// state directory. It sends no request.
     pub fn open(place: &Path, home: &Path, scratch: &Path) -> Result<Arc<Self>> {
-        let (shelf, scratch) = (Shelf::open(place)?, Scratch::create(scratch)?);
-        let common = Common {
+        let (shelf, scratch) = (CheckpointStore::open(place)?, Scratch::create(scratch)?);
+        let common = SharedLogState {
             shelf,
             root: scratch.path.clone(),
             writer: Writer {
                 nonce: uuid::Uuid::new_v4().as_u128(),
                 holder: Holder::this(),
-                process: Process::this(),
+                process: Process::current(),
             },
             write_timeout: Mutex::default(),
             successor: OnceLock::new(),
@@ -104,7 +104,7 @@ impl Checkpoint {
     }
 
     /// Keeps the scratch state directory for a week if one of these files is in it.
-    pub fn keep_for(&self, mut files: impl Iterator<Item = PathBuf>) {
+    pub fn keep_scratch_for_files(&self, mut files: impl Iterator<Item = PathBuf>) {
         if files.any(|file| file.starts_with(self.path())) {
             self.scratch.keep();
         }
@@ -132,7 +132,7 @@ impl Checkpoint {
 
     /// Makes the checkpoint append-only for this process, if it lies in the append-only folder `destination` or in the
     /// same bucket.
-    pub fn append_only_at(&self, destination: &Path) {
+    pub fn inherit_append_only(&self, destination: &Path) {
         let parts = if storage::is_remote(destination) {
             2
         } else {
@@ -155,7 +155,7 @@ impl Checkpoint {
 
     /// Prepares the checkpoint for running jobs. It sets the retry policy for its store, the longest time that a write
     /// to a server may take, and the callback for a takeover. Only the first call sets the policy.
-    pub fn serve(
+    pub fn prepare_for_jobs(
         &self,
         policy: &Policy,
         write_timeout: Duration,
@@ -178,22 +178,22 @@ impl Checkpoint {
 
     /// Returns the name of the log that stores this job; `None` if no fetched log has it.
     pub fn log_of_job(&self, id: &JobId) -> Option<String> {
-        let log = self.log_of_folder(&self.folder_of(id))?;
+        let log = self.log_of_folder(&self.job_folder_path(id))?;
         Some(log.name.clone())
     }
 
     /// The names of the logs of all jobs and runs that are not partitioned.
-    pub fn plain_logs(&self) -> Result<Vec<String>> {
-        let names = self.common.shelf.names(JOBS)?.into_iter();
+    pub fn unpartitioned_logs(&self) -> Result<Vec<String>> {
+        let names = self.common.shelf.list_names(JOBS)?.into_iter();
         let names = names.filter(|name| record::is_plain_name(name));
         Ok(names.map(|name| format!("{JOBS}/{name}")).collect())
     }
 
-    fn folder_of(&self, id: &JobId) -> PathBuf {
+    fn job_folder_path(&self, id: &JobId) -> PathBuf {
         self.path().join("jobs").join(id.as_str())
     }
 
-    fn log(&self, name: &str) -> Arc<Log> {
+    fn log_by_name(&self, name: &str) -> Arc<Log> {
         let new = || Arc::new(Log::new(name, &self.common));
         let mut logs = self.logs.lock();
         logs.entry(name.to_owned()).or_insert_with(new).clone()
@@ -208,7 +208,7 @@ impl Checkpoint {
     }
 
     /// Updates the map from local folders to their logs. Call it after the folders of `log` may have changed.
-    fn note_folders(&self, log: &Arc<Log>) {
+    fn update_folder_map(&self, log: &Arc<Log>) {
         let names = log.folder_names();
         let mut homes = self.homes.lock();
         homes.retain(|_, other| other.name != log.name);
@@ -218,15 +218,15 @@ impl Checkpoint {
     /// Reads a log, and copies its jobs into the scratch state directory. It does nothing if this process holds the
     /// log.
     pub fn fetch(&self, name: &str) -> Result<()> {
-        let log = self.log(name);
+        let log = self.log_by_name(name);
         if !log.is_held() {
             log.fetch()?;
-            self.note_folders(&log);
+            self.update_folder_map(&log);
             let ids = log
                 .folder_names()
                 .into_iter()
                 .filter_map(|it| id_of_folder(&it));
-            let jobs = ids.filter_map(|id| read_state(&self.folder_of(&id), &id).ok());
+            let jobs = ids.filter_map(|id| read_state(&self.job_folder_path(&id), &id).ok());
             for job in jobs.filter(|job| !job.is_done && name.starts_with(JOBS)) {
                 self.unfinished
                     .lock()
@@ -238,7 +238,7 @@ impl Checkpoint {
 
     /// Restricts this process to one log: the scratch state directory then has only the jobs of that log, and new jobs
     /// go into it. The process must hold no other log.
-    pub fn focus(&self, name: &str) -> Result<()> {
+    pub fn restrict_to_log(&self, name: &str) -> Result<()> {
         *self.focus.lock() = Some(name.to_owned());
         for log in self.all_logs().iter().filter(|log| log.name != name) {
             log.delete_local_folders()?;
@@ -251,41 +251,41 @@ impl Checkpoint {
 
     /// True if this process holds the log.
     pub fn holds(&self, name: &str) -> bool {
-        self.log(name).is_held()
+        self.log_by_name(name).is_held()
     }
 
     /// True if the last process of a fetched log has not released it: it is alive, or it was killed.
     pub fn is_unreleased(&self, name: &str) -> bool {
-        self.log(name).head().is_held
+        self.log_by_name(name).head().is_held
     }
 
     /// Returns the other process that works on a fetched log, if its last record is recent by the clocks of both
     /// machines.
     pub fn active_holder(&self, name: &str) -> Option<Holder> {
-        self.log(name).active_holder()
+        self.log_by_name(name).active_holder()
     }
 
     /// Takes a log over from whoever holds it, and rebuilds the local folders of its jobs. None of those folders may be
     /// open.
-    pub fn hold(&self, name: &str) -> Result<Hold> {
-        let log = self.log(name);
+    pub fn take_over_log(&self, name: &str) -> Result<Hold> {
+        let log = self.log_by_name(name);
         log.take()?;
-        self.keep(log)
+        self.start_holding(log)
     }
 
-    /// Takes a log like [`Checkpoint::hold`], but only if it is unchanged since it was fetched and no other process
-    /// seems to work on it. Otherwise the inner error has that process, if it is known.
+    /// Takes a log like [`Checkpoint::take_over_log`], but only if it is unchanged since it was fetched and no other
+    /// process seems to work on it. Otherwise the inner error has that process, if it is known.
     pub fn hold_if_free(&self, name: &str) -> Result<Result<Hold, Option<Holder>>> {
-        let log = self.log(name);
+        let log = self.log_by_name(name);
         match log.awaited_holder() {
-            None if log.try_take()? => self.keep(log).map(Ok),
+            None if log.try_take()? => self.start_holding(log).map(Ok),
             holder => Ok(Err(holder)),
         }
     }
 
-    fn keep(&self, log: Arc<Log>) -> Result<Hold> {
-        self.note_folders(&log);
-        Hold::keep(log, self.on_fenced.lock().clone())
+    fn start_holding(&self, log: Arc<Log>) -> Result<Hold> {
+        self.update_folder_map(&log);
+        Hold::start_heartbeat(log, self.on_fenced.lock().clone())
     }
 
     /// Fails with [`Kind::Locked`] once this process knows that another one has taken over, and with the error of
@@ -302,22 +302,25 @@ impl Checkpoint {
     }
 
     /// Writes a record into each log that this process holds.
-    pub fn push_held(&self) -> Result<()> {
+    pub fn write_held_logs(&self) -> Result<()> {
         let logs = self.all_logs().into_iter();
         logs.filter(|log| log.is_held())
             .try_for_each(|it| it.push())
     }
 
     /// Wraps the destination of a backup, so that this process changes it only while it owns the job.
-    pub fn fence(self: &Arc<Self>, inner: Arc<dyn Storage>) -> Arc<dyn Storage> {
+    pub fn wrap_with_ownership_check(
+        self: &Arc<Self>,
+        inner: Arc<dyn Storage>,
+    ) -> Arc<dyn Storage> {
         let checkpoint = self.clone();
-        Arc::new(Fenced { inner, checkpoint })
+        Arc::new(FencedStorage { inner, checkpoint })
     }
 
     /// Notes which process works on a share of a partitioned job, so that listings show the job as running. `None`
     /// removes the note.
-    pub fn note_sharer(&self, id: &JobId, holder: Option<Holder>) {
-        let (mut all, folder) = (self.sharers.lock(), self.folder_of(id));
+    pub fn note_share_worker(&self, id: &JobId, holder: Option<Holder>) {
+        let (mut all, folder) = (self.sharers.lock(), self.job_folder_path(id));
         all.remove(&folder);
         all.extend(holder.map(|holder| (folder, holder)));
     }
@@ -336,17 +339,17 @@ impl Checkpoint {
 /// The calls by which the state directory reports its changes to the checkpoint. A folder that is in no log is ignored.
 impl Checkpoint {
     /// Writes a record into the log of a folder in which a file has changed.
-    pub(super) fn changed(&self, folder: &Path) -> Result<()> {
+    pub(super) fn record_folder_change(&self, folder: &Path) -> Result<()> {
         self.log_of_folder(folder).map_or(Ok(()), |log| log.push())
     }
 
     /// Adds a new job to its log, and removes the finished jobs from that log, except the latest one and those that
     /// have something to undo.
     pub(super) fn add_job(&self, key: &str, id: &JobId) -> Result<()> {
-        let log = self.log(&self.log_name(key));
+        let log = self.log_by_name(&self.log_name(key));
         let finished = |name: String| {
             let id = id_of_folder(&name)?;
-            let folder = self.folder_of(&id);
+            let folder = self.job_folder_path(&id);
             let state = read_state(&folder, &id).ok()?;
             let is_over = state.is_done && read_obligations(&folder).ok()?.is_empty();
             is_over.then_some((state.started, name))
@@ -360,14 +363,14 @@ impl Checkpoint {
         finished.pop();
         let finished: Vec<String> = finished.into_iter().map(|(_, name)| name).collect();
         let added = log.add(&format!("jobs/{id}"), Some(History::default()), &finished);
-        self.note_folders(&log);
+        self.update_folder_map(&log);
         added
     }
 
     pub(super) fn add_run(&self, key: &str, id: &JobId) -> Result<()> {
-        let log = self.log(&self.log_name(key));
+        let log = self.log_by_name(&self.log_name(key));
         let added = log.add(&format!("runs/{id}"), None, &[]);
-        self.note_folders(&log);
+        self.update_folder_map(&log);
         added
     }
 
@@ -386,15 +389,15 @@ impl Checkpoint {
     }
 
     /// Rebuilds a job's local journal from its log. Call it before the journal is opened.
-    pub(super) fn unpack(&self, folder: &Path) -> Result<()> {
+    pub(super) fn rebuild_local_journal(&self, folder: &Path) -> Result<()> {
         self.log_of_folder(folder)
             .map_or(Ok(()), |log| log.unpack())
     }
 
     /// Wraps the journal of the job in `folder`, so that each commit also goes into the job's log.
-    pub(super) fn mirror(&self, folder: &Path, store: Box<dyn Store>) -> Box<dyn Store> {
+    pub(super) fn mirror_journal(&self, folder: &Path, store: Box<dyn Store>) -> Box<dyn Store> {
         match self.log_of_folder(folder) {
-            Some(log) => Box::new(Mirrored {
+            Some(log) => Box::new(MirroredStore {
                 folder: self.relative_folder_name(folder),
                 store,
                 log,
@@ -429,13 +432,13 @@ fn id_of_folder(folder: &str) -> Option<JobId> {
     JobId::parse(folder.split_once('/')?.1).ok()
 }
 
-struct Mirrored {
+struct MirroredStore {
     store: Box<dyn Store>,
     log: Arc<Log>,
     folder: String,
 }
 
-impl Store for Mirrored {
+impl Store for MirroredStore {
     fn append(&mut self, entries: &[Entry]) -> Result<()> {
         self.store.append(entries)?;
         self.log.append(&self.folder, entries)

@@ -13,7 +13,7 @@ use super::cipher::KeyName;
 use crate::error::{Error, Kind, Result};
 use crate::job::{JobId, LaneId, Step};
 use crate::journal::folder::is_obligation_file;
-use crate::journal::store::record::{decode, encode, other_version};
+use crate::journal::store::record::{decode, encode, other_version_error};
 use crate::journal::{Holder, Process, obligation};
 use crate::model::Key;
 
@@ -137,15 +137,15 @@ impl Folder {
     }
 }
 
-pub(super) fn seal(head: &Head, folders: &Folders) -> Result<Vec<u8>> {
-    seal_as(VERSION, head, folders)
+pub(super) fn encode_record(head: &Head, folders: &Folders) -> Result<Vec<u8>> {
+    encode_with_version(VERSION, head, folders)
 }
 
-pub(super) fn seal_encrypted(head: &Head, folders: &EncryptedFolders) -> Result<Vec<u8>> {
-    seal_as(ENCRYPTED, head, folders)
+pub(super) fn encode_encrypted_record(head: &Head, folders: &EncryptedFolders) -> Result<Vec<u8>> {
+    encode_with_version(ENCRYPTED, head, folders)
 }
 
-fn seal_as(version: u8, head: &Head, folders: &impl Serialize) -> Result<Vec<u8>> {
+fn encode_with_version(version: u8, head: &Head, folders: &impl Serialize) -> Result<Vec<u8>> {
     let mut bytes = [MAGIC, &[version], &encode(&(head, folders))?].concat();
     let hash = blake3::hash(&bytes);
     bytes.extend_from_slice(hash.as_bytes());
@@ -154,7 +154,7 @@ fn seal_as(version: u8, head: &Head, folders: &impl Serialize) -> Result<Vec<u8>
 
 /// Checks and decodes the bytes of record `number` of `log`. Fails if they are damaged, belong to another record, or
 /// name a file outside of a job's folder.
-pub(super) fn unseal(
+pub(super) fn decode_record(
     bytes: &[u8],
     log: &str,
     number: u64,
@@ -175,7 +175,7 @@ pub(super) fn unseal(
             let (head, folders) = decode(body)?;
             (head, decrypt(folders)?)
         }
-        other => return Err(other_version("checkpoints", other.into(), ENCRYPTED)),
+        other => return Err(other_version_error("checkpoints", other.into(), ENCRYPTED)),
     };
     if head.log != log || head.number != number || number > u64::MAX / 2 {
         return Err(damaged("it belongs to another job"));
@@ -201,7 +201,7 @@ mod tests {
     use super::*;
 
     fn unseal(bytes: &[u8], log: &str, number: u64) -> Result<(Head, Folders)> {
-        super::unseal(bytes, log, number, |_| Ok(Folders::new()))
+        super::decode_record(bytes, log, number, |_| Ok(Folders::new()))
     }
 
     fn sealed(folder: &str, file: &str) -> Vec<u8> {
@@ -212,20 +212,23 @@ mod tests {
         };
         let files = [(file.to_owned(), Content::Inline(b"{}".to_vec()))].into();
         let history = None;
-        seal(&head, &[(folder.into(), Folder { files, history })].into()).unwrap()
+        encode_record(&head, &[(folder.into(), Folder { files, history })].into()).unwrap()
     }
 
     #[test]
     fn a_record_is_refused_with_any_changed_byte_and_in_another_place() {
         let bytes = sealed("jobs/7f3c9a1b", "state.json");
-        assert_eq!(unseal(&bytes, "jobs/a", 3).unwrap().1.len(), 1);
+        assert_eq!(decode_record(&bytes, "jobs/a", 3).unwrap().1.len(), 1);
         for at in 0..bytes.len() {
             let mut changed = bytes.clone();
             changed[at] ^= 1;
-            assert!(unseal(&changed, "jobs/a", 3).is_err(), "{at}");
-            assert!(unseal(&bytes[..at], "jobs/a", 3).is_err(), "{at}");
+            assert!(decode_record(&changed, "jobs/a", 3).is_err(), "{at}");
+            assert!(decode_record(&bytes[..at], "jobs/a", 3).is_err(), "{at}");
         }
-        assert!(unseal(&bytes, "jobs/b", 3).is_err() && unseal(&bytes, "jobs/a", 4).is_err());
+        assert!(
+            decode_record(&bytes, "jobs/b", 3).is_err()
+                && decode_record(&bytes, "jobs/a", 4).is_err()
+        );
     }
 
     #[test]
@@ -237,7 +240,7 @@ mod tests {
             ("jobs/7f3c9a1b", "/x"),
             ("jobs/7f3c9a1b", ".."),
         ] {
-            let error = unseal(&sealed(folder, file), "jobs/a", 3).unwrap_err();
+            let error = decode_record(&sealed(folder, file), "jobs/a", 3).unwrap_err();
             assert_eq!(error.kind(), Kind::JournalDamaged, "{folder} {file}");
         }
     }
@@ -245,7 +248,7 @@ mod tests {
     #[test]
     fn a_record_without_room_for_further_numbers_is_refused() {
         let (log, number) = ("jobs/a".to_owned(), u64::MAX - 1);
-        let bytes = seal(
+        let bytes = encode_record(
             &Head {
                 log,
                 number,
@@ -254,6 +257,6 @@ mod tests {
             &Folders::new(),
         )
         .unwrap();
-        assert!(unseal(&bytes, "jobs/a", number).is_err());
+        assert!(decode_record(&bytes, "jobs/a", number).is_err());
     }
 }

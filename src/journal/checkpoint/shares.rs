@@ -17,7 +17,7 @@ use crate::journal::{Entry, Holder, JobFolder, State, Store};
 
 /// A snapshot of a whole partitioned job, from which each of its shares starts.
 #[derive(Clone)]
-pub(crate) struct Seed(Folders);
+pub(crate) struct JobSnapshot(Folders);
 
 /// The last record in the log of a share, read from the checkpoint without making a local copy of its folder.
 pub(crate) struct ShareRecord<'a> {
@@ -30,32 +30,32 @@ pub(crate) struct ShareRecord<'a> {
 impl Checkpoint {
     /// Takes the snapshot from which the shares of the fetched job start. The shares do not unpack the files whose
     /// paths begin with one of the `skipped` prefixes.
-    pub fn seed(&self, skipped: &[String]) -> Seed {
+    pub fn take_share_snapshot(&self, skipped: &[String]) -> JobSnapshot {
         let logs = self.all_logs();
         let mut folders: Folders = logs.iter().flat_map(|log| log.folders()).collect();
         for history in folders.values_mut().flat_map(|it| &mut it.history) {
             history.last.changes.push(Change::Branched);
             history.skipped = skipped.to_vec();
         }
-        Seed(folders)
+        JobSnapshot(folders)
     }
 
     /// Starts a share in the log `name`, which this process must hold: copies the job from the snapshot, lets `prepare`
     /// change its local folder, and records the result.
-    pub fn branch(
+    pub fn start_share(
         &self,
         name: &str,
-        Seed(folders): &Seed,
+        JobSnapshot(folders): &JobSnapshot,
         prepare: impl FnOnce() -> Result<()>,
     ) -> Result<()> {
-        let log = self.log(name);
-        log.replace(folders.clone(), prepare)?;
-        self.note_folders(&log);
+        let log = self.log_by_name(name);
+        log.replace_folders(folders.clone(), prepare)?;
+        self.update_folder_map(&log);
         log.unpack()
     }
 
     /// Reads the last record in the log of a share; `None` if the share has not begun.
-    pub fn share(&self, name: &str) -> Result<Option<ShareRecord<'_>>> {
+    pub fn read_share(&self, name: &str) -> Result<Option<ShareRecord<'_>>> {
         let log = Arc::new(Log::new(name, &self.common));
         log.read()?;
         let Some((id, folder)) = log.folders().pop_first() else {
@@ -66,7 +66,7 @@ impl Checkpoint {
             .zip(file)
             .ok_or_else(|| incomplete_share_error(name, "state"))?;
         Ok(Some(ShareRecord {
-            state: State::parse(&shelf.bytes(name, file)?, &id)?,
+            state: State::parse(&shelf.read_content(name, file)?, &id)?,
             checkpoint: self,
             log,
             folder,
@@ -81,7 +81,7 @@ impl ShareRecord<'_> {
     }
 
     /// Returns the process that has written the share's last record, if that record is at most `age` old.
-    pub fn writer_within(&self, age: Duration) -> Option<Holder> {
+    pub fn recent_writer(&self, age: Duration) -> Option<Holder> {
         let head = self.log.head();
         let is_recent = head.age() <= age;
         head.writer.filter(|_| is_recent).map(|it| it.holder)
@@ -91,7 +91,9 @@ impl ShareRecord<'_> {
     pub fn identity(&self, collection: Option<&str>) -> Result<Option<String>> {
         let file = self.folder.files.get(&identity_file(collection));
         let shelf = &self.checkpoint.common.shelf;
-        let bytes = file.map(|it| shelf.bytes(&self.log.name, it)).transpose()?;
+        let bytes = file
+            .map(|it| shelf.read_content(&self.log.name, it))
+            .transpose()?;
         Ok(bytes.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
     }
 
@@ -108,7 +110,7 @@ impl ShareRecord<'_> {
                 Change::Rejects(lines) => drop(append_lines(&mut rejects, &lines)?),
                 Change::File(file, content) => {
                     let path = folder.path().join(checked_path(&file)?);
-                    write_file(&path, &shelf.bytes(name, &content)?)?;
+                    write_file(&path, &shelf.read_content(name, &content)?)?;
                 }
                 Change::Step(Step::Committed(lane, mut receipt, cursor)) => {
                     receipt.rejects_length = rejects.length();

@@ -36,7 +36,7 @@ const ENCRYPTED: &str = ".encrypted";
 /// The name of the file with which a process tests whether an append-only store honours conditional writes.
 const PROBE: &str = ".conditions";
 
-pub(super) struct Shelf {
+pub(super) struct CheckpointStore {
     pub place: PathBuf,
     storage: Mutex<Arc<dyn Storage>>,
     /// The same storage with a short retry limit, for the check of a lease. It is opened on first use, because most
@@ -50,10 +50,10 @@ pub(super) struct Shelf {
     found_keys: Mutex<BTreeMap<String, KeyName>>,
 }
 
-impl Shelf {
+impl CheckpointStore {
     /// Opens the storage of the checkpoint at `place`, without sending a request.
     pub fn open(place: &Path) -> Result<Self> {
-        Ok(Shelf {
+        Ok(CheckpointStore {
             place: place.to_owned(),
             storage: Mutex::new(storage::open_bare(place, &storage::hurried(), false)?),
             hasty: OnceLock::new(),
@@ -74,14 +74,14 @@ impl Shelf {
     }
 
     /// Lists the names in a folder of the checkpoint.
-    pub fn names(&self, folder: &str) -> Result<Vec<String>> {
+    pub fn list_names(&self, folder: &str) -> Result<Vec<String>> {
         let listed = self.storage().list(folder)?.into_iter();
         Ok(listed.map(|(name, _)| name).collect())
     }
 
     /// The numbers of the records of a log, in order.
     pub fn record_numbers(&self, log: &str) -> Result<Vec<u64>> {
-        let names = self.names(log)?;
+        let names = self.list_names(log)?;
         let mut numbers: Vec<u64> = names.iter().filter_map(|it| it.parse().ok()).collect();
         numbers.sort_unstable();
         Ok(numbers)
@@ -159,7 +159,7 @@ impl Shelf {
     ) -> Result<Option<(Head, Folders)>> {
         let key = record_key(log, number);
         let bytes = read_bytes(storage, &key, LONGEST)?;
-        let record = bytes.map(|bytes| record::unseal(&bytes, log, number, decrypt));
+        let record = bytes.map(|bytes| record::decode_record(&bytes, log, number, decrypt));
         record
             .transpose()
             .map_err(|error| self.unusable_file_error(log, &key, error))
@@ -171,7 +171,7 @@ impl Shelf {
         let bytes = match self.encrypt(&head.log, &encode(folders)?)? {
             Some((key, stored)) => {
                 let are_finished = folders.values().all(Folder::is_finished);
-                record::seal_encrypted(
+                record::encode_encrypted_record(
                     head,
                     &EncryptedFolders {
                         key,
@@ -180,7 +180,7 @@ impl Shelf {
                     },
                 )?
             }
-            None => record::seal(head, folders)?,
+            None => record::encode_record(head, folders)?,
         };
         if storage::is_remote(&self.place) {
             self.check_conditions()?;
@@ -261,7 +261,7 @@ impl Shelf {
 
     /// Prepares the bytes of a file for a record: short ones inline, and long ones as a blob whose name begins with
     /// `start`. The `known` blob is reused if it has the same bytes.
-    pub fn content(
+    pub fn store_content(
         &self,
         (log, start): (&str, &str),
         bytes: Vec<u8>,
@@ -276,14 +276,14 @@ impl Shelf {
         })
     }
 
-    pub fn bytes(&self, log: &str, content: &Content) -> Result<Vec<u8>> {
+    pub fn read_content(&self, log: &str, content: &Content) -> Result<Vec<u8>> {
         match content {
             Content::Inline(bytes) => Ok(bytes.clone()),
             Content::Blob(blob) => self.read_blob(log, blob),
         }
     }
 
-    pub fn segment(&self, log: &str, blob: &Blob) -> Result<Segment> {
+    pub fn read_segment(&self, log: &str, blob: &Blob) -> Result<Segment> {
         decode(&self.read_blob(log, blob)?)
             .map_err(|error| self.unusable_file_error(log, &blob.key, error))
     }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::{Ended, History};
+use super::{AttemptEnd, History};
 use crate::job::{JobId, JobKind, Verdict};
 use crate::journal::folder::read_state;
 use crate::journal::{State, StateDir, VERIFY, durable};
@@ -25,7 +25,7 @@ impl History {
         }
         if let Some(last) = history.runs.last_mut().filter(|it| it.ending.is_none()) {
             last.finished(state.tally.accepted.saturating_add(state.tally.rejected));
-            last.ending = Ended::of(state, last.started);
+            last.ending = AttemptEnd::of(state, last.started);
         }
         // A backup without its encryption key, and a restore that is verified after its end, report no result of
         // `--verify`. Their exit code 0 shows that it has passed.
@@ -41,17 +41,17 @@ impl History {
     }
 }
 
-impl Ended {
+impl AttemptEnd {
     /// Returns how the attempt that `started` at this time has ended according to the job's state; `None` if the state
     /// has no end for it.
-    pub fn of(state: &State, started: i64) -> Option<Ended> {
+    pub fn of(state: &State, started: i64) -> Option<AttemptEnd> {
         if let Some(code) = state.exit_code {
-            return Some(Ended::new(code, None));
+            return Some(AttemptEnd::new(code, None));
         }
         let stopped = state.stopped.as_ref()?;
         let at = stopped.at.parse::<jiff::Timestamp>().ok()?;
         (at.as_millisecond() >= started)
-            .then(|| Ended::new(stopped.exit_code, Some(&stopped.message)))
+            .then(|| AttemptEnd::new(stopped.exit_code, Some(&stopped.message)))
     }
 }
 

@@ -40,7 +40,7 @@ const SPACING: i64 = 100;
 pub struct History {
     version: u8,
     /// The plans that were shown before the job started.
-    pub plans: Vec<Shown>,
+    pub plans: Vec<ShownPlan>,
     /// The attempts of the job, oldest first.
     pub runs: Vec<RunRecord>,
     /// The number of earlier attempts that were dropped from the list to keep it short.
@@ -59,7 +59,7 @@ pub struct History {
 
 /// A plan as it was printed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Shown {
+pub struct ShownPlan {
     /// The title of the plan, such as "back up `Article`".
     pub title: String,
     /// The lines of the plan, each with its name and its value.
@@ -84,7 +84,7 @@ pub struct RunRecord {
     /// The stages of the attempt, each with its start time. A stage lasts until the next one starts.
     pub stages: Vec<(i64, String)>,
     /// How the attempt ended; `None` if it was killed or is still running.
-    pub ending: Option<Ended>,
+    pub ending: Option<AttemptEnd>,
     /// The total milliseconds that the attempt has spent in each stage, by the stage's name.
     #[serde(default)]
     spent: Vec<(String, i64)>,
@@ -126,7 +126,7 @@ pub struct Outage {
 
 /// How an attempt has ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Ended {
+pub struct AttemptEnd {
     /// The exit code of the attempt.
     pub exit_code: u8,
     /// The error message of the attempt, if it failed.
@@ -145,9 +145,9 @@ impl Outage {
     }
 }
 
-impl Ended {
+impl AttemptEnd {
     pub fn new(exit_code: u8, error: Option<&str>) -> Self {
-        Ended {
+        AttemptEnd {
             exit_code,
             error: error.map(truncate_text),
             hint: None,
@@ -155,14 +155,14 @@ impl Ended {
     }
 }
 
-impl Shown {
+impl ShownPlan {
     /// Adds a shortened copy of a plan to the list, unless the list has [`MAX_PLANS`] already.
-    pub fn add(plans: &mut Vec<Shown>, title: &str, fields: &[(String, String)]) {
+    pub fn add(plans: &mut Vec<ShownPlan>, title: &str, fields: &[(String, String)]) {
         if plans.len() < MAX_PLANS {
             let fields = fields
                 .iter()
                 .map(|(name, value)| (truncate_text(name), truncate_text(value)));
-            plans.push(Shown {
+            plans.push(ShownPlan {
                 title: truncate_text(title),
                 fields: fields.collect(),
             });
@@ -315,13 +315,13 @@ impl RunRecord {
         self.advance(now);
         self.counted = None;
         let doing = truncate_text(doing);
-        if self.doing() == Some(&doing) {
+        if self.latest_stage() == Some(&doing) {
             return;
         }
-        let name = without_counts(&doing);
+        let name = strip_numbers(&doing);
         if self.spent.iter().all(|it| it.0 != name) {
             // A stage with a new name shows that an outage is over, because a retried stage only repeats its names.
-            self.progressed(now);
+            self.end_outage(now);
             while self.spent.len() >= MAX_STAGES {
                 let named = (0..self.spent.len()).filter(|at| self.spent[*at].0 != OTHER_STAGES);
                 let shortest = named.min_by_key(|at| self.spent[*at].1).unwrap_or(0);
@@ -339,7 +339,7 @@ impl RunRecord {
     }
 
     /// The name of the attempt's latest stage, if it had any.
-    pub fn doing(&self) -> Option<&String> {
+    pub fn latest_stage(&self) -> Option<&String> {
         self.stages.last().map(|it| &it.1)
     }
 
@@ -348,7 +348,7 @@ impl RunRecord {
         let passed = (now - self.last).max(0);
         self.last += passed;
         if let Some((_, doing)) = self.stages.last() {
-            add_stage_time(&mut self.spent, &without_counts(doing), passed);
+            add_stage_time(&mut self.spent, &strip_numbers(doing), passed);
         }
     }
 
@@ -357,12 +357,12 @@ impl RunRecord {
     }
 
     /// The outage that is not over, if any.
-    pub fn outage(&self) -> Option<&Outage> {
+    pub fn current_outage(&self) -> Option<&Outage> {
         self.outages.last().filter(|it| !it.is_over)
     }
 
     /// Thins the samples out until at most `most` are left. The first and the last one always stay.
-    pub fn thin_to(&mut self, most: usize) {
+    pub fn thin_samples_to(&mut self, most: usize) {
         while self.samples.len() > most.max(2) {
             halve_samples(&mut self.samples);
         }
@@ -405,8 +405,12 @@ impl RunRecord {
 
     /// Ends the current outage because the job has made progress. Progress before the last retry has begun does not
     /// count, because it may come from pages that were read ahead.
-    pub fn progressed(&mut self, now: i64) {
-        if let Some(retried) = self.outage().map(|it| it.to).filter(|it| *it <= now) {
+    pub fn end_outage(&mut self, now: i64) {
+        if let Some(retried) = self
+            .current_outage()
+            .map(|it| it.to)
+            .filter(|it| *it <= now)
+        {
             self.succeeded(now, now - retried);
         }
     }
@@ -432,7 +436,7 @@ impl RunRecord {
 
 /// Removes the numbers from the name of a stage, so that a wait for 900 vectors and one for 800 count as the same
 /// stage.
-fn without_counts(stage: &str) -> String {
+fn strip_numbers(stage: &str) -> String {
     let words = stage
         .split(' ')
         .filter(|it| !it.starts_with(|first: char| first.is_ascii_digit()));
@@ -488,7 +492,10 @@ mod tests {
         let retries =
             |run: &RunRecord| run.outages.iter().map(|outage| outage.retries).sum::<u64>();
         assert!(history.runs.iter().all(|run| retries(run) == 50));
-        assert_eq!((history.attempts(), history.retries()), (1_000, 50_000));
+        assert_eq!(
+            (history.attempt_count(), history.retries()),
+            (1_000, 50_000)
+        );
         assert!(history.to_json().unwrap().len() < 200_000);
     }
 
@@ -551,7 +558,7 @@ mod tests {
         for number in 0..100 {
             history.warn(&format!("{number}{}", "é".repeat(10_000)));
             history.warn("again");
-            Shown::add(&mut history.plans, "title", &[]);
+            ShownPlan::add(&mut history.plans, "title", &[]);
         }
         assert_eq!(
             (history.warnings.len(), history.plans.len()),
@@ -595,7 +602,7 @@ mod tests {
             (run.stages.len(), run.spent.len()),
             (MAX_STAGES, MAX_STAGES)
         );
-        let stages = History::default().with(&run).stages();
+        let stages = History::default().with(&run).millis_by_stage();
         assert_eq!(stages[0], ("wait".to_owned(), 45_000));
         assert_eq!(stages.iter().map(|it| it.1).sum::<i64>(), 50_000);
     }
@@ -606,10 +613,10 @@ mod tests {
         run.stage(0, "verify");
         run.stage(1, "compare");
         run.retry(1_000, 5_000, "finish", "refused");
-        run.progressed(1_100);
+        run.end_outage(1_100);
         run.stage(6_000, "verify");
-        assert!(run.outage().is_some());
-        run.progressed(9_000);
-        assert_eq!((run.outage(), run.outages[0].to), (None, 6_000));
+        assert!(run.current_outage().is_some());
+        run.end_outage(9_000);
+        assert_eq!((run.current_outage(), run.outages[0].to), (None, 6_000));
     }
 }

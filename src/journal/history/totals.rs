@@ -8,7 +8,7 @@ use crate::job::Verdict;
 
 impl History {
     /// Returns the number of the job's attempts. The successful plan and shares of a partitioned job do not count.
-    pub fn attempts(&self) -> u64 {
+    pub fn attempt_count(&self) -> u64 {
         self.dropped_runs + self.runs.iter().filter(|it| !it.is_part).count() as u64
     }
 
@@ -27,7 +27,7 @@ impl History {
     }
 
     /// The milliseconds of each stage, in the order in which they first began.
-    pub fn stages(&self) -> Vec<(String, i64)> {
+    pub fn millis_by_stage(&self) -> Vec<(String, i64)> {
         let mut all = Vec::new();
         for (stage, millis) in self.runs.iter().flat_map(|it| &it.spent) {
             add_stage_time(&mut all, stage, *millis);
@@ -37,7 +37,7 @@ impl History {
 
     /// Returns the result of `--verify` once the job is done, and `None` before, because other collections may still
     /// differ.
-    pub fn verified(&self) -> Option<Verdict> {
+    pub fn verify_result(&self) -> Option<Verdict> {
         let is_done = |it: &RunRecord| it.ending.as_ref().is_some_and(|it| it.error.is_none());
         self.verification
             .filter(|_| self.runs.last().is_none_or(is_done))
@@ -68,10 +68,15 @@ impl History {
             ("retries", self.retries().into()),
             ("attempts", (1..).zip(&self.runs).map(attempt).collect()),
             ("outages", self.outages().map(outage).collect()),
-            ("stages", self.stages().into_iter().map(stage).collect()),
+            (
+                "stages",
+                self.millis_by_stage().into_iter().map(stage).collect(),
+            ),
             (
                 "is_verified",
-                self.verified().map(|it| it == Verdict::Complete).into(),
+                self.verify_result()
+                    .map(|it| it == Verdict::Complete)
+                    .into(),
             ),
         ]
     }

@@ -56,7 +56,7 @@ impl ProgressLog {
     /// Calls `each` for every line in order, with `None` for a damaged one. An unfinished last line is left out.
     pub fn read(&self, mut each: impl FnMut(Option<&[u8]>)) -> Result<()> {
         for number in 0.. {
-            let Some(bytes) = self.folder.bytes(&self.file_name(number))? else {
+            let Some(bytes) = self.folder.read_bytes(&self.file_name(number))? else {
                 break;
             };
             let whole = whole_lines(&bytes);
@@ -122,7 +122,7 @@ impl ProgressLog {
     /// Replaces a file by its own content, which makes it durable and tells a checkpoint.
     fn flush(&self, number: u64) -> Result<()> {
         let name = self.file_name(number);
-        let bytes = self.folder.bytes(&name)?.unwrap_or_default();
+        let bytes = self.folder.read_bytes(&name)?.unwrap_or_default();
         self.folder.save(&name, &bytes)
     }
 }

@@ -15,8 +15,8 @@ use serde::{Deserialize, Serialize};
 use crate::disk::SyncFile as _;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::job::{Job, JobId};
-use crate::journal::store::ledger::{Changes, Ledger, Medium, Take};
-use crate::journal::store::record::{Bytes, damaged, decode, encode, other_version};
+use crate::journal::store::ledger::{Changes, Ledger, Medium, RecordReceiver};
+use crate::journal::store::record::{Bytes, damaged_journal, decode, encode, other_version_error};
 use crate::journal::{KeptIds, Store};
 
 const MAGIC: [u8; 8] = *b"elysijnl";
@@ -48,7 +48,7 @@ impl FileMedium {
         let path = dir.join("log");
         let file = crate::disk::open_private(&path)
             .doing(|| format!("cannot open `{}`", path.display()))?;
-        lock(&file, &path)?;
+        lock_file(&file, &path)?;
         Ok(FileMedium { file, path })
     }
 
@@ -65,10 +65,14 @@ impl FileMedium {
             .doing(|| self.failure_text("read"))?;
         match header_version(&start) {
             Some(VERSION) => Ok(()),
-            Some(version) => Err(other_version("journal files", version.into(), VERSION)),
+            Some(version) => Err(other_version_error(
+                "journal files",
+                version.into(),
+                VERSION,
+            )),
             // A file that ends within its header has no acknowledged commits.
             None if self.length()? <= HEADER_BYTES as u64 => self.write_header(),
-            None => Err(damaged(format!(
+            None => Err(damaged_journal(format!(
                 "`{}` is not a journal file",
                 self.path.display()
             ))),
@@ -77,7 +81,7 @@ impl FileMedium {
 
     fn write_header(&mut self) -> Result<()> {
         self.truncate_at(0)?;
-        self.append_bytes(&header(VERSION))?;
+        self.append_bytes(&encode_header(VERSION))?;
         self.sync_data()
     }
 
@@ -103,7 +107,7 @@ impl FileMedium {
 
     /// Passes every record to `take` up to the first damaged or incomplete frame, and returns the offset of that
     /// frame.
-    fn read_frames(&self, take: &mut Take<'_>) -> Result<u64> {
+    fn read_frames(&self, take: &mut RecordReceiver<'_>) -> Result<u64> {
         let (mut end, length) = (HEADER_BYTES as u64, self.length()?);
         let mut reader = BufReader::new(&self.file);
         let mut next = || read_frame(&mut reader).doing(|| self.failure_text("read"));
@@ -126,8 +130,8 @@ impl FileMedium {
                 read_some(&self.file, &mut window, at).doing(|| self.failure_text("read"))?;
             let starts = window[..count].windows(FRAME_HEADER_BYTES);
             for (offset, start) in starts.enumerate() {
-                if payload_length(start).is_some() && self.is_frame(at + offset as u64) {
-                    return Err(damaged(format!(
+                if payload_length(start).is_some() && self.has_frame_at(at + offset as u64) {
+                    return Err(damaged_journal(format!(
                         "commits follow after damage at byte {end} of `{}`",
                         self.path.display()
                     )));
@@ -140,7 +144,7 @@ impl FileMedium {
         }
     }
 
-    fn is_frame(&self, at: u64) -> bool {
+    fn has_frame_at(&self, at: u64) -> bool {
         let found = (&self.file)
             .seek(SeekFrom::Start(at))
             .and_then(|_| read_frame(&mut &self.file));
@@ -156,7 +160,7 @@ impl Drop for FileMedium {
 }
 
 impl Medium for FileMedium {
-    fn load(&mut self, take: &mut Take<'_>) -> Result<()> {
+    fn load(&mut self, take: &mut RecordReceiver<'_>) -> Result<()> {
         self.prepare_header()?;
         let end = self.read_frames(take)?;
         let is_torn = end < self.length()?;
@@ -178,7 +182,7 @@ impl Medium for FileMedium {
             .zip(values)
             .map(|(address, value)| Change(Bytes(address), value))
             .collect();
-        self.append_bytes(&frame(&encode(&changes)?)?)
+        self.append_bytes(&encode_frame(&encode(&changes)?)?)
     }
 
     /// Does nothing, because `write` has already passed everything to the operating system.
@@ -193,7 +197,7 @@ impl Medium for FileMedium {
     }
 }
 
-fn lock(file: &File, path: &Path) -> Result<()> {
+fn lock_file(file: &File, path: &Path) -> Result<()> {
     match file.try_lock() {
         Ok(()) => Ok(()),
         Err(TryLockError::WouldBlock) => Err(Error::new(
@@ -206,7 +210,7 @@ fn lock(file: &File, path: &Path) -> Result<()> {
     }
 }
 
-fn header(version: u8) -> [u8; HEADER_BYTES] {
+fn encode_header(version: u8) -> [u8; HEADER_BYTES] {
     let mut bytes = [0; HEADER_BYTES];
     bytes[..8].copy_from_slice(&MAGIC);
     bytes[8] = version;
@@ -218,10 +222,10 @@ fn header(version: u8) -> [u8; HEADER_BYTES] {
 /// The version in the header, if the header is intact.
 fn header_version(start: &[u8]) -> Option<u8> {
     let version = *start.get(8)?;
-    (start == header(version)).then_some(version)
+    (start == encode_header(version)).then_some(version)
 }
 
-fn frame(payload: &[u8]) -> Result<Vec<u8>> {
+fn encode_frame(payload: &[u8]) -> Result<Vec<u8>> {
     let length = u32::try_from(payload.len())
         .map_err(|_| Error::new(Kind::Failed, "a commit is too large for the journal"))?
         .to_le_bytes();
@@ -272,7 +276,7 @@ fn read_some(file: &File, window: &mut [u8], at: u64) -> std::io::Result<usize> 
 /// Wraps any payload in a frame with correct checksums, for the fuzz tests.
 #[cfg(test)]
 pub(in crate::journal) fn fuzzed_frame(payload: &[u8]) -> Vec<u8> {
-    frame(payload).unwrap()
+    encode_frame(payload).unwrap()
 }
 
 /// True if all bytes are valid frames.
@@ -320,7 +324,7 @@ mod tests {
     #[test]
     fn a_file_of_a_newer_release_is_refused_by_its_version() {
         let dir = tempfile::tempdir().unwrap();
-        std::fs::write(dir.path().join("log"), header(9)).unwrap();
+        std::fs::write(dir.path().join("log"), encode_header(9)).unwrap();
         let error = open(dir.path(), &JobId::random()).err().unwrap();
         assert_eq!(error.kind(), Kind::Incompatible);
         assert!(error.message().contains("version 9"), "{error}");

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::Result;
 use crate::job::{Cursor, JobId, LaneId};
 use crate::journal::store::record::{
-    Bytes, RECORD_BYTES, RunningHash, damaged, decode, encode, extend_hash,
+    Bytes, RECORD_BYTES, RunningHash, damaged_journal, decode, encode, extend_hash,
 };
 use crate::model::{Key, ObjectId, Tenant};
 
@@ -43,7 +43,7 @@ pub(in crate::journal) struct Part {
 }
 
 /// Returns the running hash with which a lane starts, before its first batch.
-pub(in crate::journal) fn seed(job: &JobId, lane: LaneId) -> RunningHash {
+pub(in crate::journal) fn initial_lane_hash(job: &JobId, lane: LaneId) -> RunningHash {
     extend_hash(
         blake3::hash(job.as_str().as_bytes()).as_bytes(),
         &lane.to_be_bytes(),
@@ -52,7 +52,7 @@ pub(in crate::journal) fn seed(job: &JobId, lane: LaneId) -> RunningHash {
 
 /// Encodes the ids of a batch as the bodies of one or more journal records, and returns them with the new running hash
 /// of the lane.
-pub(in crate::journal) fn pack(
+pub(in crate::journal) fn pack_ids(
     (lane, seq, cursor): (LaneId, u64, &Cursor),
     keys: &[Key],
     before: RunningHash,
@@ -119,19 +119,19 @@ pub(in crate::journal) fn check_link(before: &RunningHash, body: &[u8]) -> Resul
     let (packed, running) = split_off_hash(body)?;
     match extend_hash(before, packed) == *running {
         true => Ok(*running),
-        false => Err(damaged(
+        false => Err(damaged_journal(
             "the ids of a worker are incomplete or out of order",
         )),
     }
 }
 
 /// Decodes the body of a journal record with ids, and checks that its counts agree.
-pub(in crate::journal) fn unpack(body: &[u8]) -> Result<Part> {
+pub(in crate::journal) fn unpack_ids(body: &[u8]) -> Result<Part> {
     let packed: Packed<'_> = decode(split_off_hash(body)?.0)?;
     let in_runs: u64 = packed.runs.iter().map(|run| u64::from(run.1)).sum();
     let (ids, rest) = packed.ids.0.as_chunks::<16>();
     if !rest.is_empty() || in_runs != ids.len() as u64 || in_runs != u64::from(packed.count) {
-        return Err(damaged("a record of ids is inconsistent"));
+        return Err(damaged_journal("a record of ids is inconsistent"));
     }
     let tenants = packed
         .runs
@@ -152,7 +152,7 @@ pub(in crate::journal) fn unpack(body: &[u8]) -> Result<Part> {
 
 fn split_off_hash(body: &[u8]) -> Result<(&[u8], &RunningHash)> {
     body.split_last_chunk()
-        .ok_or_else(|| damaged("a record of ids is truncated"))
+        .ok_or_else(|| damaged_journal("a record of ids is truncated"))
 }
 
 #[cfg(test)]
@@ -166,12 +166,12 @@ mod tests {
 
     fn round_trip(keys: &[Key]) -> Vec<Vec<u8>> {
         let cursor = keys.last().cloned().map_or(Cursor::Start, Cursor::After);
-        let (bodies, end) = pack((3, 9, &cursor), keys, START).unwrap();
+        let (bodies, end) = pack_ids((3, 9, &cursor), keys, START).unwrap();
         let (mut running, mut found) = (START, Vec::new());
         for (number, body) in bodies.iter().enumerate() {
             assert!(body.len() + 5 <= RECORD_BYTES, "{}", body.len());
             running = check_link(&running, body).unwrap();
-            let part = unpack(body).unwrap();
+            let part = unpack_ids(body).unwrap();
             assert!(part.keys.len() <= RECORD_IDS);
             assert_eq!(
                 (part.lane, part.seq, part.part as usize, &part.cursor),
@@ -213,8 +213,8 @@ mod tests {
     #[test]
     fn a_record_from_another_position_breaks_the_chain() {
         let cursor = Cursor::Start;
-        let (one, running) = pack((0, 0, &cursor), &keys(3, |_| "a".into()), START).unwrap();
-        let (two, _) = pack((0, 1, &cursor), &keys(3, |_| "a".into()), running).unwrap();
+        let (one, running) = pack_ids((0, 0, &cursor), &keys(3, |_| "a".into()), START).unwrap();
+        let (two, _) = pack_ids((0, 1, &cursor), &keys(3, |_| "a".into()), running).unwrap();
         assert!(check_link(&running, &two[0]).is_ok());
         assert!(check_link(&START, &two[0]).is_err());
         assert!(check_link(&running, &one[0]).is_err());

@@ -11,7 +11,7 @@ use crate::job::{Cursor, Job, JobId, LaneId, Step};
 use crate::journal::store::ids;
 use crate::journal::store::load::Loader;
 use crate::journal::store::record;
-use crate::journal::store::record::{Address, Head, Mark};
+use crate::journal::store::record::{Address, Head, IdsMark};
 use crate::journal::store::retained_ids::{KeptIds, Lanes};
 use crate::journal::{Entry, Store};
 use crate::model::Key;
@@ -22,12 +22,12 @@ pub(in crate::journal) type Changes = BTreeMap<Address, Option<Vec<u8>>>;
 type Records = Vec<(Address, Vec<u8>)>;
 
 /// Receives the records from [`Medium::load`]: the address, and the value or `None` for a removal.
-pub(in crate::journal) type Take<'a> = dyn FnMut(&[u8], Option<&[u8]>) -> Result<()> + 'a;
+pub(in crate::journal) type RecordReceiver<'a> = dyn FnMut(&[u8], Option<&[u8]>) -> Result<()> + 'a;
 
 /// A place where records are stored: sled or a file.
 pub(in crate::journal) trait Medium: Send + 'static {
     /// Passes every record to `take`; steps come in order. Called once, before any other call.
-    fn load(&mut self, take: &mut Take<'_>) -> Result<()>;
+    fn load(&mut self, take: &mut RecordReceiver<'_>) -> Result<()>;
     /// Writes all changes or none of them. They need not be durable on return.
     fn write(&mut self, changes: &Changes) -> Result<()>;
     /// Passes all written data to the operating system.
@@ -79,8 +79,8 @@ impl<M: Medium> Ledger<M> {
     }
 
     fn add(&mut self, entry: &Entry, changes: &mut Changes) -> Result<()> {
-        let (mark, records) = self.pack(entry)?;
-        for obsolete in self.lanes.apply(&entry.step, mark)? {
+        let (mark, records) = self.pack_entry(entry)?;
+        for obsolete in self.lanes.apply_step(&entry.step, mark)? {
             changes.insert(obsolete, None);
         }
         let bytes = record::encode_step(&entry.step, mark)?;
@@ -93,7 +93,7 @@ impl<M: Medium> Ledger<M> {
         Ok(())
     }
 
-    fn pack(&mut self, entry: &Entry) -> Result<(Option<Mark>, Records)> {
+    fn pack_entry(&mut self, entry: &Entry) -> Result<(Option<IdsMark>, Records)> {
         match &entry.step {
             Step::Intended(lane, intent) => {
                 let lane = *lane;
@@ -118,14 +118,14 @@ impl<M: Medium> Ledger<M> {
         batch: (LaneId, u64, &Cursor),
         keys: &[Key],
         place: impl Fn(u16) -> Address,
-    ) -> Result<(Option<Mark>, Records)> {
-        let (bodies, running) = ids::pack(batch, keys, self.lanes.running(batch.0))?;
+    ) -> Result<(Option<IdsMark>, Records)> {
+        let (bodies, running) = ids::pack_ids(batch, keys, self.lanes.running_hash(batch.0))?;
         let parts = record::part_number(bodies.len())?;
         let records = bodies.into_iter().zip(0..parts).map(|(body, part)| {
             let address = place(part);
             (address, record::seal(address, &body))
         });
-        Ok((Some(Mark { parts, running }), records.collect()))
+        Ok((Some(IdsMark { parts, running }), records.collect()))
     }
 }
 

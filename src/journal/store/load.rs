@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use crate::error::Result;
 use crate::job::{Job, JobId, Step};
 use crate::journal::store::record;
-use crate::journal::store::record::{Address, Head, RunningHash, damaged};
+use crate::journal::store::record::{Address, Head, RunningHash, damaged_journal};
 use crate::journal::store::retained_ids::{KeptIds, Lanes};
 
 /// A journal that was read and is complete.
@@ -59,7 +59,7 @@ impl Loader {
         let body = record::unseal(address, value)?;
         match address {
             Address::Head => self.head = Some(record::decode(body)?),
-            Address::Step { number, part } => self.step_part(number, part, body)?,
+            Address::Step { number, part } => self.add_step_part(number, part, body)?,
             Address::Intended { .. } | Address::Kept { .. } => {
                 self.found.insert(address, body.to_vec());
             }
@@ -67,14 +67,14 @@ impl Loader {
         Ok(())
     }
 
-    fn step_part(&mut self, number: u64, part: u16, body: &[u8]) -> Result<()> {
+    fn add_step_part(&mut self, number: u64, part: u16, body: &[u8]) -> Result<()> {
         if (number, part) != (self.steps, self.next_part) {
-            return Err(damaged(format!(
+            return Err(damaged_journal(format!(
                 "entry {} is missing before entry {number}",
                 self.steps
             )));
         }
-        let (parts, chunk) = record::step_chunk(body)?;
+        let (parts, chunk) = record::split_step_record(body)?;
         self.gathered.extend_from_slice(chunk);
         self.next_part += 1;
         if self.next_part < parts {
@@ -82,25 +82,26 @@ impl Loader {
         }
         self.next_part = 0;
         let bytes = std::mem::take(&mut self.gathered);
-        self.step(&bytes)
+        self.add_encoded_step(&bytes)
     }
 
-    fn step(&mut self, bytes: &[u8]) -> Result<()> {
+    fn add_encoded_step(&mut self, bytes: &[u8]) -> Result<()> {
         let (step, mark) = record::decode_step(bytes)?;
-        self.lanes.apply(&step, mark).map_err(into_damage)?;
+        self.lanes.apply_step(&step, mark).map_err(into_damage)?;
         self.chain = record::extend_hash(&self.chain, bytes);
         self.steps += 1;
-        self.fold(step)
+        self.apply_step(step)
     }
 
-    fn fold(&mut self, step: Step) -> Result<()> {
+    fn apply_step(&mut self, step: Step) -> Result<()> {
         // The job is `None` only after an illegal step, which stops the loading.
         let Some(job) = self.job.take() else {
-            return Err(damaged("an entry follows one that is not allowed"));
+            return Err(damaged_journal("an entry follows one that is not allowed"));
         };
         let number = self.steps - 1;
         let next = job.next(step).map_err(|cause| {
-            damaged(format!("entry {number} does not fit the entries before it")).with_cause(cause)
+            damaged_journal(format!("entry {number} does not fit the entries before it"))
+                .with_cause(cause)
         })?;
         self.job = Some(next);
         Ok(())
@@ -109,9 +110,9 @@ impl Loader {
     /// Checks that the journal is complete and returns it.
     pub(in crate::journal) fn finish(mut self) -> Result<Loaded> {
         let head = self.check_head()?;
-        let ids = self.lanes.collect(&mut self.found)?;
+        let ids = self.lanes.collect_kept_ids(&mut self.found)?;
         if !self.found.is_empty() {
-            return Err(damaged("some ids belong to no entry"));
+            return Err(damaged_journal("some ids belong to no entry"));
         }
         Ok(Loaded {
             job: self.job.take().unwrap_or_default(),
@@ -126,11 +127,11 @@ impl Loader {
             return self.empty_head();
         };
         if head.job != self.id {
-            return Err(damaged(format!("it belongs to job {}", head.job)));
+            return Err(damaged_journal(format!("it belongs to job {}", head.job)));
         }
         // The running hash covers all steps, so it also reveals a wrong number of steps.
         if self.next_part != 0 || head.chain != self.chain {
-            return Err(damaged(format!(
+            return Err(damaged_journal(format!(
                 "entries are missing or were changed ({} found, {} committed)",
                 self.steps, head.steps
             )));
@@ -140,7 +141,9 @@ impl Loader {
 
     fn empty_head(&self) -> Result<Head> {
         if self.steps != 0 || self.next_part != 0 || !self.found.is_empty() {
-            return Err(damaged("the record with the number of entries is missing"));
+            return Err(damaged_journal(
+                "the record with the number of entries is missing",
+            ));
         }
         Ok(Head {
             job: self.id.clone(),
@@ -152,5 +155,5 @@ impl Loader {
 }
 
 fn into_damage(error: crate::error::Error) -> crate::error::Error {
-    damaged(error.message()).with_cause(error)
+    damaged_journal(error.message()).with_cause(error)
 }

@@ -60,7 +60,7 @@ impl Address {
 
     /// Decodes an address.
     pub(in crate::journal) fn parse(bytes: &[u8]) -> Result<Address> {
-        Self::read(bytes).ok_or_else(|| damaged("a record has an unknown address"))
+        Self::read(bytes).ok_or_else(|| damaged_journal("a record has an unknown address"))
     }
 
     fn read(bytes: &[u8]) -> Option<Address> {
@@ -98,15 +98,15 @@ pub(in crate::journal) fn seal(address: Address, body: &[u8]) -> Vec<u8> {
 /// Checks the value at this address and returns its body.
 pub(in crate::journal) fn unseal(address: Address, value: &[u8]) -> Result<&[u8]> {
     let Some((sealed, sum)) = value.split_last_chunk::<4>() else {
-        return Err(damaged("a record is truncated"));
+        return Err(damaged_journal("a record is truncated"));
     };
     if checksum(address, sealed) != u32::from_le_bytes(*sum) {
-        return Err(damaged("a record does not match its checksum"));
+        return Err(damaged_journal("a record does not match its checksum"));
     }
     match sealed.split_first() {
         Some((&VERSION, body)) => Ok(body),
         Some((&version, _)) => {
-            let error = other_version("journal records", version.into(), VERSION)
+            let error = other_version_error("journal records", version.into(), VERSION)
                 .with_restart_hint(
                     Restart::pass_to("start over")
                         .preceded_by("use the release of elysiactl that started the job, or "),
@@ -116,7 +116,7 @@ pub(in crate::journal) fn unseal(address: Address, value: &[u8]) -> Result<&[u8]
             }
             Err(error)
         }
-        None => Err(damaged("a record is empty")),
+        None => Err(damaged_journal("a record is empty")),
     }
 }
 
@@ -154,7 +154,7 @@ pub(in crate::journal) struct Head {
 
 /// What a step records about the ids of its batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::journal) struct Mark {
+pub(in crate::journal) struct IdsMark {
     /// The number of records that hold the batch's ids.
     pub(in crate::journal) parts: u16,
     /// The running hash of the lane after the batch's ids.
@@ -171,12 +171,12 @@ pub(in crate::journal) fn extend_hash(before: &RunningHash, bytes: &[u8]) -> Run
 }
 
 /// Encodes a step.
-pub(in crate::journal) fn encode_step(step: &Step, mark: Option<Mark>) -> Result<Vec<u8>> {
+pub(in crate::journal) fn encode_step(step: &Step, mark: Option<IdsMark>) -> Result<Vec<u8>> {
     encode(&(step, mark))
 }
 
 /// Decodes a step.
-pub(in crate::journal) fn decode_step(bytes: &[u8]) -> Result<(Step, Option<Mark>)> {
+pub(in crate::journal) fn decode_step(bytes: &[u8]) -> Result<(Step, Option<IdsMark>)> {
     decode(bytes)
 }
 
@@ -198,10 +198,10 @@ pub(in crate::journal) fn step_records(
 
 /// Splits the body of a step's record into the number of records that the step has, and this record's bytes of the
 /// step.
-pub(in crate::journal) fn step_chunk(body: &[u8]) -> Result<(u16, &[u8])> {
+pub(in crate::journal) fn split_step_record(body: &[u8]) -> Result<(u16, &[u8])> {
     body.split_first_chunk::<2>()
         .map(|(parts, chunk)| (u16::from_le_bytes(*parts), chunk))
-        .ok_or_else(|| damaged("an entry is truncated"))
+        .ok_or_else(|| damaged_journal("an entry is truncated"))
 }
 
 /// Converts a number of records to the 16 bits that an address has for it. Fails if the batch needs more.
@@ -218,11 +218,11 @@ pub(in crate::journal) fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>> {
 
 pub(in crate::journal) fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T> {
     postcard::from_bytes(bytes)
-        .map_err(|cause| damaged("a record cannot be decoded").with_cause(cause))
+        .map_err(|cause| damaged_journal("a record cannot be decoded").with_cause(cause))
 }
 
 /// The error for a journal whose content has changed.
-pub(in crate::journal) fn damaged(why: impl std::fmt::Display) -> Error {
+pub(in crate::journal) fn damaged_journal(why: impl std::fmt::Display) -> Error {
     Error::new(
         Kind::JournalDamaged,
         format!("the journal is damaged: {why}"),
@@ -230,7 +230,7 @@ pub(in crate::journal) fn damaged(why: impl std::fmt::Display) -> Error {
 }
 
 /// The error for data in the format of another release.
-pub(in crate::journal) fn other_version(what: &str, theirs: u64, ours: u8) -> Error {
+pub(in crate::journal) fn other_version_error(what: &str, theirs: u64, ours: u8) -> Error {
     Error::new(
         Kind::Incompatible,
         format!("{what} have version {theirs}; this program reads version {ours}"),

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use crate::error::{Error, Kind, Result};
 use crate::job::{Cursor, JobId, LaneId, Step};
 use crate::journal::store::ids;
-use crate::journal::store::record::{Address, Mark, RunningHash, damaged};
+use crate::journal::store::record::{Address, IdsMark, RunningHash, damaged_journal};
 use crate::model::Key;
 
 /// The number of committed batches of each lane whose ids are retained.
@@ -28,17 +28,17 @@ struct Chain {
     /// The running hash before the oldest retained batch.
     before: RunningHash,
     /// The retained batches; the last one has the number `next - 1`.
-    kept: VecDeque<Mark>,
-    pending: Option<Mark>,
+    kept: VecDeque<IdsMark>,
+    pending: Option<IdsMark>,
 }
 
 impl Chain {
-    fn running(&self) -> RunningHash {
+    fn running_hash(&self) -> RunningHash {
         self.kept.back().map_or(self.before, |mark| mark.running)
     }
 
     /// The retained batches with their sequence numbers.
-    fn batches(&self) -> impl Iterator<Item = (u64, Mark)> {
+    fn batches(&self) -> impl Iterator<Item = (u64, IdsMark)> {
         (self.next - self.kept.len() as u64..).zip(self.kept.iter().copied())
     }
 
@@ -50,11 +50,11 @@ impl Chain {
     }
 }
 
-fn kept_addresses(lane: LaneId, seq: u64, mark: Mark) -> impl Iterator<Item = Address> {
+fn kept_addresses(lane: LaneId, seq: u64, mark: IdsMark) -> impl Iterator<Item = Address> {
     (0..mark.parts).map(move |part| Address::Kept { lane, seq, part })
 }
 
-fn pending_addresses(lane: LaneId, mark: Option<Mark>) -> impl Iterator<Item = Address> {
+fn pending_addresses(lane: LaneId, mark: Option<IdsMark>) -> impl Iterator<Item = Address> {
     (0..mark.map_or(0, |mark| mark.parts)).map(move |part| Address::Intended { lane, part })
 }
 
@@ -66,46 +66,51 @@ impl Lanes {
         }
     }
 
-    fn chain(&mut self, lane: LaneId) -> &mut Chain {
+    fn lane_chain(&mut self, lane: LaneId) -> &mut Chain {
         let job = &self.job;
         self.lanes.entry(lane).or_insert_with(|| Chain {
             next: 0,
-            before: ids::seed(job, lane),
+            before: ids::initial_lane_hash(job, lane),
             kept: VecDeque::new(),
             pending: None,
         })
     }
 
     /// The running hash that the next ids of the lane continue.
-    pub(in crate::journal) fn running(&mut self, lane: LaneId) -> RunningHash {
-        self.chain(lane).running()
+    pub(in crate::journal) fn running_hash(&mut self, lane: LaneId) -> RunningHash {
+        self.lane_chain(lane).running_hash()
     }
 
     /// Applies a step and returns the records that it makes obsolete. `mark` describes the ids of the step.
-    pub(in crate::journal) fn apply(
+    pub(in crate::journal) fn apply_step(
         &mut self,
         step: &Step,
-        mark: Option<Mark>,
+        mark: Option<IdsMark>,
     ) -> Result<Vec<Address>> {
         match step {
-            Step::Intended(lane, intent) => self.intend(*lane, intent.seq, mark),
+            Step::Intended(lane, intent) => self.record_intent(*lane, intent.seq, mark),
             Step::Committed(lane, receipt, _) => self.commit(*lane, receipt.seq, mark),
-            Step::Drained(lane) => Ok(self.drain(*lane)),
+            Step::Drained(lane) => Ok(self.release_lane_records(*lane)),
             _ => Ok(Vec::new()),
         }
     }
 
-    fn intend(&mut self, lane: LaneId, seq: u64, mark: Option<Mark>) -> Result<Vec<Address>> {
-        let chain = self.chain(lane);
+    fn record_intent(
+        &mut self,
+        lane: LaneId,
+        seq: u64,
+        mark: Option<IdsMark>,
+    ) -> Result<Vec<Address>> {
+        let chain = self.lane_chain(lane);
         check_sequence(lane, seq, chain.next)?;
         let obsolete = std::mem::replace(&mut chain.pending, mark);
         Ok(pending_addresses(lane, obsolete).collect())
     }
 
-    fn commit(&mut self, lane: LaneId, seq: u64, mark: Option<Mark>) -> Result<Vec<Address>> {
-        let chain = self.chain(lane);
+    fn commit(&mut self, lane: LaneId, seq: u64, mark: Option<IdsMark>) -> Result<Vec<Address>> {
+        let chain = self.lane_chain(lane);
         check_sequence(lane, seq, chain.next)?;
-        let mark = mark.ok_or_else(|| damaged("a batch has no ids"))?;
+        let mark = mark.ok_or_else(|| damaged_journal("a batch has no ids"))?;
         let mut obsolete: Vec<Address> = pending_addresses(lane, chain.pending.take()).collect();
         chain.kept.push_back(mark);
         chain.next += 1;
@@ -119,14 +124,14 @@ impl Lanes {
         Ok(obsolete)
     }
 
-    fn drain(&mut self, lane: LaneId) -> Vec<Address> {
+    fn release_lane_records(&mut self, lane: LaneId) -> Vec<Address> {
         let chain = self.lanes.remove(&lane);
         chain.map_or_else(Vec::new, |chain| chain.addresses(lane))
     }
 
     /// Takes the required records out of `found` and checks their chain. Records that remain in `found` should not
     /// exist.
-    pub(in crate::journal) fn collect(
+    pub(in crate::journal) fn collect_kept_ids(
         &self,
         found: &mut BTreeMap<Address, Vec<u8>>,
     ) -> Result<KeptIds> {
@@ -162,19 +167,19 @@ fn take_records(
     addresses: impl Iterator<Item = Address>,
     found: &mut BTreeMap<Address, Vec<u8>>,
 ) -> Result<Vec<Vec<u8>>> {
-    let missing = || damaged("the ids of a batch are missing");
+    let missing = || damaged_journal("the ids of a batch are missing");
     addresses
         .map(|address| found.remove(&address).ok_or_else(missing))
         .collect()
 }
 
-fn check_hash_chain(before: RunningHash, mark: Mark, bodies: &[Vec<u8>]) -> Result<RunningHash> {
+fn check_hash_chain(before: RunningHash, mark: IdsMark, bodies: &[Vec<u8>]) -> Result<RunningHash> {
     let running = bodies
         .iter()
         .try_fold(before, |before, body| ids::check_link(&before, body))?;
     match running == mark.running {
         true => Ok(running),
-        false => Err(damaged("the ids of a batch do not match its entry")),
+        false => Err(damaged_journal("the ids of a batch do not match its entry")),
     }
 }
 
@@ -218,7 +223,7 @@ impl KeptIds {
     /// objects.
     pub fn pending(&self, lane: LaneId) -> Result<Option<KeptBatch>> {
         let pending = self.lanes.get(&lane).and_then(|ids| ids.pending.as_ref());
-        pending.map(unpack).transpose()
+        pending.map(unpack_batch).transpose()
     }
 
     /// The committed batches of a lane whose ids are retained, oldest first; none for a finished lane.
@@ -226,7 +231,7 @@ impl KeptIds {
         let ids = self.lanes.get(&lane);
         ids.into_iter()
             .flat_map(|ids| &ids.batches)
-            .map(unpack)
+            .map(unpack_batch)
             .collect()
     }
 
@@ -237,14 +242,14 @@ impl KeptIds {
     }
 }
 
-fn unpack((seq, bodies): &PackedBatch) -> Result<KeptBatch> {
+fn unpack_batch((seq, bodies): &PackedBatch) -> Result<KeptBatch> {
     let mut batch = KeptBatch {
         seq: *seq,
         cursor: Cursor::Start,
         keys: Vec::new(),
     };
     for body in bodies {
-        let part = ids::unpack(body)?;
+        let part = ids::unpack_ids(body)?;
         batch.cursor = part.cursor;
         batch.keys.extend(part.keys);
     }

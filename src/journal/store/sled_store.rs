@@ -18,8 +18,8 @@ use crate::disk;
 use crate::disk::SyncFile as _;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::job::{Job, JobId};
-use crate::journal::store::ledger::{Changes, Ledger, Medium, Take};
-use crate::journal::store::record::damaged;
+use crate::journal::store::ledger::{Changes, Ledger, Medium, RecordReceiver};
+use crate::journal::store::record::damaged_journal;
 use crate::journal::{KeptIds, Store};
 
 const CACHE_BYTES: u64 = 16 << 20;
@@ -136,7 +136,7 @@ impl SledMedium {
 }
 
 impl Medium for SledMedium {
-    fn load(&mut self, take: &mut Take<'_>) -> Result<()> {
+    fn load(&mut self, take: &mut RecordReceiver<'_>) -> Result<()> {
         let mut records = self.catching_panics(|db| Ok(db.iter()))?;
         while let Some((address, value)) = self.catching_panics(|_| records.next().transpose())? {
             take(&address, Some(&value))?;
@@ -228,7 +228,7 @@ fn from_sled(error: sled::Error, dir: &Path) -> Error {
             )
         }
         sled::Error::Io(cause) if is_system_error(&cause) => system_failure_error(cause, dir),
-        error => damaged(&error).with_cause(error),
+        error => damaged_journal(&error).with_cause(error),
     }
 }
 
@@ -263,7 +263,7 @@ fn from_panic(panic: Box<dyn std::any::Any + Send>) -> Error {
         .downcast_ref::<String>()
         .cloned()
         .or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()));
-    damaged(words.unwrap_or_else(|| "sled stopped without a message".into()))
+    damaged_journal(words.unwrap_or_else(|| "sled stopped without a message".into()))
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ fn take(folder: &Path) -> (StateDir, Hold) {
     let checkpoint = Checkpoint::open(&folder.join("checkpoint"), folder, folder).unwrap();
     let log = checkpoint.log_name(&spec(JobKind::Restore).identity.key());
     let dir = StateDir::open(checkpoint.path()).unwrap();
-    let hold = checkpoint.hold(&log).unwrap();
+    let hold = checkpoint.take_over_log(&log).unwrap();
     (dir.with_checkpoint(Some(checkpoint)), hold)
 }
 

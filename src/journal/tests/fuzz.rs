@@ -7,9 +7,9 @@ use crate::journal::obligation;
 use crate::journal::obligation::Obligation;
 use crate::journal::state::State;
 use crate::journal::store::file_store::{fuzzed_frame, read_changes};
-use crate::journal::store::ids::{pack, seed, unpack};
+use crate::journal::store::ids::{initial_lane_hash, pack_ids, unpack_ids};
 use crate::journal::store::record::{
-    Address, Head, decode, decode_step, encode, encode_step, seal, step_chunk, unseal,
+    Address, Head, decode, decode_step, encode, encode_step, seal, split_step_record, unseal,
 };
 use crate::journal::tests::fixture::{fixture, job_commits, keys, small_job_commits};
 
@@ -34,7 +34,11 @@ fn steps() -> Vec<Vec<u8>> {
     let commits = job_commits(1).into_iter().flatten();
     let bytes = commits.map(|entry| encode_step(&entry.step, None).unwrap());
     let mut steps: Vec<Vec<u8>> = bytes.filter(|bytes| bytes.len() < 4_000).collect();
-    let ids = pack((1, 2, &Cursor::Start), &keys(1, 1, 20), seed(&id(), 1));
+    let ids = pack_ids(
+        (1, 2, &Cursor::Start),
+        &keys(1, 1, 20),
+        initial_lane_hash(&id(), 1),
+    );
     steps.extend(ids.unwrap().0);
     let head = Head {
         job: id(),
@@ -52,11 +56,11 @@ fn read_record(input: &[u8]) -> bool {
     let _ = unseal(address, input);
     let sealed = seal(address, input);
     let body = unseal(address, &sealed).unwrap();
-    let _ = step_chunk(body);
+    let _ = split_step_record(body);
     let step = decode_step(body);
     // A decoded step is also applied to a job.
     let is_step = step.is_ok_and(|(step, _)| Job::default().next(step).is_ok());
-    is_step | unpack(body).is_ok() | decode::<Head>(body).is_ok()
+    is_step | unpack_ids(body).is_ok() | decode::<Head>(body).is_ok()
 }
 
 fuzz!(records_behind_their_checksums, steps(), read_record);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use crate::error::{Error, Kind, Result};
-use crate::journal::store::ledger::{Changes, Medium, Take};
+use crate::journal::store::ledger::{Changes, Medium, RecordReceiver};
 use crate::journal::store::record::Address;
 
 pub(in crate::journal) type Calls = Arc<Mutex<Vec<&'static str>>>;
@@ -30,7 +30,7 @@ impl<M: Medium> Recorder<M> {
 }
 
 impl<M: Medium> Medium for Recorder<M> {
-    fn load(&mut self, take: &mut Take<'_>) -> Result<()> {
+    fn load(&mut self, take: &mut RecordReceiver<'_>) -> Result<()> {
         self.inner.load(take)
     }
     fn write(&mut self, changes: &Changes) -> Result<()> {
@@ -61,7 +61,7 @@ impl Memory {
 }
 
 impl Medium for Memory {
-    fn load(&mut self, take: &mut Take<'_>) -> Result<()> {
+    fn load(&mut self, take: &mut RecordReceiver<'_>) -> Result<()> {
         let records = self.records();
         records
             .iter()

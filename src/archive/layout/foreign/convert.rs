@@ -165,7 +165,7 @@ impl Converter {
     /// Makes a line of one object, and adds its columns to `seen`. Text that is no JSON object is an error.
     pub fn convert<'a>(&self, row: &'a Row, seen: Option<&mut Columns>) -> Result<Converted<'a>> {
         let error = match members_of(&row.text) {
-            Ok(members) => return self.of_members(row, members, seen),
+            Ok(members) => return self.convert_members(row, members, seen),
             Err(error) => error,
         };
         self.without_bare_numbers(row, seen).ok_or(error)
@@ -193,7 +193,7 @@ impl Converter {
             ..row.clone()
         };
         let converted = self
-            .of_members(&row, members_of(&row.text).ok()?, seen)
+            .convert_members(&row, members_of(&row.text).ok()?, seen)
             .ok()?;
         Some(Converted {
             line: Cow::Owned(key_alone(&converted.line)?),
@@ -233,7 +233,7 @@ impl Converter {
             })
     }
 
-    fn of_members<'a>(
+    fn convert_members<'a>(
         &self,
         row: &'a Row,
         members: Vec<RawJsonMember<'_>>,

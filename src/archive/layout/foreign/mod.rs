@@ -221,14 +221,14 @@ impl Survey {
     /// Reads the whole document once, also one that was ours and was edited.
     pub(crate) fn of(at: &Location, reading: &Reading) -> Result<Self> {
         let told = Told::from(reading);
-        let mut survey = Survey::after(FirstPass::of(at, &told)?, &told)?;
+        let mut survey = Survey::from_first_pass(FirstPass::of(at, &told)?, &told)?;
         if let Some(converter) = Arc::get_mut(&mut survey.converter) {
             converter.converts = false;
         }
         Ok(survey)
     }
 
-    fn after(pass: FirstPass, told: &Told) -> Result<Self> {
+    fn from_first_pass(pass: FirstPass, told: &Told) -> Result<Self> {
         let FirstPass {
             source,
             mut outline,
@@ -513,7 +513,7 @@ pub(in crate::archive) fn collections_in(
 }
 
 fn found(pass: FirstPass, told: &Told) -> Result<Found> {
-    let survey = Survey::after(pass.clone(), told).map_err(|error| {
+    let survey = Survey::from_first_pass(pass.clone(), told).map_err(|error| {
         match choice::hint_for_tenant_lists(&pass.outline, &told.reading) {
             Some(hint)
                 if error.kind() == Kind::Incompatible && told.reading.tenant_for_all.is_none() =>

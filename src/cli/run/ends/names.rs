@@ -105,7 +105,7 @@ async fn group(session: &Session, source: &Connection, args: &CopyArgs) -> Resul
     let chosen = choose(session, source, choice).await?;
     // A copy is one job, which a missing name stops too.
     if let Some(pattern) = chosen.unmatched.first() {
-        return Err(pattern.error());
+        return Err(pattern.to_error());
     }
     let mut sources = chosen.names;
     sources.sort();

@@ -19,7 +19,7 @@ use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Load, Notice};
 use crate::job::{JobId, Tally};
-use crate::journal::history::{Ended, History, MOVING, RunRecord};
+use crate::journal::history::{AttemptEnd, History, MOVING, RunRecord};
 use crate::journal::{Holder, Listed, State, StateDir};
 use crate::printed;
 
@@ -198,7 +198,7 @@ impl<'a> View<'a> {
         for (name, value) in members.into_iter().filter(|(name, _)| !is_common(name)) {
             all[name] = value;
         }
-        all["job_attempts"] = history.attempts().into();
+        all["job_attempts"] = history.attempt_count().into();
         all["job_retries"] = history.retries().into();
         self.run.screen.data_of("status", String::new, all)
     }
@@ -249,8 +249,9 @@ impl<'a> View<'a> {
     /// Takes the stage from the history, which also knows those before the job has started, and their counts.
     fn follow_stage(&mut self, attempt: &RunRecord) {
         let now = self.began.elapsed();
-        self.state.set_waiting(attempt.outage().is_some(), now);
-        let doing = attempt.doing().filter(|it| *it != MOVING);
+        self.state
+            .set_waiting(attempt.current_outage().is_some(), now);
+        let doing = attempt.latest_stage().filter(|it| *it != MOVING);
         if doing != self.state.doing.as_ref() {
             self.state
                 .notice(doing.map_or(Notice::Moving, |it| Notice::Activity(it)), now);
@@ -282,7 +283,7 @@ impl<'a> View<'a> {
         ];
         lines.extend(
             attempt
-                .and_then(RunRecord::outage)
+                .and_then(RunRecord::current_outage)
                 .map(|it| format!("outage since {}", account::time(it.from))),
         );
         lines.extend(
@@ -326,7 +327,7 @@ impl<'a> View<'a> {
     }
 }
 
-fn result(state: &State, ending: &Ended, history: &History) -> String {
+fn result(state: &State, ending: &AttemptEnd, history: &History) -> String {
     let code = ExitCode(ending.exit_code);
     let what = format!("{} of `{}`", state.spec.identity.noun(), state.collection());
     let done = [
@@ -344,7 +345,7 @@ fn result(state: &State, ending: &Ended, history: &History) -> String {
 }
 
 /// How the last attempt has ended; `None` if it was killed, or its machine failed.
-fn ending(state: &State, history: &History, holder: Option<&Holder>) -> Option<Ended> {
+fn ending(state: &State, history: &History, holder: Option<&Holder>) -> Option<AttemptEnd> {
     match history
         .runs
         .last()
@@ -353,7 +354,7 @@ fn ending(state: &State, history: &History, holder: Option<&Holder>) -> Option<E
         Some(attempt) => attempt.ending.clone(),
         None => {
             let since = holder.and_then(|it| it.since.parse::<jiff::Timestamp>().ok());
-            Ended::of(state, since.map_or(0, |it| it.as_millisecond()))
+            AttemptEnd::of(state, since.map_or(0, |it| it.as_millisecond()))
         }
     }
 }

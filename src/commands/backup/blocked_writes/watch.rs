@@ -18,7 +18,7 @@ pub(super) const UNBLOCKED: Note<String> = Note::named("unblocked shard");
 const CHECK_EVERY: Duration = Duration::from_secs(30);
 
 /// Watches that the writes to a collection stay blocked, and that the block does not outlast its time limit.
-pub(in crate::commands::backup) struct Watch {
+pub(in crate::commands::backup) struct BlockWatch {
     client: Arc<Client>,
     folder: Arc<JobFolder>,
     name: CollectionName,
@@ -29,14 +29,14 @@ pub(in crate::commands::backup) struct Watch {
     checked: Mutex<Option<Instant>>,
 }
 
-impl Watch {
+impl BlockWatch {
     pub fn start(
         client: &Arc<Client>,
         folder: &Arc<JobFolder>,
         name: &CollectionName,
         limit: Option<Duration>,
     ) -> Self {
-        Watch {
+        BlockWatch {
             client: client.clone(),
             folder: folder.clone(),
             name: name.clone(),
@@ -90,13 +90,13 @@ impl Watch {
     }
 }
 
-/// A source whose reads are guarded by a [`Watch`] if the writes to its collection are blocked.
-pub(in crate::commands::backup) struct Watched<S> {
+/// A source whose reads are guarded by a [`BlockWatch`] if the writes to its collection are blocked.
+pub(in crate::commands::backup) struct BlockWatchedSource<S> {
     pub(super) source: S,
-    pub watch: Option<Arc<Watch>>,
+    pub watch: Option<Arc<BlockWatch>>,
 }
 
-impl<S: Source> Source for Watched<S> {
+impl<S: Source> Source for BlockWatchedSource<S> {
     const SIZE_UNKNOWN: bool = S::SIZE_UNKNOWN;
 
     fn lanes(&self) -> Vec<Bounds> {

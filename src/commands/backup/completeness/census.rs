@@ -63,7 +63,8 @@ impl Backup<'_> {
         facts: &BackupFacts,
         progress: &StageProgress,
     ) -> Result<ComparedIds> {
-        let (since, mut found, mut archive) = (self.since_backup()?, ComparedIds::default(), None);
+        let (since, mut found, mut archive) =
+            (self.late_change_judge()?, ComparedIds::default(), None);
         let mut walk = progress.resume(|(step, lacking): (ComparedIds, LackingPart)| {
             found.add(step);
             since.lacking.add_part(lacking);
@@ -72,7 +73,7 @@ impl Backup<'_> {
         let name = &self.request.collection;
         found.listed.continue_read(&self.client, name);
         if self.lineage.is_version_2() {
-            self.merge_ids(self.index_entries(job)?, &mut walk, &since, &mut found)
+            self.compare_remaining_ids(self.index_entries(job)?, &mut walk, &since, &mut found)
                 .await?;
         } else {
             // An earlier attempt may have skipped this seal, because the collection had no replicas then.
@@ -82,7 +83,7 @@ impl Backup<'_> {
             let archive = archive.insert(self.unfinished_archive(facts)?.sealed()?);
             let (source, lanes) = (archive.source(), lanes_after(archive, walk.cursor()));
             let archived = Keys::within(&self.seen.live.policy, &source, lanes);
-            self.merge_ids(archived, &mut walk, &since, &mut found)
+            self.compare_remaining_ids(archived, &mut walk, &since, &mut found)
                 .await?;
         }
         let census = &mut found.census;
@@ -93,7 +94,7 @@ impl Backup<'_> {
     }
 
     /// Lists the rest of the `walk`, compares it with the `archived` keys, and adds the result to `found`.
-    async fn merge_ids(
+    async fn compare_remaining_ids(
         &self,
         archived: impl KeyStream<Error = Error>,
         walk: &mut KeyWalk,
@@ -106,7 +107,7 @@ impl Backup<'_> {
         let listing = self.id_source(self.seen.chosen.clone());
         let listing = listing.with_read_counts(&found.listed.counts);
         let live = Keys::within(&self.seen.live.policy, &listing, vec![rest]);
-        let archived = Following::key(walk.cursor(), archived);
+        let archived = Following::after_key(walk.cursor(), archived);
         let (mut keys, mut step) = (KeyMerge::new(archived, live), ComparedIds::default());
         loop {
             let next = keys.next().await?;
@@ -120,7 +121,9 @@ impl Backup<'_> {
             let counts = keys.streams_mut().1.take_listed();
             step.listed = Listed::of(counts, &self.client, &self.request.collection);
             step.counted = listing.take_server_counts();
-            let lacking = since.lacking.part_in(step.listed.counts.keys());
+            let lacking = since
+                .lacking
+                .findings_for_tenants(step.listed.counts.keys());
             walk.record_until(next.as_ref().map(|it| &it.0), &(&step, lacking))?;
             found.add(std::mem::take(&mut step));
             if next.is_none() {

@@ -7,7 +7,7 @@ use std::iter::Peekable;
 
 use serde::{Deserialize, Serialize};
 
-use super::Survey;
+use super::DifferentialCounts;
 use crate::archive::{Entries, IndexWriter, Indexed};
 use crate::commands::live::progress::Listed;
 use crate::error::Result;
@@ -24,16 +24,16 @@ pub(super) struct SurveyStep {
     pub listed: Listed,
 }
 
-pub(super) struct Lists<'a> {
+pub(super) struct DifferentialLists<'a> {
     pub unchanged: IndexWriter<'a>,
     pub outdated: IndexWriter<'a>,
     pub wanted: IndexWriter<'a>,
-    pub survey: Survey,
+    pub survey: DifferentialCounts,
     /// What was added to the lists since the last recorded step.
     pub step: SurveyStep,
 }
 
-impl Lists<'_> {
+impl DifferentialLists<'_> {
     pub fn add_unchanged(&mut self, old: Indexed) -> Result<()> {
         self.survey.unchanged += 1;
         self.unchanged.add(old)
@@ -53,7 +53,7 @@ impl Lists<'_> {
 
     /// Fills the lists as far as earlier attempts have come, from their steps and the entries of the `base`.
     /// `on_unchanged` sees each unchanged object. Returns the walk to continue, and the sums of the steps.
-    pub fn resume(
+    pub fn refill_from_earlier_steps(
         &mut self,
         progress: &StageProgress,
         base: Entries,

@@ -29,7 +29,7 @@ use crate::journal::StageProgress;
 use crate::model::{Definition, Key};
 use crate::pipe::StrayStamps;
 
-use lists::{Lists, SurveyStep};
+use lists::{DifferentialLists, SurveyStep};
 pub(super) use preview::preview;
 use sample::Sample;
 
@@ -41,7 +41,7 @@ const GROUP: usize = 1_000;
 
 /// The numbers of objects that the comparison of a collection with the base of a differential has found.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub(super) struct Survey {
+pub(super) struct DifferentialCounts {
     /// The number of objects in the tenants that were active before the job, selected or not.
     pub listed: u64,
     pub unchanged: u64,
@@ -49,7 +49,7 @@ pub(super) struct Survey {
 }
 
 /// The result of the comparison with the base, or the reason why the archive is a full one.
-pub(super) type Surveyed = Result<Survey, String>;
+pub(super) type BaseComparison = Result<DifferentialCounts, String>;
 
 /// How an object compares with the base.
 enum ChangeSinceBase {
@@ -87,7 +87,7 @@ impl ChangeSinceBase {
 
 impl Backup<'_> {
     /// The result of [`Backup::compare_with_base`]; `None` without `--differential`.
-    pub(super) fn stored_survey(&self) -> Result<Option<Surveyed>> {
+    pub(super) fn stored_base_comparison(&self) -> Result<Option<BaseComparison>> {
         match (&self.lineage.base, &self.lineage.why_full) {
             (Some(_), _) => workspace(&self.folder).load(FILE),
             (None, why) => Ok(why.clone().map(Err)),
@@ -95,14 +95,14 @@ impl Backup<'_> {
     }
 
     /// The result of the comparison with the base if the archive is a differential; `None` for a full archive.
-    pub(super) fn differential_survey(&self) -> Result<Option<Survey>> {
-        Ok(self.stored_survey()?.and_then(Result::ok))
+    pub(super) fn differential_survey(&self) -> Result<Option<DifferentialCounts>> {
+        Ok(self.stored_base_comparison()?.and_then(Result::ok))
     }
 
     /// A sentence for the report on what the differential stores, or on why the archive is a full one; `None` without
     /// `--differential`.
     pub(super) fn sentence_about_base(&self, job: &Job) -> Result<Option<String>> {
-        let (survey, base) = match (self.stored_survey()?, &self.lineage.base) {
+        let (survey, base) = match (self.stored_base_comparison()?, &self.lineage.base) {
             (Some(Ok(survey)), Some(base)) => (survey, base),
             (Some(Err(why)), _) => {
                 return Ok(Some(format!("a full backup and a new base, because {why}")));
@@ -122,7 +122,7 @@ impl Backup<'_> {
     /// Compares the collection with the base and stores the lists of unchanged, outdated and wanted objects, unless an
     /// earlier attempt has done so. The name of the archive depends on the result.
     pub(super) async fn compare_with_base(&self) -> Result<()> {
-        let (Some(base), None) = (&self.lineage.base, self.stored_survey()?) else {
+        let (Some(base), None) = (&self.lineage.base, self.stored_base_comparison()?) else {
             return Ok(());
         };
         let doing = &format!("compare `{}` with its base", self.request.collection);
@@ -137,8 +137,11 @@ impl Backup<'_> {
         workspace(&self.folder).save(FILE, &surveyed)
     }
 
-    async fn compare_with(&self, base: &Base) -> Result<Surveyed> {
-        let index = match self.lineage.index_of(self.session, &self.storage, base)? {
+    async fn compare_with(&self, base: &Base) -> Result<BaseComparison> {
+        let index = match self
+            .lineage
+            .read_base_index(self.session, &self.storage, base)?
+        {
             Ok(index) => index,
             Err(why) => return Ok(Err(why)),
         };
@@ -153,24 +156,25 @@ impl Backup<'_> {
             // stored again, so that all hashes are those of the collection.
             || !index.omits_stamps && StrayStamps::can_occur(&definition);
         let workspace = workspace(&self.folder);
-        let mut lists = Lists {
+        let mut lists = DifferentialLists {
             unchanged: workspace.writer(List::Unchanged)?,
             outdated: workspace.writer(List::Outdated)?,
             wanted: workspace.writer(List::Wanted)?,
-            survey: Survey::default(),
+            survey: DifferentialCounts::default(),
             step: SurveyStep::default(),
         };
         let mut sample = Sample::default();
         let mut offer = |old: &Indexed| {
-            if !by_content && self.stays_active(&old.key) {
+            if !by_content && self.is_tenant_always_active(&old.key) {
                 sample.offer(old);
             }
         };
-        let progress = self.survey_progress(base, by_content)?;
+        let progress = self.open_base_comparison_progress(base, by_content)?;
         let (mut walk, mut sums) =
-            lists.resume(&progress, index.entries.after(None), &mut offer)?;
-        self.begin_reading(!walk.is_resumed())?;
-        let live = self.live_versions(by_content.then(|| shape.clone()), &walk, &sums.listed)?;
+            lists.refill_from_earlier_steps(&progress, index.entries.after(None), &mut offer)?;
+        self.reset_replica_evidence(!walk.is_resumed())?;
+        let live =
+            self.stream_live_versions(by_content.then(|| shape.clone()), &walk, &sums.listed)?;
         let mut pairs = KeyMerge::new(index.entries.after(walk.cursor()), live);
         let mut group = Vec::with_capacity(GROUP);
         while walk.rest().is_some() {
@@ -215,7 +219,7 @@ impl Backup<'_> {
         workspace.keep(List::Wanted, lists.wanted)?;
         let mut counts = sums.listed.counts;
         counts.retain(|tenant, _| !self.seen.to_activate.contains(tenant));
-        Ok(Ok(Survey {
+        Ok(Ok(DifferentialCounts {
             listed: counts.values().sum(),
             ..lists.survey
         }))
@@ -223,7 +227,11 @@ impl Backup<'_> {
 
     /// The recorded progress of the comparison with the base. With blocked writes it starts again in each attempt,
     /// because the block may have ended in between.
-    fn survey_progress(&self, base: &Base, by_content: bool) -> Result<StageProgress> {
+    fn open_base_comparison_progress(
+        &self,
+        base: &Base,
+        by_content: bool,
+    ) -> Result<StageProgress> {
         if self.request.block_writes.is_some() {
             return Ok(StageProgress::unrecorded());
         }
@@ -234,7 +242,7 @@ impl Backup<'_> {
 
     /// True if the tenant of `key` is active without this job. One that the job has activated may be inactive again by
     /// now.
-    fn stays_active(&self, key: &Key) -> bool {
+    fn is_tenant_always_active(&self, key: &Key) -> bool {
         self.seen.presence.is_active(&key.tenant)
     }
 
@@ -245,10 +253,10 @@ impl Backup<'_> {
         mut keys: Vec<Key>,
         shape: &Arc<Shape>,
     ) -> Result<HashMap<Key, Indexed>> {
-        keys.retain(|key| self.stays_active(key));
+        keys.retain(|key| self.is_tenant_always_active(key));
         let mut now: HashMap<Key, Indexed> = HashMap::new();
         let source = self.collection_source(Vec::new(), self.seen.fields);
-        let most = self.seen.live.rate.most_objects().min(100);
+        let most = self.seen.live.rate.max_objects_per_request().min(100);
         for keys in keys.chunks(source.ids_at_once().min(most)) {
             let page = match self
                 .seen
@@ -271,7 +279,7 @@ impl Backup<'_> {
 
     /// True if an object of the sample has the same update time as in the base, but other contents.
     async fn has_silent_change(&self, sample: Sample, shape: &Arc<Shape>) -> Result<bool> {
-        let sample = sample.in_order();
+        let sample = sample.into_sorted();
         let keys = sample.iter().map(|it| it.key.clone()).collect();
         let now = self.read_hashes(keys, shape).await?;
         Ok(sample.iter().any(|old| {
@@ -286,7 +294,7 @@ impl Backup<'_> {
         &self,
         group: Vec<ChangeSinceBase>,
         shape: &Arc<Shape>,
-        lists: &mut Lists<'_>,
+        lists: &mut DifferentialLists<'_>,
     ) -> Result<()> {
         let doubtful = group.iter().filter_map(|state| match state {
             ChangeSinceBase::Doubtful(old) => Some(old.key.clone()),

@@ -19,7 +19,10 @@ pub(in crate::commands::backup) async fn preview(
     let Some(base) = &planned.lineage.base else {
         return Ok(None);
     };
-    let index = match planned.lineage.index_of(session, &backup.storage, base)? {
+    let index = match planned
+        .lineage
+        .read_base_index(session, &backup.storage, base)?
+    {
         Ok(index) => index,
         Err(why) => {
             plan.field("becomes a full backup", why);

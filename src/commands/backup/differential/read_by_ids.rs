@@ -19,7 +19,7 @@ pub(in crate::commands::backup) struct WantedObjects {
 impl Backup<'_> {
     /// The source that reads the new and changed objects of a differential. It activates only the tenants that have
     /// such an object.
-    pub(in crate::commands::backup) fn wanted_objects(
+    pub(in crate::commands::backup) fn changed_objects_source(
         &self,
     ) -> Result<ActivatingSource<WantedObjects>> {
         let list = workspace(&self.folder).list(List::Wanted)?;
@@ -38,7 +38,12 @@ impl Backup<'_> {
 
 impl WantedObjects {
     /// The next keys of the lane, and true if they are its last.
-    fn keys(&self, lane: &Lane, cursor: &Cursor, most: usize) -> Result<(Vec<Key>, bool)> {
+    fn next_lane_keys(
+        &self,
+        lane: &Lane,
+        cursor: &Cursor,
+        most: usize,
+    ) -> Result<(Vec<Key>, bool)> {
         let Bounds::Keys { after, until } = &lane.bounds else {
             let message = "the journal describes an archive as the source, not a collection";
             return Err(Error::new(Kind::JournalDamaged, message));
@@ -67,7 +72,7 @@ impl Source for WantedObjects {
     }
 
     async fn fetch(&self, lane: &Lane, cursor: &Cursor, budget: Budget) -> Result<Page> {
-        let (keys, is_last) = self.keys(lane, cursor, budget.objects.max(1) as usize)?;
+        let (keys, is_last) = self.next_lane_keys(lane, cursor, budget.objects.max(1) as usize)?;
         let page = self.source.these(&keys).await?;
         let end = keys.last().cloned().map_or(cursor.clone(), Cursor::After);
         Ok(Page {
@@ -96,7 +101,7 @@ impl Source for WantedObjects {
         cursor: &Cursor,
         reason: &str,
     ) -> Result<Option<Page>> {
-        let (keys, is_last) = self.keys(lane, cursor, 1)?;
+        let (keys, is_last) = self.next_lane_keys(lane, cursor, 1)?;
         let Some(key) = keys.into_iter().next() else {
             return Ok(None);
         };

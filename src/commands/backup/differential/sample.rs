@@ -25,7 +25,7 @@ impl Sample {
         }
     }
 
-    pub fn in_order(mut self) -> Vec<Indexed> {
+    pub fn into_sorted(mut self) -> Vec<Indexed> {
         self.chosen.sort_by(|one, two| one.key.cmp(&two.key));
         self.chosen
     }

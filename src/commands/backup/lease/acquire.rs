@@ -11,7 +11,9 @@ use jiff::SignedDuration;
 
 use crate::archive::short_name;
 use crate::catalog;
-use crate::commands::backup::lease::lease_file::{Note, now, read};
+use crate::commands::backup::lease::lease_file::{
+    LeaseContent, now_in_whole_seconds, read_if_present,
+};
 use crate::commands::backup::{Session, complete_if_killed};
 use crate::commands::inventory::listing::in_parallel;
 use crate::commands::session::notes::ARCHIVE;
@@ -35,7 +37,7 @@ pub(in crate::commands::backup) struct LeaseRequest<'a> {
 }
 
 /// What the lease of another process means for this backup.
-pub(super) enum Verdict {
+pub(super) enum LeaseVerdict {
     /// The lease does not prevent the backup.
     Free,
     AtWork,
@@ -44,9 +46,9 @@ pub(super) enum Verdict {
 }
 
 /// What happened to a watched lease.
-enum Watched {
+enum WatchOutcome {
     Gone,
-    Changed(Box<Note>),
+    Changed(Box<LeaseContent>),
     Silent,
 }
 
@@ -54,9 +56,9 @@ impl LeaseRequest<'_> {
     /// Returns once no other backup of the collection is active, and what dead ones have left is cleaned up. Fails with
     /// [`Kind::Locked`] if another one is active.
     pub async fn wait_until_free(&self) -> Result<()> {
-        let archives = self.maybe_unfinished()?;
-        let hidden = self.hidden_names()?;
-        let leases = self.leases(&hidden)?;
+        let archives = self.possibly_unfinished_archives()?;
+        let hidden = self.list_hidden_files()?;
+        let leases = self.read_leases(&hidden)?;
         for (key, note) in &leases {
             self.await_lease(key, note.clone(), None).await?;
         }
@@ -65,30 +67,35 @@ impl LeaseRequest<'_> {
 
     /// Waits until no other lease of the collection prevents the backup whose lease is `own`, or fails if one does.
     /// Returns true if a cluster with another label has a lease, too.
-    pub(super) async fn await_other_leases(&self, own: Option<&Note>) -> Result<bool> {
+    pub(super) async fn await_other_leases(&self, own: Option<&LeaseContent>) -> Result<bool> {
         let mut has_neighbour = false;
-        for (key, note) in self.leases(&self.hidden_names()?)? {
+        for (key, note) in self.read_leases(&self.list_hidden_files()?)? {
             has_neighbour |= note.is_foreign_to(self.label);
             self.await_lease(&key, note, own).await?;
         }
         Ok(has_neighbour)
     }
 
-    async fn await_lease(&self, key: &str, mut note: Note, own: Option<&Note>) -> Result<()> {
+    async fn await_lease(
+        &self,
+        key: &str,
+        mut note: LeaseContent,
+        own: Option<&LeaseContent>,
+    ) -> Result<()> {
         loop {
             match self.classify_lease(key, &note, own)? {
-                Verdict::Free => return Ok(()),
-                Verdict::AtWork => return Err(self.locked_error(&note)),
-                Verdict::Unsure if own.is_none() => self.warn_of_wait(&note),
-                Verdict::Unsure => {}
+                LeaseVerdict::Free => return Ok(()),
+                LeaseVerdict::AtWork => return Err(self.locked_error(&note)),
+                LeaseVerdict::Unsure if own.is_none() => self.warn_of_wait(&note),
+                LeaseVerdict::Unsure => {}
             }
-            match self.watch(key, &note).await? {
-                Watched::Gone => return Ok(()),
-                Watched::Silent => return self.remove_dead_lease(key, &note),
-                Watched::Changed(next) if own.is_none() && next.is_at_work => {
+            match self.watch_lease(key, &note).await? {
+                WatchOutcome::Gone => return Ok(()),
+                WatchOutcome::Silent => return self.remove_dead_lease(key, &note),
+                WatchOutcome::Changed(next) if own.is_none() && next.is_at_work => {
                     return Err(self.locked_error(&next));
                 }
-                Watched::Changed(next) => note = *next,
+                WatchOutcome::Changed(next) => note = *next,
             }
         }
     }
@@ -96,57 +103,57 @@ impl LeaseRequest<'_> {
     pub(super) fn classify_lease(
         &self,
         key: &str,
-        note: &Note,
-        own: Option<&Note>,
-    ) -> Result<Verdict> {
+        note: &LeaseContent,
+        own: Option<&LeaseContent>,
+    ) -> Result<LeaseVerdict> {
         if note.is_foreign_to(self.label) {
-            return Ok(Verdict::Free);
+            return Ok(LeaseVerdict::Free);
         }
-        if let Some(job) = self.job_of(note) {
+        if let Some(job) = self.local_job_of_lease(note) {
             // The job ended between its last step and the removal of its lease.
             if let Some(state) = job.state.as_ref().ok().filter(|state| state.is_done) {
                 complete_if_killed(self.session, self.storage, state);
                 self.storage.remove(key)?;
             }
-            return Ok(Verdict::Free);
+            return Ok(LeaseVerdict::Free);
         }
-        if note.is_dead(now()) {
+        if note.is_dead(now_in_whole_seconds()) {
             self.remove_dead_lease(key, note)?;
-            return Ok(Verdict::Free);
+            return Ok(LeaseVerdict::Free);
         }
         let silence = SignedDuration::try_from(self.session.silence).unwrap_or(SignedDuration::MAX);
         // A bucket that is undeleted brings back the leases of finished backups.
         if let Some(archive) = &note.archive
-            && now().duration_since(note.heartbeat) > silence
+            && now_in_whole_seconds().duration_since(note.heartbeat) > silence
             && Staging::of(&**self.storage, archive).was_finished()?
         {
             self.storage.remove(key)?;
-            return Ok(Verdict::Free);
+            return Ok(LeaseVerdict::Free);
         }
         Ok(match own {
-            _ if !note.is_at_work => Verdict::Free,
+            _ if !note.is_at_work => LeaseVerdict::Free,
             // The other lease appeared after the first check, so its process has just started.
-            Some(own) if note.is_claiming && note.job > own.job => Verdict::Unsure,
-            Some(_) => Verdict::AtWork,
-            None if note.is_holder_working(now(), silence) => Verdict::AtWork,
-            None => Verdict::Unsure,
+            Some(own) if note.is_claiming && note.job > own.job => LeaseVerdict::Unsure,
+            Some(_) => LeaseVerdict::AtWork,
+            None if note.is_holder_working(now_in_whole_seconds(), silence) => LeaseVerdict::AtWork,
+            None => LeaseVerdict::Unsure,
         })
     }
 
-    async fn watch(&self, key: &str, note: &Note) -> Result<Watched> {
+    async fn watch_lease(&self, key: &str, note: &LeaseContent) -> Result<WatchOutcome> {
         let (silence, stop) = (self.session.silence, &self.session.stop);
         let began = Instant::now();
         loop {
-            match read(&**self.storage, key)? {
-                None => return Ok(Watched::Gone),
-                Some(text) => match Note::parse(&text) {
+            match read_if_present(&**self.storage, key)? {
+                None => return Ok(WatchOutcome::Gone),
+                Some(text) => match LeaseContent::parse(&text) {
                     Some(next) if next == *note => {}
-                    Some(next) => return Ok(Watched::Changed(next.into())),
+                    Some(next) => return Ok(WatchOutcome::Changed(next.into())),
                     None => return Err(self.locked_error(note)),
                 },
             }
             if began.elapsed() >= silence {
-                return Ok(Watched::Silent);
+                return Ok(WatchOutcome::Silent);
             }
             tokio::select! {
                 () = tokio::time::sleep(silence / LOOKS) => {}
@@ -156,13 +163,13 @@ impl LeaseRequest<'_> {
     }
 
     /// The job of a lease, if it is in this state directory.
-    pub(super) fn job_of(&self, note: &Note) -> Option<Listed> {
+    pub(super) fn local_job_of_lease(&self, note: &LeaseContent) -> Option<Listed> {
         self.session.state.job(&JobId::parse(&note.job).ok()?)
     }
 
     /// The sorted names of the hidden files of the collection and of its archives. They include those of collections
     /// whose names begin with its name.
-    fn hidden_names(&self) -> Result<Vec<String>> {
+    fn list_hidden_files(&self) -> Result<Vec<String>> {
         let start = format!(".{}", short_name(self.collection.as_str()));
         Ok(self
             .storage
@@ -172,7 +179,7 @@ impl LeaseRequest<'_> {
             .collect())
     }
 
-    fn leases(&self, hidden: &[String]) -> Result<Vec<(String, Note)>> {
+    fn read_leases(&self, hidden: &[String]) -> Result<Vec<(String, LeaseContent)>> {
         let start = format!(".{}.", short_name(self.collection.as_str()));
         let mut found = Vec::new();
         let keys: Vec<&String> = hidden
@@ -181,7 +188,7 @@ impl LeaseRequest<'_> {
             .collect();
         // An append-only destination lists the leases of all backups since the last prune.
         let storage = &**self.storage;
-        for (place, text) in in_parallel(storage, &keys, |key| read(storage, key)) {
+        for (place, text) in in_parallel(storage, &keys, |key| read_if_present(storage, key)) {
             let key = keys[place].clone();
             // A job of this state directory that cannot be read is ignored, and so is its lease.
             let job = key.rsplit('.').nth(1).and_then(|id| JobId::parse(id).ok());
@@ -194,7 +201,7 @@ impl LeaseRequest<'_> {
             }
             match text? {
                 None => {}
-                Some(text) => match Note::parse(&text) {
+                Some(text) => match LeaseContent::parse(&text) {
                     Some(note) => found.push((key, note)),
                     None => self.session.warn(&format!(
                         "this version cannot read the lease `{}`; it is ignored",
@@ -208,9 +215,9 @@ impl LeaseRequest<'_> {
 
     /// Removes the lease of a dead process and its unfinished archive, unless the job can still be resumed. The archive
     /// is deleted first, so that after a crash in between the lease still leads to it.
-    fn remove_dead_lease(&self, key: &str, note: &Note) -> Result<()> {
+    fn remove_dead_lease(&self, key: &str, note: &LeaseContent) -> Result<()> {
         let archive = note.archive.as_deref();
-        if let Some(name) = archive.filter(|name| self.is_unfinished(name, note)) {
+        if let Some(name) = archive.filter(|name| self.is_archive_unfinished(name, note)) {
             if has_unfinished_job(&self.session.state.unsettled_jobs()?, archive) {
                 return Ok(());
             }
@@ -220,7 +227,7 @@ impl LeaseRequest<'_> {
             } else {
                 staging.key()
             });
-            if note.can_be_resumed(now()) {
+            if note.can_be_resumed(now_in_whole_seconds()) {
                 self.warn_archive_kept(&path, note);
                 return Ok(());
             }
@@ -241,7 +248,7 @@ impl LeaseRequest<'_> {
         self.storage.remove(key)
     }
 
-    fn is_unfinished(&self, archive: &str, note: &Note) -> bool {
+    fn is_archive_unfinished(&self, archive: &str, note: &LeaseContent) -> bool {
         let staging = Staging::of(&**self.storage, archive);
         let found = if note.is_append_only {
             staging.lacks_manifest()
@@ -251,7 +258,7 @@ impl LeaseRequest<'_> {
         found.unwrap_or(true)
     }
 
-    fn warn_archive_kept(&self, archive: &Path, note: &Note) {
+    fn warn_archive_kept(&self, archive: &Path, note: &LeaseContent) {
         let jobs = note.folder.as_deref().and_then(Path::parent);
         let state = jobs.and_then(Path::parent).unwrap_or(Path::new(""));
         let place = match &note.checkpoint {
@@ -266,7 +273,7 @@ impl LeaseRequest<'_> {
         ));
     }
 
-    fn warn_of_wait(&self, note: &Note) {
+    fn warn_of_wait(&self, note: &LeaseContent) {
         let place = self.storage.path("");
         self.session.warn(&format!(
             "{} may be backing up `{}` into `{}` (last active at {}); waiting up to {} to see whether it is active",
@@ -278,7 +285,7 @@ impl LeaseRequest<'_> {
         ));
     }
 
-    pub(super) fn locked_error(&self, note: &Note) -> Error {
+    pub(super) fn locked_error(&self, note: &LeaseContent) -> Error {
         let place = self.storage.path("");
         Error::new(
             Kind::Locked,

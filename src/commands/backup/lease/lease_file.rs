@@ -22,7 +22,7 @@ const PAUSE: SignedDuration = SignedDuration::from_hours(24);
 
 /// The content of a lease file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Note {
+pub(super) struct LeaseContent {
     version: u32,
     pub job: String,
     pub collection: String,
@@ -54,14 +54,14 @@ pub(super) struct Note {
     pub is_append_only: bool,
 }
 
-impl Note {
+impl LeaseContent {
     pub fn of_this_process(
         collection: &CollectionName,
         (job, folder): (&JobId, Option<PathBuf>),
         archive: Option<String>,
-    ) -> Note {
+    ) -> LeaseContent {
         let holder = Holder::this();
-        Note {
+        LeaseContent {
             version: 1,
             job: job.to_string(),
             collection: collection.to_string(),
@@ -71,8 +71,8 @@ impl Note {
             pid: holder.pid,
             folder,
             checkpoint: None,
-            among: Process::this().among,
-            heartbeat: now(),
+            among: Process::current().among,
+            heartbeat: now_in_whole_seconds(),
             is_at_work: true,
             is_claiming: true,
             is_append_only: false,
@@ -80,8 +80,8 @@ impl Note {
     }
 
     /// Parses a lease file. Refuses names that lead to another folder.
-    pub fn parse(text: &[u8]) -> Option<Note> {
-        let note: Note = serde_json::from_slice(text).ok()?;
+    pub fn parse(text: &[u8]) -> Option<LeaseContent> {
+        let note: LeaseContent = serde_json::from_slice(text).ok()?;
         let is_plain = |name: &String| !name.contains('/') && !name.is_empty();
         (note.version == 1 && note.archive.iter().all(is_plain)).then_some(note)
     }
@@ -111,7 +111,7 @@ impl Note {
     /// process ids are reused.
     pub fn is_holder_working(&self, now: Timestamp, silence: SignedDuration) -> bool {
         let is_fresh = now.duration_since(self.heartbeat).abs() <= silence;
-        self.is_at_work && is_fresh && self.process().is_seen()
+        self.is_at_work && is_fresh && self.process().is_running_here()
     }
 
     /// True if this lease is that of a backup of a cluster with another label.
@@ -133,17 +133,17 @@ pub(super) fn label_hash(label: &str) -> String {
 }
 
 /// The file name of a job's lease.
-pub(super) fn name(collection: &str, job: &str) -> String {
+pub(super) fn lease_file_name(collection: &str, job: &str) -> String {
     format!(".{}.{job}.lease", short_name(collection))
 }
 
 /// The bytes of a small file; `None` if it is gone by now.
-pub(super) fn read(storage: &dyn Storage, key: &str) -> Result<Option<Vec<u8>>> {
+pub(super) fn read_if_present(storage: &dyn Storage, key: &str) -> Result<Option<Vec<u8>>> {
     read_bytes(storage, key, LONGEST)
 }
 
 /// The current time in whole seconds, because people read it in lease files and messages.
-pub(super) fn now() -> Timestamp {
+pub(super) fn now_in_whole_seconds() -> Timestamp {
     let now = Timestamp::now();
     Timestamp::from_second(now.as_second()).unwrap_or(now)
 }
@@ -154,8 +154,8 @@ pub(super) mod tests {
 
     const SILENCE: SignedDuration = SignedDuration::from_mins(5);
 
-    pub fn note(among: Option<&str>, pid: u32) -> Note {
-        Note {
+    pub fn note(among: Option<&str>, pid: u32) -> LeaseContent {
+        LeaseContent {
             version: 1,
             job: "0a1b2c3d".into(),
             collection: "Article".into(),
@@ -191,7 +191,7 @@ pub(super) mod tests {
 
     #[test]
     fn a_run_on_this_host_is_recognised_by_its_process() {
-        let here = Process::this().among;
+        let here = Process::current().among;
         let here = here.as_deref();
         let now = later(SignedDuration::ZERO);
         // No process has the largest number, and process 1 always exists.
@@ -214,28 +214,28 @@ pub(super) mod tests {
     #[test]
     fn a_lease_with_a_path_outside_its_folder_is_ignored() {
         let mut note = note(None, 1);
-        let parsed = |note: &Note| Note::parse(&serde_json::to_vec(note).unwrap());
+        let parsed = |note: &LeaseContent| LeaseContent::parse(&serde_json::to_vec(note).unwrap());
         assert_eq!(parsed(&note), Some(note.clone()));
         note.archive = Some("../../etc".into());
         assert_eq!(parsed(&note), None);
-        assert_eq!(Note::parse(b"{\"version\":2}"), None);
+        assert_eq!(LeaseContent::parse(b"{\"version\":2}"), None);
     }
 
     /// Parses a lease and uses all of its methods.
     fn read_note(input: &[u8]) -> bool {
-        let Some(note) = Note::parse(input) else {
+        let Some(note) = LeaseContent::parse(input) else {
             return false;
         };
         let seen = (
-            note.is_dead(now()),
-            note.is_holder_working(now(), SILENCE),
+            note.is_dead(now_in_whole_seconds()),
+            note.is_holder_working(now_in_whole_seconds(), SILENCE),
             note.describe_holder(),
         );
         !seen.2.is_empty()
     }
 
     fn notes() -> Vec<Vec<u8>> {
-        let note = Note {
+        let note = LeaseContent {
             archive: Some("Article_full.json".into()),
             ..note(Some("x"), 7)
         };

@@ -26,7 +26,7 @@ use crate::storage::Storage;
 use crate::storage::small_file::read_bytes;
 use crate::sync::{Heartbeat, Mutex};
 pub(super) use acquire::LeaseRequest;
-use lease_file::{Note, now};
+use lease_file::{LeaseContent, now_in_whole_seconds};
 use simultaneous_starts::Admission;
 use writer::Writer;
 
@@ -35,24 +35,24 @@ const REFRESH: Duration = Duration::from_secs(30);
 
 /// The lease of a running backup; renewed until it is dropped.
 pub(super) struct Lease {
-    stored: Arc<StoredNote>,
+    stored: Arc<StoredLease>,
     heart: Option<Heartbeat>,
     /// The first number to try in the name of the archive. Two clusters may start in the same second.
     pub first_number: u32,
 }
 
 /// The lease file and its content.
-struct StoredNote {
+struct StoredLease {
     storage: Arc<dyn Storage>,
     key: String,
-    note: Mutex<Note>,
+    note: Mutex<LeaseContent>,
     /// Set if the destination has an object that names the only writer of the collection, and that writer is this job.
     writer: OnceLock<Writer>,
 }
 
 /// The file name of a job's lease.
 pub(super) fn key(collection: &str, job: &JobId) -> String {
-    lease_file::name(collection, job.as_str())
+    lease_file::lease_file_name(collection, job.as_str())
 }
 
 /// Removes the files that mark a job as running.
@@ -70,7 +70,7 @@ pub(super) fn recorded_archive(
     job: &JobId,
 ) -> Result<Option<String>> {
     let bytes = read_bytes(storage, &key(collection, job), 1 << 20)?;
-    Ok(bytes.and_then(|it| Note::parse(&it)?.archive))
+    Ok(bytes.and_then(|it| LeaseContent::parse(&it)?.archive))
 }
 
 impl Lease {
@@ -87,17 +87,17 @@ impl Lease {
             .doing(|| "cannot find the state directory".to_owned())?;
         // The folder of a job with a checkpoint lasts only as long as its process.
         let folder = session.state.checkpoint().is_none().then_some(folder);
-        let mut own = Note::of_this_process(collection, (job, folder), archive.cloned());
+        let mut own = LeaseContent::of_this_process(collection, (job, folder), archive.cloned());
         own.checkpoint = session.state.checkpoint().map(|it| it.place().to_owned());
         own.cluster = Some(lease_file::label_hash(label));
         own.is_append_only = storage.is_append_only();
-        let stored = Arc::new(StoredNote {
+        let stored = Arc::new(StoredLease {
             storage: storage.clone(),
             key: key(collection.as_str(), job),
             note: Mutex::new(own.clone()),
             writer: OnceLock::new(),
         });
-        stored.put(&mut stored.note())?;
+        stored.write_file(&mut stored.lock_content())?;
         let heart = Some(start_heartbeat(stored.clone(), session.stop.clone())?);
         let mut lease = Lease {
             stored,
@@ -119,7 +119,7 @@ impl Lease {
                 Admission::Beside => lease.first_number = fastrand::u32(1_000..10_000),
                 Admission::Alone => {}
             });
-        match claimed.and_then(|()| lease.stored.end_claim()) {
+        match claimed.and_then(|()| lease.stored.end_start_check()) {
             Ok(()) => Ok(lease),
             Err(error) => {
                 lease.end(true)?;
@@ -131,7 +131,7 @@ impl Lease {
     /// Records in the lease the name of the archive that is about to be created.
     pub(super) fn record_archive_name(&self, archive: &str) -> Result<()> {
         self.stored
-            .change(|note| note.archive = Some(archive.into()))
+            .update_file(|note| note.archive = Some(archive.into()))
     }
 
     /// True if another process considered this one dead and deleted its lease.
@@ -151,45 +151,48 @@ impl Lease {
         let ended = match is_done {
             true => self.stored.storage.remove_file(&self.stored.key),
             false if self.is_lost() => Ok(()),
-            false => self.stored.change(|note| note.is_at_work = false),
+            false => self.stored.update_file(|note| note.is_at_work = false),
         };
         let writer = self.stored.writer.get();
         ended.and(writer.map_or(Ok(()), Writer::resign))
     }
 }
 
-impl StoredNote {
-    fn note(&self) -> MutexGuard<'_, Note> {
+impl StoredLease {
+    fn lock_content(&self) -> MutexGuard<'_, LeaseContent> {
         self.note.lock()
     }
 
     /// Changes the lease file. Only one thread may write it at a time, and a deleted lease is not created again.
-    fn change(&self, change: impl FnOnce(&mut Note)) -> Result<()> {
-        let mut note = self.note();
+    fn update_file(&self, change: impl FnOnce(&mut LeaseContent)) -> Result<()> {
+        let mut note = self.lock_content();
         if self.is_lost()? {
             return Err(lost_lease_error(&*self.storage));
         }
         change(&mut note);
-        self.put(&mut note)
+        self.write_file(&mut note)
     }
 
     /// Records that the check for simultaneous starts is over. If this job is the named writer, the file is only
     /// updated with the next change, because rivals yield to a writer without reading that.
-    fn end_claim(&self) -> Result<()> {
+    fn end_start_check(&self) -> Result<()> {
         if self.writer.get().is_none() {
-            return self.change(|note| note.is_claiming = false);
+            return self.update_file(|note| note.is_claiming = false);
         }
-        self.note().is_claiming = false;
+        self.lock_content().is_claiming = false;
         Ok(())
     }
 
     fn is_lost(&self) -> Result<bool> {
-        let is_writer = self.writer.get().map_or(Ok(true), Writer::is_named);
+        let is_writer = self
+            .writer
+            .get()
+            .map_or(Ok(true), Writer::is_current_writer);
         Ok(!is_writer? || !self.storage.has_file(&self.key)?)
     }
 
-    fn put(&self, note: &mut Note) -> Result<()> {
-        note.heartbeat = now();
+    fn write_file(&self, note: &mut LeaseContent) -> Result<()> {
+        note.heartbeat = now_in_whole_seconds();
         let text = serde_json::to_vec(note).map_err(|cause| {
             Error::new(Kind::Failed, "cannot write the lease").with_cause(cause)
         })?;
@@ -209,8 +212,8 @@ fn lost_lease_error(storage: &dyn Storage) -> Error {
     .with_hint("once no other process writes there, start over with --resume")
 }
 
-fn start_heartbeat(stored: Arc<StoredNote>, stop: Stop) -> Result<Heartbeat> {
-    let heart = Heartbeat::start("lease", REFRESH, move || match stored.change(|_| ()) {
+fn start_heartbeat(stored: Arc<StoredLease>, stop: Stop) -> Result<Heartbeat> {
+    let heart = Heartbeat::start("lease", REFRESH, move || match stored.update_file(|_| ()) {
         Err(error) if error.kind() == Kind::Locked => {
             stop.ask();
             ControlFlow::Break(())

@@ -1,9 +1,9 @@
 //! Decides which of several backups of a collection that start at the same time writes the archive.
 
-use super::acquire::{LeaseRequest, Verdict};
+use super::acquire::{LeaseRequest, LeaseVerdict};
 use super::lease_file;
-use super::lease_file::{Note, now, read};
-use super::writer::{Claim, Writer};
+use super::lease_file::{LeaseContent, now_in_whole_seconds, read_if_present};
+use super::writer::{Writer, WriterClaim};
 use crate::error::Result;
 use crate::storage::Swapped;
 
@@ -23,13 +23,18 @@ impl LeaseRequest<'_> {
     /// Checks the other leases again after this backup has written its `own`, and returns on which terms it may write.
     /// If several backups start at the same time, a store with conditional writes chooses one; elsewhere the one with
     /// the first job id continues after the others have yielded.
-    pub(super) async fn resolve_simultaneous_starts(&self, own: &Note) -> Result<Admission> {
+    pub(super) async fn resolve_simultaneous_starts(
+        &self,
+        own: &LeaseContent,
+    ) -> Result<Admission> {
         match self.become_writer(own)? {
-            Claim::Won(writer) => return Ok(Admission::AsWriter(writer)),
-            Claim::Shared => {}
+            WriterClaim::Won(writer) => return Ok(Admission::AsWriter(writer)),
+            WriterClaim::Shared => {}
             // A folder shows a new file at once, but an object store may need some time to list a rival's lease.
-            Claim::Undecided if !self.storage.can_rename() => self.wait_for_listings().await?,
-            Claim::Undecided => {}
+            WriterClaim::Undecided if !self.storage.can_rename() => {
+                self.wait_for_listings().await?
+            }
+            WriterClaim::Undecided => {}
         }
         if self.await_other_leases(Some(own)).await? {
             return Ok(Admission::Beside);
@@ -48,7 +53,7 @@ impl LeaseRequest<'_> {
     /// Makes the job of `own` the writer and replaces one that has ended; [`Kind::Locked`] if another one is running.
     ///
     /// [`Kind::Locked`]: crate::error::Kind::Locked
-    fn become_writer(&self, own: &Note) -> Result<Claim> {
+    fn become_writer(&self, own: &LeaseContent) -> Result<WriterClaim> {
         let writer = Writer::new(self.storage, self.collection.as_str(), &own.job);
         let mut known = None;
         // If another process is faster, it becomes the running writer, which ends this loop.
@@ -57,10 +62,10 @@ impl LeaseRequest<'_> {
                 .storage
                 .swap(&writer.key, known.as_deref(), own.job.as_bytes())?
             {
-                Swapped::Yes => return Ok(Claim::Won(writer)),
-                Swapped::Unsupported => return Ok(Claim::Undecided),
+                Swapped::Yes => return Ok(WriterClaim::Won(writer)),
+                Swapped::Unsupported => return Ok(WriterClaim::Undecided),
                 Swapped::No(Some(job)) if self.is_no_rival(&job)? => {
-                    return Ok(Claim::Shared);
+                    return Ok(WriterClaim::Shared);
                 }
                 Swapped::No(job) => known = job,
             }
@@ -70,21 +75,24 @@ impl LeaseRequest<'_> {
     /// True if the named writer `job` is running for another cluster or in this state directory, and false if it has
     /// ended. Fails if it is a running rival.
     fn is_no_rival(&self, job: &[u8]) -> Result<bool> {
-        let key = lease_file::name(self.collection.as_str(), &String::from_utf8_lossy(job));
-        let Some(note) = read(&**self.storage, &key)?.and_then(|text| Note::parse(&text)) else {
+        let key =
+            lease_file::lease_file_name(self.collection.as_str(), &String::from_utf8_lossy(job));
+        let Some(note) =
+            read_if_present(&**self.storage, &key)?.and_then(|text| LeaseContent::parse(&text))
+        else {
             return Ok(false);
         };
 
         match self.classify_lease(&key, &note, None)? {
-            Verdict::Free => {
-                let is_known = self.job_of(&note).is_some();
+            LeaseVerdict::Free => {
+                let is_known = self.local_job_of_lease(&note).is_some();
                 Ok((is_known || note.is_foreign_to(self.label))
                     && note.is_at_work
-                    && !note.is_dead(now()))
+                    && !note.is_dead(now_in_whole_seconds()))
             }
             // Every older lease was dealt with by the first check, so this one belongs to a backup that has just
             // started.
-            Verdict::AtWork | Verdict::Unsure => Err(self.locked_error(&note)),
+            LeaseVerdict::AtWork | LeaseVerdict::Unsure => Err(self.locked_error(&note)),
         }
     }
 }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use super::lease_file::Note;
+use super::lease_file::LeaseContent;
 use crate::archive::short_name;
 use crate::catalog;
 use crate::commands::backup::lease::acquire::{LeaseRequest, has_unfinished_job};
@@ -15,7 +15,7 @@ use crate::storage::Staging;
 
 impl LeaseRequest<'_> {
     /// The names of the collection's archives that may be unfinished, by their names alone.
-    pub(super) fn maybe_unfinished(&self) -> Result<Vec<String>> {
+    pub(super) fn possibly_unfinished_archives(&self) -> Result<Vec<String>> {
         let storage = &**self.storage;
         // At an append-only destination, archives that wait for a prune look like unfinished ones.
         if storage.is_append_only() {
@@ -38,7 +38,11 @@ impl LeaseRequest<'_> {
     }
 
     /// Those of the archives with these `names` that are unfinished. `hidden` has the sorted names of the hidden files.
-    fn unfinished_among(&self, mut names: Vec<String>, hidden: &[String]) -> Result<Vec<String>> {
+    fn unfinished_archives_among(
+        &self,
+        mut names: Vec<String>,
+        hidden: &[String],
+    ) -> Result<Vec<String>> {
         let storage = &**self.storage;
         // An archive with a report, or in the catalogue, was finished once. Leaving those out saves a request for each.
         let is_there = |report: &String| hidden.binary_search(report).is_ok();
@@ -65,9 +69,9 @@ impl LeaseRequest<'_> {
         &self,
         archives: Vec<String>,
         hidden: &[String],
-        leases: &[(String, Note)],
+        leases: &[(String, LeaseContent)],
     ) -> Result<()> {
-        for name in &self.unfinished_among(archives, hidden)? {
+        for name in &self.unfinished_archives_among(archives, hidden)? {
             let staging = Staging::of(&**self.storage, name);
             let has_lease = leases
                 .iter()

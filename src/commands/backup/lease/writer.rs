@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use super::lease_file::read;
+use super::lease_file::read_if_present;
 use crate::archive::short_name;
 use crate::error::Result;
 use crate::storage::Storage;
@@ -20,7 +20,7 @@ pub(super) struct Writer {
 }
 
 /// The result of a job's try to become the named writer of a collection.
-pub(super) enum Claim {
+pub(super) enum WriterClaim {
     Won(Writer),
     /// The writer is a backup of another cluster, or one of this state directory, whose locks keep its jobs apart.
     Shared,
@@ -38,14 +38,14 @@ impl Writer {
     }
 
     /// True while the stored object names this job as the writer; false once another job has taken over.
-    pub fn is_named(&self) -> Result<bool> {
-        let named = read(&*self.storage, &self.key)?;
+    pub fn is_current_writer(&self) -> Result<bool> {
+        let named = read_if_present(&*self.storage, &self.key)?;
         Ok(named.is_some_and(|job| job == self.job.as_bytes()))
     }
 
     /// Removes the object that names this job as the writer, unless it names another job by now.
     pub fn resign(&self) -> Result<()> {
-        match self.is_named()? {
+        match self.is_current_writer()? {
             true => self.storage.remove_file(&self.key),
             false => Ok(()),
         }

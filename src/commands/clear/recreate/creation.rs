@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::future::join_all;
 
-use crate::commands::clear::compression::creatable;
-use crate::commands::clear::recreate::creator::{Owner, Shape};
+use crate::commands::clear::compression::creation_requests;
+use crate::commands::clear::recreate::creator::{Creator, SchemaMatch};
 use crate::commands::clear::recreate::{CREATED, Recreation};
 use crate::commands::live::obligations::definition::SavedSchema;
 use crate::commands::live::tenants::change;
@@ -36,7 +36,7 @@ impl Recreation {
                 return Ok(true);
             }
             match self.client.collection(&self.name).await? {
-                Collection::Found(found) if is_generated(&found)? => {}
+                Collection::Found(found) if is_generated_schema(&found)? => {}
                 _ => break,
             }
         }
@@ -47,7 +47,7 @@ impl Recreation {
     /// one is gone. Otherwise an application that writes all the time would create it first, by auto-schema and with
     /// another schema. True if the collection is created.
     async fn delete_and_create(&self, kept: &SavedSchema) -> Result<bool> {
-        let wanted = creatable(&kept.definition)?.create;
+        let wanted = creation_requests(&kept.definition)?.create;
         let (is_deleted, is_created) = (AtomicBool::new(false), AtomicBool::new(false));
         let deletion = async {
             let deleted = self.client.delete(&self.name).await;
@@ -77,14 +77,14 @@ impl Recreation {
     }
 
     pub(super) async fn create_again(&self, kept: &SavedSchema) -> Result<Option<String>> {
-        self.note_deletion()?;
-        let made = match create(&self.client, &kept.definition).await {
+        self.record_deletion()?;
+        let made = match create_from_schema(&self.client, &kept.definition).await {
             Ok(made) => made,
             Err(error) if error.is_transient() => return Err(error),
             // The reply to an earlier try may have been lost, or another client created the collection first.
             Err(error) => match self.client.collection(&self.name).await? {
                 Collection::Found(found) => match self.find_creator(kept, &found).await? {
-                    Owner::Ours => return self.finish_recreation(kept, found).await,
+                    Creator::Ours => return self.finish_recreation(kept, found).await,
                     _ => return Err(self.foreign_collection_error()),
                 },
                 Collection::Alias(_) => return Err(self.foreign_collection_error()),
@@ -131,12 +131,12 @@ impl Recreation {
         kept: &SavedSchema,
         made: Definition,
     ) -> Result<Option<String>> {
-        let creatable = creatable(&kept.definition)?;
+        let creatable = creation_requests(&kept.definition)?;
         let made = match (
             &creatable.then_update,
-            self.compare_with_saved(kept, &made)?,
+            self.compare_with_saved_schema(kept, &made)?,
         ) {
-            (Some(update), Shape::Half) => {
+            (Some(update), SchemaMatch::Half) => {
                 self.client.update(&self.name, update).await?;
                 self.read_created_schema().await?
             }
@@ -153,11 +153,11 @@ impl Recreation {
                 set_member(&mut update, &["multiTenancyConfig"], tenancy)?;
                 self.client.update(&self.name, &update).await?;
             }
-            self.set_states(&kept.tenants).await?;
+            self.set_wanted_tenant_states(&kept.tenants).await?;
         }
         // A server of another version may add settings to the schema.
         let differences = definitions_match(&kept.definition, &made)?;
-        self.discharge_deletion()?;
+        self.drop_recreation_obligation()?;
         Ok(differences.first().map(ToString::to_string))
     }
 
@@ -172,7 +172,7 @@ impl Recreation {
 
     /// Sets the state of each tenant that differs from the `wanted` one. That is needed because a request to create an
     /// existing tenant succeeds without changing its state.
-    async fn set_states(&self, wanted: &[TenantState]) -> Result<()> {
+    async fn set_wanted_tenant_states(&self, wanted: &[TenantState]) -> Result<()> {
         let now: HashSet<_> = self.client.tenants(&self.name).await?.into_iter().collect();
         let others: Vec<TenantState> = wanted
             .iter()
@@ -183,17 +183,17 @@ impl Recreation {
     }
 }
 
-fn is_generated(definition: &Definition) -> Result<bool> {
+fn is_generated_schema(definition: &Definition) -> Result<bool> {
     let value = definition.value()?;
     let description = value["description"].as_str();
     Ok(description.is_some_and(|text| text.contains(GENERATED)))
 }
 
-pub(in crate::commands) async fn create(
+pub(in crate::commands) async fn create_from_schema(
     client: &Client,
     definition: &Definition,
 ) -> Result<Definition> {
-    let creatable = creatable(definition)?;
+    let creatable = creation_requests(definition)?;
     client.create(&creatable.create).await?;
     if let Some(update) = &creatable.then_update {
         client.update(&definition.name()?, update).await?;

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use std::sync::atomic::Ordering;
 
 use crate::commands::clear::ClearInactive;
-use crate::commands::clear::compression::creatable;
+use crate::commands::clear::compression::creation_requests;
 use crate::commands::clear::recreate::{CREATED, DELETED, Recreation, must_recreate_collection};
 use crate::commands::live::identity::{
     CollectionAge, IdentityDoubt, IsSameCollection, check_collection_age,
@@ -18,7 +18,7 @@ use crate::weaviate::{Incarnation, TenantStatus, definitions_match};
 
 /// Who created the collection that now has the name of the one to clear.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Owner {
+pub(super) enum Creator {
     /// The collection is still the one that the clear was planned for.
     Old,
     /// Nothing identifies the collection, for this reason.
@@ -31,7 +31,7 @@ pub(super) enum Owner {
 
 /// How the schema of the collection that now exists compares with the schema that the clear has recorded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Shape {
+pub(super) enum SchemaMatch {
     Equal,
     /// The collection was created, but not yet updated with the settings that a creation does not accept.
     Half,
@@ -43,56 +43,61 @@ impl Recreation {
         &self,
         kept: &SavedSchema,
         found: &Definition,
-    ) -> Result<Owner> {
+    ) -> Result<Creator> {
         let state = self.folder.state()?;
         let now = Incarnation::of(&self.client, &self.name, found).await?;
         let is_made = |made: String| !now.shards.is_empty() && made == now.to_text();
         if CREATED.of(&state)?.is_some_and(is_made) {
-            return Ok(Owner::Ours);
+            return Ok(Creator::Ours);
         }
         let is_deleted = DELETED.is_in(&state);
         if !is_deleted {
-            match identify_existing_collection(&self.client, &self.name, found, &self.marks()?)
-                .await?
+            match identify_existing_collection(
+                &self.client,
+                &self.name,
+                found,
+                &self.read_identity_marks()?,
+            )
+            .await?
             {
-                IsSameCollection::Yes(_) => return Ok(Owner::Old),
+                IsSameCollection::Yes(_) => return Ok(Creator::Old),
                 // Another client created it, for example by auto-schema.
                 IsSameCollection::Unknown(_)
                     if must_recreate_collection(&self.folder)?
-                        && self.compare_with_saved(kept, found)? == Shape::Other =>
+                        && self.compare_with_saved_schema(kept, found)? == SchemaMatch::Other =>
                 {
-                    return Ok(Owner::Others);
+                    return Ok(Creator::Others);
                 }
                 // `--moved` counts only if no deletion was sent, because nobody can vouch that a sent deletion did not
                 // happen.
                 IsSameCollection::Unknown(_)
                     if self.is_vouched_for && !must_recreate_collection(&self.folder)? =>
                 {
-                    return Ok(Owner::Old);
+                    return Ok(Creator::Old);
                 }
                 // No deletion was sent, and the plan of this attempt has seen this collection.
                 IsSameCollection::Unknown(
                     IdentityDoubt::NoMarks(_) | IdentityDoubt::Inactive(_),
                 ) if self.is_first_deletion()? => {
-                    return Ok(Owner::Old);
+                    return Ok(Creator::Old);
                 }
                 same if same.has_no_comparable_witness() && self.is_older_than_job().await? => {
-                    return Ok(Owner::Old);
+                    return Ok(Creator::Old);
                 }
                 // Inactive tenants may hide objects, so this could be the old collection or one that an earlier attempt
                 // has re-created.
                 IsSameCollection::Unknown(doubt) if self.has_inactive_tenants(found).await? => {
-                    return Ok(Owner::Unknown(doubt));
+                    return Ok(Creator::Unknown(doubt));
                 }
                 IsSameCollection::Unknown(doubt) if !self.is_empty(found).await? => {
-                    return Ok(Owner::Unknown(doubt));
+                    return Ok(Creator::Unknown(doubt));
                 }
                 IsSameCollection::Unknown(_) | IsSameCollection::No(_) => {}
             }
         }
         let may_be_ours = is_deleted || must_recreate_collection(&self.folder)?;
         let is_ours = may_be_ours
-            && self.compare_with_saved(kept, found)? != Shape::Other
+            && self.compare_with_saved_schema(kept, found)? != SchemaMatch::Other
             && match self.is_empty(found).await? {
                 true => self.inactive_tenants_are_ours(kept, found).await?,
                 // A collection with objects is the job's only if applications have filled it since the deletion, and
@@ -104,13 +109,17 @@ impl Recreation {
                         && self.matches_saved_schema(kept, found).await?
                 }
             };
-        Ok(if is_ours { Owner::Ours } else { Owner::Others })
+        Ok(if is_ours {
+            Creator::Ours
+        } else {
+            Creator::Others
+        })
     }
 
     async fn is_older_than_job(&self) -> Result<bool> {
         let settings = self.folder.state()?.spec.identity.settings;
         let may_activate = ClearInactive::Activate
-            .setting()
+            .identity_setting()
             .is_some_and(|it| settings.contains(&it));
         let found = Box::pin(check_collection_age(
             &self.client,
@@ -165,18 +174,22 @@ impl Recreation {
         Ok(self.client.count_in(&self.name, &tenants).await? == 0)
     }
 
-    pub(super) fn compare_with_saved(
+    pub(super) fn compare_with_saved_schema(
         &self,
         kept: &SavedSchema,
         found: &Definition,
-    ) -> Result<Shape> {
+    ) -> Result<SchemaMatch> {
         if definitions_match(&kept.definition, found)?.is_empty() {
-            return Ok(Shape::Equal);
+            return Ok(SchemaMatch::Equal);
         }
-        let creatable = creatable(&kept.definition)?;
+        let creatable = creation_requests(&kept.definition)?;
         let half = Definition::parse(creatable.create.to_string())?;
         let is_half =
             creatable.then_update.is_some() && definitions_match(&half, found)?.is_empty();
-        Ok(if is_half { Shape::Half } else { Shape::Other })
+        Ok(if is_half {
+            SchemaMatch::Half
+        } else {
+            SchemaMatch::Other
+        })
     }
 }

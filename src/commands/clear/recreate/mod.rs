@@ -20,8 +20,8 @@ use crate::model::{CollectionName, Definition, Tenant};
 use crate::printed;
 use crate::retry::Policy;
 use crate::weaviate::{Client, Collection, TenantState, TenantStatus};
-pub(super) use creation::create;
-use creator::{Owner, Shape};
+pub(super) use creation::create_from_schema;
+use creator::{Creator, SchemaMatch};
 
 /// The flag that is set once the old collection is gone. Any collection with its name that is found later is a new one.
 const DELETED: Flag = Flag::named("deleted");
@@ -34,13 +34,13 @@ pub(in crate::commands) struct Recreation {
     pub name: CollectionName,
     pub folder: Arc<JobFolder>,
     /// What the user has confirmed, beyond which nothing is deleted; `None` if the job is only being undone.
-    pub planned: Option<Planned>,
+    pub planned: Option<ConfirmedDeletion>,
     /// True if the user has passed `--moved` to vouch that the collection is the job's.
     pub is_vouched_for: bool,
 }
 
 /// The objects and tenants whose deletion the user has confirmed, and the options that say how that is checked.
-pub(in crate::commands) struct Planned {
+pub(in crate::commands) struct ConfirmedDeletion {
     /// The number of objects in each active tenant.
     pub counts: Vec<(Tenant, u64)>,
     /// All tenants with their states.
@@ -60,7 +60,7 @@ pub(in crate::commands) struct Planned {
 
 /// What became of a clear's collection when the job was cancelled or started over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::commands) enum Undone {
+pub(in crate::commands) enum UndoOutcome {
     /// The collection was not deleted, or it is there again as it was.
     Nothing,
     /// The collection had been deleted, and is now re-created without objects.
@@ -92,7 +92,7 @@ impl Recreation {
     }
 
     /// Reads the shard names and witnesses that the job has recorded to identify the collection to clear.
-    fn marks(&self) -> Result<IdentityMarks> {
+    fn read_identity_marks(&self) -> Result<IdentityMarks> {
         IdentityMarks::read(&self.folder, &self.folder.state()?, &self.name)
     }
 
@@ -109,24 +109,29 @@ impl Recreation {
         }
         if is_recreated {
             self.folder
-                .save_obligation(&self.recreation_obligation(self.marks()?.shards))?;
+                .save_obligation(&self.recreation_obligation(self.read_identity_marks()?.shards))?;
         }
         if is_recreated && self.deletes_new_objects() {
             if self.replace_despite_writers(kept).await? {
-                self.note_deletion()?;
+                self.record_deletion()?;
                 return self.read_created_schema().await.map(Some);
             }
         } else {
             self.client.delete(&self.name).await?;
         }
         if let Collection::Found(found) = self.client.collection(&self.name).await?
-            && identify_existing_collection(&self.client, &self.name, &found, &self.marks()?)
-                .await?
-                .is_yes()
+            && identify_existing_collection(
+                &self.client,
+                &self.name,
+                &found,
+                &self.read_identity_marks()?,
+            )
+            .await?
+            .is_proven()
         {
             return Err(not_deleted_error(&self.name));
         }
-        self.note_deletion()?;
+        self.record_deletion()?;
         Ok(None)
     }
 
@@ -155,25 +160,29 @@ impl Recreation {
             Collection::Alias(_) => return Err(self.foreign_collection_error()),
         };
         match self.find_creator(&kept, &found).await? {
-            Owner::Old => {}
-            Owner::Ours => return self.finish_recreation(&kept, found).await,
-            Owner::Others => return Err(self.foreign_collection_error()),
-            Owner::Unknown(why) => return Err(self.unidentified_error(&why)),
+            Creator::Old => {}
+            Creator::Ours => return self.finish_recreation(&kept, found).await,
+            Creator::Others => return Err(self.foreign_collection_error()),
+            Creator::Unknown(why) => return Err(self.unidentified_error(&why)),
         }
-        let is_original =
-            identify_existing_collection(&self.client, &self.name, &found, &self.marks()?)
-                .await?
-                .is_yes();
+        let is_original = identify_existing_collection(
+            &self.client,
+            &self.name,
+            &found,
+            &self.read_identity_marks()?,
+        )
+        .await?
+        .is_proven();
         if is_original && !self.has_sent_deletion() {
             // An earlier attempt recorded the deletion but did not carry it out.
-            self.discharge_deletion()?;
+            self.drop_recreation_obligation()?;
         }
         let (kept, is_changed) = match must_recreate_collection(&self.folder)? && !is_original {
             // The collection may be a re-created one, so keep the recorded schema, which may be the only copy.
             true => (kept, false),
             false => {
                 let found = blocked_writes::schema_with_settings_before_block(&self.folder, found)?;
-                self.update_record(kept, found).await?
+                self.refresh_saved_schema(kept, found).await?
             }
         };
         if is_changed || !is_checked {
@@ -192,7 +201,7 @@ impl Recreation {
 
     /// Removes the obligation to re-create the collection, because it exists. That includes one that an earlier attempt
     /// has recorded under another address of this server.
-    fn discharge_deletion(&self) -> Result<()> {
+    fn drop_recreation_obligation(&self) -> Result<()> {
         for owed in self
             .folder
             .obligations()?
@@ -223,7 +232,7 @@ impl Recreation {
 
     /// Replaces the recorded schema and tenants, which may be hours old, by the current ones. Returns the new record,
     /// and whether the schema has changed.
-    async fn update_record(
+    async fn refresh_saved_schema(
         &self,
         kept: SavedSchema,
         found: Definition,
@@ -251,25 +260,25 @@ impl Recreation {
         let kept = self.saved_schema()?;
         match self.client.collection(&self.name).await? {
             Collection::Found(found) => match self.find_creator(&kept, &found).await? {
-                Owner::Old => self.delete_planned(&kept, false).await.map(drop),
-                Owner::Unknown(why) => Err(self.unidentified_error(&why)),
+                Creator::Old => self.delete_planned(&kept, false).await.map(drop),
+                Creator::Unknown(why) => Err(self.unidentified_error(&why)),
                 // Whatever is there now, the planned collection is gone.
                 _ if self.has_sent_deletion() => {
-                    self.note_deletion()?;
+                    self.record_deletion()?;
                     Err(self.reappeared_collection_error())
                 }
                 _ => {
                     Err(self.changed_collection_error("another program deleted and re-created it"))
                 }
             },
-            Collection::Alias(_) | Collection::Missing => self.note_deletion(),
+            Collection::Alias(_) | Collection::Missing => self.record_deletion(),
         }
     }
 
     /// Deletes the collection, if it still has the planned schema and is still not loaded.
     pub async fn delete_unloaded(&self) -> Result<()> {
         let Collection::Found(found) = self.client.collection(&self.name).await? else {
-            return self.note_deletion();
+            return self.record_deletion();
         };
         if found.value()? != self.saved_schema()?.definition.value()? {
             return Err(self.changed_collection_error("it has another schema"));
@@ -281,16 +290,16 @@ impl Recreation {
         }
         match self.client.collection(&self.name).await? {
             Collection::Found(_) => Err(not_deleted_error(&self.name)),
-            _ => self.note_deletion(),
+            _ => self.record_deletion(),
         }
     }
 
     /// Fulfils the job's obligations: deletes scratch collections and re-creates a deleted collection. An obligation
     /// that fails stays recorded.
-    pub async fn discharge(&self, policy: &Policy) -> Result<Undone> {
-        let mut undone = Undone::Nothing;
+    pub async fn discharge(&self, policy: &Policy) -> Result<UndoOutcome> {
+        let mut undone = UndoOutcome::Nothing;
         for owed in self.folder.obligations()? {
-            let met = policy.run("undo temporary changes", || self.discharge_one(&owed));
+            let met = policy.run("undo temporary changes", || self.fulfil_obligation(&owed));
             let met = met.await.map_err(|error| {
                 let path = self.folder.path().join("definition.json");
                 error.with_kept(format!(
@@ -303,50 +312,53 @@ impl Recreation {
         Ok(undone)
     }
 
-    async fn discharge_one(&self, owed: &Obligation) -> Result<Undone> {
+    async fn fulfil_obligation(&self, owed: &Obligation) -> Result<UndoOutcome> {
         let undone = match owed {
             Obligation::ScratchCollection { name, .. } => {
                 self.delete_scratch(&CollectionName::parse(name)?).await?;
-                Undone::Nothing
+                UndoOutcome::Nothing
             }
             Obligation::DroppedCollection { .. } => self.recreate_deleted().await?,
-            _ => return Ok(Undone::Nothing),
+            _ => return Ok(UndoOutcome::Nothing),
         };
         self.folder.discharge(owed)?;
         Ok(undone)
     }
 
-    async fn recreate_deleted(&self) -> Result<Undone> {
+    async fn recreate_deleted(&self) -> Result<UndoOutcome> {
         let kept = self.saved_schema()?;
         match self.client.collection(&self.name).await? {
-            Collection::Missing => self.create_again(&kept).await.map(|_| Undone::Deletion),
+            Collection::Missing => self
+                .create_again(&kept)
+                .await
+                .map(|_| UndoOutcome::Deletion),
             Collection::Alias(_) => Err(self.foreign_collection_error()),
             Collection::Found(found) => match self.find_creator(&kept, &found).await? {
-                Owner::Old => Ok(Undone::Nothing),
-                Owner::Ours => self
+                Creator::Old => Ok(UndoOutcome::Nothing),
+                Creator::Ours => self
                     .finish_recreation(&kept, found)
                     .await
-                    .map(|_| Undone::Deletion),
+                    .map(|_| UndoOutcome::Deletion),
                 // Whoever created this collection, it has the schema and tenants of the deleted one.
-                Owner::Unknown(IdentityDoubt::NoMarks(_) | IdentityDoubt::Inactive(_))
+                Creator::Unknown(IdentityDoubt::NoMarks(_) | IdentityDoubt::Inactive(_))
                     if self.matches_saved_schema(&kept, &found).await? =>
                 {
-                    Ok(Undone::Nothing)
+                    Ok(UndoOutcome::Nothing)
                 }
                 // The user vouches that this is the collection that should be there.
-                Owner::Others | Owner::Unknown(_)
+                Creator::Others | Creator::Unknown(_)
                     if self.is_vouched_for && self.is_same_server()? =>
                 {
-                    Ok(match self.compare_with_saved(&kept, &found)? {
-                        Shape::Equal => Undone::Nothing,
-                        _ => Undone::Replaced,
+                    Ok(match self.compare_with_saved_schema(&kept, &found)? {
+                        SchemaMatch::Equal => UndoOutcome::Nothing,
+                        _ => UndoOutcome::Replaced,
                     })
                 }
-                Owner::Unknown(why) => Err(self.unidentified_error(&why).with_hint(format!(
+                Creator::Unknown(why) => Err(self.unidentified_error(&why).with_hint(format!(
                     "to keep the collection as it is, run `{}`",
                     printed::jobs_cancel(&self.folder.id()).with([printed::Flag::Moved])
                 ))),
-                Owner::Others => Err(self.foreign_collection_error()),
+                Creator::Others => Err(self.foreign_collection_error()),
             },
         }
     }
@@ -356,7 +368,10 @@ impl Recreation {
             true => self.client.tenants(&self.name).await?,
             false => Vec::new(),
         };
-        Ok(self.compare_with_saved(kept, found)? == Shape::Equal && tenants == kept.tenants)
+        Ok(
+            self.compare_with_saved_schema(kept, found)? == SchemaMatch::Equal
+                && tenants == kept.tenants,
+        )
     }
 
     /// The error for a collection that another client created during the re-creation.
@@ -428,7 +443,7 @@ impl Recreation {
         .with_hint(hint)
     }
 
-    fn note_deletion(&self) -> Result<()> {
+    fn record_deletion(&self) -> Result<()> {
         // The blocked shards are gone with the collection.
         blocked_writes::forget_write_blocks(&self.folder)?;
         if DELETED.is_in(&self.folder.state()?) {

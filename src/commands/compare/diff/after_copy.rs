@@ -68,16 +68,16 @@ pub(crate) async fn verify_copy(session: &Session, mut part: CopiedPart<'_>) -> 
     two.select(&part.selection);
     if let Some(moved) = part.moved {
         part.selection.tenants = Some([moved.to.clone()].into());
-        two.show_in(moved);
+        two.present_as_tenant(moved);
     }
     if let Some(conversion) = part.conversion {
-        two.convert(conversion);
+        two.set_conversion(conversion);
         one.expect_converted();
     }
     // The objects are compared as the target has stored them.
     two.definition = with_names(&one.definition, &part.renames.reversed())?;
     let has_no_rejects = part.rejected.is_empty();
-    let judge = Copied {
+    let judge = CopyJudge {
         rejected: part.rejected,
         merged: part.merged,
         keeps: part.keeps,
@@ -109,7 +109,7 @@ pub(crate) async fn verify_copy(session: &Session, mut part: CopiedPart<'_>) -> 
     })
 }
 
-struct Copied {
+struct CopyJudge {
     computed: Computed,
     rejected: BTreeSet<Key>,
     merged: bool,
@@ -121,7 +121,7 @@ struct Copied {
 
 const SINCE_CUT_OVER: &str = "objects that applications have changed since the cut-over";
 
-impl Judge for Copied {
+impl Judge for CopyJudge {
     fn computed(&self) -> Option<&Computed> {
         Some(&self.computed)
     }

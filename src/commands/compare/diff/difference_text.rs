@@ -10,7 +10,9 @@ impl fmt::Display for Difference {
         match self {
             Difference::Setting { detail } => write!(f, "setting {detail}"),
             Difference::Alias { name, change } => write!(f, "{change}: alias `{name}`"),
-            Difference::Tenant { name, one, two } => tenant(f, name, one.as_ref(), two.as_ref()),
+            Difference::Tenant { name, one, two } => {
+                write_tenant_difference(f, name, one.as_ref(), two.as_ref())
+            }
             Difference::Object {
                 key,
                 change,
@@ -18,7 +20,7 @@ impl fmt::Display for Difference {
                 part_count,
             } => {
                 write!(f, "{change}: {key}")?;
-                Parts(parts, *part_count).fmt(f)
+                DifferingParts(parts, *part_count).fmt(f)
             }
         }
     }
@@ -43,7 +45,7 @@ impl Difference {
             } => format!(
                 "object {key} {}{:#}",
                 state(change),
-                Parts(parts, *part_count)
+                DifferingParts(parts, *part_count)
             ),
             Difference::Alias { name, change } => format!("alias `{name}` {}", state(change)),
             Difference::Tenant {
@@ -65,11 +67,11 @@ impl Difference {
 }
 
 /// The listed parts of an object that differ, and the number of all of them. Displayed after the object's id.
-struct Parts<'a>(&'a [Part], usize);
+struct DifferingParts<'a>(&'a [Part], usize);
 
-impl fmt::Display for Parts<'_> {
+impl fmt::Display for DifferingParts<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Parts(parts, count) = self;
+        let DifferingParts(parts, count) = self;
         for (index, part) in parts.iter().enumerate() {
             f.write_str(if index == 0 { ": " } else { "; " })?;
             match part {
@@ -88,7 +90,7 @@ impl fmt::Display for Parts<'_> {
     }
 }
 
-fn tenant(
+fn write_tenant_difference(
     f: &mut fmt::Formatter<'_>,
     name: &str,
     one: Option<&String>,

@@ -40,7 +40,7 @@ impl Lacking {
     }
 
     /// Returns a 64-bit hash of a key. A collision makes a late object count as missed, never the other way round.
-    pub fn fingerprint(key: &Key) -> u64 {
+    pub fn hash_key(key: &Key) -> u64 {
         let hash = blake3::hash(key.to_string().as_bytes());
         u64::from_le_bytes(std::array::from_fn(|at| hash.as_bytes()[at]))
     }
@@ -51,13 +51,16 @@ impl Lacking {
         let mut found = self.found.lock();
         found.has_missed |= !is_recent;
         match &self.listed {
-            Some(listed) => found.has_missed |= listed.contains(&Lacking::fingerprint(key)),
+            Some(listed) => found.has_missed |= listed.contains(&Lacking::hash_key(key)),
             None => drop(found.undecided.insert(key.tenant.clone())),
         }
     }
 
     /// What was found so far that concerns these tenants, for the record of a stage's progress.
-    pub fn part_in<'t>(&self, tenants: impl Iterator<Item = &'t Tenant>) -> LackingPart {
+    pub fn findings_for_tenants<'t>(
+        &self,
+        tenants: impl Iterator<Item = &'t Tenant>,
+    ) -> LackingPart {
         let found = self.found.lock();
         let undecided = tenants.filter(|it| found.undecided.contains(*it));
         LackingPart {
@@ -75,7 +78,7 @@ impl Lacking {
 
     /// Returns the tenants in which a lacking object may have been either missed or stored late; `None` if an object
     /// was certainly missed.
-    pub fn undecided(&self) -> Option<BTreeSet<Tenant>> {
+    pub fn undecided_tenants(&self) -> Option<BTreeSet<Tenant>> {
         let found = self.found.lock();
         (!found.has_missed).then(|| found.undecided.clone())
     }

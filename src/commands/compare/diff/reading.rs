@@ -50,7 +50,7 @@ impl Feed {
 
     /// Returns why reading stops when `key` does not come after the previous key. An archive must then be sorted; for
     /// any other feed it is an error.
-    fn out_of_order(&self, key: &Key) -> Stop {
+    fn out_of_order_stop(&self, key: &Key) -> Stop {
         match self {
             Feed::Archived(_) => Stop::Disorder,
             _ => Stop::Failed(Error::new(
@@ -61,7 +61,7 @@ impl Feed {
     }
 
     /// True if the same key may come twice: sorted archives keep repeated objects.
-    fn may_repeat(&self) -> bool {
+    fn may_repeat_keys(&self) -> bool {
         matches!(self, Feed::Sorted(_) | Feed::SortedTenants(_))
     }
 }
@@ -154,12 +154,12 @@ impl Reading {
     /// Starts the task that reads and hashes the pages of `feed`. All its keys must lie within `reach`.
     pub fn begin(feed: Feed, reach: Reach, shape: Arc<Shape>, scope: &Scope) -> Self {
         let (sender, pages) = mpsc::channel(1);
-        let mut hashing = Hashing::new(shape, scope.clone());
+        let mut hashing = ObjectHasher::new(shape, scope.clone());
         if let (true, Bounds::Keys { after, .. }) = (reach.is_resumed, &reach.range) {
             hashing.done = after.clone().map(|until| DoneKeys {
                 until,
                 last: None,
-                may_repeat: feed.may_repeat(),
+                may_repeat: feed.may_repeat_keys(),
             });
         }
         let may_split_repeats = matches!(feed, Feed::Sorted(_));
@@ -191,7 +191,7 @@ impl Reading {
 struct Reader {
     feed: Feed,
     reach: Reach,
-    hashing: Hashing,
+    hashing: ObjectHasher,
     last: Option<Key>,
 }
 
@@ -254,14 +254,14 @@ impl Reader {
     }
 
     fn check_order(&mut self, entries: &[Entry]) -> Result<(), Stop> {
-        let may_repeat = self.feed.may_repeat();
+        let may_repeat = self.feed.may_repeat_keys();
         for entry in entries {
             let is_ordered = match &self.last {
                 Some(last) => entry.key > *last || (may_repeat && entry.key == *last),
                 None => true,
             };
             if !is_ordered || !self.reach.range.has(&entry.key) {
-                return Err(self.feed.out_of_order(&entry.key));
+                return Err(self.feed.out_of_order_stop(&entry.key));
             }
             self.last = Some(entry.key.clone());
         }
@@ -286,7 +286,7 @@ impl DoneKeys {
 }
 
 /// Hashes the objects in the scope.
-struct Hashing {
+struct ObjectHasher {
     digester: Digester,
     scope: Scope,
     /// The keys to skip because earlier attempts have compared them; `None` once the feed is past them.
@@ -295,9 +295,9 @@ struct Hashing {
     entries: Vec<Entry>,
 }
 
-impl Hashing {
+impl ObjectHasher {
     fn new(shape: Arc<Shape>, scope: Scope) -> Self {
-        Hashing {
+        ObjectHasher {
             digester: Digester::new(shape),
             scope,
             done: None,
@@ -307,7 +307,7 @@ impl Hashing {
     }
 }
 
-impl Visit for Hashing {
+impl Visit for ObjectHasher {
     fn object(&mut self, key: &Key, times: Times) -> Result<()> {
         self.done.take_if(|done| !done.skip_key(key));
         let is_wanted = self.done.is_none() && self.scope.has(&key.tenant);

@@ -35,7 +35,8 @@ impl SortedTenants {
             .trailer()
             .into_iter()
             .flat_map(|it| &it.integrity.tenants);
-        let selected = entries.filter(|it| selection.has(&it.tenant) && range.touches(&it.tenant));
+        let selected =
+            entries.filter(|it| selection.has(&it.tenant) && range.may_contain_tenant(&it.tenant));
         SortedTenants {
             waiting: group_tenants(selected.map(|it| (&it.tenant, it.count))),
             session: session.clone(),

@@ -152,7 +152,7 @@ impl StepRecorder<'_> {
             one,
             lacking: self
                 .lacking
-                .map(|it| it.part_in(tenants))
+                .map(|it| it.findings_for_tenants(tenants))
                 .unwrap_or_default(),
             listed,
         };

@@ -24,7 +24,7 @@ pub(in crate::commands::copy) struct Copier {
 }
 
 /// What became of the objects in one batch that a [`Copier`] has written.
-pub(in crate::commands::copy) struct Copied {
+pub(in crate::commands::copy) struct BatchOutcome {
     /// The objects that are complete in the target, with their update times in the source.
     pub written: Vec<(Key, i64)>,
     /// The objects that the target refused or altered.
@@ -57,14 +57,14 @@ impl Copier {
     }
 
     /// Reads the objects with these sorted keys from the source, and writes them to the target.
-    pub async fn copy(&self, member: &CollectionCopy<'_>, keys: &[Key]) -> Result<Copied> {
+    pub async fn copy(&self, member: &CollectionCopy<'_>, keys: &[Key]) -> Result<BatchOutcome> {
         self.write(member, self.comparison.source.read(keys).await?)
             .await
     }
 
     /// Writes a page of the source's objects to the target, with their references, and returns which of them arrived
     /// whole.
-    pub async fn write(&self, member: &CollectionCopy<'_>, page: Page) -> Result<Copied> {
+    pub async fn write(&self, member: &CollectionCopy<'_>, page: Page) -> Result<BatchOutcome> {
         let policy = &self.comparison.policy;
         let mut written = page.times()?;
         let sinks = (&self.objects, self.references.as_ref());
@@ -91,7 +91,7 @@ impl Copier {
             }));
         }
         let written = written.into_iter().map(|(key, times)| (key, times.updated));
-        Ok(Copied {
+        Ok(BatchOutcome {
             written: written.collect(),
             refused,
             unlinked,

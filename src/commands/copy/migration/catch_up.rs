@@ -91,7 +91,7 @@ impl<'a> CatchUp<'a> {
     }
 
     /// Returns what the passes have done so far, with the objects that are still rejected.
-    pub fn result(&self) -> CaughtUp {
+    pub fn progress_so_far(&self) -> CaughtUp {
         let rejects = self.rejected.clone().into_iter();
         CaughtUp {
             rejects: rejects
@@ -102,16 +102,16 @@ impl<'a> CatchUp<'a> {
     }
 
     /// The number of rejected objects.
-    pub fn rejected(&self) -> usize {
+    pub fn rejected_count(&self) -> usize {
         self.rejected.len()
     }
 
     /// Runs one pass: copies the objects that have changed in the source, and deletes those that are gone. If
     /// `writes_blocked` is set, it compares the handled objects once more.
-    pub async fn pass(&mut self, writes_blocked: bool) -> Result<()> {
+    pub async fn run_pass(&mut self, writes_blocked: bool) -> Result<()> {
         // Somebody may have switched the alias by hand, and a pass would then undo the applications' writes.
         let policy = self.member.session.context().policy;
-        if let Some(name) = self.member.alias()?
+        if let Some(name) = self.member.alias_to_switch()?
             && policy
                 .run("find the alias", || self.member.alias_leads_to_target())
                 .await?
@@ -126,7 +126,7 @@ impl<'a> CatchUp<'a> {
             }
             restarts += 1;
         }
-        self.current.milliseconds += millis(began.elapsed());
+        self.current.milliseconds += whole_millis(began.elapsed());
         Ok(())
     }
 
@@ -143,7 +143,7 @@ impl<'a> CatchUp<'a> {
         }
         let (began, copier) = (Instant::now(), self.add_new_properties().await?);
         self.copied.set(&keys, Version::Uncertain)?;
-        for some in keys.chunks(copier.comparison.group_size()) {
+        for some in keys.chunks(copier.comparison.objects_per_request()) {
             let unreadable = copier
                 .comparison
                 .source
@@ -156,7 +156,7 @@ impl<'a> CatchUp<'a> {
             self.add_rejects(unreadable);
             self.copy_again(&copier, &readable).await?;
         }
-        self.current.milliseconds += millis(began.elapsed());
+        self.current.milliseconds += whole_millis(began.elapsed());
         Ok(())
     }
 
@@ -295,7 +295,10 @@ impl<'a> CatchUp<'a> {
     async fn pass_over_source(&mut self, copier: &Copier) -> Result<()> {
         let parts = parallel_key_ranges(&self.compared).into_iter();
         let lists = parts.map(|part| self.list_changed(&copier.comparison, part));
-        let (parts, group) = (try_join_all(lists).await?, copier.comparison.group_size());
+        let (parts, group) = (
+            try_join_all(lists).await?,
+            copier.comparison.objects_per_request(),
+        );
         for some in parts.iter().flat_map(|part| part.changed.chunks(group)) {
             self.copy_again(copier, some).await?;
         }
@@ -305,14 +308,14 @@ impl<'a> CatchUp<'a> {
         Ok(())
     }
 
-    async fn list_changed(&self, comparison: &Comparison, part: Part) -> Result<ChangedKeys> {
+    async fn list_changed(&self, comparison: &Comparison, part: KeyRange) -> Result<ChangedKeys> {
         let source = comparison
             .source
             .live
             .new_object_source(Fields::Keys, self.compared.clone())
             .only(self.member.selection.clone())
             .shown_in(self.member.request.moved.clone());
-        let Part { after, until } = part;
+        let KeyRange { after, until } = part;
         let recorded =
             |key: &Key| key.in_tenant(&self.member.request.tenant_in_target(&key.tenant));
         let copied = self
@@ -399,7 +402,7 @@ impl<'a> CatchUp<'a> {
             others.retain(|key| !self.rejected.contains_key(key));
             let left = copier.comparison.count_among(&others).await?;
             self.left.add(left);
-            if !left.are_none() {
+            if !left.is_empty() {
                 return Ok(());
             }
         }
@@ -438,7 +441,7 @@ impl<'a> CatchUp<'a> {
 impl CollectionCopy<'_> {
     /// True if the alias of `--switch-alias` already leads to the target, so that applications use it.
     pub(in crate::commands::copy) async fn alias_leads_to_target(&self) -> Result<bool> {
-        let Some(alias) = self.alias()? else {
+        let Some(alias) = self.alias_to_switch()? else {
             return Ok(false);
         };
         // The server capitalises the name of an alias like that of a collection.
@@ -449,12 +452,12 @@ impl CollectionCopy<'_> {
 }
 
 /// A duration in whole milliseconds.
-pub(super) fn millis(time: Duration) -> u64 {
+pub(super) fn whole_millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// A range of keys that one pass of the catch-up compares, in parallel with other ranges.
-struct Part {
+struct KeyRange {
     after: Option<Key>,
     until: Option<Key>,
 }
@@ -468,7 +471,7 @@ struct ChangedKeys {
 
 /// Divides a collection into ranges that are listed in parallel: by ids without tenants, and otherwise into groups of
 /// whole tenants.
-fn parallel_key_ranges(tenants: &[Tenant]) -> Vec<Part> {
+fn parallel_key_ranges(tenants: &[Tenant]) -> Vec<KeyRange> {
     let borders: Vec<Key> = if tenants == [Tenant::NONE] {
         let id = |part: u128| ObjectId::from_u128((u128::MAX / PARTS as u128 + 1) * part - 1);
         (1..PARTS as u128).map(|part| Key::of(id(part))).collect()
@@ -483,5 +486,7 @@ fn parallel_key_ranges(tenants: &[Tenant]) -> Vec<Part> {
     let borders = borders.into_iter().map(Some);
     let afters = [None].into_iter().chain(borders.clone());
     let parts = afters.zip(borders.chain([None]));
-    parts.map(|(after, until)| Part { after, until }).collect()
+    parts
+        .map(|(after, until)| KeyRange { after, until })
+        .collect()
 }

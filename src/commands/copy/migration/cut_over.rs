@@ -12,7 +12,7 @@ use crate::archive::Assurance;
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::{CutOver, MemberFacts};
 use crate::commands::copy::job_settings::{block_writes, switches_aliases};
-use crate::commands::copy::migration::catch_up::{CatchUp, millis};
+use crate::commands::copy::migration::catch_up::{CatchUp, whole_millis};
 use crate::commands::copy::migration::left_blocked;
 use crate::commands::copy::migration::rounds::{Participant, Rounds};
 use crate::commands::live::identity::replicas;
@@ -60,7 +60,7 @@ pub(in crate::commands::copy) async fn cut_over(
     }
     let (ending, mut ended) = (Instant::now(), Ok(()));
     for (member, _) in &*group {
-        if let Err(error) = member.note_damage(outcome.is_ok()).await {
+        if let Err(error) = member.record_block_side_effects(outcome.is_ok()).await {
             member
                 .session
                 .warn(&format!("cannot check the schema after the block: {error}"));
@@ -70,7 +70,7 @@ pub(in crate::commands::copy) async fn cut_over(
             false => member.allow_writes().await,
         });
     }
-    let ending = millis(ending.elapsed());
+    let ending = whole_millis(ending.elapsed());
     let results = match (outcome, ended) {
         (Err(error), Err(why)) => {
             // The end of this attempt and the next attempt try again to allow writes.
@@ -87,7 +87,7 @@ pub(in crate::commands::copy) async fn cut_over(
             done.blocked_ms += ending;
         }
         member.target.record_final_counts().await?;
-        facts.cut_over(done);
+        facts.record_cut_over(done);
     }
     Ok(())
 }
@@ -109,7 +109,7 @@ async fn cut_over_remaining(
     let has_moved = earlier.iter().any(Option::is_some);
     let mut rounds = Rounds::default();
     for ((member, facts), earlier) in group.iter().zip(&mut earlier) {
-        if has_moved && member.alias()?.is_none() {
+        if has_moved && member.alias_to_switch()?.is_none() {
             // This collection has no alias, so applications reach it through references from those that were switched.
             *earlier = member.recorded_last_pass(facts)?;
         }
@@ -143,7 +143,7 @@ async fn copy_last_changes(
         is_incomplete |= passes.is_stuck
             || !passes
                 .member
-                .uncopyable_parts(job, passes.facts)?
+                .describe_uncopyable_parts(job, passes.facts)?
                 .is_empty();
     }
     if is_incomplete && switches_aliases(&first.target.folder.state()?) {
@@ -162,7 +162,7 @@ async fn copy_last_changes(
     let (source_time, target_time, began) = loop {
         let source_time = first.source.server_time().await?.unwrap_or_default();
         let target_time = first.target.client.server_time().await?.unwrap_or_default();
-        left_blocked::start_clock(&first.target.folder)?;
+        left_blocked::record_block_start(&first.target.folder)?;
         let began = Instant::now();
         let Some(unproven) = run_blocked_rounds(&members, &mut rounds, at_most).await? else {
             break (source_time, target_time, began);
@@ -202,11 +202,11 @@ async fn copy_last_changes(
     for passes in &mut rounds.members {
         passes.left.uncounted = passes.member.mismatched_tenant_count()?;
         results.push(CutOver {
-            caught_up: passes.result(),
+            caught_up: passes.progress_so_far(),
             changes: passes.left,
             is_switched: None,
-            blocked_ms: millis(began.elapsed()),
-            drain_ms: millis(drain_time),
+            blocked_ms: whole_millis(began.elapsed()),
+            drain_ms: whole_millis(drain_time),
             source_time,
             target_time,
         });
@@ -216,7 +216,7 @@ async fn copy_last_changes(
         drain::record_pending_drain_time(&first.target.folder, drain_time)?;
     }
     switch_if_complete(&members, &mut results, at_most).await?;
-    let blocked_ms = millis(began.elapsed());
+    let blocked_ms = whole_millis(began.elapsed());
     Ok(results
         .into_iter()
         .map(|done| CutOver { blocked_ms, ..done })
@@ -253,12 +253,12 @@ async fn prepare_alias_switch(rounds: &Rounds<'_>, at_most: Duration) -> Result<
     for CatchUp { member, .. } in &rounds.members {
         member
             .target
-            .is_alias_switched(&member.policy_with_patience(at_most))
+            .is_alias_switched(&member.retry_policy_within(at_most))
             .await?;
     }
     for CatchUp { member, facts, .. } in &rounds.members {
         member
-            .record_inactive_tenants(facts, &member.policy_with_patience(at_most))
+            .record_inactive_tenants(facts, &member.retry_policy_within(at_most))
             .await?;
     }
     Ok(())
@@ -283,11 +283,11 @@ async fn compare_without_blocking(job: &Job, rounds: &Rounds<'_>) -> Result<Vec<
     let mut results = Vec::new();
     for passes in &rounds.members {
         let mut facts = passes.facts.clone();
-        facts.catch_up(passes.result());
+        facts.record_catch_up(passes.progress_so_far());
         results.push(CutOver {
             changes: passes.member.compare(job, &facts).await?,
-            caught_up: passes.result(),
-            is_switched: passes.member.alias()?.map(|_| false),
+            caught_up: passes.progress_so_far(),
+            is_switched: passes.member.alias_to_switch()?.map(|_| false),
             ..CutOver::default()
         });
     }
@@ -313,7 +313,7 @@ async fn run_blocked_rounds(
             // later.
             member
                 .write_block()
-                .block(&member.policy_with_patience(at_most))
+                .block(&member.retry_policy_within(at_most))
                 .await?;
         }
         let Ok(handled) = tokio::time::timeout_at(deadline, rounds.run(true)).await else {
@@ -326,7 +326,7 @@ async fn run_blocked_rounds(
         let mut is_exact = true;
         for member in members {
             is_exact &= member
-                .is_still_blocked(&member.policy_with_patience(at_most))
+                .is_still_blocked(&member.retry_policy_within(at_most))
                 .await?;
         }
         if !is_exact {
@@ -336,7 +336,7 @@ async fn run_blocked_rounds(
             return Ok(Some(unproven));
         }
         // A replica may finish a write after the block, so only a pass without changes shows that none is left.
-        let differs = rounds.members.iter().any(|it| !it.left.are_none());
+        let differs = rounds.members.iter().any(|it| !it.left.is_empty());
         if !is_replicated || handled == 0 || differs && passes >= MAX_BLOCKED_PASSES {
             return Ok(None);
         }
@@ -352,7 +352,7 @@ async fn switch_if_complete(
 ) -> Result<()> {
     let is_complete = results.iter().all(CutOver::is_complete);
     for (member, done) in members.iter().zip(results) {
-        done.is_switched = member.alias()?.map(|_| is_complete);
+        done.is_switched = member.alias_to_switch()?.map(|_| is_complete);
         if is_complete {
             member.record_last_pass(done)?;
         }
@@ -361,7 +361,7 @@ async fn switch_if_complete(
         for member in members {
             member
                 .target
-                .switch_alias(&member.policy_with_patience(at_most))
+                .switch_alias(&member.retry_policy_within(at_most))
                 .await?;
         }
     }
@@ -380,8 +380,8 @@ pub(in crate::commands::copy) async fn switch_aliases(
             .is_alias_switched(&member.session.context().policy)
             .await?;
         let changes = facts.changes()?;
-        is_complete &= changes.are_none() && member.rejected(facts)?.len() as u64 <= changes.gone;
-        is_complete &= member.uncopyable_parts(job, facts)?.is_empty();
+        is_complete &= changes.is_empty() && member.rejected(facts)?.len() as u64 <= changes.gone;
+        is_complete &= member.describe_uncopyable_parts(job, facts)?.is_empty();
         is_complete &= member.target.has_passed_search_check()?;
         is_complete &= member.assurance().verdict_on_read_completeness()? == Verdict::Complete;
         let verifies = member.is_to_be_verified()?;
@@ -395,15 +395,15 @@ pub(in crate::commands::copy) async fn switch_aliases(
                 .switch_alias(&member.session.context().policy)
                 .await?;
         }
-        if member.alias()?.is_some() {
-            facts.switch(is_complete);
+        if member.alias_to_switch()?.is_some() {
+            facts.record_alias_switch(is_complete);
         }
     }
     Ok(())
 }
 
 impl CollectionCopy<'_> {
-    fn policy_with_patience(&self, at_most: Duration) -> Policy {
+    fn retry_policy_within(&self, at_most: Duration) -> Policy {
         Policy {
             patience: Some(at_most),
             ..self.session.context().policy.apart()
@@ -435,7 +435,7 @@ impl CollectionCopy<'_> {
         };
         let mut created = inactive(&facts.created()?.tenants);
         created.retain(|it| !self.target.inactive.manages_tenant(it));
-        if created.is_empty() || self.request.merge || self.alias()?.is_none() {
+        if created.is_empty() || self.request.merge || self.alias_to_switch()?.is_none() {
             return Ok(());
         }
         let now = ServerHandle::new(policy, &self.source)
@@ -448,7 +448,7 @@ impl CollectionCopy<'_> {
 
     /// How long the source must stay blocked after its alias is switched.
     async fn drain_time(&self) -> Result<Duration> {
-        if self.alias()?.is_none() {
+        if self.alias_to_switch()?.is_none() {
             return Ok(Duration::ZERO);
         }
         let asked = block_writes(&self.target.folder.state()?)?;
@@ -493,7 +493,7 @@ impl CollectionCopy<'_> {
 
     /// Warns about, and records, what has gone wrong in the source during the block: new properties without an index,
     /// and tenants that appeared too late. The tenants count only with `is_copied`, when no further pass follows.
-    async fn note_damage(&self, is_copied: bool) -> Result<()> {
+    async fn record_block_side_effects(&self, is_copied: bool) -> Result<()> {
         if !self.target.folder.obligations()?.iter().any(is_write_block) {
             return Ok(());
         }
@@ -576,5 +576,5 @@ fn too_slow_error(what: &str) -> Error {
 }
 
 fn format_millis(time: Duration) -> humantime::FormattedDuration {
-    humantime::format_duration(Duration::from_millis(millis(time)))
+    humantime::format_duration(Duration::from_millis(whole_millis(time)))
 }

@@ -21,14 +21,14 @@ const SINCE: Note<i64> = Note::named("blocked since");
 const TOTAL: Note<u64> = Note::named("left blocked for");
 
 /// Records the current time as the start of a block. Call it before writes are blocked.
-pub(super) fn start_clock(folder: &JobFolder) -> Result<()> {
+pub(super) fn record_block_start(folder: &JobFolder) -> Result<()> {
     let now = Timestamp::now().as_millisecond();
     folder.update_state(|state| SINCE.set(state, &now))?;
     Ok(())
 }
 
 /// Allows the writes that an earlier attempt has left blocked, and adds the time since it blocked them.
-pub(in crate::commands::copy) async fn release(
+pub(in crate::commands::copy) async fn release_earlier_block(
     session: &Session,
     folder: &JobFolder,
     source: &Client,
@@ -55,6 +55,8 @@ pub(in crate::commands::copy) async fn release(
 
 /// Returns the total time for which interrupted attempts have left writes blocked; `None` if none has. It is an upper
 /// limit, because somebody else may have allowed writes earlier.
-pub(in crate::commands::copy) fn total(folder: &JobFolder) -> Result<Option<Duration>> {
+pub(in crate::commands::copy) fn total_blocked_time(
+    folder: &JobFolder,
+) -> Result<Option<Duration>> {
     Ok(TOTAL.of(&folder.state()?)?.map(Duration::from_millis))
 }

@@ -25,9 +25,13 @@ pub(in crate::commands::copy) async fn catch_up(group: &mut [Participant<'_>]) -
         rounds.members.push(CatchUp::new(member, facts)?);
     }
     rounds.run_until_few_changes().await?;
-    let results: Vec<_> = rounds.members.iter().map(CatchUp::result).collect();
+    let results: Vec<_> = rounds
+        .members
+        .iter()
+        .map(CatchUp::progress_so_far)
+        .collect();
     for ((_, facts), done) in group.iter_mut().zip(results) {
-        facts.catch_up(done);
+        facts.record_catch_up(done);
     }
     Ok(())
 }
@@ -59,9 +63,9 @@ impl Rounds<'_> {
 
     /// Turns `--rate` off for the catch-up, with a warning. Returns false if there was no rate limit.
     fn lift_rate_limits(&self) -> bool {
-        let is_limited = self.rates().any(|it| !it.is_off());
+        let is_limited = self.rate_limiters().any(|it| !it.is_unlimited());
         if is_limited {
-            self.rates().for_each(RateLimiter::lift);
+            self.rate_limiters().for_each(RateLimiter::remove_limits);
             let warning =
                 "the source changes faster than --rate allows to follow; catching up at full speed";
             self.members[0].member.session.warn(warning);
@@ -69,20 +73,20 @@ impl Rounds<'_> {
         is_limited
     }
 
-    fn rates(&self) -> impl Iterator<Item = &RateLimiter> {
+    fn rate_limiters(&self) -> impl Iterator<Item = &RateLimiter> {
         self.members.iter().map(|it| &*it.member.seen.live.rate)
     }
 
-    fn take_waited(&self) -> Duration {
-        self.rates().map(RateLimiter::take_waited).sum()
+    fn take_rate_wait_time(&self) -> Duration {
+        self.rate_limiters().map(RateLimiter::take_wait_time).sum()
     }
 
     /// Runs one round and returns the number of handled objects.
     pub async fn run(&mut self, writes_blocked: bool) -> Result<u64> {
         if writes_blocked {
-            self.rates().for_each(RateLimiter::lift);
+            self.rate_limiters().for_each(RateLimiter::remove_limits);
         }
-        self.take_waited();
+        self.take_rate_wait_time();
         let began = Instant::now();
         // Collections with centroid vectors come last, because a centroid is computed from the vectors that the target
         // has at that moment.
@@ -95,17 +99,17 @@ impl Rounds<'_> {
                 .is_ok_and(|it| !it.vectors.is_empty())
         });
         for member in ordered {
-            member.pass(writes_blocked).await?;
+            member.run_pass(writes_blocked).await?;
         }
         // An object may refer to one that was copied after it, and tenants refuse a reference to a missing object.
         let mut before = usize::MAX;
-        while self.rejected() < before {
-            before = self.rejected();
+        while self.rejected_count() < before {
+            before = self.rejected_count();
             for member in &mut self.members {
                 member.retry_rejected().await?;
             }
         }
-        self.took = began.elapsed().saturating_sub(self.take_waited());
+        self.took = began.elapsed().saturating_sub(self.take_rate_wait_time());
         Ok(self.members.iter_mut().map(CatchUp::end_pass).sum())
     }
 
@@ -117,7 +121,7 @@ impl Rounds<'_> {
         Ok(())
     }
 
-    fn rejected(&self) -> usize {
-        self.members.iter().map(CatchUp::rejected).sum()
+    fn rejected_count(&self) -> usize {
+        self.members.iter().map(CatchUp::rejected_count).sum()
     }
 }

@@ -11,7 +11,7 @@ use jiff::Timestamp;
 
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::collection_plan::CollectionPlan;
-use crate::commands::copy::job_settings::first;
+use crate::commands::copy::job_settings::first_collection;
 use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::listing::keys::Keys;
 use crate::commands::live::handle::Fields;
@@ -98,7 +98,7 @@ pub(in crate::commands::copy) async fn check_targets_unused(
     // Standbys are not checked here, because their records show exactly what others have written.
     let watched = || group.iter().filter(|it| !it.is_standby);
     let since = last.saturating_add(MARGIN);
-    let now = server_time(session, &first(group)?.ends.target).await?;
+    let now = server_time(session, &first_collection(group)?.ends.target).await?;
     if now.is_some_and(|now| now < since) {
         return Ok(());
     }
@@ -118,7 +118,7 @@ async fn count_written(session: &Session, planned: &CollectionPlan, since: i64) 
         return Ok(0);
     };
     let policy = session.context().policy;
-    let tenants = planned.active_in_target(session, found).await?;
+    let tenants = planned.active_target_tenants(session, found).await?;
     let live = planned
         .target
         .handle_for_existing_collection(session, found);

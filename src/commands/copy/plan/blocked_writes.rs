@@ -17,7 +17,7 @@ const PER_SHARD: Duration = Duration::from_millis(2);
 
 /// Estimates how long `--block-writes` refuses writes, and stores that in each plan. It is the sum for all collections,
 /// because all wait for the last one. Fails if a complete read of a source could not be proven.
-pub(in crate::commands::copy) async fn estimate(
+pub(in crate::commands::copy) async fn estimate_block_time(
     session: &Session,
     group: &mut [CollectionPlan],
 ) -> Result<()> {
@@ -28,7 +28,7 @@ pub(in crate::commands::copy) async fn estimate(
     for planned in &*group {
         let (source, name) = (&planned.ends.source, &planned.request.collection);
         check_complete_read_is_provable(session, source, name, "--block-writes").await?;
-        time = time.saturating_add(time_of_pass(session, planned).await?);
+        time = time.saturating_add(estimate_last_pass(session, planned).await?);
     }
     group.iter_mut().for_each(|it| it.blocked_for = Some(time));
     Ok(())
@@ -36,7 +36,7 @@ pub(in crate::commands::copy) async fn estimate(
 
 /// Estimates how long the last pass over one collection takes: the time to list its ids, and to block and release its
 /// shards.
-async fn time_of_pass(session: &Session, planned: &CollectionPlan) -> Result<Duration> {
+async fn estimate_last_pass(session: &Session, planned: &CollectionPlan) -> Result<Duration> {
     let seen = &planned.seen;
     let shards = u32::try_from(seen.counts.len()).unwrap_or(u32::MAX);
     let largest = seen.counts.iter().max_by_key(|(_, count)| count);
@@ -49,7 +49,7 @@ async fn time_of_pass(session: &Session, planned: &CollectionPlan) -> Result<Dur
 }
 
 /// Adds to the plan how long writes will be blocked, and the time of `--drain`.
-pub(super) fn describe(plan: &mut Plan, planned: &CollectionPlan) {
+pub(super) fn describe_block(plan: &mut Plan, planned: &CollectionPlan) {
     let request = &planned.request;
     if let (Some(block), Some(time)) = (&request.block_writes, planned.blocked_for) {
         let limit = humantime::format_duration(block.at_most);

@@ -30,7 +30,7 @@ impl CollectionPlan {
                 .request
                 .reshape
                 .schema_with_new_property_names(&self.ends.found.definition)?,
-            self.request.rules(),
+            self.request.target_rules(),
         );
         let there = self.target.schema_to_merge_into();
         let target = there.unwrap_or(&self.target.fitted.definition);
@@ -123,7 +123,7 @@ impl CollectionPlan {
     /// Adds a caution to the plan if objects that are alive in the source have expired by the target's time to live. It
     /// counts only active tenants.
     pub async fn warn_of_expired_objects(&mut self, session: &Session) -> Result<()> {
-        let (source, rules) = (&self.ends.found.definition, self.request.rules());
+        let (source, rules) = (&self.ends.found.definition, self.request.target_rules());
         let there = self.target.schema_to_merge_into();
         let target = there.unwrap_or(&self.target.fitted.definition);
         let target = &self

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use crate::commands::copy::changes::{Changes, Comparison};
 use crate::commands::copy::collection_plan::CollectionPlan;
-use crate::commands::copy::plan::{plan, plan_with};
+use crate::commands::copy::plan::{plan, plan_with_counts};
 use crate::commands::copy::sync;
 use crate::commands::earlier::Earlier;
 use crate::commands::live::source::add_aliases_to_plan;
@@ -29,7 +29,7 @@ pub(in crate::commands::copy) async fn dry_run(
         let decided = async {
             planned.check(session, group, earlier).await?;
 
-            sync::describe(session, planned, &mut plan).await
+            sync::describe_sync(session, planned, &mut plan).await
         };
         let decided = decided.await;
         session.show_plan(&plan);
@@ -44,7 +44,7 @@ pub(in crate::commands::copy) async fn dry_run(
         Ok(Some(conflicts)) => conflicts.clone(),
         _ => planned.target.describe_possible_conflicts().to_owned(),
     };
-    let mut plan = plan_with(planned, &conflicts, selected);
+    let mut plan = plan_with_counts(planned, &conflicts, selected);
     let (ends, seen) = (&planned.ends, &planned.seen);
     let fate = if request.name == request.collection {
         "created for the copy"
@@ -126,7 +126,7 @@ async fn count_conflicts(
 ) -> Result<Changes> {
     let request = &planned.request;
     let (ends, seen) = (&planned.ends, &planned.seen);
-    let there = planned.active_in_target(session, found).await?;
+    let there = planned.active_target_tenants(session, found).await?;
     let active = seen.counts.iter().map(|(tenant, _)| tenant);
     let there: HashSet<Tenant> = there.into_iter().collect();
     let active: Vec<Tenant> = active

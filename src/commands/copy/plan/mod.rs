@@ -15,12 +15,12 @@ use crate::event::Plan;
 /// Builds the plan of one collection's copy as the user sees it, without counting its conflicts or its selected
 /// objects.
 pub(in crate::commands::copy) fn plan(planned: &CollectionPlan) -> Plan {
-    plan_with(planned, planned.target.describe_possible_conflicts(), None)
+    plan_with_counts(planned, planned.target.describe_possible_conflicts(), None)
 }
 
 /// Builds the plan of one collection's copy as the user sees it. `conflicts` is the text about existing objects, and
 /// `selected` is the number of objects that match the selection, if they were counted.
-pub(in crate::commands::copy) fn plan_with(
+pub(in crate::commands::copy) fn plan_with_counts(
     planned: &CollectionPlan,
     conflicts: &str,
     selected: Option<u64>,
@@ -81,7 +81,7 @@ pub(in crate::commands::copy) fn plan_with(
     if let Some(now) = &planned.target.aliased {
         plan.field("alias leads now to", now);
     }
-    blocked_writes::describe(&mut plan, planned);
+    blocked_writes::describe_block(&mut plan, planned);
     plan.field("protocol", lookup::write_protocol_name(&ends.target));
     plan
 }

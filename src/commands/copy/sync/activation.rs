@@ -23,7 +23,7 @@ pub(super) struct Window {
 }
 
 /// Divides tenants into consecutive windows, each with only a few tenants that need to be activated.
-pub(super) fn windows(
+pub(super) fn divide_into_windows(
     tenants: BTreeSet<Tenant>,
     needs_activation: impl Fn(&Tenant) -> bool,
 ) -> Vec<Window> {
@@ -44,14 +44,14 @@ pub(super) fn windows(
 
 /// The names of the tenants that a sync has activated for one window, in the source and in the standby.
 #[derive(Default)]
-pub(super) struct Activated {
+pub(super) struct ActivatedNames {
     pub source: Vec<String>,
     pub standby: Vec<String>,
 }
 
 impl Standby<'_> {
     /// Returns the tenants of a window for which the condition `holds` is true.
-    pub fn tenants_in(
+    pub fn window_tenants_where(
         &self,
         window: &Window,
         holds: impl Fn(&Tenant, TenantPair) -> bool,
@@ -70,12 +70,12 @@ impl Standby<'_> {
         &self,
         source: &[Tenant],
         standby: &[Tenant],
-        done: &mut Activated,
+        done: &mut ActivatedNames,
     ) -> Result<()> {
         let Some(folder) = self.folder else {
             return Ok(());
         };
-        (done.source, done.standby) = (names(source), names(standby));
+        (done.source, done.standby) = (tenant_names(source), tenant_names(standby));
         let (policy, name) = (self.session.context().policy, &self.request.collection);
         TenantScope::new(&policy, folder, self.source, name)
             .activate_tenants(&done.source)
@@ -85,7 +85,7 @@ impl Standby<'_> {
             .await
     }
 
-    pub async fn deactivate(&self, done: Activated) -> Result<()> {
+    pub async fn deactivate(&self, done: ActivatedNames) -> Result<()> {
         if let Some(folder) = self.folder {
             let (policy, name) = (self.session.context().policy, &self.request.collection);
             TenantScope::new(&policy, folder, self.source, name)
@@ -97,11 +97,12 @@ impl Standby<'_> {
         }
         // Deactivate the tenants even if others have used them meanwhile, because the standby must have the tenant
         // states of the source.
-        self.set_status(&done.standby, TenantStatus::Cold).await
+        self.set_tenant_status(&done.standby, TenantStatus::Cold)
+            .await
     }
 
     /// Sets the status of tenants of the standby.
-    pub async fn set_status(&self, tenants: &[String], status: TenantStatus) -> Result<()> {
+    pub async fn set_tenant_status(&self, tenants: &[String], status: TenantStatus) -> Result<()> {
         let states = change::pair_tenant_names_with_status(tenants, status);
         let (policy, name) = (self.session.context().policy, &self.request.name);
         let set = || change::set_tenant_states(self.target, name, &states);
@@ -109,6 +110,6 @@ impl Standby<'_> {
     }
 }
 
-pub(super) fn names<'a>(tenants: impl IntoIterator<Item = &'a Tenant>) -> Vec<String> {
+pub(super) fn tenant_names<'a>(tenants: impl IntoIterator<Item = &'a Tenant>) -> Vec<String> {
     tenants.into_iter().map(Tenant::to_string).collect()
 }

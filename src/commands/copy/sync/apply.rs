@@ -12,7 +12,9 @@ use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::Synced;
 use crate::commands::copy::job_settings::CHANGES_STANDBYS;
 use crate::commands::copy::migration::batch::Copier;
-use crate::commands::copy::sync::activation::{Activated, Window, names, windows};
+use crate::commands::copy::sync::activation::{
+    ActivatedNames, Window, divide_into_windows, tenant_names,
+};
 use crate::commands::copy::sync::record;
 use crate::commands::copy::sync::scan::{Scan, next_keys};
 use crate::commands::copy::sync::searchable::SyncedObjects;
@@ -33,7 +35,7 @@ use crate::sync::Mutex;
 use crate::weaviate::{Effect, TenantState, TenantStatus};
 
 /// Brings one standby to the state of its source.
-pub(super) struct Follower<'a> {
+pub(super) struct StandbyUpdater<'a> {
     member: &'a CollectionCopy<'a>,
     standby: Standby<'a>,
     scan: Scan,
@@ -51,13 +53,13 @@ pub(super) struct Follower<'a> {
 
 /// Copies and deletes the objects of all standbys. Those of one tenant are handled together, because they may refer to each
 /// other.
-pub(super) async fn sync_objects(group: &mut [Follower<'_>]) -> Result<()> {
+pub(super) async fn sync_objects(group: &mut [StandbyUpdater<'_>]) -> Result<()> {
     let tenants = group.iter().flat_map(|it| &it.scan.tenants).cloned();
     let wakes = |tenant: &Tenant| {
         let mut pairs = group.iter().filter_map(|it| it.standby.tenants.get(tenant));
         pairs.any(|it| it.needs_source_activation() || it.is_inactive_in_standby())
     };
-    for window in windows(tenants.collect(), wakes) {
+    for window in divide_into_windows(tenants.collect(), wakes) {
         while let Err(error) = sync_activated_window(group, &window).await {
             let mut has_lost = false;
             for follower in &mut *group {
@@ -65,7 +67,7 @@ pub(super) async fn sync_objects(group: &mut [Follower<'_>]) -> Result<()> {
                 follower
                     .rejected
                     .lock()
-                    .retain(|key, _| follower.standby.follows(&key.tenant));
+                    .retain(|key, _| follower.standby.syncs_tenant(&key.tenant));
             }
             if !has_lost {
                 return Err(error);
@@ -75,9 +77,10 @@ pub(super) async fn sync_objects(group: &mut [Follower<'_>]) -> Result<()> {
     Ok(())
 }
 
-async fn sync_activated_window(group: &[Follower<'_>], window: &Window) -> Result<()> {
+async fn sync_activated_window(group: &[StandbyUpdater<'_>], window: &Window) -> Result<()> {
     let has_references = group.iter().any(|it| it.copier.writes_references());
-    let mut activated: Vec<Activated> = group.iter().map(|_| Activated::default()).collect();
+    let mut activated: Vec<ActivatedNames> =
+        group.iter().map(|_| ActivatedNames::default()).collect();
     let outcome = async {
         for (follower, done) in group.iter().zip(&mut activated) {
             follower.activate(window, has_references, done).await?;
@@ -86,7 +89,7 @@ async fn sync_activated_window(group: &[Follower<'_>], window: &Window) -> Resul
         for follower in group {
             follower.make_searchable(window).await?;
             let (standby, changed) = (&follower.standby, &follower.scan.tenants);
-            let woken = standby.tenants_in(window, |tenant, it| {
+            let woken = standby.window_tenants_where(window, |tenant, it| {
                 changed.contains(tenant) && it.needs_source_activation()
             });
             Box::pin(follower.member.train_standby(&standby.now.target, woken)).await?;
@@ -100,18 +103,18 @@ async fn sync_activated_window(group: &[Follower<'_>], window: &Window) -> Resul
     outcome
 }
 
-async fn sync_group_window(group: &[Follower<'_>], window: &Window) -> Result<()> {
+async fn sync_group_window(group: &[StandbyUpdater<'_>], window: &Window) -> Result<()> {
     // Standbys with centroid vectors come last, because a centroid is computed from the vectors that the standby has at
     // that moment.
     let mut ordered = Vec::from_iter(group);
-    ordered.sort_by_key(|it| it.has_centroids());
+    ordered.sort_by_key(|it| it.has_centroid_vectors());
     for follower in ordered {
         follower.apply_window_changes(window).await?;
     }
     // An object may refer to one that was copied after it, and tenants refuse a reference to a missing object.
     let mut before = usize::MAX;
     loop {
-        let rejected: Vec<Vec<Key>> = group.iter().map(|it| it.rejected_in(window)).collect();
+        let rejected: Vec<Vec<Key>> = group.iter().map(|it| it.rejected_keys_in(window)).collect();
         let count = rejected.iter().map(Vec::len).sum();
         if count >= std::mem::replace(&mut before, count) {
             return Ok(());
@@ -124,7 +127,7 @@ async fn sync_group_window(group: &[Follower<'_>], window: &Window) -> Result<()
     }
 }
 
-impl<'a> Follower<'a> {
+impl<'a> StandbyUpdater<'a> {
     /// Starts to change a standby: records that, and gives it the properties and the tenants of its source. Returns the
     /// value that then copies and deletes its objects.
     pub async fn begin(
@@ -179,8 +182,8 @@ impl<'a> Follower<'a> {
         done.deleted += scan.counts.losses.in_deleted_tenants;
         done.tenants_created += created.len() as u64;
         done.tenants_deleted += deleted.len() as u64;
-        Ok(Follower {
-            copier: Copier::new(member, &standby.now, standby.comparison(&[])?)?,
+        Ok(StandbyUpdater {
+            copier: Copier::new(member, &standby.now, standby.build_comparison(&[])?)?,
 
             rejected: Mutex::default(),
             dangling: Mutex::default(),
@@ -196,7 +199,8 @@ impl<'a> Follower<'a> {
     /// After an interrupted sync and with `--verify`, it checks all objects of the window.
     async fn make_searchable(&self, window: &Window) -> Result<()> {
         let (target, standby) = (&self.member.target, &self.standby);
-        let tenants = standby.tenants_in(window, |tenant, _| self.scan.tenants.contains(tenant));
+        let tenants =
+            standby.window_tenants_where(window, |tenant, _| self.scan.tenants.contains(tenant));
         let has_written = self.done.lock().copied > 0 || !self.rejected.lock().is_empty();
         if tenants.is_empty() || !has_written && !target.must_check_earlier_writes()? {
             return Ok(());
@@ -218,7 +222,7 @@ impl<'a> Follower<'a> {
 
     fn batch_size(&self) -> usize {
         let asked = self.member.session.tuning.batch_size;
-        (asked.unwrap_or(u32::MAX) as usize).clamp(1, self.copier.comparison.group_size())
+        (asked.unwrap_or(u32::MAX) as usize).clamp(1, self.copier.comparison.objects_per_request())
     }
 
     /// Activates the window's inactive tenants that have changes, in source and standby. With `has_references` it
@@ -228,13 +232,13 @@ impl<'a> Follower<'a> {
         &self,
         window: &Window,
         has_references: bool,
-        done: &mut Activated,
+        done: &mut ActivatedNames,
     ) -> Result<()> {
         let (standby, changed) = (&self.standby, &self.scan.tenants);
-        let source = standby.tenants_in(window, |tenant, it| {
+        let source = standby.window_tenants_where(window, |tenant, it| {
             (has_references || changed.contains(tenant)) && it.needs_source_activation()
         });
-        let inactive = standby.tenants_in(window, |tenant, it| {
+        let inactive = standby.window_tenants_where(window, |tenant, it| {
             (has_references || changed.contains(tenant)) && it.is_inactive_in_standby()
         });
         standby.activate(&source, &inactive, done).await
@@ -262,7 +266,7 @@ impl<'a> Follower<'a> {
 
     async fn next_batch(&self, keys: &mut VersionReader<'_>) -> Result<Option<Vec<Key>>> {
         while let Some(mut batch) = next_keys(keys, self.batch_size()).await? {
-            batch.retain(|key| self.standby.follows(&key.tenant));
+            batch.retain(|key| self.standby.syncs_tenant(&key.tenant));
             if !batch.is_empty() {
                 return Ok(Some(batch));
             }
@@ -270,7 +274,7 @@ impl<'a> Follower<'a> {
         Ok(None)
     }
 
-    fn rejected_in(&self, window: &Window) -> Vec<Key> {
+    fn rejected_keys_in(&self, window: &Window) -> Vec<Key> {
         let is_inside = |key: &&Key| window.tenants.binary_search(&key.tenant).is_ok();
         self.rejected
             .lock()
@@ -287,7 +291,7 @@ impl<'a> Follower<'a> {
         let (standby, comparison) = (&self.standby, &self.copier.comparison);
         let found = standby.read_own(comparison, keys).await?;
         let record = &standby.record;
-        record.intend(
+        record.record_intents(
             keys.iter()
                 .map(|key| (key.clone(), Version::Uncertain))
                 .collect(),
@@ -298,7 +302,7 @@ impl<'a> Follower<'a> {
         record.source.set(&deleted, Version::Deleted)?;
         let mut kept = keys.to_vec();
         kept.retain(|key| deleted.binary_search(key).is_err());
-        record.confirm(
+        record.confirm_versions(
             deleted
                 .into_iter()
                 .map(|key| (key, Version::Deleted))
@@ -321,7 +325,7 @@ impl<'a> Follower<'a> {
         let (standby, comparison) = (&self.standby, &self.copier.comparison);
         self.member.session.stop.check()?;
         let page = comparison.source.read_listing_unreadable(keys).await?;
-        let mut ours = standby.contents(&comparison.source, &page)?;
+        let mut ours = standby.hash_page(&comparison.source, &page)?;
         let theirs = standby.read_own(comparison, keys).await?;
         let dangling = self.find_dangling_objects(&ours, &theirs).await?;
         ours.retain(|key, _| !dangling.contains(key));
@@ -376,16 +380,16 @@ impl<'a> Follower<'a> {
         Ok(found)
     }
 
-    fn has_centroids(&self) -> bool {
+    fn has_centroid_vectors(&self) -> bool {
         let shape = &self.copier.comparison.target.shape;
         !shape.centroids.vectors.is_empty()
     }
 
     /// Returns those of these objects whose centroid vectors an interrupted sync may have left out of the index. They
     /// must be written again in full, because the server would undo a change of the vector alone.
-    fn centroids_in_doubt(&self, keys: &[Key]) -> Result<BTreeSet<Key>> {
+    fn possibly_unindexed_centroids(&self, keys: &[Key]) -> Result<BTreeSet<Key>> {
         let mut doubted = BTreeSet::new();
-        if !self.has_centroids() {
+        if !self.has_centroid_vectors() {
             return Ok(doubted);
         }
         let mut versions = self.standby.record.source.around(keys);
@@ -402,7 +406,7 @@ impl<'a> Follower<'a> {
     async fn write(&self, page: Page, ours: &Contents, theirs: &Contents) -> Result<Vec<Reject>> {
         let target = &self.member.target;
         let (mut differing, mut equal, mut intents) = (BTreeSet::new(), Vec::new(), Vec::new());
-        let doubted = self.centroids_in_doubt(&page.keys)?;
+        let doubted = self.possibly_unindexed_centroids(&page.keys)?;
         for (key, content) in ours {
             if doubted.contains(key)
                 || theirs
@@ -437,7 +441,7 @@ impl<'a> Follower<'a> {
                 )
             }))?;
         }
-        record.intend(intents)?;
+        record.record_intents(intents)?;
         let mut rejects = Vec::new();
         if !differing.is_empty() {
             let selection = Arc::new(Selection {
@@ -458,7 +462,7 @@ impl<'a> Follower<'a> {
         };
         self.standby
             .record
-            .confirm(sorted.into_iter().map(version).collect())?;
+            .confirm_versions(sorted.into_iter().map(version).collect())?;
         Ok(rejects)
     }
 
@@ -539,7 +543,9 @@ impl<'a> Follower<'a> {
                     && is_active(it.source) == wanted
                     && is_active(it.standby) != wanted
             });
-            self.standby.set_status(&names(&differing), status).await?;
+            self.standby
+                .set_tenant_status(&tenant_names(&differing), status)
+                .await?;
         }
         Ok(())
     }
@@ -619,7 +625,7 @@ async fn replace_tenants(
         member.source_guard.require_same_collection().await?;
         target.guard.require_same_collection().await?;
         Box::pin(standby.check_own_tenants(deleted)).await?;
-        let deleted = names(deleted);
+        let deleted = tenant_names(deleted);
         member
             .session
             .server_handle(&target.client)
@@ -630,7 +636,7 @@ async fn replace_tenants(
         name,
         status: TenantStatus::Hot,
     };
-    let created: Vec<TenantState> = names(created).into_iter().map(active).collect();
+    let created: Vec<TenantState> = tenant_names(created).into_iter().map(active).collect();
     for some in created.chunks(TENANTS_CREATED_AT_ONCE) {
         member
             .session

@@ -1,7 +1,7 @@
 //! Lists the objects of a standby, and fails if the listing shows a change that no sync has made.
 
 use crate::commands::copy::changes::Comparison;
-use crate::commands::copy::sync::activation::{Activated, Window, windows};
+use crate::commands::copy::sync::activation::{ActivatedNames, Window, divide_into_windows};
 use crate::commands::copy::sync::standby::Standby;
 use crate::commands::listing::key_merge::{KeyMerge, KeyStream, Next, Pair};
 use crate::commands::listing::keys::Keys;
@@ -56,7 +56,7 @@ impl<'a> OwnObjects<'a> {
     }
 
     /// True if the standby has the tenant of this object, but that tenant is not being listed.
-    fn is_unlisted(&self, key: &Key) -> bool {
+    fn is_tenant_unlisted(&self, key: &Key) -> bool {
         let pair = self.standby.tenants.get(&key.tenant);
         pair.is_some_and(|it| it.standby.is_some())
             && self.listed.binary_search(&key.tenant).is_err()
@@ -69,7 +69,7 @@ impl KeyStream for OwnObjects<'_> {
 
     async fn next(&mut self) -> Next<Version, Error> {
         while let Some((key, pair)) = self.keys.next().await? {
-            if self.suspects.len() >= self.comparison.group_size() {
+            if self.suspects.len() >= self.comparison.objects_per_request() {
                 self.check_suspects().await?;
             }
             let version = match pair {
@@ -79,9 +79,9 @@ impl KeyStream for OwnObjects<'_> {
                     self.suspects.push((key.clone(), version));
                     version
                 }
-                Pair::First(version) if self.is_unlisted(&key) => version,
+                Pair::First(version) if self.is_tenant_unlisted(&key) => version,
                 Pair::First(_) => {
-                    let counts = self.standby.record.about.has(&key.tenant);
+                    let counts = self.standby.record.about.has_tenant(&key.tenant);
                     self.suspects
                         .extend(counts.then_some((key, Version::Deleted)));
                     continue;
@@ -97,12 +97,12 @@ impl Standby<'_> {
     /// Fails unless these tenants of the standby still hold exactly what the syncs have left. Nothing else identifies a
     /// standby with tenants.
     pub async fn check_own_tenants(&self, tenants: &[Tenant]) -> Result<()> {
-        for window in windows(tenants.iter().cloned().collect(), |_| true) {
-            let inactive = self.tenants_in(&window, |_, it| it.is_inactive_in_standby());
-            let mut activated = Activated::default();
+        for window in divide_into_windows(tenants.iter().cloned().collect(), |_| true) {
+            let inactive = self.window_tenants_where(&window, |_, it| it.is_inactive_in_standby());
+            let mut activated = ActivatedNames::default();
             let outcome = async {
                 self.activate(&[], &inactive, &mut activated).await?;
-                let comparison = self.comparison(&window.tenants)?;
+                let comparison = self.build_comparison(&window.tenants)?;
                 let mut own = OwnObjects::new(self, &window, &comparison, &window.tenants);
                 while own.next().await?.is_some() {}
                 Ok(())

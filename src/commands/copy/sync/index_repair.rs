@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use crate::commands::copy::changes::End;
-use crate::commands::copy::sync::record::Record;
+use crate::commands::copy::sync::record::StandbyRecord;
 use crate::commands::listing::versions::Version;
 use crate::commands::live::handle::CollectionHandle;
 use crate::commands::receiver::ContentHasher;
@@ -22,7 +22,7 @@ pub(in crate::commands) struct RepairedStandby<'a> {
     session: &'a Session,
     client: Arc<Client>,
     definition: Definition,
-    record: Record,
+    record: StandbyRecord,
 }
 
 impl<'a> RepairedStandby<'a> {
@@ -33,7 +33,8 @@ impl<'a> RepairedStandby<'a> {
         client: &Arc<Client>,
         definition: &Definition,
     ) -> Result<Option<Self>> {
-        let record = Record::at(session, &definition.name()?, client.address())?;
+        let record =
+            StandbyRecord::open_by_address(session, &definition.name()?, client.address())?;
         Ok(record.map(|record| RepairedStandby {
             session,
             client: client.clone(),
@@ -56,7 +57,7 @@ impl<'a> RepairedStandby<'a> {
             self.session.stop.check()?;
             let page = end.read(keys).await?;
             let found = hasher.hash_objects(&*page.objects)?;
-            for (key, expected) in keys.iter().zip(self.record.expected(keys)?) {
+            for (key, expected) in keys.iter().zip(self.record.expected_versions(keys)?) {
                 if let Some(content) = found.get(key)
                     && expected.version == Some(Version::Updated(content.times.updated))
                 {
@@ -70,6 +71,6 @@ impl<'a> RepairedStandby<'a> {
         if intents.is_empty() {
             return Ok(());
         }
-        self.record.intend(intents)
+        self.record.record_intents(intents)
     }
 }

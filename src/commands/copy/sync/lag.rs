@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use jiff::Timestamp;
 
-use crate::commands::copy::sync::record::About;
+use crate::commands::copy::sync::record::StandbyDescription;
 use crate::error::Result;
 use crate::journal::StateDir;
 
@@ -21,10 +21,10 @@ pub(in crate::commands) struct StandbyLag {
 }
 
 impl StandbyLag {
-    pub fn all(state: &StateDir) -> Result<Vec<Self>> {
+    pub fn read_all(state: &StateDir) -> Result<Vec<Self>> {
         let mut all = Vec::new();
         for folder in state.all_standbys()? {
-            all.extend(About::read(&folder)?.map(|about| StandbyLag {
+            all.extend(StandbyDescription::read(&folder)?.map(|about| StandbyLag {
                 name: folder.collection().to_owned(),
                 address: about.standby_address,
                 source: about.settings.source,

@@ -23,7 +23,7 @@ use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::facts::{MemberFacts, Synced};
-use crate::commands::copy::first_sync_writes::Sent;
+use crate::commands::copy::first_sync_writes::SentObjects;
 use crate::commands::copy::migration::Participant;
 use crate::commands::listing::key_merge::{KeyMerge, KeyStream, Pair};
 use crate::commands::listing::keys::Keys;
@@ -37,8 +37,8 @@ use crate::job::Job;
 use crate::journal::JobFolder;
 use crate::printed;
 use crate::weaviate::Collection;
-use apply::Follower;
-use record::{About, Appender, Record};
+use apply::StandbyUpdater;
+use record::{Appender, StandbyDescription, StandbyRecord};
 use standby::Standby;
 
 /// How often a sync starts again because tenants of a source were deleted or deactivated while they were read, or
@@ -46,13 +46,13 @@ use standby::Standby;
 const MAX_RESTARTS: u32 = 3;
 
 /// For a dry run: adds to the plan what a sync would change, and refuses what it would refuse.
-pub(super) async fn describe(
+pub(super) async fn describe_sync(
     session: &Session,
     planned: &CollectionPlan,
     plan: &mut Plan,
 ) -> Result<()> {
     let mut standby = Standby::of_plan(session, planned).await?;
-    let scan = session.stop.cuts_short(standby.scan()).await?;
+    let scan = session.stop.cuts_short(standby.find_differences()).await?;
     standby.describe(&scan, plan)?;
     standby.check_losses(&scan.counts.losses, 0)
 }
@@ -62,7 +62,7 @@ pub(super) async fn describe(
 pub(super) async fn check_standbys(group: &[Participant<'_>]) -> Result<()> {
     for (member, _) in group.iter().filter(|(member, _)| member.is_standby) {
         let mut standby = Standby::of_member(member).await?;
-        let scan = standby.scan().await?;
+        let scan = standby.find_differences().await?;
         standby.check_losses(&scan.counts.losses, 0)?;
     }
     Ok(())
@@ -85,20 +85,24 @@ pub(super) async fn check_not_promoted(
             continue;
         };
         if planned.is_standby {
-            match Standby::of_plan(session, planned).await?.scan().await {
+            match Standby::of_plan(session, planned)
+                .await?
+                .find_differences()
+                .await
+            {
                 Err(error) if error.kind() == Kind::Mismatch => return Err(error.with_hint(hint)),
                 scanned => scanned?,
             };
             continue;
         }
-        let active = planned.active_in_target(session, found).await?;
+        let active = planned.active_target_tenants(session, found).await?;
         let (source, tenants) = (
             planned.seen.live.clone(),
             (&active[..], planned.target.renames.clone()),
         );
         let comparison = Comparison::new(session, request, source, (target, found), tenants)?
             .only(&planned.selection);
-        if let Some(sent) = Sent::open(folder, member, &comparison)?
+        if let Some(sent) = SentObjects::open(folder, member, &comparison)?
             && let Some(key) = session
                 .stop
                 .cuts_short(sent.first_foreign_object(&comparison.target))
@@ -126,11 +130,14 @@ pub(super) async fn record_standby(
     member.session.reporter.event(&Event::Stage { doing });
     member.target.guard.require_same_collection().await?;
     member.target.record_final_counts().await?;
-    let mut record = Record::create(member, About::of_created(member, facts.created()?)?)?;
+    let mut record = StandbyRecord::create(
+        member,
+        StandbyDescription::of_created(member, facts.created()?)?,
+    )?;
     let copied = member.versions()?;
     copied.set(&Vec::from_iter(member.rejected(facts)?), Version::Uncertain)?;
     let (mut versions, mut count) = (copied.between(None, None), 0);
-    let mut of_source = Appender::to(&record.source);
+    let mut of_source = Appender::for_file(&record.source);
     while let Some((key, version)) = versions.next().await? {
         of_source.push(key, version)?;
         count += 1;
@@ -154,7 +161,7 @@ pub(super) async fn record_standby(
     .without_count_checks();
     let listed = Keys::of(&comparison.policy, &stored).at_once(size);
     let mut keys = KeyMerge::new(copied.between(None, None), listed);
-    let mut of_standby = Appender::to(&record.standby);
+    let mut of_standby = Appender::for_file(&record.standby);
     while let Some((key, pair)) = keys.next().await? {
         match pair {
             Pair::Both(_, times) => of_standby.push(key, Version::Updated(times.updated))?,
@@ -186,11 +193,11 @@ pub(super) async fn sync(group: &mut [Participant<'_>]) -> Result<()> {
     for restarts in 0..=MAX_RESTARTS {
         let before = renewals();
         match Box::pin(sync_once(&members, &mut results)).await {
-            Ok(Pass::Settled) if renewals() == before => break,
+            Ok(SyncOutcome::Settled) if renewals() == before => break,
             // Scan again. That tells an import from a source that was restored, and finds the deleted tenants.
             Ok(_) => {}
             Err(error) if error.kind() == Kind::SourceRefused && restarts < MAX_RESTARTS => {}
-            Err(error) => return Err(with_kept(error)),
+            Err(error) => return Err(with_kept_note(error)),
         }
     }
     for ((_, facts), done) in group.iter_mut().zip(results) {
@@ -213,7 +220,7 @@ pub(super) async fn sync_referenced(group: &[CollectionCopy<'_>]) -> Result<()> 
     }
     let mut results = vec![Synced::default(); standbys.len()];
     let synced = Box::pin(sync_once(&standbys, &mut results)).await;
-    synced.map_err(with_kept)?;
+    synced.map_err(with_kept_note)?;
     for (member, done) in standbys.iter().zip(results) {
         let (name, copied) = (&member.target.name, counted(done.copied, "object"));
         let note = format!(
@@ -226,37 +233,37 @@ pub(super) async fn sync_referenced(group: &[CollectionCopy<'_>]) -> Result<()> 
 }
 
 /// How one scan and its writes have left the standbys.
-enum Pass {
+enum SyncOutcome {
     Settled,
     /// A standby still has a tenant that its source has deleted meanwhile.
     WithStaleTenants,
 }
 
-async fn sync_once(members: &[&CollectionCopy<'_>], results: &mut [Synced]) -> Result<Pass> {
+async fn sync_once(members: &[&CollectionCopy<'_>], results: &mut [Synced]) -> Result<SyncOutcome> {
     let mut scanned = Vec::new();
     for member in members {
         let mut standby = Standby::of_member(member).await?;
-        let scan = standby.scan().await?;
+        let scan = standby.find_differences().await?;
         standby.check_losses(&scan.counts.losses, 0)?;
         scanned.push((*member, standby, scan));
     }
     let mut followers = Vec::new();
     for ((member, standby, scan), done) in scanned.into_iter().zip(results) {
-        followers.push(Follower::begin(member, standby, scan, done).await?);
+        followers.push(StandbyUpdater::begin(member, standby, scan, done).await?);
     }
     apply::sync_objects(&mut followers).await?;
-    let is_stale = followers.iter().any(Follower::has_stale_tenant);
+    let is_stale = followers.iter().any(StandbyUpdater::has_stale_tenant);
     for follower in followers {
         follower.finish().await?;
     }
     Ok(if is_stale {
-        Pass::WithStaleTenants
+        SyncOutcome::WithStaleTenants
     } else {
-        Pass::Settled
+        SyncOutcome::Settled
     })
 }
 
-fn with_kept(error: Error) -> Error {
+fn with_kept_note(error: Error) -> Error {
     match error.kept() {
         Some(_) => error,
         None => error.with_kept("the standby keeps what was copied, and the next sync continues"),

@@ -38,7 +38,7 @@ pub(super) const START_OVER: &str =
 
 /// The content of a standby's `record.json`: its source, its settings, its tenants and its last complete sync.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct About {
+pub(super) struct StandbyDescription {
     version: u32,
     pub source_address: String,
     pub standby_address: String,
@@ -66,14 +66,14 @@ pub(super) struct About {
     pub is_promoted: bool,
 }
 
-impl About {
+impl StandbyDescription {
     /// Describes the standby of a request before anything is known about its tenants and shards.
     pub fn new(
         request: &CopyOptions,
         [source, standby]: [&Client; 2],
         source_definition: &Definition,
     ) -> Result<Self> {
-        Ok(About {
+        Ok(StandbyDescription {
             version: VERSION,
             source_address: source.address().to_owned(),
             standby_address: standby.address().to_owned(),
@@ -93,7 +93,7 @@ impl About {
     /// Describes a new standby that the job has created, with its tenants and shards.
     pub fn of_created(member: &CollectionCopy<'_>, created: &Created) -> Result<Self> {
         let ends = [&*member.source, &*member.target.client];
-        Ok(About {
+        Ok(StandbyDescription {
             source_shards: member.seen.incarnation.shards.clone(),
             standby_shards: member.target.guard.current_identity_marks().shards,
             removed: created.removed.clone(),
@@ -102,7 +102,7 @@ impl About {
                 .iter()
                 .map(|it| Tenant::named(&it.name))
                 .collect(),
-            ..About::new(&member.request, ends, &member.source_definition)?
+            ..StandbyDescription::new(&member.request, ends, &member.source_definition)?
         })
     }
 
@@ -116,7 +116,7 @@ impl About {
             let message = format!("cannot read the record in `{}`: {why}", path.display());
             mismatch_error(message, "delete that folder, and pass --adopt")
         };
-        let about: About =
+        let about: StandbyDescription =
             serde_json::from_slice(&text).map_err(|why| unreadable(why.to_string()))?;
         if about.version != VERSION {
             return Err(unreadable(format!("it has version {}", about.version)));
@@ -138,7 +138,7 @@ impl About {
 
     /// True if a sync has created this tenant in the standby, so that its recorded versions count. It is always true
     /// without tenants.
-    pub fn has(&self, tenant: &Tenant) -> bool {
+    pub fn has_tenant(&self, tenant: &Tenant) -> bool {
         *tenant == Tenant::NONE || self.tenants.contains(tenant)
     }
 }
@@ -146,7 +146,7 @@ impl About {
 /// Returns the options that every sync of a standby must share. The choice of tenants is not among them, because each
 /// sync may select others.
 fn standby_settings(request: &CopyOptions) -> Result<Identity> {
-    job_settings::identity(&[CopyOptions {
+    job_settings::copy_identity(&[CopyOptions {
         tenants: Vec::new(),
         inactive: Inactive::Refuse,
         ..request.clone()
@@ -163,21 +163,21 @@ fn mismatch_error(message: String, hint: &str) -> Error {
 fn standby_records(
     session: &Session,
     name: &CollectionName,
-) -> Result<Vec<(StandbyFolder, About)>> {
+) -> Result<Vec<(StandbyFolder, StandbyDescription)>> {
     let mut all = Vec::new();
-    for folder in session.state.standbys(name)? {
-        all.extend(About::read(&folder)?.map(|about| (folder, about)));
+    for folder in session.state.standbys_named(name)? {
+        all.extend(StandbyDescription::read(&folder)?.map(|about| (folder, about)));
     }
     Ok(all)
 }
 
 /// Fails if an existing target is not the recorded standby of this request and is not being adopted.
-pub(in crate::commands::copy) fn check(
+pub(in crate::commands::copy) fn require_recorded_standby(
     session: &Session,
     request: &CopyOptions,
     ends: [&Client; 2],
 ) -> Result<()> {
-    find(session, request, ends).map(drop)
+    find_standby_record(session, request, ends).map(drop)
 }
 
 /// Returns the description of the named collection on the server `standby`, if it is recorded as a standby of the
@@ -186,7 +186,7 @@ fn standby_between(
     session: &Session,
     name: &CollectionName,
     [source, standby]: [&Client; 2],
-) -> Result<Option<About>> {
+) -> Result<Option<StandbyDescription>> {
     let mut all = standby_records(session, name)?
         .into_iter()
         .map(|(_, about)| about);
@@ -212,7 +212,7 @@ pub(in crate::commands::copy) fn warn_of_failback(
     [source, target]: [&Client; 2],
 ) -> Result<()> {
     let name = &request.collection;
-    let leads_back = |it: &About| {
+    let leads_back = |it: &StandbyDescription| {
         source.address() != target.address() || it.settings.source == request.name.as_str()
     };
     if let Some(about) = standby_between(session, name, [target, source])?.filter(leads_back) {
@@ -231,11 +231,11 @@ pub(in crate::commands::copy) fn warn_of_failback(
 
 /// Finds the record of an existing target, or returns `None` if it has none and `--adopt` was given. Fails if it has
 /// none otherwise, or if the record has other settings or another source.
-fn find(
+fn find_standby_record(
     session: &Session,
     request: &CopyOptions,
     [source, standby]: [&Client; 2],
-) -> Result<Option<(StandbyFolder, About)>> {
+) -> Result<Option<(StandbyFolder, StandbyDescription)>> {
     let (name, address) = (&request.name, standby.address());
     let mut all = standby_records(session, name)?;
     // After a failover, the source has a record with the same name.
@@ -291,8 +291,8 @@ fn find(
 }
 
 /// The open record of a standby, with the versions of its objects. No other process can open it meanwhile.
-pub(super) struct Record {
-    pub about: About,
+pub(super) struct StandbyRecord {
+    pub about: StandbyDescription,
     /// The update times in the source of the objects that the standby has.
     pub source: Versions,
     /// The update times that the standby's objects have in the standby itself.
@@ -312,7 +312,7 @@ pub(super) struct Record {
     _claim: Option<Claim>,
 }
 
-impl Drop for Record {
+impl Drop for StandbyRecord {
     fn drop(&mut self) {
         if self.is_adopted {
             // A failure is ignored, because a folder without its `record.json` does not count.
@@ -323,15 +323,15 @@ impl Drop for Record {
 
 /// What the record expects of one object in the standby: its last confirmed version, and the change that a sync was
 /// about to make.
-pub(super) struct Expected {
+pub(super) struct ExpectedVersion {
     pub version: Option<Version>,
     pub intent: Option<Version>,
 }
 
-impl Record {
+impl StandbyRecord {
     /// Creates an empty record for a new standby, and deletes that of an earlier standby with the same name and
     /// address. The new record counts once it is saved.
-    pub fn create(member: &CollectionCopy<'_>, about: About) -> Result<Self> {
+    pub fn create(member: &CollectionCopy<'_>, about: StandbyDescription) -> Result<Self> {
         let (session, request) = (member.session, &member.request);
         for (folder, earlier) in standby_records(session, &request.name)? {
             if earlier.standby_address == about.standby_address {
@@ -344,69 +344,77 @@ impl Record {
             .new_standby(&request.name, member.target.folder.id());
         let claim = folder.claim(&session.state)?;
         folder.create()?;
-        Record::of(folder, Some(claim), about)
+        StandbyRecord::of(folder, Some(claim), about)
     }
 
     /// Locks and opens the record of the request's standby; `None` if the target is to be adopted. It fails where
-    /// [`find`] does.
+    /// [`find_standby_record`] does.
     pub fn open(
         session: &Session,
         request: &CopyOptions,
         ends: [&Client; 2],
     ) -> Result<Option<Self>> {
-        let found = find(session, request, ends)?;
+        let found = find_standby_record(session, request, ends)?;
         let claim = found
             .map(|(folder, _)| folder.claim(&session.state))
             .transpose()?;
         // Read the record again, because another process may have changed it before the claim.
-        let found = find(session, request, ends)?;
+        let found = find_standby_record(session, request, ends)?;
         found
-            .map(|(folder, about)| Record::of(folder, claim, about))
+            .map(|(folder, about)| StandbyRecord::of(folder, claim, about))
             .transpose()
     }
 
     /// Creates an empty record for an existing collection that `--adopt` turns into a standby. Dropping the record
     /// deletes it, unless it was saved.
-    pub fn adopt(session: &Session, name: &CollectionName, about: About) -> Result<Self> {
+    pub fn adopt(
+        session: &Session,
+        name: &CollectionName,
+        about: StandbyDescription,
+    ) -> Result<Self> {
         let folder = session.state.adopted_standby(name);
         let claim = (!session.is_dry_run)
             .then(|| folder.claim(&session.state))
             .transpose()?;
         folder.create()?;
-        let mut record = Record::of(folder, claim, about)?;
+        let mut record = StandbyRecord::of(folder, claim, about)?;
         record.is_adopted = true;
         Ok(record)
     }
 
     /// Opens the record of earlier syncs from the target of this request to its source.
-    pub fn opposite(
+    pub fn open_reverse_direction(
         session: &Session,
         request: &CopyOptions,
         [source, target]: [&Client; 2],
     ) -> Result<Option<Self>> {
         match standby_between(session, &request.collection, [target, source])? {
             Some(about) if about.settings.source == request.name.as_str() => {
-                Record::at(session, &request.collection, source.address())
+                StandbyRecord::open_by_address(session, &request.collection, source.address())
             }
             _ => Ok(None),
         }
     }
 
     /// Opens the record of the standby with this name and address, whatever its source.
-    pub fn at(session: &Session, name: &CollectionName, address: &str) -> Result<Option<Self>> {
+    pub fn open_by_address(
+        session: &Session,
+        name: &CollectionName,
+        address: &str,
+    ) -> Result<Option<Self>> {
         let mut all = standby_records(session, name)?.into_iter();
         let Some((folder, _)) = all.find(|(_, about)| about.standby_address == address) else {
             return Ok(None);
         };
         let claim = folder.claim(&session.state)?;
-        let about = About::read(&folder)?;
+        let about = StandbyDescription::read(&folder)?;
         about
-            .map(|about| Record::of(folder, Some(claim), about))
+            .map(|about| StandbyRecord::of(folder, Some(claim), about))
             .transpose()
     }
 
-    fn of(folder: StandbyFolder, claim: Option<Claim>, about: About) -> Result<Self> {
-        Ok(Record {
+    fn of(folder: StandbyFolder, claim: Option<Claim>, about: StandbyDescription) -> Result<Self> {
+        Ok(StandbyRecord {
             about,
             source: Versions::open(&folder.file(SOURCE))?,
             standby: Versions::open(&folder.file(STANDBY))?,
@@ -429,7 +437,7 @@ impl Record {
     /// Notes in the saved `record.json`, if there is one, that another program has written to the standby. It saves
     /// nothing else.
     pub fn note_promotion(&self) -> Result<()> {
-        let Some(mut about) = About::read(&self.folder)? else {
+        let Some(mut about) = StandbyDescription::read(&self.folder)? else {
             return Ok(());
         };
         about.is_promoted = true;
@@ -458,9 +466,9 @@ impl Record {
         ] {
             let compacted = Versions::open(&self.folder.file(COMPACTED))?;
             compacted.clear()?;
-            let (mut old, mut new) = (versions.between(None, None), Appender::to(&compacted));
+            let (mut old, mut new) = (versions.between(None, None), Appender::for_file(&compacted));
             while let Some((key, version)) = old.next().await? {
-                if self.about.has(&key.tenant) {
+                if self.about.has_tenant(&key.tenant) {
                     new.push(key, version)?;
                 }
             }
@@ -474,10 +482,10 @@ impl Record {
 
     /// Returns the recorded version in the standby and the recorded intent for each of these keys, which must be
     /// sorted.
-    pub fn expected(&self, keys: &[Key]) -> Result<Vec<Expected>> {
+    pub fn expected_versions(&self, keys: &[Key]) -> Result<Vec<ExpectedVersion>> {
         let (mut versions, mut intents) = (self.standby.around(keys), self.intents.around(keys));
         let expected = |key: &Key| {
-            Ok(Expected {
+            Ok(ExpectedVersion {
                 version: versions.of(key)?,
                 intent: intents.of(key)?,
             })
@@ -487,7 +495,7 @@ impl Record {
 
     /// Durably records the writes or deletions that are about to happen to these objects, and marks their source
     /// versions as uncertain.
-    pub fn intend(&self, intents: Vec<(Key, Version)>) -> Result<()> {
+    pub fn record_intents(&self, intents: Vec<(Key, Version)>) -> Result<()> {
         let unknown = intents
             .iter()
             .map(|(key, _)| (key.clone(), Version::Uncertain));
@@ -497,7 +505,7 @@ impl Record {
     }
 
     /// Records the versions that these objects now have in the standby, and forgets their intents.
-    pub fn confirm(&self, versions: Vec<(Key, Version)>) -> Result<()> {
+    pub fn confirm_versions(&self, versions: Vec<(Key, Version)>) -> Result<()> {
         let keys: Vec<Key> = versions.iter().map(|(key, _)| key.clone()).collect();
         for file in [&self.lifetimes, &self.replaced] {
             let deleted = versions.iter().filter(|it| it.1 == Version::Deleted);
@@ -509,7 +517,7 @@ impl Record {
     }
 
     /// Creates an empty temporary file for a set of keys. It has no name, so it is gone when the process ends.
-    pub fn temporary_keys(&self) -> Result<Versions> {
+    pub fn create_temporary_key_file(&self) -> Result<Versions> {
         let path = self.folder.file("scratch");
         let keys = Versions::open(&path)?;
         std::fs::remove_file(&path).doing(|| format!("cannot delete `{}`", path.display()))?;
@@ -525,7 +533,7 @@ pub(super) struct Appender<'a> {
 }
 
 impl<'a> Appender<'a> {
-    pub fn to(versions: &'a Versions) -> Self {
+    pub fn for_file(versions: &'a Versions) -> Self {
         let waiting = Vec::new();
         Appender { versions, waiting }
     }
@@ -562,7 +570,7 @@ mod tests {
     }
 
     fn read_record(input: &[u8]) -> bool {
-        let about = serde_json::from_slice::<About>(input);
+        let about = serde_json::from_slice::<StandbyDescription>(input);
         about.is_ok_and(|about| about.settings.differences(&identity()).is_empty())
     }
 

@@ -7,10 +7,10 @@ use jiff::Timestamp;
 
 use crate::archive::Assurance;
 use crate::commands::copy::changes::Comparison;
-use crate::commands::copy::sync::activation::{Activated, Window, windows};
+use crate::commands::copy::sync::activation::{ActivatedNames, Window, divide_into_windows};
 use crate::commands::copy::sync::foreign_changes::OwnObjects;
 use crate::commands::copy::sync::losses::Losses;
-use crate::commands::copy::sync::record::{Appender, Record};
+use crate::commands::copy::sync::record::{Appender, StandbyRecord};
 use crate::commands::copy::sync::standby::Standby;
 use crate::commands::copy::sync::tenants::{TenantPair, Treatment};
 use crate::commands::listing::key_merge::{KeyMerge, KeyStream, Pair};
@@ -73,20 +73,20 @@ struct ToRead {
 
 impl ToRead {
     /// Creates empty lists, whose files lie in the folder of the standby's `record`.
-    fn new(record: &Record) -> Result<Self> {
+    fn new(record: &StandbyRecord) -> Result<Self> {
         Ok(ToRead {
             sample: Vec::new(),
-            contested: record.temporary_keys()?,
-            rewritten: record.temporary_keys()?,
+            contested: record.create_temporary_key_file()?,
+            rewritten: record.create_temporary_key_file()?,
             with_old_objects: BTreeSet::new(),
-            deleted: record.temporary_keys()?,
+            deleted: record.create_temporary_key_file()?,
         })
     }
 }
 
 impl Standby<'_> {
     /// Lists source and standby, and returns what differs. Fails if another program has written to the standby.
-    pub async fn scan(&mut self) -> Result<Scan> {
+    pub async fn find_differences(&mut self) -> Result<Scan> {
         if self.folder.is_some() {
             let doing = format!(
                 "compare the versions of `{}` with its source",
@@ -121,8 +121,8 @@ impl Standby<'_> {
     async fn scan_windows(&mut self) -> Result<Scan> {
         let stride = self.record.source.count().await?.div_ceil(SAMPLE).max(1);
         let mut scan = Scan {
-            changed: self.record.temporary_keys()?,
-            deleted: self.record.temporary_keys()?,
+            changed: self.record.create_temporary_key_file()?,
+            deleted: self.record.create_temporary_key_file()?,
             tenants: BTreeSet::new(),
             counts: Counts {
                 unchanged: fastrand::u64(..stride),
@@ -136,11 +136,12 @@ impl Standby<'_> {
             let pair = self.tenants.get(tenant);
             pair.is_some_and(|it| it.needs_source_activation() || wakes_standby(*it))
         };
-        for window in windows(self.tenants.keys().cloned().collect(), wakes) {
+        for window in divide_into_windows(self.tenants.keys().cloned().collect(), wakes) {
             loop {
-                let source = self.tenants_in(&window, |_, it| it.needs_source_activation());
-                let standby = self.tenants_in(&window, |_, it| wakes_standby(it));
-                let mut activated = Activated::default();
+                let source =
+                    self.window_tenants_where(&window, |_, it| it.needs_source_activation());
+                let standby = self.window_tenants_where(&window, |_, it| wakes_standby(it));
+                let mut activated = ActivatedNames::default();
                 let outcome = async {
                     self.activate(&source, &standby, &mut activated).await?;
                     let scanned = self.scan_window(&window, &mut scan);
@@ -162,9 +163,12 @@ impl Standby<'_> {
     /// A key from a stale listing does no harm, because the source is asked once more before the object is written or
     /// deleted.
     async fn scan_window(&self, window: &Window, scan: &mut Scan) -> Result<()> {
-        let followed = self.tenants_in(window, |_, it| it.treatment == Treatment::Follow);
-        let listed = self.tenants_in(window, |_, it| it.lists_standby);
-        let (source, standby) = (self.comparison(&followed)?, self.comparison(&listed)?);
+        let followed = self.window_tenants_where(window, |_, it| it.treatment == Treatment::Follow);
+        let listed = self.window_tenants_where(window, |_, it| it.lists_standby);
+        let (source, standby) = (
+            self.build_comparison(&followed)?,
+            self.build_comparison(&listed)?,
+        );
         let (waiting, name) = (source.policy.apart(), &self.request.collection);
         let mut check = StaleReplicaCheck::new(self.session, &waiting, self.source, name, followed);
         loop {
@@ -212,7 +216,7 @@ impl Standby<'_> {
             &to_read.deleted,
             &record.lifetimes,
         ]
-        .map(Appender::to);
+        .map(Appender::for_file);
         let [changed, contested, rewritten, deleted, new_starts] = &mut files;
         let trusts_versions = !self.request.verify && !self.has_outdated_versions()?;
         let expiry = self.expiry_rule()?;
@@ -307,7 +311,7 @@ impl Standby<'_> {
         to_delete: &Versions,
         counts: &mut Counts,
     ) -> Result<()> {
-        for keys in to_read.sample.chunks(comparison.group_size()) {
+        for keys in to_read.sample.chunks(comparison.objects_per_request()) {
             let mut copied = self.record.source.around(keys);
             for (key, ours) in self.find_differing(comparison, keys).await? {
                 counts.is_sample_different |=
@@ -316,7 +320,7 @@ impl Standby<'_> {
         }
         let losses = &mut counts.losses;
         let mut contested = to_read.contested.between(None, None);
-        while let Some(keys) = next_keys(&mut contested, comparison.group_size()).await? {
+        while let Some(keys) = next_keys(&mut contested, comparison.objects_per_request()).await? {
             let (differing, is_known) = self.find_overwritten(comparison, &keys).await?;
             counts.has_known_contents |= is_known;
             losses.overwritten += differing.len() as u64;
@@ -326,7 +330,7 @@ impl Standby<'_> {
         }
         losses.overwritten += self.count_rolled_back(comparison, to_read).await?;
         let mut deleted = to_read.deleted.between(None, None);
-        while let Some(keys) = next_keys(&mut deleted, comparison.group_size()).await? {
+        while let Some(keys) = next_keys(&mut deleted, comparison.objects_per_request()).await? {
             losses.expired += self.count_expired(comparison, &keys).await?;
             to_delete.set(&keys, Version::Uncertain)?;
         }
@@ -338,7 +342,9 @@ impl Standby<'_> {
     async fn count_rolled_back(&self, comparison: &Comparison, to_read: &ToRead) -> Result<u64> {
         let mut tenants = BTreeMap::<Tenant, (u64, bool)>::new();
         let mut rewritten = to_read.rewritten.between(None, None);
-        while let Some(mut keys) = next_keys(&mut rewritten, comparison.group_size()).await? {
+        while let Some(mut keys) =
+            next_keys(&mut rewritten, comparison.objects_per_request()).await?
+        {
             keys.retain(|key| !to_read.with_old_objects.contains(&key.tenant));
             let runs = Vec::from_iter(keys.chunk_by(|one, two| one.tenant == two.tenant));
             for keys in runs {
@@ -383,7 +389,7 @@ impl Standby<'_> {
         comparison: &Comparison,
         keys: &[Key],
     ) -> Result<Vec<(Key, HashedContent)>> {
-        let mut ours = self.contents(
+        let mut ours = self.hash_page(
             &comparison.source,
             &comparison.source.read_listing_unreadable(keys).await?,
         )?;

@@ -27,7 +27,7 @@ impl IndexStageJob for SyncedObjects<'_> {
     /// update times.
     fn before_reindexing<'s>(&'s self, keys: &'s [Key]) -> Running<'s, ()> {
         Box::pin(async move {
-            for some in keys.chunks(self.comparison.group_size()) {
+            for some in keys.chunks(self.comparison.objects_per_request()) {
                 let found = self
                     .standby
                     .read_own(self.comparison, some)
@@ -35,7 +35,7 @@ impl IndexStageJob for SyncedObjects<'_> {
                     .into_iter();
                 let intents = found
                     .map(|(key, it)| (key, Version::Updated(it.hash_without_references_as_i64())));
-                self.standby.record.intend(intents.collect())?;
+                self.standby.record.record_intents(intents.collect())?;
             }
             Ok(())
         })

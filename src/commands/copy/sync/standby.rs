@@ -9,7 +9,7 @@ use crate::commands::copy::CopyOptions;
 use crate::commands::copy::changes::{Comparison, End, computed_vectors};
 use crate::commands::copy::collection_copy::{CollectionCopy, Definitions};
 use crate::commands::copy::collection_plan::CollectionPlan;
-use crate::commands::copy::sync::record::{About, Record, START_OVER};
+use crate::commands::copy::sync::record::{START_OVER, StandbyDescription, StandbyRecord};
 use crate::commands::copy::sync::settings::changed_setting;
 use crate::commands::copy::sync::tenants::{self, TenantPair, Treatment};
 use crate::commands::listing::versions::Version;
@@ -33,9 +33,9 @@ pub(super) struct Standby<'a> {
     renames: &'a Renames,
     /// The folder of the job; `None` in a dry run, which changes neither the record nor the states of tenants.
     pub folder: Option<&'a JobFolder>,
-    pub record: Record,
+    pub record: StandbyRecord,
     /// After a failover: the record of the syncs in the other direction.
-    pub opposite: Option<Record>,
+    pub opposite: Option<StandbyRecord>,
     pub now: Definitions,
     selection: Selection,
     /// The tenants of source and standby, each with what the sync does with it. A collection without tenants has only
@@ -102,7 +102,7 @@ impl<'a> Standby<'a> {
         renames: &'a Renames,
         folder: Option<&'a JobFolder>,
     ) -> Result<Self> {
-        let record = Record::open(session, request, [source, target])?;
+        let record = StandbyRecord::open(session, request, [source, target])?;
         let started = Timestamp::now();
         let source_time = session.server_handle(source).server_time();
         let source_time = source_time.await?.unwrap_or(started.as_millisecond());
@@ -112,8 +112,8 @@ impl<'a> Standby<'a> {
         let record = match record {
             Some(record) => record,
             None => {
-                let about = About::new(request, [source, target], &one.definition)?;
-                Record::adopt(
+                let about = StandbyDescription::new(request, [source, target], &one.definition)?;
+                StandbyRecord::adopt(
                     session,
                     &request.name,
                     two.describe_adopted(request, renames, about)?,
@@ -121,7 +121,7 @@ impl<'a> Standby<'a> {
             }
         };
         let mut standby = Standby {
-            opposite: Record::opposite(session, request, [source, target])?,
+            opposite: StandbyRecord::open_reverse_direction(session, request, [source, target])?,
             has_silent_changes: false,
             has_stale_tenant: false,
             selection: TimeToLiveRule::narrow_selection_to_unexpired(
@@ -148,7 +148,7 @@ impl<'a> Standby<'a> {
         };
         for tenant in standby.tenants_where(|it| it.treatment == Treatment::Delete) {
             let treatment = standby
-                .treatment_of_unlisted(&tenant, Treatment::Delete)
+                .treatment_of_unlisted_tenant(&tenant, Treatment::Delete)
                 .await?;
             standby
                 .tenants
@@ -160,7 +160,7 @@ impl<'a> Standby<'a> {
 
     /// Decides what to do with a tenant that the source's list lacks, and returns `if_deleted` if the server confirms
     /// its deletion. The server is asked by name, because a list leaves out the tenants that the API key may not see.
-    async fn treatment_of_unlisted(
+    async fn treatment_of_unlisted_tenant(
         &self,
         tenant: &Tenant,
         if_deleted: Treatment,
@@ -192,7 +192,7 @@ impl<'a> Standby<'a> {
                 Some(TenantStatus::Hot) => continue,
                 None => TenantPair {
                     treatment: self
-                        .treatment_of_unlisted(&tenant, Treatment::Ignore)
+                        .treatment_of_unlisted_tenant(&tenant, Treatment::Ignore)
                         .await?,
                     ..then
                 },
@@ -215,7 +215,7 @@ impl<'a> Standby<'a> {
         found.map(|(tenant, _)| tenant.clone()).collect()
     }
 
-    pub fn follows(&self, tenant: &Tenant) -> bool {
+    pub fn syncs_tenant(&self, tenant: &Tenant) -> bool {
         self.tenants
             .get(tenant)
             .is_some_and(|it| it.treatment == Treatment::Follow)
@@ -229,7 +229,7 @@ impl<'a> Standby<'a> {
             return Err(self.promotion_error("it was deleted and re-created"));
         }
         let mut existing = self.tenants.iter().filter(|(_, it)| it.standby.is_some());
-        if let Some((tenant, _)) = existing.find(|(tenant, _)| !about.has(tenant)) {
+        if let Some((tenant, _)) = existing.find(|(tenant, _)| !about.has_tenant(tenant)) {
             return Err(self.promotion_error(&format!("it has the new tenant `{tenant}`")));
         }
         let (source, name) = (&self.request.collection, &self.request.name);
@@ -334,7 +334,7 @@ impl<'a> Standby<'a> {
 
     /// Builds a comparison of source and standby that lists these tenants, and can read objects of any tenant by their
     /// ids.
-    pub fn comparison(&self, tenants: &[Tenant]) -> Result<Comparison> {
+    pub fn build_comparison(&self, tenants: &[Tenant]) -> Result<Comparison> {
         let name = &self.request.collection;
         let source = CollectionHandle::new(self.session, self.source, name, &self.now.source);
         let target = (self.target, &self.now.target);
@@ -345,7 +345,7 @@ impl<'a> Standby<'a> {
 
     /// Hashes the objects of a page that was read from the source or the standby. Their references are hashed
     /// separately, because they are written last.
-    pub fn contents(&self, end: &End, page: &Page) -> Result<Contents> {
+    pub fn hash_page(&self, end: &End, page: &Page) -> Result<Contents> {
         let computed = computed_vectors(self.request, &self.now.target)?;
         ContentHasher {
             computed,
@@ -395,7 +395,7 @@ impl<'a> Standby<'a> {
         };
         let keys: Vec<Key> = keys.iter().filter(exists).cloned().collect();
         let page = comparison.target.read(&keys).await?;
-        self.contents(&comparison.target, &page)
+        self.hash_page(&comparison.target, &page)
     }
 
     /// Reads objects from the standby like [`Standby::read`], and fails if one is neither as a sync has left it nor
@@ -404,7 +404,7 @@ impl<'a> Standby<'a> {
         let found = self.read(comparison, keys).await?;
         let (expires, mut late) = (self.now.target.has_ttl()?, Vec::new());
         let mut rewritten = Vec::new();
-        for (key, expected) in keys.iter().zip(self.record.expected(keys)?) {
+        for (key, expected) in keys.iter().zip(self.record.expected_versions(keys)?) {
             let content = found.get(key);
             let version = content.map(|it| Version::Updated(it.times.updated));
             if version == expected.version {
@@ -421,7 +421,7 @@ impl<'a> Standby<'a> {
                 None => expected.intent == Some(Version::Uncertain) || expires,
             };
             if !is_own
-                && self.follows(&key.tenant)
+                && self.syncs_tenant(&key.tenant)
                 && version.is_some()
                 && expected.version.is_some()
             {
@@ -440,7 +440,7 @@ impl<'a> Standby<'a> {
         // changes only update times.
         if !rewritten.is_empty() {
             let page = comparison.source.read(&rewritten).await?;
-            let ours = self.contents(&comparison.source, &page)?;
+            let ours = self.hash_page(&comparison.source, &page)?;
             for key in &rewritten {
                 let both = ours.get(key).zip(found.get(key));
                 if !both.is_some_and(|(ours, theirs)| ours.is_matched_by_existing_object(theirs)) {
@@ -449,7 +449,7 @@ impl<'a> Standby<'a> {
             }
         }
         if self.folder.is_some() && !late.is_empty() {
-            self.record.confirm(late)?;
+            self.record.confirm_versions(late)?;
         }
         Ok(found)
     }
@@ -510,8 +510,8 @@ impl LiveEnd {
         &self,
         request: &CopyOptions,
         renames: &Renames,
-        mut about: About,
-    ) -> Result<About> {
+        mut about: StandbyDescription,
+    ) -> Result<StandbyDescription> {
         about.standby_shards.clone_from(&self.shards);
         about.tenants.extend(
             self.tenants

@@ -15,7 +15,10 @@ use crate::journal::JobFolder;
 
 /// Marks a sync's job as finished if it was refused before its first write. Any other job stays unfinished, because it
 /// may have left something for the next sync to check.
-pub(in crate::commands::copy) fn close_refused(folder: &JobFolder, error: &Error) -> Result<()> {
+pub(in crate::commands::copy) fn close_refused_job(
+    folder: &JobFolder,
+    error: &Error,
+) -> Result<()> {
     let state = folder.state()?;
     let is_refused = matches!(
         error.kind(),
@@ -35,7 +38,7 @@ pub(in crate::commands::copy) fn close_refused(folder: &JobFolder, error: &Error
 }
 
 /// Cancels the unfinished sync that writes from the target of this copy to its source, unless it creates a standby.
-pub(in crate::commands::copy) async fn cancel_opposite(
+pub(in crate::commands::copy) async fn cancel_reverse_sync(
     session: &Session,
     identity: &Identity,
     [source, target]: [&Server; 2],

@@ -72,14 +72,14 @@ impl<S: Source, R: Deref<Target = S> + Send + Sync> Pages<R> {
     }
 
     /// Makes the reads keep to this `rate`.
-    pub fn at(mut self, rate: Arc<RateLimiter>) -> Self {
+    pub fn with_rate(mut self, rate: Arc<RateLimiter>) -> Self {
         self.rate = Some(rate);
         self
     }
 
     /// Makes this the reader `number` among `count` readers of the same source. Together their first pages are as large
     /// as that of a single reader.
-    pub fn one_of(mut self, count: usize, number: LaneId) -> Self {
+    pub fn with_reader_position(mut self, count: usize, number: LaneId) -> Self {
         let share = u32::try_from(count).unwrap_or(u32::MAX).max(1);
         self.objects = (self.objects / share).max(1);
         self.number = number;
@@ -105,12 +105,12 @@ impl<S: Source, R: Deref<Target = S> + Send + Sync> Pages<R> {
         let page = match self.rate.clone() {
             None => self.read(&lane, wanted).await?,
             Some(rate) => {
-                let budget = rate.portion(wanted);
+                let budget = rate.limit_page_budget(wanted);
                 let permit = rate
-                    .before_read(budget.objects as usize, &self.policy.stop)
+                    .acquire_read_permit(budget.objects as usize, &self.policy.stop)
                     .await?;
                 let page = self.read(&lane, budget).await?;
-                permit.pay(&page, &self.policy.stop).await?;
+                permit.finish_read(&page, &self.policy.stop).await?;
                 page
             }
         };

@@ -43,7 +43,7 @@ impl ParallelPages {
         }
         let readers = (0..)
             .zip(shares)
-            .map(|(number, share)| Reader::begin(pages(share).one_of(count, number)));
+            .map(|(number, share)| Reader::begin(pages(share).with_reader_position(count, number)));
         ParallelPages {
             readers: readers.collect(),
             at: 0,

@@ -44,7 +44,7 @@ pub(crate) async fn record_source_address_if_moved(
         return Ok(());
     }
     folder.update_state(|state| record_source_address(state, client, reached))?;
-    match same.is_yes() {
+    match same.is_proven() {
         true => Ok(()),
         false => {
             adopt_current_collection(

@@ -114,7 +114,7 @@ pub(crate) enum Proof {
 
 impl IsSameCollection {
     /// True if the collection is proven to be the one that the job has worked on.
-    pub fn is_yes(&self) -> bool {
+    pub fn is_proven(&self) -> bool {
         matches!(self, IsSameCollection::Yes(_))
     }
 
@@ -385,7 +385,7 @@ pub(crate) async fn record_server_address_if_moved(
             state.reached.clone_from(&session.reached);
         }
     })?;
-    match same.is_yes() {
+    match same.is_proven() {
         true => Ok(()),
         false => {
             adopt_current_collection(

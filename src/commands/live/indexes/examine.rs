@@ -151,7 +151,7 @@ impl IndexCheck<'_> {
         for key in found.misses.iter().map(|it| &it.key).chain(&stored.absent) {
             suspects.remove(key);
         }
-        let graphs = self.exhaustive_graphs();
+        let graphs = self.fully_reachable_graphs();
         let unreachable = Box::pin(self.find_unreachable_objects_in_tenant(suspects, &graphs));
         found.misses.extend(unreachable.await?);
         found.absent = stored.absent;
@@ -159,7 +159,7 @@ impl IndexCheck<'_> {
     }
 
     /// The vector with which an index of a tenant was searched, if that tenant is among those examined last.
-    pub(super) fn remembered_probe(&self, tenant: &Tenant, index: &Index) -> Option<Embedding> {
+    pub(super) fn last_search_vector(&self, tenant: &Tenant, index: &Index) -> Option<Embedding> {
         let key = (tenant.clone(), index.clone());
         self.probes.lock().get(&key).cloned()
     }
@@ -169,7 +169,7 @@ impl IndexCheck<'_> {
     async fn keys_needing_closer_check(&self, page: &[Key]) -> Result<BTreeSet<Key>> {
         let probe = |it: &VectorIndex| {
             let index = Index::Vector(it.name.clone());
-            let probe = self.remembered_probe(&page[0].tenant, &index)?;
+            let probe = self.last_search_vector(&page[0].tenant, &index)?;
             Some((index, probe))
         };
         let probes: Option<Vec<_>> = self.indexes.vectors.iter().map(probe).collect();
@@ -406,7 +406,9 @@ impl StoredObjectReader<'_> {
             self.allowance = self.allowance.saturating_sub(page.objects_read());
             return self.take_wanted_objects(&page).map(Some);
         }
-        let most = self.by_id.min(self.check.live.rate.most_objects());
+        let most = self
+            .by_id
+            .min(self.check.live.rate.max_objects_per_request());
         let mut keys: Vec<Key> = self.wanted.iter().take(most).cloned().collect();
         let mut tries = self.check.live.policy.tries("read objects");
         let mut suspicion = Suspicion::default();

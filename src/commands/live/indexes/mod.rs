@@ -456,13 +456,13 @@ impl<'a> IndexCheck<'a> {
 
     /// The number of objects that are indexed again in one step, within the limit of `--rate`.
     fn reindex_batch_size(&self) -> usize {
-        Mender::AT_ONCE.min(self.live.rate.most_objects())
+        Mender::AT_ONCE.min(self.live.rate.max_objects_per_request())
     }
 
     /// Waits until `--rate` allows these objects to be written again, and returns the permit for the write.
     async fn wait_for_write_permit(&self, keys: &[Key]) -> Result<Permit<'_>> {
         let rate = &self.live.rate;
-        rate.before_write(rate.estimate(keys.len()), &self.live.policy.stop)
+        rate.acquire_write_permit(rate.estimate_amount(keys.len()), &self.live.policy.stop)
             .await
     }
 

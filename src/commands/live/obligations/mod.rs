@@ -249,7 +249,7 @@ pub(crate) async fn identity_allows_undoing_changes(
     (client, name): (&Client, &CollectionName),
     same: &IsSameCollection,
 ) -> Result<bool> {
-    if same.is_yes() || is_vouched_in_place(session, state, client, same) {
+    if same.is_proven() || is_vouched_in_place(session, state, client, same) {
         return Ok(true);
     }
     let is_other_change = |owed: &Obligation| {

@@ -123,7 +123,7 @@ impl InspectedSource {
         }
         let mut active: Vec<Tenant> = chosen.difference(&to_activate).cloned().collect();
         if let Some(ranges) = reads.within {
-            active.retain(|tenant| ranges.iter().any(|range| range.touches(tenant)));
+            active.retain(|tenant| ranges.iter().any(|range| range.may_contain_tenant(tenant)));
         }
 
         let live = CollectionHandle::new(session, client, name, &found.definition);

@@ -61,7 +61,7 @@ pub(crate) enum IfUnreadable {
 /// translate those names back.
 pub(crate) trait CollectionBackedSource: Source {
     /// Returns a page of this source with the keys under which the server stores its objects.
-    fn as_stored<'p>(&self, page: &'p Page) -> Cow<'p, Page> {
+    fn with_stored_keys<'p>(&self, page: &'p Page) -> Cow<'p, Page> {
         Cow::Borrowed(page)
     }
 
@@ -71,7 +71,7 @@ pub(crate) trait CollectionBackedSource: Source {
     }
 
     /// Like [`Source::fetch`], with the numbers of objects in the tenants that were just activated.
-    fn fetch_counted(
+    fn fetch_with_tenant_counts(
         &self,
         lane: &Lane,
         cursor: &Cursor,
@@ -83,7 +83,7 @@ pub(crate) trait CollectionBackedSource: Source {
 }
 
 impl CollectionBackedSource for CollectionSource {
-    fn as_stored<'p>(&self, page: &'p Page) -> Cow<'p, Page> {
+    fn with_stored_keys<'p>(&self, page: &'p Page) -> Cow<'p, Page> {
         CollectionSource::as_stored(self, page)
     }
 
@@ -91,7 +91,7 @@ impl CollectionBackedSource for CollectionSource {
         CollectionSource::stored_tenant(self, tenant)
     }
 
-    fn fetch_counted(
+    fn fetch_with_tenant_counts(
         &self,
         lane: &Lane,
         cursor: &Cursor,
@@ -462,7 +462,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         if self.is_counting && window.is_active {
             let mut tenants = window.tenants.clone();
             tenants.retain(|it| {
-                lane.bounds.touches(it) && !self.presence.is_deleted_or_unreadable(it)
+                lane.bounds.may_contain_tenant(it) && !self.presence.is_deleted_or_unreadable(it)
             });
             Box::pin(self.record_count_mismatches(lane, &tenants, last)).await?;
         }
@@ -615,7 +615,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         let counts = (self.windows.lock().await.get(&lane.id)).map(|it| it.counts.clone());
         let counts = counts.unwrap_or_default();
         let page = (self.source)
-            .fetch_counted(&part.lane, &part.cursor, budget, &counts)
+            .fetch_with_tenant_counts(&part.lane, &part.cursor, budget, &counts)
             .await?;
         if let Some(guard) = self.guard.as_ref().filter(|_| !page.keys.is_empty()) {
             let is_first = |window: &mut TenantWindow| std::mem::take(&mut window.is_unseen);
@@ -627,11 +627,13 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
                 .is_some_and(is_first)
             {
                 Box::pin(
-                    guard.take_witnesses_from_activated_tenants(&self.source.as_stored(&page)),
+                    guard.take_witnesses_from_activated_tenants(
+                        &self.source.with_stored_keys(&page),
+                    ),
                 )
                 .await?;
             } else {
-                guard.take_witnesses_from_page(&self.source.as_stored(&page))?;
+                guard.take_witnesses_from_page(&self.source.with_stored_keys(&page))?;
             }
         }
         self.finish_part_page(part, page).await

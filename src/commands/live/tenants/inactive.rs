@@ -265,7 +265,7 @@ impl InactiveTenants {
             .iter()
             .map(|tenant| activated.entry(tenant.clone()).or_default().users.clone())
             .collect();
-        if size.fitting(activated.keys()) < activated.len() && !self.is_share {
+        if size.count_fitting_tenants(activated.keys()) < activated.len() && !self.is_share {
             let all: Vec<Tenant> = activated.keys().cloned().collect();
             self.deactivate_idle_tenants_under_lock(activated, &all)
                 .await?;
@@ -317,7 +317,7 @@ impl InactiveTenants {
             return;
         }
         let record = self.record.lock();
-        let mut size = WindowSize::among(record.tenants.len());
+        let mut size = WindowSize::for_tenant_count(record.tenants.len());
         let created = counts.iter().filter(|it| record.tenants.contains(&it.0));
         size.learn(created.map(|(tenant, count)| (tenant, count)));
         *self.size.lock() = Arc::new(size);

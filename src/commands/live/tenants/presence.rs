@@ -231,7 +231,7 @@ impl TenantStateTracker {
             let inactive = obstacles
                 .values()
                 .filter(|it| **it == TenantObstacle::Inactive);
-            WindowSize::among(inactive.count())
+            WindowSize::for_tenant_count(inactive.count())
         }))
     }
 

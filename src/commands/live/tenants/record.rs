@@ -43,7 +43,7 @@ impl CreatedTenantsRecord {
 
     /// Like [`CreatedTenantsRecord::read_all`], but the file is parsed only if it has changed.
     fn shared_entries(folder: &JobFolder) -> Result<Arc<Entries>> {
-        folder.parsed(INACTIVE_TENANTS.file.0, || Self::read_all(folder))
+        folder.read_cached(INACTIVE_TENANTS.file.0, || Self::read_all(folder))
     }
 
     /// Reads the record of the inactive tenants that the job creates in one collection. It is empty if none was saved.
@@ -53,7 +53,7 @@ impl CreatedTenantsRecord {
     }
 
     /// Splits `tenants` of a collection into those that the job creates as inactive, and all others.
-    pub(super) fn split(
+    pub(super) fn partition_tenants(
         folder: &JobFolder,
         name: &CollectionName,
         tenants: &[String],

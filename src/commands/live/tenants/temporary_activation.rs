@@ -209,7 +209,7 @@ pub(super) fn split_created_from_existing_tenants(
     tenants: &[String],
 ) -> Result<(Vec<String>, Vec<String>)> {
     match client.role() {
-        Role::Target => CreatedTenantsRecord::split(folder, name, tenants),
+        Role::Target => CreatedTenantsRecord::partition_tenants(folder, name, tenants),
         Role::Source => Ok((Vec::new(), tenants.to_vec())),
     }
 }

@@ -80,7 +80,7 @@ pub(crate) async fn deactivate_borrowed_tenants(
         }
         // A collection that was re-created meanwhile has only new objects, and these keep their tenants active.
         let same = identify_collection(&policy, client, &name, &marks).await?;
-        if same.is_yes()
+        if same.is_proven()
             || is_at_job_address(&state, client) && !matches!(same, IsSameCollection::No(_))
         {
             let tenants = Vec::from_iter(entry.active.into_keys());

@@ -58,7 +58,7 @@ impl TenantWindow {
     /// to be small, until they hold `enough_objects`.
     pub fn growing(mut tenants: Vec<Tenant>, size: WindowSize, enough_objects: u64) -> Self {
         TenantWindow {
-            candidates: tenants.split_off(size.fitting(&tenants)),
+            candidates: tenants.split_off(size.count_fitting_tenants(&tenants)),
             size,
             enough_objects,
             ..TenantWindow::new(tenants)
@@ -112,7 +112,9 @@ impl TenantWindow {
             self.size.learn(&counts);
             self.counts.extend(counts);
             active = self.tenants.len();
-            let fitting = self.size.fitting(self.tenants.iter().chain(&candidates));
+            let fitting = self
+                .size
+                .count_fitting_tenants(self.tenants.iter().chain(&candidates));
             let more = fitting.saturating_sub(active);
             if more < MIN_GROWTH || self.counts.values().sum::<u64>() >= self.enough_objects {
                 return Ok(());

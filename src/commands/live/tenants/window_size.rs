@@ -26,13 +26,13 @@ pub(crate) struct WindowSize {
 
 impl Default for WindowSize {
     fn default() -> Self {
-        WindowSize::among(0)
+        WindowSize::for_tenant_count(0)
     }
 }
 
 impl WindowSize {
     /// The rule for a job that activates this many tenants, none of which is known to be small yet.
-    pub fn among(inactive: usize) -> Self {
+    pub fn for_tenant_count(inactive: usize) -> Self {
         let groups = (inactive / MIN_WINDOWS / TENANTS_PER_WINDOW).max(1);
         WindowSize {
             most: (groups * TENANTS_PER_WINDOW).min(MAX_WINDOW_TENANTS),
@@ -70,7 +70,10 @@ impl WindowSize {
     }
 
     /// How many of these inactive tenants, from the first one on, fit into one window.
-    pub fn fitting<'t>(&self, tenants: impl IntoIterator<Item = &'t Tenant>) -> usize {
+    pub fn count_fitting_tenants<'t>(
+        &self,
+        tenants: impl IntoIterator<Item = &'t Tenant>,
+    ) -> usize {
         let mut large = 0;
         let fits = |tenant: &&Tenant| {
             large += usize::from(!self.is_small(tenant));
@@ -91,7 +94,7 @@ impl WindowSize {
         for tenant in tenants.collect::<BTreeSet<_>>() {
             if is_inactive(tenant) {
                 inactive.push(tenant);
-                if self.fitting(inactive.iter().copied()) < inactive.len() {
+                if self.count_fitting_tenants(inactive.iter().copied()) < inactive.len() {
                     windows.push(std::mem::take(&mut window));
                     inactive = vec![tenant];
                 }
@@ -110,7 +113,7 @@ mod tests {
     fn lengths_of_windows(counts: &[u64]) -> Vec<usize> {
         let tenants =
             Vec::from_iter((0..counts.len()).map(|at| Tenant::named(&format!("t{at:04}"))));
-        let mut size = WindowSize::among(tenants.len());
+        let mut size = WindowSize::for_tenant_count(tenants.len());
         size.learn(tenants.iter().zip(counts));
         let windows = size.divide(tenants.iter(), |_| true);
         windows.iter().map(Vec::len).collect()

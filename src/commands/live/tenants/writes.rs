@@ -54,7 +54,7 @@ pub(super) async fn tenants_written_since_activation(
     let answers = client
         .are_written_since(name, &watched, &|_, _, _| Ok(()))
         .await;
-    let mut written = names_of_written(&watched, answers);
+    let mut written = names_of_written_tenants(&watched, answers);
     // The listings take a while, so the single request that counts all tenants comes last.
     let after = object_counts_or_empty(client, name, tenants).await;
     for (tenant, (before, after)) in tenants.iter().zip(before.into_iter().zip(after)) {
@@ -66,7 +66,7 @@ pub(super) async fn tenants_written_since_activation(
 }
 
 /// The names of those of the `watched` tenants for which the answer is that they were written to.
-fn names_of_written(watched: &[WatchedTenant], answers: Vec<Result<bool>>) -> Vec<String> {
+fn names_of_written_tenants(watched: &[WatchedTenant], answers: Vec<Result<bool>>) -> Vec<String> {
     let written = watched
         .iter()
         .zip(answers)
@@ -136,7 +136,7 @@ impl OwnWritesFile {
         &self,
         keys: impl Iterator<Item = &'k Key>,
     ) -> Result<Vec<Key>> {
-        self.0.among(keys).map(Vec::from_iter)
+        self.0.versions_of_keys(keys).map(Vec::from_iter)
     }
 
     /// The names of those active tenants that another program has written to. The job's recorded writes do not count,
@@ -158,7 +158,7 @@ impl OwnWritesFile {
             }
             Ok(())
         };
-        names_of_written(
+        names_of_written_tenants(
             watched,
             client.are_written_since(name, watched, &excuse).await,
         )

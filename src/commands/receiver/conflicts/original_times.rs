@@ -43,8 +43,8 @@ impl OriginalTimesOfOneMerge {
 impl OriginalUpdateTimes {
     /// Opens the records that earlier merges into collections named `name` have made in the state directory.
     pub fn open(state: &StateDir, name: &CollectionName) -> Result<Self> {
-        let folder = state.merges(name);
-        let runs: Vec<PathBuf> = folder.runs()?;
+        let folder = state.merge_folder(name);
+        let runs: Vec<PathBuf> = folder.recorded_merges()?;
         Ok(OriginalUpdateTimes {
             // Another process may just be deleting an old record. Without a record, the existing object is kept.
             earlier: runs

@@ -107,7 +107,7 @@ pub(in crate::commands) async fn add_pending_references(
         let mut failed = ours.len();
         let marks = IdentityMarks::read(folder, &state, &name)?;
         let same = identify_collection_activating_tenants(&policy, &client, &name, &marks, folder);
-        if same.await?.is_yes() {
+        if same.await?.is_proven() {
             let guard = Arc::new(IdentityGuard::new(
                 client.clone(),
                 name.clone(),

@@ -160,7 +160,7 @@ impl Target<'_> {
         check.no_queue = self.indexing.no_queue.clone();
         if recent.is_some() {
             // The writes of applications may be blocked by now, so the check ignores the rate limit.
-            check.live.rate.lift();
+            check.live.rate.remove_limits();
         }
         Ok(MakeSearchableStage {
             check,

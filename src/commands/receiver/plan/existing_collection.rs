@@ -197,7 +197,7 @@ impl TargetPlan {
         {
             same if is_vouched_in_place(session, &earlier.state, &self.client, &same) => Ok(true),
             IsSameCollection::Unknown(_) => {
-                Ok(PLANNED.is_in(&earlier.state) || earlier.has_committed()?)
+                Ok(PLANNED.is_in(&earlier.state) || earlier.may_have_committed_batch()?)
             }
             // A different collection is refused later.
             IsSameCollection::Yes(_) | IsSameCollection::No(_) => Ok(true),
@@ -372,7 +372,9 @@ impl TargetPlan {
             // The job whose rejects are sent again has written to the collection.
             IsSameCollection::Unknown(_) if self.rules.retried_since.is_some() => true,
             // A merge is planned again as a whole.
-            IsSameCollection::Unknown(_) if self.rules.merge => earlier.has_committed()?,
+            IsSameCollection::Unknown(_) if self.rules.merge => {
+                earlier.may_have_committed_batch()?
+            }
             IsSameCollection::Unknown(_) => {
                 folder.open_store()?.job.tally_of(self.member).batches > 0
             }

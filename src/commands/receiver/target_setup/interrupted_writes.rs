@@ -93,7 +93,7 @@ async fn reindex_interrupted_batches(
         if keys.is_empty()
             || !identify_collection(&policy, &client, &name, &marks)
                 .await?
-                .is_yes()
+                .is_proven()
         {
             continue;
         }

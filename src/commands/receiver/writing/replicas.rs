@@ -53,7 +53,7 @@ impl Target<'_> {
         if walk.rest().is_none() {
             return Ok(());
         }
-        let mut written = Following::key(walk.cursor(), written);
+        let mut written = Following::after_key(walk.cursor(), written);
         let mut keys: Vec<Key> = Vec::new();
         let (mut done, mut tenants_in_group) = (0, 0);
         while let Some((key, _)) = written.next().await? {

@@ -97,7 +97,7 @@ pub(in crate::commands) async fn second_pass_source_and_sink<S: Source>(
         });
         Ends::new(Group::of(sources), Group::of(sinks.collect()))
     };
-    Ok(ends.ending_with(last))
+    Ok(ends.with_last_collections(last))
 }
 
 type References = ActivatingSink<ReferenceSink>;

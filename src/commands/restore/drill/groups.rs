@@ -11,7 +11,7 @@ use crate::event::Event;
 use crate::model::CollectionName;
 
 /// The archives of one drill, by the names of their collections.
-type Group = BTreeMap<CollectionName, PathBuf>;
+type DrillGroup = BTreeMap<CollectionName, PathBuf>;
 
 /// The options of one drill for each group of collections that refer to each other, among the archives at `paths`.
 /// `find` returns the archive of a further collection that they refer to. Blocks while it opens the archives.
@@ -23,7 +23,7 @@ pub(crate) fn drill_groups(
     find: impl Fn(&CollectionName) -> Result<Vec<PathBuf>>,
 ) -> Result<Vec<DrillOptions>> {
     let policy = session.context().policy;
-    let (mut groups, mut links) = (Vec::<Group>::new(), Vec::new());
+    let (mut groups, mut links) = (Vec::<DrillGroup>::new(), Vec::new());
     let mut known = BTreeSet::new();
     while !paths.is_empty() {
         for path in std::mem::take(&mut paths) {
@@ -35,7 +35,7 @@ pub(crate) fn drill_groups(
                 links.extend(targets.map(|target| (name.clone(), target.clone())));
             }
             known.insert(name.clone());
-            groups.push(Group::from([(name.clone(), path)]));
+            groups.push(DrillGroup::from([(name.clone(), path)]));
         }
         for (name, target) in links.iter().filter(|(_, it)| known.insert(it.clone())) {
             match find(target) {
@@ -48,12 +48,12 @@ pub(crate) fn drill_groups(
         }
     }
     for (name, target) in &links {
-        let is_linked = |it: &mut Group| it.contains_key(name) || it.contains_key(target);
+        let is_linked = |it: &mut DrillGroup| it.contains_key(name) || it.contains_key(target);
         let joined = groups.extract_if(.., is_linked).flatten().collect();
         groups.push(joined);
     }
     groups.sort();
-    let options = |group: Group| {
+    let options = |group: DrillGroup| {
         Some(DrillOptions {
             collection: group.keys().next()?.clone(),
             destination: destination.to_owned(),

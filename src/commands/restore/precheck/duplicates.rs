@@ -70,7 +70,7 @@ impl CopyCheck {
 
 impl Visit for CopyCheck {
     fn object(&mut self, key: &Key, times: Times) -> Result<()> {
-        self.current = Some(hash_of(key)).filter(|it| self.firsts.contains_key(it));
+        self.current = Some(hash_key(key)).filter(|it| self.firsts.contains_key(it));
         self.current
             .map_or(Ok(()), |_| self.digester.object(key, times))
     }
@@ -95,17 +95,17 @@ impl Visit for CopyCheck {
     }
 }
 
-fn hash_of(key: &Key) -> u64 {
+fn hash_key(key: &Key) -> u64 {
     BuildHasherDefault::<DefaultHasher>::default().hash_one(key)
 }
 
 impl Repeats {
     /// Starts the search for repeated ids, with as many parts as this number of `objects` needs.
     pub(super) fn sized_for(objects: u64, state: &StateDir) -> Result<Self> {
-        Repeats::in_parts(objects.div_ceil(AT_ONCE).min(MAX_PARTS), state)
+        Repeats::with_part_count(objects.div_ceil(AT_ONCE).min(MAX_PARTS), state)
     }
 
-    fn in_parts(parts: u64, state: &StateDir) -> Result<Self> {
+    fn with_part_count(parts: u64, state: &StateDir) -> Result<Self> {
         let waiting = (1..parts).map(|_| state.scratch_file().map(BufWriter::new));
         Ok(Repeats {
             waiting: waiting.collect::<Result<_>>()?,
@@ -117,10 +117,10 @@ impl Repeats {
     }
 
     pub(super) fn add_key(&mut self, key: &Key) -> Result<()> {
-        let hash = hash_of(key);
+        let hash = hash_key(key);
         let part = hash % (self.waiting.len() as u64 + 1);
         match self.waiting.get_mut(part as usize) {
-            Some(file) => return write_key(file, key).doing(failure),
+            Some(file) => return write_key(file, key).doing(failure_text),
             None if self.seen.insert(hash) => return Ok(()),
             None => {}
         }
@@ -145,18 +145,21 @@ impl Repeats {
             stop()?;
             self.seen.clear();
             self.again.clear();
-            let mut file = file.into_inner().map_err(io::Error::from).doing(failure)?;
-            file.rewind().doing(failure)?;
+            let mut file = file
+                .into_inner()
+                .map_err(io::Error::from)
+                .doing(failure_text)?;
+            file.rewind().doing(failure_text)?;
             let mut file = BufReader::new(file);
-            while !file.fill_buf().doing(failure)?.is_empty() {
-                self.add_key(&read_key(&mut file).doing(failure)?)?;
+            while !file.fill_buf().doing(failure_text)?.is_empty() {
+                self.add_key(&read_key(&mut file).doing(failure_text)?)?;
             }
         }
         Ok((self.found, self.repeated_keys))
     }
 }
 
-fn failure() -> String {
+fn failure_text() -> String {
     "cannot keep the ids in the state directory".to_owned()
 }
 
@@ -198,7 +201,8 @@ mod tests {
             .collect();
         for parts in [1, 2, 7] {
             let folder = tempfile::tempdir().unwrap();
-            let mut repeats = Repeats::in_parts(parts, &StateDir::look(folder.path())).unwrap();
+            let mut repeats =
+                Repeats::with_part_count(parts, &StateDir::look(folder.path())).unwrap();
             keys.iter().for_each(|key| repeats.add_key(key).unwrap());
             let (found, _) = repeats.into_repeated_ids(|| Ok(())).unwrap();
             assert_eq!(found.len(), 1, "{parts}");

@@ -7,19 +7,19 @@ use crate::model::{DataType, PropertyType};
 
 /// True if the server may accept the value in this JSON text.
 pub(super) fn fits_text(property: &PropertyType, json: &str) -> bool {
-    serde_json::from_str(json).is_ok_and(|value| fits(property, &value))
+    serde_json::from_str(json).is_ok_and(|value| value_fits_property(property, &value))
 }
 
 /// True if the server may accept the value for this property, judged by its JSON type.
-fn fits(property: &PropertyType, value: &Value) -> bool {
+fn value_fits_property(property: &PropertyType, value: &Value) -> bool {
     match (property.is_list, value) {
-        (true, Value::Array(list)) => list.iter().all(|value| fits_one(property, value)),
+        (true, Value::Array(list)) => list.iter().all(|value| single_value_fits(property, value)),
         (true, _) => false,
-        (false, value) => fits_one(property, value),
+        (false, value) => single_value_fits(property, value),
     }
 }
 
-fn fits_one(property: &PropertyType, value: &Value) -> bool {
+fn single_value_fits(property: &PropertyType, value: &Value) -> bool {
     match &property.data_type {
         DataType::Reference(_) => value.is_array(),
         DataType::Text | DataType::Blob | DataType::BlobHash => value.is_string(),
@@ -45,7 +45,8 @@ fn fits_one(property: &PropertyType, value: &Value) -> bool {
                     .nested
                     .iter()
                     .find(|property| property.name == *name);
-                value.is_null() || property.is_some_and(|property| fits(property, value))
+                value.is_null()
+                    || property.is_some_and(|property| value_fits_property(property, value))
             })
         }),
         // A type that only a newer server knows cannot be checked.
@@ -86,7 +87,7 @@ mod tests {
             ("object", json!({"zz": 1}), false),
         ] {
             assert_eq!(
-                fits(&property(data_type), &value),
+                value_fits_property(&property(data_type), &value),
                 expected,
                 "{data_type} {value}"
             );

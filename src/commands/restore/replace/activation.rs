@@ -68,7 +68,7 @@ impl<'a> Activation<'a> {
         })
     }
 
-    fn scope(&self) -> TenantScope<'_> {
+    fn tenant_scope(&self) -> TenantScope<'_> {
         let live = self.live;
         TenantScope::new(&live.policy, &self.folder, &live.client, &live.name)
     }
@@ -77,7 +77,9 @@ impl<'a> Activation<'a> {
     /// collection. Returns the tenants that the comparison has to activate as it goes.
     pub async fn start(&mut self, first: &[Tenant]) -> Result<TenantsToActivate> {
         let live = self.live;
-        self.scope().activate_tenants(&names(first)).await?;
+        self.tenant_scope()
+            .activate_tenants(&tenant_names(first))
+            .await?;
         if let Some(marks) = &mut self.marks {
             marks.add_witnesses(witnesses_across_tenants(live, first).await?);
             marks.save(&self.folder)?;
@@ -91,8 +93,8 @@ impl<'a> Activation<'a> {
 
     /// Deactivates the tenants and removes the provisional job. It must be called however the comparison has ended.
     pub async fn end(self, session: &Session) -> Result<()> {
-        self.scope()
-            .deactivate_tenants_activated_by_job(&names(self.tenants))
+        self.tenant_scope()
+            .deactivate_tenants_activated_by_job(&tenant_names(self.tenants))
             .await?;
         undo::deactivate_borrowed_tenants(session, &self.live.client, &self.folder).await?;
         if self.marks.is_some() {
@@ -102,7 +104,7 @@ impl<'a> Activation<'a> {
     }
 }
 
-fn names(tenants: &[Tenant]) -> Vec<String> {
+fn tenant_names(tenants: &[Tenant]) -> Vec<String> {
     tenants.iter().map(Tenant::to_string).collect()
 }
 

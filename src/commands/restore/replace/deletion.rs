@@ -134,7 +134,7 @@ impl Deletion<'_> {
             "list objects",
             &source,
             vec![range],
-            self.live.rate.portion(PAGE),
+            self.live.rate.limit_page_budget(PAGE),
         );
         let mut pages = pages.without_reading_ahead();
         while let Some(mut page) = pages.next().await? {
@@ -163,7 +163,7 @@ impl Deletion<'_> {
             }
             let rate = self.live.rate.clone();
             let permit = rate
-                .before_write(Amount::from(&page), &self.live.policy.stop)
+                .acquire_write_permit(Amount::from(&page), &self.live.policy.stop)
                 .await?;
             gone.extend(self.delete(&page, last_update).await?);
             drop(permit);

@@ -64,7 +64,7 @@ impl<'a> Start<'a> {
             start.overwrite_until = saved_until.min(survey.seen_until);
         }
         let active = start.live.active_tenants().await?;
-        start.identify(&active).await?;
+        start.identify_target(&active).await?;
         Ok(Some(start))
     }
 
@@ -85,19 +85,21 @@ impl<'a> Start<'a> {
             is_append_only: request.is_append_only,
             ..BackupOptions::new(live.name.clone(), destination)
         };
-        let mut saved = SafetyBackup::make(driver, server, &live.client, wanted, "restore").await?;
+        let mut saved =
+            SafetyBackup::create_and_verify(driver, server, &live.client, wanted, "restore")
+                .await?;
         if saved.unarchived > 0 {
             // A backup leaves a tenant active that others have written to.
             let active = &BTreeSet::from_iter(live.active_tenants().await?)
                 & &BTreeSet::from_iter(tenants.clone());
             let source = live.new_object_source(Fields::KeysOverRest, active);
-            saved.exclude_changes(driver.session, &source).await?;
+            saved.lower_to_first_change(driver.session, &source).await?;
         }
         saved.announce(driver.session);
         Ok(saved.last_update)
     }
 
-    async fn identify(&mut self, active: &[Tenant]) -> Result<()> {
+    async fn identify_target(&mut self, active: &[Tenant]) -> Result<()> {
         let CollectionHandle {
             policy,
             client,

@@ -14,7 +14,7 @@ use crate::printed::{PrintedCommand, Verb};
 
 impl OpenedArchives {
     /// Leaves out the collections that cannot be replaced. `excluded` are the patterns of `--exclude`. Changes nothing.
-    pub async fn compare_with_server(
+    pub async fn leave_out_unreplaceable(
         &mut self,
         session: &Session,
         server: &Server,

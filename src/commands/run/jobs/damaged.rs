@@ -49,7 +49,7 @@ impl DamagedJob {
     }
 
     /// Puts the damaged state back, so that nobody resumes a job whose cancellation has failed.
-    pub fn put_back(self, session: &Session) -> Result<()> {
+    pub fn restore_damaged_state(self, session: &Session) -> Result<()> {
         session.state.open_job(&self.id)?.save(STATE, &self.damaged)
     }
 }
@@ -58,9 +58,11 @@ impl DamagedJob {
 fn recorded_identity(session: &Session, id: &JobId) -> Option<Identity> {
     let read = |name: &str| session.state.read_about(id, name);
     match Request::load(&session.state.folder(id), read).ok()??.work {
-        Work::Backup(all) if all.len() == 1 => backup::identity(&all[0]).ok(),
-        Work::Clear(all) if all.len() == 1 => Some(clear::identity(&all[0], ClearMethod::Auto)),
-        Work::Restore(all) => RestoreOperation::identity_of(session, &all).ok(),
+        Work::Backup(all) if all.len() == 1 => backup::backup_identity(&all[0]).ok(),
+        Work::Clear(all) if all.len() == 1 => {
+            Some(clear::clear_identity(&all[0], ClearMethod::Auto))
+        }
+        Work::Restore(all) => RestoreOperation::identity_for_archives(session, &all).ok(),
         _ => None,
     }
 }

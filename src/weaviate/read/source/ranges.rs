@@ -132,7 +132,7 @@ impl CollectionSource {
                 id: ObjectId::from_u128(id),
             }));
         }
-        Ok(Bounds::between(cuts))
+        Ok(Bounds::from_cuts(cuts))
     }
 
     /// The ids of a tenant with `count` objects, in order.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::commands::compare::diff::end::{Holds, Seen};
+use crate::commands::compare::diff::end::{EndContent, Seen};
 use crate::commands::compare::diff::report::EndTally;
 use crate::commands::session::Session;
 use crate::count::{counted, grouped};
@@ -17,7 +17,7 @@ impl Seen {
         session: &Session,
         read: &EndTally,
     ) -> Result<Option<String>> {
-        let Holds::Live(live) = &self.holds else {
+        let EndContent::Live(live) = &self.holds else {
             return Ok(None);
         };
         // With a selection the counts cannot be compared, because the unselected objects were not counted while they

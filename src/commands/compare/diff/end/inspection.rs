@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use crate::archive::{Archive, SKIPPED};
-use crate::commands::compare::diff::end::{Holds, Live, Seen};
+use crate::commands::compare::diff::end::{EndContent, Live, Seen};
 use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::identity::IdentityMarks;
 use crate::commands::live::identity::witnesses_across_tenants;
@@ -36,7 +36,7 @@ impl Seen {
             aliases: None,
             total: Some(source.count),
             only: Selection::default(),
-            holds: Holds::Live(Box::new(Live {
+            holds: EndContent::Live(Box::new(Live {
                 client,
                 name,
                 marks: source.marks,
@@ -102,7 +102,7 @@ pub(super) async fn inspect_collection(
         aliases,
         total,
         only: Selection::default(),
-        holds: Holds::Live(Box::new(Live {
+        holds: EndContent::Live(Box::new(Live {
             client,
             name: name.clone(),
             marks,
@@ -179,6 +179,6 @@ pub(super) fn inspect_archive(archive: Archive) -> Seen {
         aliases: is_ours.then(|| archive.aliases().iter().cloned().collect()),
         total: Some(archive.object_count()),
         only: Selection::default(),
-        holds: Holds::Archived(archive),
+        holds: EndContent::Archived(archive),
     }
 }

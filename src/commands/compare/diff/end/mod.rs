@@ -83,10 +83,10 @@ pub(super) struct Seen {
     pub total: Option<u64>,
     /// The ids and filters of the objects that are read at this end.
     only: Selection,
-    holds: Holds,
+    holds: EndContent,
 }
 
-enum Holds {
+enum EndContent {
     Live(Box<Live>),
     Archived(Archive),
 }
@@ -150,16 +150,16 @@ impl Seen {
     /// True for a live collection and for an archive of elysiactl; false for a file that another program wrote.
     pub fn is_ours(&self) -> bool {
         match &self.holds {
-            Holds::Live(_) => true,
-            Holds::Archived(archive) => archive.is_ours(),
+            EndContent::Live(_) => true,
+            EndContent::Archived(archive) => archive.is_ours(),
         }
     }
 
     /// True for a file of another program that has only objects and no schema.
     pub fn lacks_definition(&self) -> bool {
         match &self.holds {
-            Holds::Live(_) => false,
-            Holds::Archived(archive) => archive
+            EndContent::Live(_) => false,
+            EndContent::Archived(archive) => archive
                 .foreign()
                 .is_some_and(|foreign| foreign.lacks_definition),
         }
@@ -168,8 +168,8 @@ impl Seen {
     /// Returns why some replicas of a live collection could not be reached, if that happened.
     pub fn degraded(&self) -> Option<&str> {
         match &self.holds {
-            Holds::Live(live) => live.client.degraded(),
-            Holds::Archived(_) => None,
+            EndContent::Live(live) => live.client.degraded(),
+            EndContent::Archived(_) => None,
         }
     }
 
@@ -180,10 +180,10 @@ impl Seen {
         policy: &'a Policy,
         scope: &Scope,
     ) -> Option<StaleReplicaCheck<'a>> {
-        let Holds::Live(live) = &self.holds else {
+        let EndContent::Live(live) = &self.holds else {
             return None;
         };
-        let tenants = live.in_scope(&live.tenants, scope).collect();
+        let tenants = live.tenants_in_scope(&live.tenants, scope).collect();
         let check = StaleReplicaCheck::new(session, policy, &live.client, &live.name, tenants);
         Some(match &live.presence {
             Some(presence) => check.with_tenant_presence(presence),
@@ -200,7 +200,7 @@ impl Seen {
         warns: bool,
         found: &mut Comparison,
     ) {
-        let Holds::Live(live) = &self.holds else {
+        let EndContent::Live(live) = &self.holds else {
             return;
         };
         if warns && assurance == Assurance::Unproven {
@@ -217,7 +217,7 @@ impl Seen {
 
     /// Allows the comparison to activate these tenants, if they are inactive.
     pub fn allow_activation(&mut self, mut to_activate: TenantsToActivate) {
-        if let Holds::Live(live) = &mut self.holds {
+        if let EndContent::Live(live) = &mut self.holds {
             let is_allowed = |name: &String| to_activate.tenants.contains(&Tenant::named(name));
             let (allowed, inactive) = std::mem::take(&mut live.inactive)
                 .into_iter()
@@ -232,7 +232,7 @@ impl Seen {
     /// Makes the comparison read a job's tenants in whatever state they are at each moment, and new ones that are
     /// active. The caller must check the collection's identity afterwards, and report the tenants that were absent.
     pub fn follow(&mut self, presence: &Arc<TenantStateTracker>, folder: &Arc<JobFolder>) {
-        let Holds::Live(live) = &mut self.holds else {
+        let EndContent::Live(live) = &mut self.holds else {
             return;
         };
         // The comparison needs no witnesses, because the job checks its own.
@@ -252,8 +252,8 @@ impl Seen {
     }
 
     /// Makes a live end read only one tenant, and present its objects as those of another tenant.
-    pub fn show_in(&mut self, moved: TenantMove) {
-        let Holds::Live(live) = &mut self.holds else {
+    pub fn present_as_tenant(&mut self, moved: TenantMove) {
+        let EndContent::Live(live) = &mut self.holds else {
             return;
         };
         live.tenants.retain(|it| *it == moved.from);
@@ -264,31 +264,31 @@ impl Seen {
     }
 
     /// Makes a live end convert its selected objects to the other end's schema before they are compared.
-    pub fn convert(&mut self, conversion: Arc<Conversion>) {
-        if let Holds::Live(live) = &mut self.holds {
+    pub fn set_conversion(&mut self, conversion: Arc<Conversion>) {
+        if let EndContent::Live(live) = &mut self.holds {
             live.conversion = Some(conversion);
         }
     }
 
     /// Notes that a live collection holds the converted objects of the other end.
     pub fn expect_converted(&mut self) {
-        if let Holds::Live(live) = &mut self.holds {
+        if let EndContent::Live(live) = &mut self.holds {
             live.is_converted = true;
         }
     }
 
     pub fn archive(&self) -> Option<&Archive> {
         match &self.holds {
-            Holds::Live(_) => None,
-            Holds::Archived(archive) => Some(archive),
+            EndContent::Live(_) => None,
+            EndContent::Archived(archive) => Some(archive),
         }
     }
 
     /// Inactive tenants that may not be activated and so cannot be read.
-    pub fn inactive(&self) -> &[String] {
+    pub fn unreadable_tenants(&self) -> &[String] {
         match &self.holds {
-            Holds::Live(live) => &live.inactive,
-            Holds::Archived(_) => &[],
+            EndContent::Live(live) => &live.inactive,
+            EndContent::Archived(_) => &[],
         }
     }
 
@@ -296,9 +296,9 @@ impl Seen {
     /// between an archive, which knows where to cut them, and a collection, which can start at any key.
     pub fn ranges_with(&self, other: &Seen, tuning: &Tuning) -> Vec<Bounds> {
         let spans = match (&self.holds, &other.holds) {
-            (Holds::Archived(archive), Holds::Live(live))
-            | (Holds::Live(live), Holds::Archived(archive))
-                if !live.activates_any() && live.moved.is_none() =>
+            (EndContent::Archived(archive), EndContent::Live(live))
+            | (EndContent::Live(live), EndContent::Archived(archive))
+                if !live.activates_any_tenant() && live.moved.is_none() =>
             {
                 spans_in_order(archive)
             }
@@ -321,25 +321,27 @@ impl Seen {
         let policy = session.context().policy;
         let selection = self.selection_within(&scope.selection);
         match &self.holds {
-            Holds::Live(live) => {
+            EndContent::Live(live) => {
                 let selection = Selection {
                     tenants: None,
                     properties: selection.properties.clone().filter(|_| !live.is_converted),
                     ..selection
                 };
                 let ranges = Vec::from_iter(ranges.iter().map(|it| live.stored_range(it)));
-                let feeds = live.feeds(scope, selection, &ranges, listed, &policy).await;
+                let feeds = live
+                    .open_feeds(scope, selection, &ranges, listed, &policy)
+                    .await;
                 lookup::warn_of_slow_counts(session, &live.client);
                 feeds
             }
-            Holds::Archived(archive)
+            EndContent::Archived(archive)
                 if !archive.holder_names().is_empty() && spans_in_order(archive).is_none() =>
             {
                 let range = ranges.first().unwrap_or(&Bounds::ALL_KEYS);
                 let sorted = SortedTenants::of(session, archive, selection, range);
                 Ok(vec![Feed::SortedTenants(Box::new(sorted))])
             }
-            Holds::Archived(archive) => {
+            EndContent::Archived(archive) => {
                 let source = Arc::new(archive.source().only(selection));
                 let pages = |lanes| Pages::of(&policy, READ, source.clone(), lanes, ARCHIVED_PAGE);
                 let Some(spans) = spans_in_order(archive).filter(|_| !unsorted) else {
@@ -354,7 +356,9 @@ impl Seen {
                 };
                 let feed = |(range, number): (&Bounds, _)| {
                     let within = spans.iter().filter(|span| range.has(span.last));
-                    Feed::Archived(pages(within.map(lane).collect()).one_of(1, number))
+                    Feed::Archived(
+                        pages(within.map(lane).collect()).with_reader_position(1, number),
+                    )
                 };
                 Ok(ranges.iter().zip(0..).map(feed).collect())
             }
@@ -363,7 +367,7 @@ impl Seen {
 
     /// Checks that the collection was not deleted or re-created while it was read. Returns a note if that is uncertain.
     pub async fn check_identity(&self, session: &Session) -> Result<Option<String>> {
-        let Holds::Live(live) = &self.holds else {
+        let EndContent::Live(live) = &self.holds else {
             return Ok(None);
         };
         let policy = session.context().policy;
@@ -382,7 +386,7 @@ impl Seen {
 }
 
 impl Live {
-    fn activates_any(&self) -> bool {
+    fn activates_any_tenant(&self) -> bool {
         self.presence
             .as_ref()
             .map_or(self.to_activate.is_some(), |it| {
@@ -399,7 +403,7 @@ impl Live {
         }
     }
 
-    async fn feeds(
+    async fn open_feeds(
         &self,
         scope: &Scope,
         selection: Selection,
@@ -408,10 +412,10 @@ impl Live {
         policy: &Policy,
     ) -> Result<Vec<Feed>> {
         let inactive: BTreeSet<Tenant> = match &self.to_activate {
-            Some(to_activate) => self.in_scope(&to_activate.tenants, scope).collect(),
+            Some(to_activate) => self.tenants_in_scope(&to_activate.tenants, scope).collect(),
             None => BTreeSet::new(),
         };
-        let mut active: Vec<Tenant> = self.in_scope(&self.tenants, scope).collect();
+        let mut active: Vec<Tenant> = self.tenants_in_scope(&self.tenants, scope).collect();
         active.retain(|tenant| ranges.iter().any(|it| it.reaches(tenant)));
         let all: Vec<Tenant> = active.iter().chain(&inactive).cloned().collect();
         let counts = self.count(policy, &active).await?;
@@ -442,7 +446,7 @@ impl Live {
                 .tracking_tenant_changes(presence)
                 .with_unreadable_tenant_handling(IfUnreadable::Ignore);
         }
-        let of_tenants = if self.activates_any() {
+        let of_tenants = if self.activates_any_tenant() {
             Vec::new()
         } else {
             of_tenants
@@ -476,7 +480,7 @@ impl Live {
             let pages =
                 self.handle
                     .page_reader_for_ranges(source.clone(), vec![range.clone()], most);
-            feed(pages.one_of(ranges.len(), number))
+            feed(pages.with_reader_position(ranges.len(), number))
         };
         ranges.iter().zip(0..).map(of_range).collect()
     }
@@ -503,7 +507,7 @@ impl Live {
         Ok(counts)
     }
 
-    fn in_scope<'a>(
+    fn tenants_in_scope<'a>(
         &self,
         tenants: impl IntoIterator<Item = &'a Tenant>,
         scope: &Scope,

@@ -105,7 +105,7 @@ pub(super) fn even_ranges(spans: &[Span<'_>], tuning: &Tuning) -> Vec<Bounds> {
             cuts.push(span.last.clone());
         }
     }
-    Bounds::between(cuts)
+    Bounds::from_cuts(cuts)
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! What an end contributes to the recorded progress of a comparison, and how it continues an earlier attempt's read.
 
-use crate::commands::compare::diff::end::{Holds, Seen};
+use crate::commands::compare::diff::end::{EndContent, Seen};
 use crate::commands::live::progress::Listed;
 use crate::model::Tenant;
 
@@ -9,10 +9,10 @@ impl Seen {
     /// same shards at the same address. A collection with tenants has no such shards, so the job must identify it.
     pub fn fingerprint(&self) -> Vec<String> {
         match &self.holds {
-            Holds::Live(live) => {
+            EndContent::Live(live) => {
                 [std::slice::from_ref(&self.title), &live.marks.shards[..]].concat()
             }
-            Holds::Archived(archive) => {
+            EndContent::Archived(archive) => {
                 let holders = archive.holder_names().into_iter().map(|it| it.to_string());
                 holders.chain([archive.hash().to_owned()]).collect()
             }
@@ -21,26 +21,26 @@ impl Seen {
 
     /// True if the cursor of each page is a key of the comparison, so that a page without objects shows progress too.
     pub fn can_mark_positions(&self) -> bool {
-        matches!(&self.holds, Holds::Live(live) if live.moved.is_none())
+        matches!(&self.holds, EndContent::Live(live) if live.moved.is_none())
     }
 
     /// Counts in `listed` one object that a live end has returned. `shown` is its tenant as the comparison sees it.
     pub fn count_listed(&self, listed: &mut Listed, shown: &Tenant) {
-        if let Holds::Live(live) = &self.holds {
+        if let EndContent::Live(live) = &self.holds {
             listed.count_object(live.moved.as_ref().map_or(shown, |it| &it.from));
         }
     }
 
     /// Adds to `listed` what the pages of a live end have shown about its replicas.
     pub fn add_evidence_to(&self, listed: &mut Listed) {
-        if let Holds::Live(live) = &self.holds {
+        if let EndContent::Live(live) = &self.holds {
             listed.add_evidence(&live.client, &live.name);
         }
     }
 
     /// Makes the check of a live end's replicas count what earlier attempts have `listed`.
     pub fn continue_read(&self, listed: &Listed) {
-        if let Holds::Live(live) = &self.holds {
+        if let EndContent::Live(live) = &self.holds {
             listed.continue_read(&live.client, &live.name);
         }
     }

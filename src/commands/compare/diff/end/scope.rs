@@ -200,7 +200,7 @@ impl Scope {
     }
 
     fn selected_inactive_tenants(&self, seen: &Seen) -> Vec<String> {
-        let inactive = seen.inactive().iter();
+        let inactive = seen.unreadable_tenants().iter();
         let is_wanted = |name: &&String| self.objects && self.has(&Tenant::named(name));
         inactive.filter(is_wanted).cloned().collect()
     }
