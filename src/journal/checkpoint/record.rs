@@ -200,8 +200,8 @@ pub(super) fn is_plain_name(name: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn unseal(bytes: &[u8], log: &str, number: u64) -> Result<(Head, Folders)> {
-        super::decode_record(bytes, log, number, |_| Ok(Folders::new()))
+    fn decode_plain(bytes: &[u8], log: &str, number: u64) -> Result<(Head, Folders)> {
+        decode_record(bytes, log, number, |_| Ok(Folders::new()))
     }
 
     fn sealed(folder: &str, file: &str) -> Vec<u8> {
@@ -218,16 +218,16 @@ mod tests {
     #[test]
     fn a_record_is_refused_with_any_changed_byte_and_in_another_place() {
         let bytes = sealed("jobs/7f3c9a1b", "state.json");
-        assert_eq!(decode_record(&bytes, "jobs/a", 3).unwrap().1.len(), 1);
+        assert_eq!(decode_plain(&bytes, "jobs/a", 3).unwrap().1.len(), 1);
         for at in 0..bytes.len() {
             let mut changed = bytes.clone();
             changed[at] ^= 1;
-            assert!(decode_record(&changed, "jobs/a", 3).is_err(), "{at}");
-            assert!(decode_record(&bytes[..at], "jobs/a", 3).is_err(), "{at}");
+            assert!(decode_plain(&changed, "jobs/a", 3).is_err(), "{at}");
+            assert!(decode_plain(&bytes[..at], "jobs/a", 3).is_err(), "{at}");
         }
         assert!(
-            decode_record(&bytes, "jobs/b", 3).is_err()
-                && decode_record(&bytes, "jobs/a", 4).is_err()
+            decode_plain(&bytes, "jobs/b", 3).is_err()
+                && decode_plain(&bytes, "jobs/a", 4).is_err()
         );
     }
 
@@ -240,7 +240,7 @@ mod tests {
             ("jobs/7f3c9a1b", "/x"),
             ("jobs/7f3c9a1b", ".."),
         ] {
-            let error = decode_record(&sealed(folder, file), "jobs/a", 3).unwrap_err();
+            let error = decode_plain(&sealed(folder, file), "jobs/a", 3).unwrap_err();
             assert_eq!(error.kind(), Kind::JournalDamaged, "{folder} {file}");
         }
     }
@@ -257,6 +257,6 @@ mod tests {
             &Folders::new(),
         )
         .unwrap();
-        assert!(decode_record(&bytes, "jobs/a", number).is_err());
+        assert!(decode_plain(&bytes, "jobs/a", number).is_err());
     }
 }
