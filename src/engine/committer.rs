@@ -98,7 +98,12 @@ impl Committer {
     }
 
     /// Returns the state of the job after the last commit.
-    pub async fn job(&self) -> Result<Arc<Job>> {
+    pub async fn job(&self) -> Result<Job> {
+        self.shared_job().await.map(Arc::unwrap_or_clone)
+    }
+
+    /// Like [`Committer::job`], without a copy of the job's state.
+    pub(crate) async fn shared_job(&self) -> Result<Arc<Job>> {
         let (reply, job) = oneshot::channel();
         self.inbox
             .send(Message::Show(reply))

@@ -87,12 +87,12 @@ struct Run<'a, V: Verb> {
 
 impl<V: Verb> Run<'_, V> {
     async fn run_until_done(&mut self) -> Result<Option<Summary>> {
-        if !self.committer.job().await?.set_aside.is_empty() {
+        if !self.committer.shared_job().await?.set_aside.is_empty() {
             self.committer.commit(Step::Reopened.into()).await?;
         }
         let mut tries = self.context.policy.tries("store a batch");
         loop {
-            let mut job = self.committer.job().await?;
+            let mut job = self.committer.shared_job().await?;
             if let Phase::Done(summary) = &job.phase {
                 return Ok(Some(summary.clone()));
             }
