@@ -160,6 +160,13 @@ impl Header {
         })
     }
 
+    /// A copy for the readers and writers of parts. It lacks the names of the skipped tenants, which may be very many.
+    pub(crate) fn for_parts(&self) -> Header {
+        let mut header = self.clone();
+        header.options.skipped_tenants = Vec::new();
+        header
+    }
+
     /// The header as it was before the archive was complete.
     pub(crate) fn initial(&self) -> Header {
         let object_count = match self.contents {

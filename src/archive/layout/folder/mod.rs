@@ -113,7 +113,7 @@ impl Folder {
         let (trailer, seal) = read_end(at, &head, self.0.folder())?;
         check_counts(&head.header, head.is_sealed, &trailer)?;
         let (trailer, format) = (Arc::new(trailer), self.0.clone());
-        let header = head.header.clone();
+        let header = head.header.for_parts();
         let decode: Decode =
             Box::new(move |_, stored, buffers| format.reader(&header, stored, buffers));
         Ok(Found {

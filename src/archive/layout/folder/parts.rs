@@ -27,7 +27,7 @@ impl Parts {
         Parts {
             at: at.clone(),
             impatient: at.storage.impatient(),
-            header: header.clone(),
+            header: header.for_parts(),
             format: format.clone(),
             unsynced: Mutex::default(),
         }

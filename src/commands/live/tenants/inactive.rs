@@ -361,9 +361,13 @@ impl InactiveTenants {
         self.deactivate_idle_tenants_under_lock(activated, &active_tenants_among(&listed))
             .await?;
         let existing = listed.iter().map(|state| Tenant::named(&state.name));
-        let inactive = existing
-            .filter(|tenant| self.manages_tenant(tenant) && !activated.contains_key(tenant));
-        Ok(&BTreeSet::from_iter(inactive) - &self.unfilled_inactive_tenants())
+        let unfilled = self.unfilled_inactive_tenants();
+        let inactive = existing.filter(|tenant| {
+            self.manages_tenant(tenant)
+                && !activated.contains_key(tenant)
+                && !unfilled.contains(tenant)
+        });
+        Ok(inactive.collect())
     }
 
     /// Creates all recorded tenants that are still missing, in the inactive state. After one success in a job, it does

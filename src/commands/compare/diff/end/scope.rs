@@ -1,6 +1,7 @@
 //! What is compared: the tenants, vectors and objects that both ends can have.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use crate::archive::{Archive, Contents, Selection};
 use crate::commands::compare::diff::end::Seen;
@@ -15,7 +16,8 @@ pub(in crate::commands::compare::diff) struct Scope {
     /// The tenants and vectors that are read at both ends.
     pub selection: Selection,
     /// The tenants that are not compared, because they are inactive or were inactive during the backup.
-    without: BTreeSet<String>,
+    /// Each reader has a copy of the scope, so the names are shared.
+    without: Arc<BTreeSet<String>>,
     pub objects: bool,
     /// What an archive was not meant to hold, one sentence fragment each.
     pub narrowed: Vec<String>,
@@ -28,7 +30,7 @@ impl Default for Scope {
     fn default() -> Self {
         Scope {
             selection: Selection::default(),
-            without: BTreeSet::new(),
+            without: Arc::default(),
             objects: true,
             narrowed: Vec::new(),
             inactive: Vec::new(),
@@ -124,7 +126,7 @@ impl Scope {
                 counted(skipped.len() as u64, "tenant"),
                 seen.title
             ));
-            self.without.extend(skipped.into_iter().cloned());
+            Arc::make_mut(&mut self.without).extend(skipped.into_iter().cloned());
         }
         if !options.vectors {
             self.selection.without_vectors = true;
@@ -221,7 +223,7 @@ impl Scope {
             ));
         }
         self.inactive.push(format!("{count} of {}", seen.title));
-        self.without.extend(inactive);
+        Arc::make_mut(&mut self.without).extend(inactive);
         Ok(())
     }
 }
