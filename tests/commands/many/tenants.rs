@@ -376,7 +376,8 @@ fn a_restore_waits_for_the_queues_of_a_window_without_asking_for_all_shards() {
         .run(&format!("col restore {}", archive.display()))
         .with(0);
     let (all, by_name) = shard_requests(&target);
-    assert!(all <= 2 && by_name >= 40, "{all} {by_name}");
+    // Two of the inactive tenants may be checked with the active ones, because they identify the collection.
+    assert!(all <= 2 && by_name >= 38, "{all} {by_name}");
     // What the queue has added is flushed, also in the tenants that were inactive in between.
     assert!(target.sandbox.count("DELETE", "/v1/batch/objects") >= 2 * (MANY + 40));
     assert_eq!(target.store().unfindable(NAME), []);
