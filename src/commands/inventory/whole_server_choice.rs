@@ -161,6 +161,35 @@ impl<'a> Chooser<'a> {
         Some((found.entry.collection.clone(), found.path.clone()))
     }
 
+    /// The archives from before and after the loss, for the collection whose archives are `own` and for the shrunk
+    /// collections that references tie to it. The user decides about all of them with one command.
+    fn shrunk_together(&self, choice: &Choice<'_>, own: [usize; 2]) -> Vec<[usize; 2]> {
+        let selected = choice.selected_collections(&self.selector).into_iter();
+        let mut others = Vec::from_iter(selected.filter_map(|(_, it)| {
+            let obstacle = choice.obstacle_to_restore(it);
+            let is_decided = self.user_chosen_archive(it, obstacle).is_some();
+            match obstacle? {
+                Obstacle::Shrunk { intact, chosen } if !is_decided && chosen != own[1] => {
+                    Some([intact, chosen])
+                }
+                _ => None,
+            }
+        }));
+        let refers = |from: usize, to: usize| {
+            let target = &self.holdings.entry_of_archive(to).collection;
+            self.holdings.archives[from]
+                .references()
+                .any(|it| it == target)
+        };
+        let (mut linked, mut next) = (vec![own], 0);
+        while let Some(&[_, last]) = linked.get(next) {
+            linked.extend(others.extract_if(.., |it| refers(last, it[1]) || refers(it[1], last)));
+            next += 1;
+        }
+        linked.sort_by_key(|it| &self.holdings.entry_of_archive(it[1]).collection);
+        linked
+    }
+
     fn obstacle_error(
         &self,
         choice: &Choice<'_>,
@@ -169,7 +198,6 @@ impl<'a> Chooser<'a> {
     ) -> Error {
         let (holdings, name) = (self.holdings, chosen.collection);
         let same_with = |flag| format!("`{}`", PrintedCommand::same().with([flag]));
-        let take = |at: usize| same_with(Flag::use_archive(&self.path(at)));
         let without = same_with(Flag::Exclude(name.to_owned()));
         let mut otherwise = String::new();
         if !chosen.is_included_in_restore() {
@@ -179,6 +207,13 @@ impl<'a> Chooser<'a> {
         }
         let error = match obstacle {
             Obstacle::Shrunk { intact, chosen } => {
+                let linked = self.shrunk_together(choice, [intact, chosen]);
+                let take = |side: usize| {
+                    let flags = linked
+                        .iter()
+                        .map(|it| Flag::use_archive(&self.path(it[side])));
+                    format!("`{}`", PrintedCommand::same().with(flags))
+                };
                 let losses = holdings.losses.main_losses_until(chosen);
                 let loss = losses
                     .iter()
@@ -199,8 +234,8 @@ impl<'a> Chooser<'a> {
                 );
                 Error::new(Kind::Declined, message).with_hint(format!(
                     "to restore {before}, run {}; to restore {after}, run {}{otherwise}",
-                    take(intact),
-                    take(chosen)
+                    take(0),
+                    take(1)
                 ))
             }
             Obstacle::Deleted(last) => {

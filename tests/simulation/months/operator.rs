@@ -185,6 +185,9 @@ impl Month {
         if ended.code == Some(0) && was_empty {
             return self.check_latest(&ended, &self.ledger.contents());
         }
+        // After an earlier loss that nobody has dealt with, the operator must choose, and gives up all that came later.
+        self.loss
+            .take_if(|_| ended.code == Some(15) && self.has_hidden_loss);
         self.follow_hints().map(drop)
     }
 
