@@ -23,7 +23,7 @@ use crate::event::Event;
 use crate::job::{Cursor, Intent, Lane, Pass, Step, Written};
 use crate::journal::Entry;
 use crate::model::Key;
-use crate::pipe::{Appetite, Page, Reject, Sink, Source, server_time};
+use crate::pipe::{Appetite, Nothing, Page, Reject, Sink, Source, server_time};
 
 /// After this many objects that are not selected, a lane commits its cursor even if the batch is empty. A resumed job
 /// then reads at most so many of them again.
@@ -55,6 +55,7 @@ pub(super) async fn run_lane<S: Source, K: Sink>(
     loop {
         let mut batch = shared.sink.begin(&lane);
         let mut gathered = BatchInProgress::starting_at(reached.clone());
+        let mut has_page = false;
         let end = loop {
             let has_moved = gathered.end != lane.cursor;
             let page = tokio::select! {
@@ -66,6 +67,7 @@ pub(super) async fn run_lane<S: Source, K: Sink>(
                 },
             };
             let appetite = shared.sink.append(&mut batch, &page)?;
+            has_page = true;
             let is_last = page.is_last;
             unselected += page.unselected.len();
             limit.count_page();
@@ -89,6 +91,12 @@ pub(super) async fn run_lane<S: Source, K: Sink>(
         reached = gathered.end.clone();
         let objects = gathered.keys.len() as u64;
         if objects > 0 || is_checkpoint {
+            // A checkpoint may cover only the pages of earlier, empty batches, but a sink expects a page in each batch.
+            if !has_page {
+                shared
+                    .sink
+                    .append(&mut batch, &empty_page(reached.clone()))?;
+            }
             before = Some(intend_and_write(&shared, &mut lane, &mut batch, gathered).await?);
             unselected = 0;
             limit.start_batch();
@@ -105,6 +113,19 @@ pub(super) async fn run_lane<S: Source, K: Sink>(
             BatchEnd::Failed(error) => Err(error),
             BatchEnd::Open => Err(stop::interrupted()),
         };
+    }
+}
+
+/// A page without objects that ends at this cursor.
+fn empty_page(end: Cursor) -> Page {
+    Page {
+        keys: Vec::new(),
+        objects: Arc::new(Nothing),
+        unreadable: Vec::new(),
+        unselected: Vec::new(),
+        end,
+        bytes: 0,
+        is_last: false,
     }
 }
 
