@@ -197,26 +197,26 @@ impl Archive {
         selection: &Selection,
         mut stop: impl FnMut() -> Result<()>,
     ) -> Result<()> {
-        self.check_stored_counting(selection, |_| stop()).await
-    }
-
-    /// Like [`Archive::check_stored`]. `stop` gets the number of objects that are passed.
-    pub(crate) async fn check_stored_counting(
-        &self,
-        selection: &Selection,
-        mut stop: impl FnMut(u64) -> Result<()>,
-    ) -> Result<()> {
-        let mut passed: u64 = 0;
-        for index in 0..self.0.units.count() {
-            stop(passed)?;
-            if self.1.touches(index, self.0.frame(index), selection) {
-                let checked = self.0.units.check(index);
-                checked.map_err(|error| self.0.blame(error, index))?;
-            }
-            passed = passed.saturating_add(self.0.units.objects(index).unwrap_or(0));
+        for index in 0..self.unit_count() {
+            stop()?;
+            self.check_unit(index, selection)?;
             tokio::task::yield_now().await;
         }
         Ok(())
+    }
+
+    /// The number of frames or parts; a file of another program has one.
+    pub(crate) fn unit_count(&self) -> u64 {
+        self.0.units.count()
+    }
+
+    /// Like [`Archive::check_stored`], for one unit. Returns the number of its objects, selected or not.
+    pub(crate) fn check_unit(&self, index: u64, selection: &Selection) -> Result<u64> {
+        if self.1.touches(index, self.0.frame(index), selection) {
+            let checked = self.0.units.check(index);
+            checked.map_err(|error| self.0.blame(error, index))?;
+        }
+        Ok(self.0.units.objects(index).unwrap_or(0))
     }
 
     /// `passed` is the number of objects that belong to other collections.

@@ -75,6 +75,11 @@ impl Conversion {
         found.map_or(name, |(old, _)| old)
     }
 
+    /// True if it renames or drops a vector.
+    pub fn changes_vectors(&self) -> bool {
+        !self.vectors.is_empty()
+    }
+
     /// True if it may reject an object because of a value.
     pub fn changes_types(&self) -> bool {
         fn any_in(changes: &PropertyChanges) -> bool {

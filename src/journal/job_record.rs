@@ -8,7 +8,7 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{JobFolder, StateDir};
+use super::{JobFolder, StateDir, durable};
 use crate::error::{Error, Kind, Restart, Result};
 use crate::job::JobId;
 
@@ -244,13 +244,16 @@ impl<T> RecordFile<'_, T> {
 
 /// The file of a record on its way from a replaced job to the job that starts over.
 pub(crate) struct InheritedFile {
-    name: String,
-    bytes: Vec<u8>,
+    pub(super) name: String,
+    pub(super) bytes: Vec<u8>,
 }
 
 impl InheritedFile {
     /// Writes the inherited record into the folder of the new job.
     pub fn save_in(&self, folder: &JobFolder) -> Result<()> {
+        if let Some((parent, _)) = self.name.rsplit_once('/') {
+            durable::create_folder(&folder.path().join(parent))?;
+        }
         folder.save(&self.name, &self.bytes)
     }
 }

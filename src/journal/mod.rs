@@ -57,7 +57,9 @@ pub use note::{Flag, Note};
 pub(crate) use note::{RUN, VERIFY};
 pub use obligation::Obligation;
 pub(crate) use process::Process;
-pub(crate) use progress::{KeyWalk, StageProgress};
+#[cfg(test)]
+pub(crate) use progress::tests::job as job_for_tests;
+pub(crate) use progress::{KeyWalk, StageProgress, UnitWalk};
 pub use reached::{HeaderFrom, KeyFrom, Reached};
 pub use rejects::Rejects;
 pub(crate) use runs::RunFolder;

@@ -16,10 +16,11 @@ use crate::commands::live::identity::replicas;
 use crate::commands::live::identity::{LastDeletion, read_first_objects_as_witnesses};
 use crate::commands::live::obligations;
 use crate::commands::live::obligations::definition;
+use crate::commands::live::progress::{is_short_stage, until_restart};
 use crate::commands::live::tenants::TENANTS_PER_WINDOW;
 use crate::commands::live::tenants::temporary_activation;
 use crate::commands::session::Session;
-use crate::commands::session::notes::job_start_millis;
+use crate::commands::session::notes::{RESUME_COUNT, job_start_millis};
 use crate::count::counted;
 use crate::engine::{Ends, Stage as _, Verb};
 use crate::error::{Error, Kind, Reaction, Result};
@@ -164,12 +165,27 @@ impl Clear<'_> {
             let source = self.source(facts, Fields::KeysOverRest);
             self.wait_for_replicas(facts).await?;
             let times = (began, self.updated_until);
-            let remains = reconcile::remains(&policy, &self.client, name, &source, times);
+            let progress = self.open_listing_progress(all).await?;
+            let remains =
+                reconcile::remains(&policy, &self.client, name, &source, times, &progress);
             let remains = remains.await?;
             (left.all, left.stuck) = (remains.stuck + remains.newer, remains.stuck);
             left.unread = remains.unread;
         }
         Ok(left)
+    }
+
+    /// The progress of the listing of what the clear has left, which is about this many `objects`.
+    async fn open_listing_progress(&self, objects: u64) -> Result<StageProgress> {
+        let tenants = BTreeSet::from_iter(self.tenants_to_clear());
+        let is_resumed = RESUME_COUNT.is_in(&self.folder.state()?);
+        if !is_resumed && is_short_stage(&self.session.tuning, objects, tenants.len()) {
+            return Ok(StageProgress::unrecorded());
+        }
+        let name = self.request.collection.as_str();
+        let progress = StageProgress::of(&self.folder, name, Stage::CountLeft.name());
+        let progress = until_restart(self.session, &self.client, progress).await?;
+        progress.based_on(&tenants)
     }
 
     /// Waits while the replica that answers lacks objects, because those would neither be deleted nor reported.

@@ -40,13 +40,13 @@ impl CollectionCopy<'_> {
 
     /// Counts the ids of `--ids` that exist in at least one copied tenant.
     pub async fn count_distinct_ids(&self, facts: &MemberFacts) -> Result<u64> {
-        let source = self.source(&self.copied_tenants(facts)?, Fields::KeysOverRest);
-        let ids = reconcile::ids(
-            &self.session.context().policy,
-            &source.without_count_checks(),
-        )
-        .await?;
-        Ok(ids.len() as u64)
+        let tenants = self.copied_tenants(facts)?;
+        let progress = self.open_progress("find ids", facts).await?;
+        let progress = progress.based_on(&tenants)?;
+        let source = self
+            .source(&tenants, Fields::KeysOverRest)
+            .without_count_checks();
+        reconcile::count_ids(&self.session.context().policy, &source, &progress).await
     }
 
     /// Fails if an object exists in the target and differs from the source. `--on-conflict fail` runs this check before

@@ -4,12 +4,12 @@
 //! unknown outcome are still on the server. This module names every record that is declared as `OnRestart::Inherited`;
 //! a test in `tests/project` checks that.
 
-use crate::commands::earlier::Earlier;
+use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::indexes::DOUBTS;
 use crate::commands::live::tenants::record::INACTIVE_TENANTS;
 use crate::error::Result;
 use crate::job::JobKind;
-use crate::journal::InheritedFile;
+use crate::journal::{InheritedFile, StageProgress};
 
 /// Reads the files that a new job inherits from the unfinished job that it replaces.
 pub(super) fn read_inherited_files(earlier: &Earlier) -> Result<Vec<InheritedFile>> {
@@ -19,6 +19,10 @@ pub(super) fn read_inherited_files(earlier: &Earlier) -> Result<Vec<InheritedFil
     if matches!(identity.kind, JobKind::Restore | JobKind::Copy) {
         for target in identity.targets() {
             files.extend(DOUBTS.in_folder(folder, target).inherited_copy()?);
+            // A merge that is interrupted during the check of its archive knows no target yet, so it is replaced.
+            if earlier.fate == Fate::Replaced(None) {
+                files.extend(StageProgress::copy_archive_log(folder, target)?);
+            }
         }
     }
     Ok(files)

@@ -3,12 +3,15 @@
 use std::iter::Peekable;
 use std::vec::IntoIter;
 
+use serde::Serialize;
+
 use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::listing::pages::Pages;
 use crate::error::{Error, Result};
-use crate::job::Bounds;
+use crate::job::{Bounds, Cursor};
+use crate::journal::KeyWalk;
 use crate::model::{Key, Tenant, Times};
-use crate::pipe::{Budget, Source};
+use crate::pipe::{Budget, Page, Source};
 use crate::retry::Policy;
 
 const PAGE: Budget = Budget::of(1_000, 4 << 20);
@@ -102,11 +105,71 @@ impl<S: Source> KeyStream for Keys<'_, S> {
             let Some(page) = self.pages.next().await? else {
                 return Ok(None);
             };
-            let mut objects = page.times()?;
-            let unreadable = page.unreadable.into_iter();
-            objects.extend(unreadable.map(|reject| (reject.key, Times::default())));
-            objects.sort_by(|one, two| one.0.cmp(&two.0));
-            self.page.refill(objects, page.unselected);
+            self.page.refill(sorted_times(&page)?, page.unselected);
         }
+    }
+}
+
+/// The selected keys of a page in order, with their times. An object that cannot be read has the time zero.
+fn sorted_times(page: &Page) -> Result<Vec<(Key, Times)>> {
+    let mut objects = page.times()?;
+    let unreadable = page.unreadable.iter();
+    objects.extend(unreadable.map(|reject| (reject.key.clone(), Times::default())));
+    objects.sort_by(|one, two| one.0.cmp(&two.0));
+    Ok(objects)
+}
+
+/// A listing of a collection that several attempts may share. Its steps end with pages, so it also makes progress where
+/// no object is selected.
+pub(crate) struct KeyScan<'a, S: Source> {
+    pages: Pages<&'a S>,
+    walk: KeyWalk,
+    /// The key with which the last page has ended; `None` after the last page of all.
+    end: Option<Key>,
+    is_step_due: bool,
+}
+
+impl<'a, S: Source> KeyScan<'a, S> {
+    /// Lists the keys that are left of `walk`.
+    pub fn resume(policy: &Policy, source: &'a S, walk: KeyWalk) -> Self {
+        let rest = Vec::from_iter(walk.rest().cloned());
+        KeyScan {
+            pages: Pages::of(policy, "compare ids", source, rest, PAGE),
+            walk,
+            end: None,
+            is_step_due: false,
+        }
+    }
+
+    /// The selected keys of the next page with their times, or `None` at the end.
+    pub async fn next(&mut self) -> Result<Option<Vec<(Key, Times)>>> {
+        let Some(page) = self.pages.next().await? else {
+            return Ok(None);
+        };
+        for key in page.keys.iter().chain(&page.unselected) {
+            self.walk.count_key(key);
+        }
+        if page.objects_read() == 0 {
+            self.walk.count_empty_page();
+        }
+        self.end = match &page.end {
+            Cursor::After(key) if !page.is_last => Some(key.clone()),
+            _ => None,
+        };
+        self.is_step_due = page.is_last || self.end.is_some() && self.walk.is_step_due();
+        sorted_times(&page).map(Some)
+    }
+
+    /// True if [`KeyScan::record_step`] is to be called before the next page. That is always so after the last page.
+    pub fn is_step_due(&self) -> bool {
+        self.is_step_due
+    }
+
+    /// Records a step that is due, with what the caller has `found` since the previous one.
+    pub fn record_step(&mut self, found: &impl Serialize) -> Result<()> {
+        if std::mem::take(&mut self.is_step_due) {
+            self.walk.record_until(self.end.as_ref(), found)?;
+        }
+        Ok(())
     }
 }

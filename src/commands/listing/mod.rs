@@ -1,5 +1,6 @@
 //! Sorted listings of keys and versions, and how two of them are merged.
 
+pub(super) mod archive_scan;
 pub(super) mod key_merge;
 pub(super) mod keys;
 pub(super) mod pages;

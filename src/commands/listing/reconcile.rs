@@ -6,10 +6,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::archive::Archive;
 use crate::commands::listing::key_merge::{KeyMerge, KeyStream, Pair};
-use crate::commands::listing::keys::Keys;
+use crate::commands::listing::keys::{KeyScan, Keys};
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::job::{Bounds, Member};
-use crate::journal::JobFolder;
+use crate::journal::{JobFolder, StageProgress};
 use crate::model::{CollectionName, Key, ObjectId, Tenant, Times};
 use crate::pipe::{Source, Suspicion};
 use crate::retry::Policy;
@@ -66,6 +66,25 @@ pub(crate) async fn ids(policy: &Policy, source: &impl Source) -> Result<BTreeSe
     Ok(ids)
 }
 
+/// The number of distinct ids in a collection. The listing continues where `progress` says.
+pub(crate) async fn count_ids(
+    policy: &Policy,
+    live: &impl Source,
+    progress: &StageProgress,
+) -> Result<u64> {
+    let (mut ids, mut new) = (BTreeSet::new(), Vec::new());
+    let walk = progress.resume(|step: Vec<ObjectId>| ids.extend(step))?;
+    let mut scan = KeyScan::resume(policy, live, walk);
+    while let Some(page) = scan.next().await? {
+        let listed = page.into_iter().map(|(key, _)| key.id);
+        new.extend(listed.filter(|id| ids.insert(*id)));
+        if scan.is_step_due() {
+            scan.record_step(&std::mem::take(&mut new))?;
+        }
+    }
+    Ok(ids.len() as u64)
+}
+
 /// One lane for each frame of the archive, sorted by their first keys. The lanes of a backup do not overlap, so this is
 /// the order of keys.
 pub(crate) fn lanes_in_order(archive: &Archive) -> Vec<Bounds> {
@@ -104,34 +123,38 @@ pub(crate) struct Remains {
 /// milliseconds), and objects that cannot be deleted. Tries to delete each older object on its own, because the index
 /// may have a different spelling of its id.
 ///
-/// Objects updated after `updated_until` are not in the archive that was made before, and are kept.
+/// Objects updated after `updated_until` are not in the archive that was made before, and are kept. The listing
+/// continues where `progress` says.
 pub(crate) async fn remains(
     policy: &Policy,
     client: &Client,
     name: &CollectionName,
     live: &CollectionSource,
     (began, updated_until): (i64, Option<i64>),
+    progress: &StageProgress,
 ) -> Result<Remains> {
-    let (mut stuck, mut newer, mut unread) = (0_u64, 0_u64, 0_u64);
-    let has_filters = live.has_filters();
-    let mut live = Keys::of(policy, live);
-    while let Some((key, times)) = live.next().await? {
-        if has_filters && times == Times::default() {
-            unread += 1;
-            continue;
+    let mut found = Remains::default();
+    // Each step has the sums up to its end.
+    let walk = progress
+        .based_on(&(began, updated_until))?
+        .resume(|sums| found = sums)?;
+    let mut scan = KeyScan::resume(policy, live, walk);
+    while let Some(page) = scan.next().await? {
+        for (key, times) in page {
+            let is_spared = updated_until.is_some_and(|until| times.updated > until);
+            if live.has_filters() && times == Times::default() {
+                found.unread += 1;
+            } else if is_spared || !is_older(times.created, began) {
+                found.newer += 1;
+            } else {
+                found.stuck += u64::from(is_stuck(policy, client, name, &key).await?);
+            }
         }
-        let is_spared = updated_until.is_some_and(|until| times.updated > until);
-        if is_spared || !is_older(times.created, began) {
-            newer += 1;
-            continue;
+        if scan.is_step_due() {
+            scan.record_step(&found)?;
         }
-        stuck += u64::from(is_stuck(policy, client, name, &key).await?);
     }
-    Ok(Remains {
-        stuck,
-        newer,
-        unread,
-    })
+    Ok(found)
 }
 
 /// True if an object that was `created` at this time may be older than the server's time `began`. A second is added,

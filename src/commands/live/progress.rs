@@ -8,9 +8,12 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::commands::live::tenants::TENANTS_PER_WINDOW;
+use crate::commands::session::Session;
+use crate::error::Result;
 use crate::job::Tuning;
+use crate::journal::StageProgress;
 use crate::model::{CollectionName, Tenant};
-use crate::weaviate::{Client, Evidence};
+use crate::weaviate::{Client, Evidence, Uptime};
 
 /// A stage with at most this many objects needs only a few requests.
 const FEW_OBJECTS: u64 = 4_000;
@@ -20,6 +23,20 @@ const FEW_OBJECTS: u64 = 4_000;
 pub(crate) fn is_short_stage(tuning: &Tuning, objects: u64, tenants: usize) -> bool {
     let rate = tuning.objects_per_second.or(tuning.bytes_per_second);
     rate.is_none() && objects <= FEW_OBJECTS && tenants <= TENANTS_PER_WINDOW
+}
+
+/// Limits `progress` to the time until the server restarts, because a restart may undo the job's last changes. Nothing
+/// is recorded if a restart could go unnoticed.
+pub(crate) async fn until_restart(
+    session: &Session,
+    client: &Client,
+    progress: StageProgress,
+) -> Result<StageProgress> {
+    let uptime = session.server_handle(client).uptime().await?;
+    match uptime.map(Uptime::without_needless_entries) {
+        Some(uptime) => progress.based_on(&uptime),
+        None => Ok(StageProgress::unrecorded()),
+    }
 }
 
 /// The objects that a part of a read has listed, selected or not, and what the read has shown about the replicas.

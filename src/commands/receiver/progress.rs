@@ -3,13 +3,13 @@
 //! What a stage has found in a target holds only until the server restarts, or until the job writes there again. A job
 //! that switches an alias checks everything in each attempt, because applications may have written meanwhile.
 
-use crate::commands::live::progress::is_short_stage;
+use crate::commands::live::progress::{is_short_stage, until_restart};
 use crate::commands::receiver::Target;
 use crate::commands::receiver::aliases::switch::AliasSwitch;
+use crate::commands::session::notes::REPLACES_A_JOB;
 use crate::error::Result;
 use crate::journal::StageProgress;
 use crate::model::Tenant;
-use crate::weaviate::Uptime;
 
 impl Target<'_> {
     /// The progress of the named stage in this target, which has about this many objects and tenants. Nothing is
@@ -20,18 +20,38 @@ impl Target<'_> {
         objects: u64,
         tenants: usize,
     ) -> Result<StageProgress> {
-        let is_short = !self.is_resumed && is_short_stage(&self.session.tuning, objects, tenants);
         // The checks of all targets together permit the switch of any alias.
-        if is_short || AliasSwitch::is_any_planned(&*self.folder.shared_state()?) {
+        if self.is_short_stage(objects, tenants)
+            || AliasSwitch::is_any_planned(&*self.folder.shared_state()?)
+        {
             return Ok(StageProgress::unrecorded());
         }
-        let uptime = self.session.server_handle(&self.client).uptime().await?;
-        match uptime.map(Uptime::without_needless_entries) {
-            Some(uptime) => {
-                StageProgress::of(&self.folder, self.name.as_str(), stage).based_on(&uptime)
-            }
-            None => Ok(StageProgress::unrecorded()),
+        let progress = StageProgress::of(&self.folder, self.name.as_str(), stage);
+        until_restart(self.session, &self.client, progress).await
+    }
+
+    /// Like [`Target::open_progress`], for a stage that reads only the archive. Nothing that happens to the target
+    /// makes its steps void, and a job that replaces an interrupted one takes them over.
+    pub fn open_archive_progress(
+        &self,
+        stage: &str,
+        objects: u64,
+        tenants: usize,
+    ) -> Result<StageProgress> {
+        if self.is_short_stage(objects, tenants)
+            && !REPLACES_A_JOB.is_in(&*self.folder.shared_state()?)
+        {
+            return Ok(StageProgress::unrecorded());
         }
+        Ok(StageProgress::of_archive(
+            &self.folder,
+            self.name.as_str(),
+            stage,
+        ))
+    }
+
+    fn is_short_stage(&self, objects: u64, tenants: usize) -> bool {
+        !self.is_resumed && is_short_stage(&self.session.tuning, objects, tenants)
     }
 
     /// Makes every stage start again. Call this before a refusal that the user may answer by changing the target.

@@ -75,14 +75,17 @@ impl CollectionRestore<'_> {
     }
 
     /// The progress of the named stage, which reads only the archive. It holds while the archive and its holders have
-    /// the same units, and their objects are converted in the same way. The identity of the job fixes the ids and
-    /// filters that select objects.
+    /// the same units, and their objects are selected and converted in the same way.
     pub fn open_archive_progress(&self, stage: &str) -> Result<StageProgress> {
-        let archive = &self.archive;
+        let (archive, request) = (&self.archive, &self.request);
         let (objects, tenants) = (archive.object_count(), archive.tenants().len());
         let units = archive.trailer().map(|it| &it.integrity);
-        let progress = self.target.open_source_progress(stage, objects, tenants);
-        progress.based_on(&(archive.hash(), units, &self.request.reshape))
+        // A recorded `Selection` lacks the ids and filters, which the identity of a job describes.
+        let blank = job::Identity::of(job::JobKind::Restore, "", "");
+        let subset = request.subset.add_selection_to_job_identity(blank);
+        let options = (subset, &request.tenants, &request.reshape, &request.reading);
+        let progress = self.target.open_archive_progress(stage, objects, tenants)?;
+        progress.based_on(&(archive.hash(), units, options))
     }
 
     /// The part of the archive that is restored, as recorded in `facts`. Its ids and filters come from the request,

@@ -66,7 +66,7 @@ use crate::commands::receiver::{
 };
 use crate::error::{Restart, Result};
 use crate::job::{self, Identity};
-use crate::journal::{JobFolder, Obligation, State};
+use crate::journal::{JobFolder, Obligation, StageProgress, State};
 use crate::model::{CollectionName, Tenant, matches_glob};
 use crate::sync::Mutex;
 use crate::weaviate::{Client, Collection, Role};
@@ -185,6 +185,7 @@ impl ArchivePlan {
             name: &self.target.name,
             definition: &self.target.fitted.definition,
             contents: &self.contents,
+            progress: StageProgress::unrecorded(),
         }
     }
 

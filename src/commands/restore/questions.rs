@@ -10,6 +10,7 @@ use crate::commands::receiver::{
     VectorModelChange, incompatible_error, is_ref2vec_module, vectorization_cost_question,
 };
 use crate::commands::restore::plan::plan;
+use crate::commands::restore::precheck::contents::Contents;
 use crate::commands::restore::{ArchivePlan, RestoreOperation};
 use crate::commands::session::Session;
 use crate::commands::session::question::{Question, Risk};
@@ -120,24 +121,31 @@ pub(super) async fn unconfirmed_cost(
         return Ok(None);
     }
     let precheck = planned.precheck(session);
-    let contents = precheck.contents(there).await;
-    let contents = contents.map_err(|error| error.of_member(planned.target.member))?;
     let source = request
         .reshape
         .schema_with_new_property_names(planned.archive.last_definition())?;
     let computing = planned.target.schemas_for_vector_computation(&source);
-    let cost = |outdated| {
+    let cost = |contents: &Contents, outdated| {
         computing.describe_vectors_server_will_compute("would compute", |names| {
             contents.to_be_computed(names, &outdated)
         })
     };
-    if cost(BTreeSet::new())?.is_none() {
+    // No job exists yet that could record the progress of a read, so the table of contents answers if it can.
+    if let Some(listed) = precheck.listed_vectors()?
+        && cost(&listed, BTreeSet::new())?.is_none()
+    {
+        return Ok(None);
+    }
+    let contents = precheck.contents(there).await;
+    let contents = contents.map_err(|error| error.of_member(planned.target.member))?;
+    if cost(contents, BTreeSet::new())?.is_none() {
         return Ok(None);
     }
     // A yes counts as --revectorize, which also replaces the vectors of an old model.
-    cost(VectorModelChange::outdated_vector_names(
-        &precheck.changed_models(there)?,
-    ))
+    cost(
+        contents,
+        VectorModelChange::outdated_vector_names(&precheck.changed_models(there)?),
+    )
 }
 
 /// A text with the number of objects without `properties` in a file of another program. `None` if there are none, or if

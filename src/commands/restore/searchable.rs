@@ -23,6 +23,8 @@ use crate::pipe::{Budget, Sink, Source};
 use crate::weaviate::Quantizers;
 
 const PAGE: Budget = Budget::of(1_000, 4 << 20);
+/// The name of the note with the count of the target when an attempt has last looked for missing objects.
+const LAST_COUNT: &str = "count";
 
 impl CollectionRestore<'_> {
     /// Whether the vector compression of the archived collection was trained, as far as that applies to the target.
@@ -138,7 +140,20 @@ impl CollectionRestore<'_> {
             &facts.creation_result()?.definition,
             restored.written_keys().await?,
         );
-        self.target.record_missing_objects(made, written).await
+        let tenants = facts.selected_part()?.tenants.len();
+        let progress = self
+            .target
+            .open_progress("list missing", tally.accepted, tenants);
+        let (progress, count) = (progress.await?, facts.final_count()?);
+        // If the count has fallen since the last attempt, further objects may be missing from the part that is listed.
+        let earlier: Option<u64> = progress.last_note(LAST_COUNT)?;
+        if earlier.is_some_and(|earlier| count < earlier) {
+            progress.start_over()?;
+        }
+        progress.note(LAST_COUNT, &count)?;
+        self.target
+            .record_missing_objects(made, written, &progress)
+            .await
     }
 }
 

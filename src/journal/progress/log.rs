@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::error::{IoContext as _, Result};
-use crate::journal::{JobFolder, durable};
+use crate::journal::{InheritedFile, JobFolder, durable};
 
 /// A file of this length gets no more lines.
 const FULL_FILE_BYTES: u64 = 32 << 10;
@@ -51,6 +51,18 @@ impl ProgressLog {
 
     pub fn is_empty(&self) -> Result<bool> {
         Ok(!self.has_file(0)?)
+    }
+
+    /// All files of the log, for a job that takes it over.
+    pub fn copy_files(&self) -> Result<Vec<InheritedFile>> {
+        let mut files = Vec::new();
+        loop {
+            let name = self.file_name(files.len() as u64);
+            match self.folder.read_bytes(&name)? {
+                Some(bytes) => files.push(InheritedFile { name, bytes }),
+                None => return Ok(files),
+            }
+        }
     }
 
     /// Calls `each` for every line in order, with `None` for a damaged one. An unfinished last line is left out.

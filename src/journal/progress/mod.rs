@@ -12,7 +12,8 @@
 
 mod log;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
+mod units;
 mod walk;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,17 +25,22 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-use super::JobFolder;
+use super::{InheritedFile, JobFolder};
 use crate::error::{Error, Kind, Result};
 use crate::job::Bounds;
 use crate::model::{Key, ObjectId, Tenant};
 use crate::sync::Mutex;
 use log::{ProgressLog, checksum};
+pub(crate) use units::UnitWalk;
 pub(crate) use walk::KeyWalk;
 
 /// The longest time between two flushes of a stage's progress. A power failure or a lost machine costs at most this
 /// much work.
 const FLUSH_EVERY: Duration = Duration::from_secs(2);
+
+/// The next step of a walk is due when the new work reaches the attempt's earlier work divided by this number, or after
+/// [`FLUSH_EVERY`]. That keeps the log short.
+const STEPS_PER_DOUBLING: u64 = 20;
 
 /// The name of the note with the tenants that a stage covers.
 const COVERED_TENANTS: &str = "tenants";
@@ -110,6 +116,20 @@ impl StageProgress {
             outlasts_writes: false,
             flushed: Arc::new(Mutex::new(Instant::now())),
         }))
+    }
+
+    /// Like [`StageProgress::of`], for a stage that reads only the archive of that collection. Such stages have their
+    /// own log, which writes to the collection leave valid.
+    pub fn of_archive(folder: &Arc<JobFolder>, collection: &str, stage: &str) -> Self {
+        StageProgress::of(folder, &archive_log_name(collection), stage)
+    }
+
+    /// The files of [`StageProgress::of_archive`], for a job that replaces the one in `folder`.
+    pub fn copy_archive_log(
+        folder: &Arc<JobFolder>,
+        collection: &str,
+    ) -> Result<Vec<InheritedFile>> {
+        ProgressLog::of(folder, &archive_log_name(collection)).copy_files()
     }
 
     /// The progress of work that starts again in each attempt. It records nothing and replays nothing.
@@ -296,6 +316,11 @@ fn append_void_mark(
         return Ok(());
     }
     log.append(encode(&Line::Void { stage, tenants })?.get(), true)
+}
+
+/// The name of the log about the archive of a collection. No collection can have this name.
+fn archive_log_name(collection: &str) -> String {
+    format!("archive of {collection}")
 }
 
 fn encode(value: &impl Serialize) -> Result<Box<RawValue>> {

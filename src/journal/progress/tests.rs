@@ -4,7 +4,7 @@ use super::*;
 use crate::job::{Identity, JobKind, Spec, Tuning};
 use crate::journal::{StateDir, StoreKind};
 
-fn job() -> (tempfile::TempDir, Arc<JobFolder>) {
+pub(crate) fn job() -> (tempfile::TempDir, Arc<JobFolder>) {
     let state = tempfile::tempdir().unwrap();
     let spec = Spec {
         identity: Identity::of(JobKind::Restore, "/a", "A"),
@@ -111,4 +111,43 @@ fn a_torn_line_loses_one_step_and_damage_loses_all_before_it() {
     StageProgress::forget_tenants(&folder, "A", [&Tenant::named("c")]).unwrap();
     change(|bytes| *bytes.iter_mut().rfind(|it| **it == b'c').unwrap() = b'x');
     assert!(resumed(&progress).0.is_empty());
+}
+
+#[test]
+fn units_continue_without_a_gap_and_start_again_after_damage() {
+    let (_state, folder) = job();
+    let progress = StageProgress::of(&folder, "A", "check");
+    let resume = || {
+        let mut found = Vec::<u64>::new();
+        let walk = progress.resume_units(9, |it| found.push(it)).unwrap();
+        (found, walk)
+    };
+    let (_, mut walk) = resume();
+    walk.record_until(2, &20).unwrap();
+    walk.record_until(5, &50).unwrap();
+    progress
+        .record(&Bounds::Frames { from: 6, to: 7 }, &70)
+        .unwrap();
+    let fail = |kind| walk.forget_if_damaged::<()>(Err(Error::new(kind, "no")));
+    fail(Kind::Interrupted).unwrap_err();
+    let (found, later) = resume();
+    assert_eq!((found, later.rest()), (vec![20, 50], 5..9));
+    fail(Kind::Difference).unwrap_err();
+    assert_eq!(resume().1.rest(), 0..9);
+}
+
+#[test]
+fn tenants_continue_in_any_order() {
+    let (_state, folder) = job();
+    let progress = StageProgress::of(&folder, "A", "list");
+    let [a, b] = ["a", "b"].map(Tenant::named);
+    progress.begin_tenant(&b).record_until(None, &1).unwrap();
+    let mut walk = progress.begin_tenant(&a);
+    walk.record_until(Some(&key("a", 0)), &2).unwrap();
+    walk.record_until(Some(&key("a", 7)), &3).unwrap();
+    let mut found = Vec::<u64>::new();
+    let walks = progress.resume_tenants(|it| found.push(it)).unwrap();
+    assert_eq!(found, [1, 2, 3]);
+    assert_eq!(walks[&a].cursor(), Some(&key("a", 7)));
+    assert_eq!(walks[&b].rest(), None);
 }

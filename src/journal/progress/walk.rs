@@ -1,22 +1,20 @@
 //! The progress of a stage that goes through a range of keys in order: where it continues, and when a step is due.
 
+use std::collections::BTreeMap;
 use std::time::Instant;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{FLUSH_EVERY, StageProgress};
+use super::{FLUSH_EVERY, STEPS_PER_DOUBLING, StageProgress};
 use crate::error::Result;
 use crate::job::Bounds;
-use crate::model::{Key, Tenant};
+use crate::model::{Key, ObjectId, Tenant};
 
 /// The least work between two recorded steps, counted in objects. It is about one first page.
 const STEP_WORK: u64 = 100;
 /// The work that a tenant counts for besides its objects. Eight tenants, which is one window, are enough for a step.
 const TENANT_WORK: u64 = STEP_WORK / 8;
-/// The next step is due when the new work reaches the attempt's earlier work divided by this number, or after
-/// [`FLUSH_EVERY`]. That keeps the log short.
-const STEPS_PER_DOUBLING: u64 = 20;
 
 /// One range of keys that a stage goes through in order.
 pub(crate) struct KeyWalk {
@@ -54,6 +52,35 @@ impl StageProgress {
         let walks = self.resume_ranges(&[Bounds::ALL_KEYS], |_, found| add(found))?;
         let fresh = || KeyWalk::new(self, Bounds::ALL_KEYS);
         Ok(walks.into_iter().next().unwrap_or_else(fresh))
+    }
+
+    /// Like [`StageProgress::resume_ranges`], for a stage that goes through one tenant after another in any order.
+    /// Returns the walks of the tenants that earlier attempts have begun.
+    pub fn resume_tenants<T: DeserializeOwned>(
+        &self,
+        mut add: impl FnMut(T),
+    ) -> Result<BTreeMap<Tenant, KeyWalk>> {
+        let mut walks = BTreeMap::new();
+        self.replay(|keys, found| {
+            if let Bounds::Keys {
+                until: Some(last), ..
+            } = &keys
+            {
+                let walk = walks.entry(last.tenant.clone());
+                let walk = walk.or_insert_with(|| self.begin_tenant(&last.tenant));
+                if walk.skip_step(&keys) {
+                    walk.is_resumed = true;
+                    add(found);
+                }
+            }
+        })?;
+        Ok(walks)
+    }
+
+    /// Returns a walk from the start of a tenant, which [`StageProgress::resume_tenants`] can continue.
+    pub fn begin_tenant(&self, tenant: &Tenant) -> KeyWalk {
+        let until = Some(Key::of(ObjectId::MAX).in_tenant(tenant));
+        KeyWalk::new(self, Bounds::Keys { after: None, until })
     }
 }
 

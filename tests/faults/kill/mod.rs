@@ -6,5 +6,6 @@ mod once;
 mod replica_crashes;
 mod searches;
 mod short_attempts;
+mod short_reads;
 mod signals;
 mod verify;

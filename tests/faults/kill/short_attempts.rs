@@ -1,12 +1,16 @@
 //! Jobs that are killed again and again. Each attempt may make a tenth of the requests of an undisturbed run, and the
 //! job must end with at most twice as many in all.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use elysiactl::sandbox::{Activity, Fault, Rule, Settings, Store, When, sample_definition};
 use serde_json::{Value, json};
 use support::program::{Ended, Moment, World};
 
 const ANY_REQUEST: (&str, &str) = ("", "");
 const BACKUP: &str = "col backup Article -o out --activate-tenants --verify";
+/// A backup that only prepares another job, so that it need not be verified.
+const SAVE: &str = "col backup Article -o out --activate-tenants";
 const RESTORE: &str = "col restore --from out --latest Article --name Copy --verify";
 const COPY: &str = "col copy Article Copy --activate-tenants --verify";
 const DRILL: &str = "backups drill --from out --same-cluster";
@@ -25,6 +29,8 @@ enum Data {
     /// Twice as many, for a job whose start costs more beside its requests for each tenant.
     MoreTenants,
     NoTenants,
+    /// No tenants, and enough objects for a job that starts cheaply and has few stages.
+    FewerObjects,
     /// No tenants, on three nodes.
     Replicas,
 }
@@ -36,7 +42,7 @@ impl Data {
         let tenants = match self {
             Data::InactiveTenants => TENANTS,
             Data::MoreTenants => 2 * TENANTS,
-            Data::NoTenants | Data::Replicas => 0,
+            Data::NoTenants | Data::FewerObjects | Data::Replicas => 0,
         };
         definition["multiTenancyConfig"] = json!({"enabled": tenants > 0});
         if tenants == 0 {
@@ -51,7 +57,11 @@ impl Data {
         for number in 0..tenants {
             store.add_tenant("Article", &format!("t{number:04}"), Activity::Cold);
         }
-        let objects = if tenants > 0 { 2 * tenants } else { OBJECTS };
+        let objects = match self {
+            Data::InactiveTenants | Data::MoreTenants => 2 * tenants,
+            Data::FewerObjects => OBJECTS / 2,
+            Data::NoTenants | Data::Replicas => OBJECTS,
+        };
         store.fill("Article", objects, 2, 1);
         store.advance_clock(std::time::Duration::from_hours(1));
         let world = World::over(Settings::default(), store);
@@ -62,7 +72,7 @@ impl Data {
     }
 
     fn shorten_pages(self, world: &World) {
-        if matches!(self, Data::NoTenants | Data::Replicas) {
+        if matches!(self, Data::NoTenants | Data::FewerObjects | Data::Replicas) {
             let fault = Fault::ShortPage(SHORT_PAGE);
             world.sandbox.faults().add(Rule::any(When::Always, fault));
         }
@@ -88,7 +98,7 @@ fn run_in_tenths(
     most: usize,
     mut before_attempt: impl FnMut(&World, usize),
 ) -> Attempts {
-    let requests = |world: &World| world.sandbox.requests().len();
+    let requests = |world: &World| world.sandbox.count(ANY_REQUEST.0, ANY_REQUEST.1);
     let world = data.world(prepare);
     let before = requests(&world);
     data.shorten_pages(&world);
@@ -194,7 +204,7 @@ fn a_differential_backup_ends_and_keeps_what_it_has_found() {
 #[test]
 #[ignore = "thorough"]
 fn a_verified_restore_of_inactive_tenants_ends() {
-    succeeds_in_tenths(Data::InactiveTenants, &[BACKUP], RESTORE).assert_equal("Article", "Copy");
+    succeeds_in_tenths(Data::InactiveTenants, &[SAVE], RESTORE).assert_equal("Article", "Copy");
 }
 
 #[test]
@@ -203,7 +213,7 @@ fn a_verified_restore_without_tenants_ends() {
     // The batches are short like the pages. Otherwise one step of the search check, which takes 400 short pages in place
     // of a few full ones, would be more than a tenth of the job.
     let words = format!("{RESTORE} --batch-size 4");
-    succeeds_in_tenths(Data::NoTenants, &[BACKUP], &words).assert_equal("Article", "Copy");
+    succeeds_in_tenths(Data::NoTenants, &[SAVE], &words).assert_equal("Article", "Copy");
 }
 
 #[test]
@@ -215,7 +225,7 @@ fn a_verified_copy_of_inactive_tenants_ends() {
 #[test]
 #[ignore = "thorough"]
 fn a_drill_ends() {
-    let world = succeeds_in_tenths(Data::InactiveTenants, &[BACKUP], DRILL);
+    let world = succeeds_in_tenths(Data::InactiveTenants, &[SAVE], DRILL);
     assert_eq!(world.store().collections(), ["Article"]);
 }
 
@@ -239,9 +249,66 @@ fn a_clear_ends() {
 
 #[test]
 #[ignore = "thorough"]
+fn the_listing_after_a_clear_continues() {
+    const LISTING: (&str, &str) = ("GET", "/v1/objects?class=Article");
+    let words = "col clear Article --force --where views<1000 --workers 1 --resume";
+    let (data, pages) = (Data::FewerObjects, OBJECTS / 2 / SHORT_PAGE);
+    let left = data.world(&[words]).store().count("Article");
+    assert!((1..OBJECTS / 2).contains(&left));
+    let world = data.world(&[]);
+    data.shorten_pages(&world);
+    // The plan of each attempt lists all objects, the deletion does so once more, and the last listing follows.
+    let killed = world.run_killed(words, pages as u64 * 11 / 4, LISTING, Moment::Before);
+    assert_eq!(killed.signal, Some(9), "{killed:#?}");
+    let before = world.sandbox.count(LISTING.0, LISTING.1);
+    data.shorten_pages(&world);
+    world.run(words).with(0);
+    assert_eq!(world.store().count("Article"), left);
+    let listed = world.sandbox.count(LISTING.0, LISTING.1) - before;
+    assert!(
+        listed < pages * 3 / 2,
+        "{listed} pages were listed, and one listing has {pages}"
+    );
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_listing_after_a_low_count_keeps_the_missing_objects() {
+    const LISTING: (&str, &str) = ("GET", "/v1/objects?class=Copy");
+    let (data, objects) = (Data::FewerObjects, OBJECTS / 2);
+    let world = data.world(&[SAVE]);
+    let (store, is_done) = (world.store().clone(), AtomicBool::new(false));
+    world.sandbox.on_request(move |_| {
+        if store.count("Copy") == objects && !is_done.swap(true, Ordering::SeqCst) {
+            let all = store.dump("Copy");
+            for object in [&all[50], &all[objects - 1]] {
+                store.put("Copy", &object.tenant, object.id, None);
+            }
+        }
+    });
+    let words = "col restore --from out --latest Article --name Copy --resume";
+    let pages = objects / SHORT_PAGE;
+    data.shorten_pages(&world);
+    let killed = world.run_killed(words, pages as u64 * 3 / 4, LISTING, Moment::Before);
+    assert_eq!(killed.signal, Some(9), "{killed:#?}");
+    let before = world.sandbox.count(LISTING.0, LISTING.1);
+    data.shorten_pages(&world);
+    let ended = world.run(words).with(3);
+    assert!(
+        ended
+            .stderr
+            .contains("another program has deleted them: 2 objects"),
+        "{ended:#?}"
+    );
+    let listed = world.sandbox.count(LISTING.0, LISTING.1) - before;
+    assert!(listed < pages / 2, "{listed} of {pages} pages were listed");
+}
+
+#[test]
+#[ignore = "thorough"]
 fn a_difference_in_the_target_outlasts_the_attempt_that_has_found_it() {
     for (data, prepare, words) in [
-        (Data::InactiveTenants, &[BACKUP][..], RESTORE),
+        (Data::InactiveTenants, &[SAVE][..], RESTORE),
         (Data::NoTenants, &[], COPY),
     ] {
         let spoil = |world: &World, number: usize| {

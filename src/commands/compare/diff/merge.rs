@@ -393,11 +393,17 @@ mod tests {
     use std::sync::Mutex;
 
     use super::super::Everything;
-    use super::super::end::Scope;
+    use super::super::end::{Scope, Seen};
     use super::super::reading::{Feed, Reach};
+    use super::super::sort::Sorted;
+    use super::super::steps::resume_ranges;
     use super::*;
+    use crate::archive::tests::make;
+    use crate::archive::{Archive, Format};
     use crate::event::Silent;
+    use crate::format::Codec;
     use crate::job::{Bounds, Cursor};
+    use crate::journal::{StageProgress, StateDir, job_for_tests};
     use crate::model::{Definition, ObjectId};
     use crate::pipe::{Page, Visit, Walk};
 
@@ -491,5 +497,71 @@ mod tests {
         // While one page is read, another one is ready and a third is compared; the old page is dropped before the
         // next.
         assert!(most <= 4, "{most} pages were held");
+    }
+
+    /// Compares the sorted `keys` with the same keys without repeats, from where `steps` says. Returns the number of
+    /// repeated objects in the whole range.
+    async fn count_repeats(
+        state: &StateDir,
+        keys: &[Key],
+        seen: &Seen,
+        steps: &StageProgress,
+    ) -> u64 {
+        let (mut all, _) = resume_ranges(steps, &[Bounds::ALL_KEYS], [seen, seen], None).unwrap();
+        let recorder = &mut all[0];
+        let reach = Reach {
+            range: recorder.walk.rest().unwrap().clone(),
+            is_resumed: recorder.walk.is_resumed(),
+            has_marks: false,
+        };
+        let side = |feed: Feed| {
+            let shape = Shape::of(&seen.definition).unwrap();
+            let reading = Reading::begin(feed, reach.clone(), shape.clone(), &Scope::default());
+            Side::new(reading, shape)
+        };
+        let mut distinct = keys.to_vec();
+        distinct.dedup();
+        let mut distinct = Sorted::of_keys(state, &distinct).unwrap();
+        let one = side(Feed::Sorted(Sorted::of_keys(state, keys).unwrap()));
+        let two = side(Feed::Scripted(Box::new(move || distinct.next().unwrap())));
+        let progress = Progress {
+            reporter: &Silent,
+            total: None,
+            read: Default::default(),
+        };
+        let mut merge = Merge::new(one, two, &Everything, &progress);
+        assert!(merge.run(Some(&mut *recorder)).await.is_ok());
+        recorder.found.counts.repeated
+    }
+
+    #[tokio::test]
+    async fn no_step_ends_between_objects_with_the_same_id() {
+        let (folder, job) = job_for_tests();
+        let state = StateDir::look(folder.path());
+        let archive = Archive::open(&make(folder.path(), Format::Json, Codec::None, 1, 1));
+        let seen = Seen::of_archive(archive.unwrap());
+        // The first page ends with the second of four objects with one id. A page of the other end ends with the second
+        // repeated id, and another one with an id that is not repeated.
+        let ids = (0..3_500).chain([998; 3]).chain([1_999; 3]);
+        let mut keys = Vec::from_iter(ids.map(|id| Key::of(ObjectId::from_u128(id))));
+        keys.sort();
+        let whole = StageProgress::of(&job, "A", "whole");
+        assert_eq!(count_repeats(&state, &keys, &seen, &whole).await, 6);
+        let mut steps = Vec::<(Bounds, serde_json::Value)>::new();
+        whole
+            .replay(|range, found| steps.push((range, found)))
+            .unwrap();
+        assert!(steps.len() > 1);
+        for kept in 1..steps.len() {
+            let interrupted = StageProgress::of(&job, "A", &kept.to_string());
+            for (range, found) in &steps[..kept] {
+                interrupted.record(range, found).unwrap();
+            }
+            assert_eq!(
+                count_repeats(&state, &keys, &seen, &interrupted).await,
+                6,
+                "{kept}"
+            );
+        }
     }
 }

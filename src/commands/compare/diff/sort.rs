@@ -256,6 +256,17 @@ fn read_text(reader: &mut impl Read, length: usize) -> Result<String> {
 pub(super) struct Sorted(Merge);
 
 impl Sorted {
+    /// Objects with these keys and no contents.
+    #[cfg(test)]
+    pub fn of_keys(state: &StateDir, keys: &[Key]) -> Result<Self> {
+        let mut sorter = Sorter::new(state.clone(), RUN_BYTES, MAX_MERGED_RUNS);
+        for key in keys {
+            sorter.run.object(key, Times::default())?;
+            sorter.run.end()?;
+        }
+        sorter.finish()
+    }
+
     pub fn next(&mut self) -> Result<Option<Page>> {
         let (mut lines, mut previous) = (Lines::default(), None);
         while let Some((key, line)) = self.0.next()? {

@@ -13,6 +13,8 @@ use crate::commands::live::handle::Fields;
 use crate::commands::receiver::Target;
 use crate::commands::receiver::indexes::findability::ObjectsMissingFromTarget;
 use crate::error::Result;
+use crate::job::Bounds;
+use crate::journal::{KeyWalk, StageProgress};
 use crate::model::{Definition, Key, ObjectId, Tenant};
 
 /// The most keys of missing objects that are held in memory before they are written to the job's list on disk.
@@ -20,20 +22,34 @@ const MAX_KEYS_IN_MEMORY: usize = 2_000;
 
 impl Target<'_> {
     /// Lists the target collection, and records for the job's report which of the `written` objects it lacks. `made` is
-    /// the schema of the collection.
+    /// the schema of the collection. The listing continues where `progress` says.
     pub async fn record_missing_objects(
         &self,
         made: &Definition,
         written: &Versions,
+        progress: &StageProgress,
     ) -> Result<()> {
         let absent = self.open_missing_keys()?;
         if self.objects_recorded_as_missing()?.count == 0 {
             absent.clear()?;
         }
-        for window in self.divide_tenants_into_activation_windows().await? {
+        let mut restored = Ok(());
+        let mut walks = progress.resume_tenants(|missing: Vec<Key>| {
+            if restored.is_ok() {
+                restored = absent.set(&missing, Version::Uncertain);
+            }
+        })?;
+        restored?;
+        for mut window in self.divide_tenants_into_activation_windows().await? {
+            window.retain(|it| walks.get(it).is_none_or(|walk| walk.rest().is_some()));
+            if window.is_empty() {
+                continue;
+            }
             let list = async {
                 for tenant in &window {
-                    self.record_missing_objects_of_tenant(made, tenant, written, &absent)
+                    let walk = walks.remove(tenant);
+                    let walk = walk.unwrap_or_else(|| progress.begin_tenant(tenant));
+                    self.list_missing_objects(made, tenant, walk, written, &absent)
                         .await?;
                 }
                 Ok(())
@@ -63,25 +79,32 @@ impl Target<'_> {
         Ok(())
     }
 
-    /// Lists the objects of one tenant of the target, and adds each of its `written` keys that the listing lacks to
-    /// `absent`.
-    async fn record_missing_objects_of_tenant(
+    /// Lists the objects that are left of `walk` in one tenant of the target, and adds each of its `written` keys that
+    /// the listing lacks to `absent`.
+    async fn list_missing_objects(
         &self,
         made: &Definition,
         tenant: &Tenant,
+        mut walk: KeyWalk,
         written: &Versions,
         absent: &Versions,
     ) -> Result<()> {
-        let ends = [ObjectId::NIL, ObjectId::MAX].map(|id| Key::of(id).in_tenant(tenant));
+        let done = walk.cursor().cloned();
+        let first = done.as_ref().map_or(ObjectId::NIL, |key| key.id);
+        let ends = [first, ObjectId::MAX].map(|id| Key::of(id).in_tenant(tenant));
         let live = self.collection_handle(made);
         let source = live.new_object_source(Fields::Keys, [tenant.clone()]);
         let mut wanted = written.around(&ends);
-        let mut listed = Keys::of(&live.policy.apart(), &source);
+        let rest = Bounds::Keys {
+            after: done.clone(),
+            until: None,
+        };
+        let mut listed = Keys::within(&live.policy.apart(), &source, vec![rest]);
         // The key that was last read from the listing: `None` before the first one, and `Some(None)` after the end.
         let mut last = None::<Option<Key>>;
         let mut missing = Vec::new();
         while let Some((key, _)) = wanted.next().await? {
-            if key.tenant != *tenant {
+            if key.tenant != *tenant || done.as_ref().is_some_and(|done| key <= *done) {
                 continue;
             }
             while last
@@ -92,12 +115,15 @@ impl Target<'_> {
                 last = Some(listed.next().await?.map(|it| it.0));
             }
             if last.as_ref().and_then(Option::as_ref) != Some(&key) {
-                missing.push(key);
+                missing.push(key.clone());
             }
-            if missing.len() == MAX_KEYS_IN_MEMORY {
+            walk.count_key(&key);
+            if missing.len() == MAX_KEYS_IN_MEMORY || walk.is_step_due() {
+                walk.record_until(Some(&key), &missing)?;
                 absent.set(&std::mem::take(&mut missing), Version::Uncertain)?;
             }
         }
+        walk.record_until(None, &missing)?;
         absent.set(&missing, Version::Uncertain)
     }
 }

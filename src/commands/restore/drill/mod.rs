@@ -7,6 +7,7 @@
 mod groups;
 mod neighbours;
 mod recall;
+mod sample;
 mod scratch;
 mod unproven_settings;
 mod verb;

@@ -1,6 +1,8 @@
 //! Computes exact nearest neighbours, with the distances as the server defines them, and counts how many of them a
 //! search has found.
 
+use serde::{Deserialize, Serialize};
+
 use crate::model::{Key, ObjectId};
 use crate::weaviate::Embedding;
 
@@ -100,6 +102,15 @@ pub(super) struct Search {
     found: Vec<(ObjectId, Option<f32>)>,
     /// The distances of the nearest objects seen so far, in ascending order.
     nearest: Vec<f32>,
+    /// True if a distance was kept since [`Search::take_change`] was last called.
+    is_changed: bool,
+}
+
+/// The distances that a [`Search`] has kept so far. They are stored as bits, because JSON has no infinite numbers.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Distances {
+    found: Vec<Option<u32>>,
+    nearest: Vec<u32>,
 }
 
 impl Search {
@@ -108,6 +119,7 @@ impl Search {
         Search {
             found: others.take(NEIGHBOURS).map(|id| (*id, None)).collect(),
             nearest: Vec::new(),
+            is_changed: false,
             key,
             vector,
             distance,
@@ -128,12 +140,35 @@ impl Search {
         }
         if let Some((_, known)) = self.found.iter_mut().find(|(id, _)| *id == key.id) {
             *known = Some(distance);
+            self.is_changed = true;
         }
         let place = self.nearest.partition_point(|other| *other <= distance);
         if place < NEIGHBOURS {
             self.nearest.truncate(NEIGHBOURS - 1);
             self.nearest.insert(place, distance);
+            self.is_changed = true;
         }
+    }
+
+    /// The objects that the server has found.
+    pub fn found_ids(&self) -> Vec<ObjectId> {
+        self.found.iter().map(|(id, _)| *id).collect()
+    }
+
+    /// All distances that are kept; `None` if they have not changed since the last call.
+    pub fn take_change(&mut self) -> Option<Distances> {
+        std::mem::take(&mut self.is_changed).then(|| Distances {
+            found: self.found.iter().map(|it| it.1.map(f32::to_bits)).collect(),
+            nearest: self.nearest.iter().map(|it| it.to_bits()).collect(),
+        })
+    }
+
+    /// Continues with the distances that the same search has kept in an earlier attempt.
+    pub fn set_distances(&mut self, earlier: Distances) {
+        for ((_, known), bits) in self.found.iter_mut().zip(earlier.found) {
+            *known = bits.map(f32::from_bits);
+        }
+        self.nearest = earlier.nearest.into_iter().map(f32::from_bits).collect();
     }
 
     /// The number of true neighbours, which is less than ten in a small collection or tenant.

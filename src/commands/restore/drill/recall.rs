@@ -2,32 +2,25 @@
 //!
 //! Two builds of an index differ, so the truth is computed from the archive. A first pass samples the vectors to search
 //! with, then the server searches, and one more pass finds the exact neighbours of all searches. Memory depends only on
-//! the number of searches.
+//! the number of searches. Both passes and the searches continue where an earlier attempt has stopped.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::commands::listing::pages::Pages;
-use crate::commands::receiver::Target;
-use crate::commands::restore::drill::neighbours::{Distance, NEIGHBOURS, Search};
-use crate::commands::session::Session;
+use crate::archive::encryption::keyring;
+use crate::archive::{ArchiveSource, Selection};
+use crate::commands::listing::archive_scan::ArchiveScan;
+use crate::commands::receiver::TargetFacts;
+use crate::commands::restore::collection_restore::CollectionRestore;
+use crate::commands::restore::drill::neighbours::{Distance, Distances, NEIGHBOURS, Search};
+use crate::commands::restore::drill::sample::{Sample, SampledVector};
+use crate::commands::restore::facts::MemberFacts;
 use crate::error::Result;
-use crate::journal::StageProgress;
-use crate::model::{Definition, Key, ObjectId};
-use crate::pipe::{Budget, Source};
+use crate::model::{Key, ObjectId};
+use crate::pipe::Page;
 use crate::weaviate::{self, Embedding, Indexes, Points, Query};
-
-/// The number of searches for each vector.
-const SEARCHES: usize = 100;
-/// The number of searches for each multi-vector, whose distances cost hundreds of times as much as those of a plain
-/// vector.
-const MULTI_SEARCHES: usize = 20;
-/// A search with a multi-vector uses at most this many of its rows, as the query of a late-interaction model does.
-const MULTI_ROWS: usize = 32;
-
-const PAGE: Budget = Budget::of(1_000, 4 << 20);
 
 /// The recall of one vector index.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -54,33 +47,14 @@ impl fmt::Display for Recall {
 struct Index {
     distance: Distance,
     distance_name: String,
-    /// The objects with the smallest hashes of their keys: a uniform sample that changes little from week to week.
-    sample: BTreeMap<[u8; 32], (Key, Embedding)>,
+    sample: Sample,
     searches: Vec<Search>,
 }
 
-impl Index {
-    fn offer_to_sample(&mut self, key: &Key, vector: &Embedding) {
-        let (most, length) = match vector.row_length {
-            None => (SEARCHES, vector.numbers.len()),
-            Some(row) => (MULTI_SEARCHES, vector.numbers.len().min(row * MULTI_ROWS)),
-        };
-        let mut hasher = blake3::Hasher::new();
-        hasher.update(&key.id.0);
-        hasher.update(key.tenant.as_str().as_bytes());
-        let hash: [u8; 32] = hasher.finalize().into();
-        let last = self.sample.last_key_value();
-        let is_wanted = self.sample.len() < most || last.is_some_and(|(last, _)| hash < *last);
-        if is_wanted && vector.numbers.iter().all(|number| number.is_finite()) {
-            let mut query = vector.clone();
-            query.numbers.truncate(length);
-            self.sample.insert(hash, (key.clone(), query));
-            if self.sample.len() > most {
-                self.sample.pop_last();
-            }
-        }
-    }
+/// The indexes of a collection, by the names of their vectors.
+type IndexesByName = BTreeMap<String, Index>;
 
+impl Index {
     /// The recall of this index, whose name is `vector`, or `None` if no sampled object has a neighbour.
     fn recall(self, vector: String) -> Option<Recall> {
         let expected: usize = self.searches.iter().map(Search::true_neighbour_count).sum();
@@ -94,21 +68,17 @@ impl Index {
     }
 }
 
-/// The recall of each vector index of the collection with this definition, which holds the objects of `source`.
-/// The searches that earlier attempts have recorded in `progress` are not sent again.
+/// The recall of each vector index of the collection that `member` has restored.
 pub(super) async fn measure(
-    session: &Session,
-    target: &Target<'_>,
-    definition: &Definition,
-    source: &impl Source,
-    progress: &StageProgress,
+    member: &CollectionRestore<'_>,
+    facts: &MemberFacts,
 ) -> Result<Vec<Recall>> {
-    let (collection, policy) = (definition.name()?, session.context().policy);
+    let source = member.source(facts).await?;
     let mut indexes = BTreeMap::new();
-    for index in Indexes::of(definition)?.vectors {
+    for index in Indexes::of(&facts.creation_result()?.definition)?.vectors {
         let (vector, distance_name) = (index.name, index.distance);
         let Some(distance) = Distance::named(&distance_name) else {
-            session.warn(&format!(
+            member.session.warn(&format!(
                 "recall is not measured for the unknown distance `{distance_name}`"
             ));
             continue;
@@ -116,18 +86,93 @@ pub(super) async fn measure(
         let index = Index {
             distance,
             distance_name,
-            sample: BTreeMap::new(),
+            sample: Sample::default(),
             searches: Vec::new(),
         };
         indexes.insert(vector, index);
     }
-    let sample = |index: &mut Index, key: &Key, it: &mut Embedding| index.offer_to_sample(key, it);
-    for_each_vector(session, source, &mut indexes, sample).await?;
-    indexes.retain(|_, index| !index.sample.is_empty());
+    if !indexes.is_empty() {
+        draw_samples(member, &source, &mut indexes).await?;
+        complete_samples(member, facts, &mut indexes).await?;
+        indexes.retain(|_, index| !index.sample.is_empty());
+    }
+    if !indexes.is_empty() {
+        send_searches(member, facts, &mut indexes).await?;
+        find_true_neighbours(member, &source, &mut indexes).await?;
+    }
+    let recalls = indexes.into_iter().filter_map(|(name, it)| it.recall(name));
+    Ok(recalls.collect())
+}
+
+/// Reads the archive, and offers each vector to the sample of its index.
+async fn draw_samples(
+    member: &CollectionRestore<'_>,
+    source: &ArchiveSource,
+    indexes: &mut IndexesByName,
+) -> Result<()> {
+    let progress = member.open_archive_progress("sample")?;
+    let progress = progress.based_on(&Vec::from_iter(indexes.keys()))?;
+    let add = |step: Vec<Vec<SampledVector>>| {
+        for (index, recorded) in indexes.values_mut().zip(step) {
+            index.sample.add_recorded(recorded);
+        }
+    };
+    let mut scan = ArchiveScan::resume(&member.session.context().policy, source, &progress, add)?;
+    // The folder of a job is not encrypted, so it must not get the vectors of an archive that is.
+    let with_numbers = !keyring::has_secrets();
+    while let Some(page) = scan.next().await? {
+        for_each_vector(&page, indexes, |index, key, it| index.sample.offer(key, it))?;
+        if scan.is_step_due() {
+            let new = indexes
+                .values_mut()
+                .map(|it| it.sample.take_new(with_numbers));
+            scan.record_step(&Vec::from_iter(new))?;
+        }
+        member.session.stop.check()?;
+    }
+    Ok(())
+}
+
+/// Reads the sampled vectors that earlier attempts have recorded without their numbers. Only their units are read.
+async fn complete_samples(
+    member: &CollectionRestore<'_>,
+    facts: &MemberFacts,
+    indexes: &mut IndexesByName,
+) -> Result<()> {
+    let mut lacking = BTreeSet::new();
+    for index in indexes.values() {
+        lacking.extend(index.sample.keys_without_numbers().cloned());
+    }
+    if lacking.is_empty() {
+        return Ok(());
+    }
+    let source = member.archive.source().only(Selection {
+        objects: Some(lacking),
+        ..member.selection(facts)?
+    });
+    let mut scan = ArchiveScan::unrecorded(&member.session.context().policy, &source)?;
+    while let Some(page) = scan.next().await? {
+        for_each_vector(&page, indexes, |index, key, it| index.sample.offer(key, it))?;
+        member.session.stop.check()?;
+    }
+    Ok(())
+}
+
+/// Turns each sample into searches of the server. Those that earlier attempts have recorded are not sent again.
+async fn send_searches(
+    member: &CollectionRestore<'_>,
+    facts: &MemberFacts,
+    indexes: &mut IndexesByName,
+) -> Result<()> {
+    let (session, target, taken) = (member.session, &member.target, facts.selected_part()?);
+    let collection = facts.creation_result()?.definition.name()?;
+    let policy = session.context().policy;
+    let progress = target.open_progress("recall", taken.expected, taken.tenants.len());
+    let progress = progress.await?;
     let mut earlier = BTreeMap::<(String, Key), Vec<ObjectId>>::new();
     progress.replay(|_, (search, found)| drop(earlier.insert(search, found)))?;
-    for (vector, index) in &mut indexes {
-        for (key, mut query) in std::mem::take(&mut index.sample).into_values() {
+    for (vector, index) in indexes {
+        for (key, mut query) in std::mem::take(&mut index.sample).into_vectors() {
             session.stop.check()?;
             index.distance.normalise_query(&mut query);
             let request = Query {
@@ -154,38 +199,71 @@ pub(super) async fn measure(
             index.searches.push(search);
         }
     }
-    let offer = |index: &mut Index, key: &Key, vector: &mut Embedding| {
-        index.distance.normalise_stored(vector);
-        for search in &mut index.searches {
-            search.offer(key, vector);
-        }
-    };
-    for_each_vector(session, source, &mut indexes, offer).await?;
-    let recalls = indexes.into_iter().filter_map(|(name, it)| it.recall(name));
-    Ok(recalls.collect())
+    Ok(())
 }
 
-/// Calls `take` with every vector of `source` and the entry of `indexes` that it belongs to.
-async fn for_each_vector(
-    session: &Session,
-    source: &impl Source,
-    indexes: &mut BTreeMap<String, Index>,
+/// Reads the archive, and offers each vector to the searches of its index. The read starts again if the server has
+/// given other answers, because their distances are computed on the way.
+async fn find_true_neighbours(
+    member: &CollectionRestore<'_>,
+    source: &ArchiveSource,
+    indexes: &mut IndexesByName,
+) -> Result<()> {
+    let mut answers = Vec::new();
+    for (vector, index) in indexes.iter() {
+        answers.extend(
+            index
+                .searches
+                .iter()
+                .map(|it| (vector, &it.key, it.found_ids())),
+        );
+    }
+    let progress = member
+        .open_archive_progress("neighbours")?
+        .based_on(&answers)?;
+    let add = |step: Vec<Option<Distances>>| {
+        for (search, change) in all_searches(indexes).into_iter().zip(step) {
+            if let Some(distances) = change {
+                search.set_distances(distances);
+            }
+        }
+    };
+    let mut scan = ArchiveScan::resume(&member.session.context().policy, source, &progress, add)?;
+    while let Some(page) = scan.next().await? {
+        for_each_vector(&page, indexes, |index, key, vector| {
+            index.distance.normalise_stored(vector);
+            for search in &mut index.searches {
+                search.offer(key, vector);
+            }
+        })?;
+        if scan.is_step_due() {
+            let changes = all_searches(indexes).into_iter().map(Search::take_change);
+            scan.record_step(&Vec::from_iter(changes))?;
+        }
+        member.session.stop.check()?;
+    }
+    Ok(())
+}
+
+fn all_searches(indexes: &mut IndexesByName) -> Vec<&mut Search> {
+    indexes
+        .values_mut()
+        .flat_map(|it| &mut it.searches)
+        .collect()
+}
+
+/// Calls `take` with every vector of `page` and the entry of `indexes` that it belongs to.
+fn for_each_vector(
+    page: &Page,
+    indexes: &mut IndexesByName,
     take: fn(&mut Index, &Key, &mut Embedding),
 ) -> Result<()> {
-    if indexes.is_empty() {
-        return Ok(());
-    }
-    let policy = session.context().policy;
-    let mut pages = Pages::of(&policy, "read the vectors", source, source.lanes(), PAGE);
-    while let Some(page) = pages.next().await? {
-        session.stop.check()?;
-        for Points { key, values, .. } in Points::of(&*page.objects, &[])? {
-            for (of, mut vector) in values {
-                if let weaviate::Index::Vector(name) = of
-                    && let Some(index) = indexes.get_mut(&name)
-                {
-                    take(index, &key, &mut vector);
-                }
+    for Points { key, values, .. } in Points::of(&*page.objects, &[])? {
+        for (of, mut vector) in values {
+            if let weaviate::Index::Vector(name) = of
+                && let Some(index) = indexes.get_mut(&name)
+            {
+                take(index, &key, &mut vector);
             }
         }
     }

@@ -93,12 +93,7 @@ impl Drill<'_> {
             let name = &member.archive.header().collection;
             let doing = &format!("measure the recall of `{name}`");
             self.session.reporter.event(&Event::Stage { doing });
-            let source = member.source(facts).await?;
-            let definition = &facts.creation_result()?.definition;
-            let (target, taken) = (&member.target, facts.selected_part()?);
-            let progress = target.open_progress("recall", taken.expected, taken.tenants.len());
-            let progress = progress.await?;
-            all.push(recall::measure(self.session, target, definition, &source, &progress).await?);
+            all.push(Box::pin(recall::measure(member, facts)).await?);
         }
         Ok(all)
     }

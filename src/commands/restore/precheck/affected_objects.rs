@@ -1,12 +1,16 @@
 //! Counts objects with a problem, in constant memory.
 
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
 use crate::model::Key;
 
 /// The maximum number of keys in a message.
 const NAMED: usize = 10;
 
 /// The number of objects that have one problem, and the keys of the first few.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(in crate::commands::restore) struct Affected {
     pub count: u64,
     first: Vec<Key>,
@@ -17,6 +21,20 @@ impl Affected {
         self.count += 1;
         if self.first.len() < NAMED {
             self.first.push(key.clone());
+        }
+    }
+
+    /// Adds the objects with the same problem in a later part of the archive.
+    pub fn add_later(&mut self, later: Affected) {
+        self.count += later.count;
+        self.first.extend(later.first);
+        self.first.truncate(NAMED);
+    }
+
+    /// Like [`Affected::add_later`], for each of several named problems.
+    pub fn add_groups(all: &mut BTreeMap<String, Affected>, later: BTreeMap<String, Affected>) {
+        for (name, some) in later {
+            all.entry(name).or_default().add_later(some);
         }
     }
 

@@ -7,7 +7,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde::{Deserialize, Serialize};
+use tokio::sync::OnceCell;
+
 use crate::archive::{Archive, Selection, TenantEntry, Trailer, dimensions};
+use crate::commands::listing::archive_scan::ArchiveScan;
 use crate::commands::restore::precheck::affected_objects::Affected;
 use crate::commands::restore::precheck::dimensions::Lengths;
 use crate::commands::restore::precheck::duplicates::{CopyCheck, Repeated, Repeats};
@@ -15,21 +19,20 @@ use crate::commands::restore::precheck::values::fits_text;
 use crate::count::counted;
 use crate::error::Result;
 use crate::format::{Declared, Shape, undeclared_members};
-use crate::job::Lane;
-use crate::journal::StateDir;
-use crate::model::{Definition, Key, PropertyType, Tenant, Times};
-use crate::pipe::{Budget, Source, Vector, Visit};
-
-const PAGE: Budget = Budget::of(1_000, 4 << 20);
+use crate::journal::{StageProgress, StateDir};
+use crate::model::{Definition, Key, ObjectId, PropertyType, Tenant, Times};
+use crate::pipe::{Vector, Visit};
+use crate::retry::Policy;
 
 /// A summary of the objects in an archive, with everything that a restore needs to know.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(in crate::commands::restore) struct Contents {
     /// The number of objects.
     pub count: u64,
     /// The number of objects in each tenant.
     pub tenants: BTreeMap<Tenant, u64>,
     /// With `--ids`, the number of the selected ids that occur in the archive.
+    #[serde(skip)]
     pub distinct_ids: Option<u64>,
     /// The dimensions of the vectors.
     pub lengths: Lengths,
@@ -48,11 +51,17 @@ pub(in crate::commands::restore) struct Contents {
     /// The number of objects with at least one value that cannot get its new type.
     pub misfit_objects: u64,
     /// Ids that occur more than once in a document of another program, by tenant.
+    #[serde(skip)]
     pub repeated: BTreeMap<Tenant, Repeated>,
     /// True if the objects of each repeated id are equal, so that nothing is lost by keeping one.
+    #[serde(skip)]
     pub are_repeats_equal: bool,
     /// The number of objects that have expired by the time to live of the target.
+    #[serde(skip)]
     pub expired: u64,
+    /// Set once the checksums of these objects are verified.
+    #[serde(skip)]
+    pub verified: OnceCell<()>,
 }
 
 impl Contents {
@@ -65,6 +74,64 @@ impl Contents {
             .sum();
         let count = self.count.saturating_sub(kept);
         (count > 0).then(|| counted(count, "object"))
+    }
+
+    /// Adds a tenant's entry in the table of contents. Returns the names of its selected vectors, or `None` if the
+    /// entry does not list them.
+    fn add_tenant_entry<'e>(
+        &mut self,
+        entry: &'e TenantEntry,
+        selection: &Selection,
+    ) -> Option<Vec<&'e str>> {
+        let (vectors, mut names) = (entry.vectors.as_ref()?, Vec::new());
+        self.count += entry.count;
+        self.tenants.insert(entry.tenant.clone(), entry.count);
+        for one in vectors.iter().filter(|one| selection.has_vector(&one.name)) {
+            self.lengths
+                .add_many(&entry.tenant, &one.name, one.dimensions, one.count);
+            names.push(one.name.as_str());
+        }
+        Some(names)
+    }
+
+    /// Adds the summary of a later part of the archive.
+    fn add_later(&mut self, later: Contents) {
+        // Every member is named, so that a new one does not compile until it is decided here.
+        let Contents {
+            count,
+            tenants,
+            lengths,
+            strange_vectors,
+            strange_properties,
+            undeclared,
+            undeclared_nulls,
+            unfit_values,
+            misfits,
+            misfit_objects,
+            // These are known only for the whole archive.
+            distinct_ids: _,
+            repeated: _,
+            are_repeats_equal: _,
+            expired: _,
+            verified: _,
+        } = later;
+        self.count += count;
+        for (tenant, count) in tenants {
+            *self.tenants.entry(tenant).or_default() += count;
+        }
+        self.lengths.add_later(&lengths);
+        Affected::add_groups(&mut self.strange_vectors, strange_vectors);
+        Affected::add_groups(&mut self.strange_properties, strange_properties);
+        Affected::add_groups(&mut self.undeclared, undeclared);
+        Affected::add_groups(&mut self.unfit_values, unfit_values);
+        self.undeclared_nulls.extend(undeclared_nulls);
+        for (what, (some, reason)) in misfits {
+            let all = self.misfits.entry(what);
+            all.or_insert((Affected::default(), reason))
+                .0
+                .add_later(some);
+        }
+        self.misfit_objects += misfit_objects;
     }
 
     fn add(&mut self, tenant: &Tenant) {
@@ -91,25 +158,31 @@ pub(in crate::commands::restore) struct Measure<'a> {
     pub with_types: bool,
     /// The state directory, in which the ids of a large file are kept in scratch files.
     pub state: &'a StateDir,
+    pub policy: &'a Policy,
+    /// Where the read of the objects records how far it has come.
+    pub progress: &'a StageProgress,
 }
 
-/// Checks the objects of the archive and returns their summary. Its checksums are verified when this returns. `stop`
-/// gets the number of checked objects, and may end the check early.
-pub(in crate::commands::restore) async fn read_contents(
+impl Measure<'_> {
+    /// The progress of a read of all objects, as far as it was made against the same schemas.
+    fn progress_in(&self, archive: &Archive) -> Result<StageProgress> {
+        // A file of another program is a single unit, and its repeated ids are known only at its end.
+        if !archive.is_ours() {
+            return Ok(StageProgress::unrecorded());
+        }
+        let schemas = (self.definition, self.there, self.accepted);
+        self.progress
+            .based_on(&("objects", schemas, self.selection, self.with_types))
+    }
+}
+
+/// The summary of the objects if the archive vouches for them; `None` if they must be read. No checksum is verified.
+pub(super) fn summary_without_reading(
     archive: &Archive,
     measure: &Measure<'_>,
-    stop: impl FnMut(u64) -> Result<()>,
-) -> Result<Contents> {
+) -> Result<Option<Contents>> {
     let is_declared = archive.trailer().is_some_and(Trailer::has_only_declared);
-    match summary_from_trailer(archive, measure)?.filter(|_| is_declared) {
-        Some(contents) => {
-            archive
-                .check_stored_counting(measure.selection, stop)
-                .await?;
-            Ok(contents)
-        }
-        None => summary_from_objects(archive, measure, stop).await,
-    }
+    Ok(summary_from_trailer(archive, measure)?.filter(|_| is_declared))
 }
 
 /// The summary of the objects from the archive's table of contents, or `None` if that is incomplete or something does
@@ -136,8 +209,20 @@ fn summary_from_trailer(archive: &Archive, measure: &Measure<'_>) -> Result<Opti
     Ok(tells_all.then_some(reader.found))
 }
 
-/// Builds the summary of the objects by reading every selected object of the archive.
-async fn summary_from_objects(
+/// The numbers of objects and vectors in the selected tenants by the table of contents, whichever objects are selected;
+/// `None` if it does not tell.
+pub(super) fn vectors_from_trailer(archive: &Archive, selection: &Selection) -> Option<Contents> {
+    let mut found = Contents::default();
+    let entries = archive.trailer()?.integrity.tenants.iter();
+    for entry in entries.filter(|entry| selection.has(&entry.tenant)) {
+        found.add_tenant_entry(entry, selection)?;
+    }
+    Some(found)
+}
+
+/// Builds the summary of the objects by reading every selected object of the archive, which also verifies their
+/// checksums. `stop` gets the number of checked objects, and may end the check early.
+pub(super) async fn summary_from_objects(
     archive: &Archive,
     measure: &Measure<'_>,
     mut stop: impl FnMut(u64) -> Result<()>,
@@ -147,83 +232,76 @@ async fn summary_from_objects(
     let mut repeats = (!archive.is_ours())
         .then(|| Repeats::sized_for(archive.object_count(), measure.state))
         .transpose()?;
-    let mut ids = measure.selection.ids.is_some().then(BTreeSet::new);
-    let mut passed = 0;
-    for bounds in source.lanes() {
-        let mut lane = Lane::alone(bounds);
-        loop {
-            stop(passed)?;
-            let page = source.fetch(&lane, &lane.cursor, PAGE).await?;
-            passed += page.objects_read() as u64;
-            page.objects.walk(&mut reader)?;
-            if let Some(repeats) = &mut repeats {
-                page.keys.iter().try_for_each(|key| repeats.add_key(key))?;
-            }
-            if let Some(ids) = &mut ids {
-                ids.extend(page.keys.iter().map(|key| key.id));
-                ids.extend(page.unreadable.iter().map(|reject| reject.key.id));
-            }
-            let unreadable = page.unreadable.iter();
-            unreadable.for_each(|reject| reader.found.add(&reject.key.tenant));
-            if page.is_last {
-                break;
-            }
-            lane.cursor = page.end;
-            tokio::task::yield_now().await;
+    let (mut all, mut ids, mut new_ids) = (Contents::default(), BTreeSet::new(), Vec::new());
+    let add = |(step, of_step): (Contents, Vec<ObjectId>)| {
+        all.add_later(step);
+        ids.extend(of_step);
+    };
+    let progress = measure.progress_in(archive)?;
+    let mut scan = ArchiveScan::resume(measure.policy, &source, &progress, add)?;
+    stop(scan.objects_passed())?;
+    while let Some(page) = scan.next().await? {
+        page.objects.walk(&mut reader)?;
+        if let Some(repeats) = &mut repeats {
+            page.keys.iter().try_for_each(|key| repeats.add_key(key))?;
         }
+        let unreadable = page.unreadable.iter().map(|reject| &reject.key);
+        if measure.selection.ids.is_some() {
+            let read = page.keys.iter().chain(unreadable.clone()).map(|key| key.id);
+            new_ids.extend(read.filter(|id| ids.insert(*id)));
+        }
+        unreadable.for_each(|key| reader.found.add(&key.tenant));
+        if scan.is_step_due() {
+            scan.record_step(&(&reader.found, std::mem::take(&mut new_ids)))?;
+            all.add_later(std::mem::take(&mut reader.found));
+        }
+        stop(scan.objects_passed())?;
     }
     if let Some(repeats) = repeats {
+        let passed = scan.objects_passed();
         let (repeated, keys) = repeats.into_repeated_ids(|| stop(passed))?;
-        reader.found.repeated = repeated;
+        all.repeated = repeated;
         if let Some(check) = CopyCheck::of(keys, Shape::of(measure.definition)?) {
-            reader.found.are_repeats_equal = are_copies(&source, check, || stop(passed)).await?;
+            let again = ArchiveScan::unrecorded(measure.policy, &source)?;
+            all.are_repeats_equal = are_copies(again, check, || stop(passed)).await?;
         }
     }
-    reader.found.distinct_ids = ids.map(|ids| ids.len() as u64);
-    Ok(reader.found)
+    all.distinct_ids = measure.selection.ids.as_ref().map(|_| ids.len() as u64);
+    all.verified = OnceCell::new_with(Some(()));
+    Ok(all)
 }
 
 /// True if the objects of each repeated id are equal. Reads the archive once more.
 async fn are_copies(
-    source: &impl Source,
+    mut scan: ArchiveScan<'_>,
     mut check: CopyCheck,
     mut stop: impl FnMut() -> Result<()>,
 ) -> Result<bool> {
-    for bounds in source.lanes() {
-        let mut lane = Lane::alone(bounds);
-        while check.are_equal {
-            stop()?;
-            let page = source.fetch(&lane, &lane.cursor, PAGE).await?;
-            page.objects.walk(&mut check)?;
-            if page.is_last {
-                break;
-            }
-            lane.cursor = page.end;
-            tokio::task::yield_now().await;
-        }
+    while check.are_equal
+        && let Some(page) = scan.next().await?
+    {
+        stop()?;
+        page.objects.walk(&mut check)?;
     }
     Ok(check.are_equal)
 }
 
-/// The number of selected objects. Reads the archive.
+/// The number of selected objects. Reads the archive from where `progress` says.
 pub(super) async fn count(
+    policy: &Policy,
     archive: &Archive,
     selection: Selection,
+    progress: &StageProgress,
     mut stop: impl FnMut() -> Result<()>,
 ) -> Result<u64> {
-    let (source, mut count) = (archive.source().only(selection), 0);
-    for bounds in source.lanes() {
-        let mut lane = Lane::alone(bounds);
-        loop {
-            stop()?;
-            let page = source.fetch(&lane, &lane.cursor, PAGE).await?;
-            count += page.keys.len() as u64;
-            if page.is_last {
-                break;
-            }
-            lane.cursor = page.end;
-            tokio::task::yield_now().await;
+    let (source, mut count) = (archive.source().only(selection), 0_u64);
+    let mut scan = ArchiveScan::resume(policy, &source, progress, |sum| count = sum)?;
+    while let Some(page) = scan.next().await? {
+        count += page.keys.len() as u64;
+        if scan.is_step_due() {
+            scan.record_step(&count)?;
         }
+        stop()?;
     }
     Ok(count)
 }
@@ -250,7 +328,7 @@ impl Reader {
         }
         Ok(Reader {
             found: Contents::default(),
-            key: Key::of(crate::model::ObjectId::NIL),
+            key: Key::of(ObjectId::NIL),
             declared,
             accepted: measure.accepted.map(Declared::of).transpose()?,
             with_types: measure.with_types,
@@ -262,18 +340,8 @@ impl Reader {
     /// Adds a tenant's entry in the table of contents to the summary. Returns false if the entry is incomplete or has a
     /// vector that the schema lacks.
     fn add_tenant_entry(&mut self, entry: &TenantEntry, selection: &Selection) -> bool {
-        let Some(vectors) = &entry.vectors else {
-            return false;
-        };
-        self.found.count += entry.count;
-        let tenant = &entry.tenant;
-        self.found.tenants.insert(tenant.clone(), entry.count);
-        let mut selected = vectors.iter().filter(|one| selection.has_vector(&one.name));
-        selected.all(|one| {
-            let lengths = &mut self.found.lengths;
-            lengths.add_many(tenant, &one.name, one.dimensions, one.count);
-            self.declared.has_vector(&one.name)
-        })
+        let names = self.found.add_tenant_entry(entry, selection);
+        names.is_some_and(|names| names.iter().all(|name| self.declared.has_vector(name)))
     }
 
     /// True if the definition has the archived property with all its members.
@@ -384,8 +452,10 @@ mod tests {
     use super::*;
     use crate::archive::Format;
     use crate::archive::tests::make;
-    use crate::error::Kind;
+    use crate::commands::restore::precheck::checksums::check_units;
+    use crate::error::{Error, Kind};
     use crate::format::Codec;
+    use crate::journal::job_for_tests;
 
     const VECTORS: [&str; 3] = ["", "many \"rows\"", "z"];
 
@@ -457,6 +527,8 @@ mod tests {
                 selection: &selection,
                 with_types: false,
                 state: &StateDir::look(folder.path()),
+                policy: &Policy::default(),
+                progress: &StageProgress::unrecorded(),
             };
             let told = summary_from_trailer(&archive, &measure).unwrap().unwrap();
             let read = summary_from_objects(&archive, &measure, |_| Ok(()))
@@ -485,8 +557,13 @@ mod tests {
                 selection: &selection,
                 with_types: false,
                 state: &StateDir::look(folder.path()),
+                policy: &Policy::default(),
+                progress: &StageProgress::unrecorded(),
             };
-            let found = read_contents(&archive, &measure, |_| Ok(())).await.unwrap();
+            assert!(summary_from_trailer(&archive, &measure).unwrap().is_none());
+            let found = summary_from_objects(&archive, &measure, |_| Ok(()))
+                .await
+                .unwrap();
             let all = found
                 .strange_vectors
                 .keys()
@@ -495,6 +572,63 @@ mod tests {
                 all.clone().any(|name| name == strange),
                 "{strange}: {found:?}"
             );
+        }
+    }
+
+    #[tokio::test]
+    async fn a_check_in_many_attempts_finds_what_one_attempt_finds() {
+        let (folder, job) = job_for_tests();
+        let path = make(folder.path(), Format::Json, Codec::None, 100, 9);
+        let archive = Archive::open(&path).unwrap();
+        let without_z = definition(r#""vectorIndexType":"hnsw""#);
+        let text = without_z
+            .text()
+            .replace(r#""name":"title""#, r#""name":"other""#);
+        let without_title = Definition::parse(text).unwrap();
+        let recorded = StageProgress::of(&job, "Article", "check");
+        // The second schema must not get the findings of the first.
+        for definition in [without_title, without_z] {
+            let measure = Measure {
+                definition: &definition,
+                there: None,
+                accepted: None,
+                selection: &Selection::default(),
+                with_types: true,
+                state: &StateDir::look(folder.path()),
+                policy: &Policy::default(),
+                progress: &StageProgress::unrecorded(),
+            };
+            let whole = summary_from_objects(&archive, &measure, |_| Ok(()))
+                .await
+                .unwrap();
+            assert!(whole.strange_vectors["z"].count > 10 && !whole.unfit_values.is_empty());
+            let measure = Measure {
+                progress: &recorded,
+                ..measure
+            };
+            let mut attempts = 0;
+            let resumed = loop {
+                attempts += 1;
+                assert!(attempts <= archive.unit_count() + 1);
+                let mut calls = 0;
+                let stop_after_a_page = |_| {
+                    calls += 1;
+                    (calls == 1)
+                        .then_some(())
+                        .ok_or_else(|| Error::new(Kind::Interrupted, "stopped"))
+                };
+                if let Ok(found) = summary_from_objects(&archive, &measure, stop_after_a_page).await
+                {
+                    break found;
+                }
+            };
+            assert!(attempts > 10);
+            assert_eq!(essence(&resumed), essence(&whole));
+            let without_lengths = |it| {
+                let lengths = Lengths::default();
+                format!("{:?}", Contents { lengths, ..it })
+            };
+            assert_eq!(without_lengths(resumed), without_lengths(whole));
         }
     }
 
@@ -517,9 +651,11 @@ mod tests {
             selection: &selection,
             with_types: false,
             state: &StateDir::look(folder.path()),
+            policy: &Policy::default(),
+            progress: &StageProgress::unrecorded(),
         };
         assert!(summary_from_trailer(&archive, &measure).unwrap().is_some());
-        let error = read_contents(&archive, &measure, |_| Ok(()))
+        let error = check_units(&archive, &selection, measure.progress, |_| Ok(()))
             .await
             .unwrap_err();
         assert_eq!(error.kind(), Kind::Difference);

@@ -7,15 +7,18 @@
 use std::collections::BTreeMap;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use serde::{Deserialize, Serialize};
 
 use crate::archive::{Archive, Selection, dimensions};
+use crate::commands::listing::archive_scan::ArchiveScan;
 use crate::commands::listing::pages::Pages;
 use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::restore::precheck::affected_objects::Affected;
 use crate::error::Result;
-use crate::job::{Bounds, Lane};
+use crate::job::Bounds;
+use crate::journal::StageProgress;
 use crate::model::{Definition, Key, Tenant, Times};
-use crate::pipe::{Budget, Source, Vector, Visit, decode_vector};
+use crate::pipe::{Budget, Vector, Visit, decode_vector};
 use crate::retry::Policy;
 use crate::weaviate::unindexed_vectors;
 
@@ -27,17 +30,16 @@ const LOOKED_AT: usize = 1_000;
 /// The number of tenants that are checked in parallel.
 const AT_ONCE: usize = 8;
 const LOOK: Budget = Budget::of(50, 1 << 20);
-const PAGE: Budget = Budget::of(1_000, 4 << 20);
 
 /// How often each number of dimensions occurs in the archive, by tenant and vector. It is stored compactly, because
 /// there may be very many tenants.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(in crate::commands::restore) struct Lengths {
     names: Vec<String>,
     tenants: BTreeMap<Tenant, Vec<Length>>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 struct Length {
     /// The index of the vector's name in `names`.
     name: u16,
@@ -68,6 +70,16 @@ impl Lengths {
                 numbers,
                 count,
             }),
+        }
+    }
+
+    /// Adds the counts of a later part of the archive.
+    pub fn add_later(&mut self, later: &Lengths) {
+        for (tenant, lengths) in &later.tenants {
+            for length in lengths {
+                let name = &later.names[usize::from(length.name)];
+                self.add_many(tenant, name, length.numbers, length.count);
+            }
         }
     }
 
@@ -123,27 +135,26 @@ fn dimensions_to_enforce(found: &[&Length], there: Option<usize>) -> Option<usiz
 /// Reads the archive again to find the objects with wrong vector dimensions. Returns one line of text for each reason,
 /// and the number of those objects.
 pub(super) async fn find_mismatched_objects(
+    policy: &Policy,
     archive: &Archive,
     selection: &Selection,
+    progress: &StageProgress,
     mut stop: impl FnMut() -> Result<()>,
 ) -> Result<(Vec<String>, u64)> {
-    let mut found: BTreeMap<String, Affected> = BTreeMap::new();
+    let (mut found, mut step) = (BTreeMap::new(), BTreeMap::<String, Affected>::new());
     let source = archive.source().only(selection.clone());
-    for bounds in source.lanes() {
-        let mut lane = Lane::alone(bounds);
-        loop {
-            stop()?;
-            let page = source.fetch(&lane, &lane.cursor, PAGE).await?;
-            for unfit in &page.unreadable {
-                let group = found.entry(unfit.reason.clone()).or_default();
-                group.add(&unfit.key);
-            }
-            if page.is_last {
-                break;
-            }
-            lane.cursor = page.end;
-            tokio::task::yield_now().await;
+    let progress = progress.based_on(&("dimensions", selection))?;
+    let add = |step| Affected::add_groups(&mut found, step);
+    let mut scan = ArchiveScan::resume(policy, &source, &progress, add)?;
+    while let Some(page) = scan.next().await? {
+        for unfit in page.unreadable {
+            step.entry(unfit.reason).or_default().add(&unfit.key);
         }
+        if scan.is_step_due() {
+            scan.record_step(&step)?;
+            Affected::add_groups(&mut found, std::mem::take(&mut step));
+        }
+        stop()?;
     }
     let words = found
         .iter()

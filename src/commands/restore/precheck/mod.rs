@@ -1,6 +1,7 @@
 //! Checks the archive and the target before anything is written, for dry runs and for jobs.
 
 mod affected_objects;
+mod checksums;
 pub(super) mod contents;
 mod dimensions;
 mod duplicates;
@@ -22,10 +23,14 @@ use crate::commands::restore::RestoreOptions;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Notice};
+use crate::journal::StageProgress;
 use crate::model::{CollectionName, Definition, Tenant};
 use crate::weaviate::{Client, Collection};
-use contents::{Contents, Measure, read_contents};
+use contents::{Contents, Measure, summary_from_objects, summary_without_reading};
 use selection::selection;
+
+/// The name of the note with the time by which the check tells expired objects.
+const START_TIME: &str = "start time";
 
 /// The check of one archive and its target before a restore writes. It changes nothing.
 pub(super) struct Precheck<'a> {
@@ -38,6 +43,8 @@ pub(super) struct Precheck<'a> {
     pub definition: &'a Definition,
     /// The summary of the archived objects. It is empty until the archive has been read.
     pub contents: &'a OnceCell<Contents>,
+    /// Where the reads of the archive record how far they have come. Nothing is recorded before a job exists.
+    pub progress: StageProgress,
 }
 
 /// The part of the archive that is restored.
@@ -93,37 +100,44 @@ impl Precheck<'_> {
         }
         let mut restored = selection(self.request, self.archive, self.definition)?;
         self.choose_tenants(found, &mut restored)?;
+        let now = self.start_time().await?;
+        let target = self
+            .request
+            .reshape
+            .schema_with_old_property_names(self.archive.last_definition(), target)?;
+        let progress = self
+            .progress
+            .based_on(&("expired", &restored, &target, now))?;
+        let Some(expired) =
+            TimeToLiveRule::select_objects_expired_on_arrival(restored, &target, now)?
+        else {
+            return Ok(0);
+        };
+        let (policy, stop) = (self.session.context().policy, || self.session.stop.check());
+        contents::count(&policy, self.archive, expired, &progress, stop).await
+    }
+
+    /// The server's time when the first attempt began to count the expired objects, in Unix milliseconds.
+    async fn start_time(&self) -> Result<i64> {
+        if let Some(time) = self.progress.last_note(START_TIME)? {
+            return Ok(time);
+        }
         let now = self
             .session
             .server_handle(self.client)
             .server_time()
             .await?;
         let now = now.unwrap_or_else(|| Timestamp::now().as_millisecond());
-        let target = self
-            .request
-            .reshape
-            .schema_with_old_property_names(self.archive.last_definition(), target)?;
-        match TimeToLiveRule::select_objects_expired_on_arrival(restored, &target, now)? {
-            Some(expired) => {
-                contents::count(self.archive, expired, || self.session.stop.check()).await
-            }
-            None => Ok(0),
-        }
+        self.progress.note(START_TIME, &now)?;
+        Ok(now)
     }
 
-    /// The summary of the archived objects. Reads the archive only once.
+    /// The summary of the archived objects. Reads the archive only once, and only if its table of contents does not
+    /// tell. So a plan can ask for the summary, and leave the checksums to the job, which records its progress.
     pub async fn contents(&self, there: Option<&Definition>) -> Result<&Contents> {
         let selection = selection(self.request, self.archive, self.definition)?;
         let read = async || {
-            if !self.session.is_dry_run {
-                self.session.reporter.event(&Event::Stage {
-                    doing: &format!(
-                        "check the archive of `{}`",
-                        self.archive.header().collection
-                    ),
-                });
-            }
-            let accepted = self.accepted_definition()?;
+            let (accepted, policy) = (self.accepted_definition()?, self.session.context().policy);
             let measure = Measure {
                 accepted: accepted.as_ref(),
                 definition: self.definition,
@@ -131,31 +145,63 @@ impl Precheck<'_> {
                 selection: &selection,
                 with_types: !self.request.reshape.is_empty(),
                 state: &self.session.state,
+                policy: &policy,
+                progress: &self.progress,
             };
-            let count = |done| {
-                if !self.session.is_dry_run {
-                    self.session
-                        .reporter
-                        .notice(Notice::Counted(done, Some(self.archive.object_count())));
+            let mut found = match summary_without_reading(self.archive, &measure)? {
+                Some(told) => told,
+                None => {
+                    self.announce_check();
+                    summary_from_objects(self.archive, &measure, |it| self.report_count(it)).await?
                 }
-                self.session.stop.check()
             };
-            let mut found = read_contents(self.archive, &measure, count).await?;
             found.expired = self
                 .count_expired(&found, there.unwrap_or(self.definition))
                 .await?;
             Ok::<_, Error>(found)
         };
-        let as_damage = |error: Error| {
-            if error.kind() != Kind::Difference || !self.archive.is_ours() {
-                return error;
-            }
-            let hint = error
-                .hint()
-                .unwrap_or("replace the archive with an undamaged copy")
-                .to_owned();
-            error.with_salvage_hint(hint)
+        let found = self.contents.get_or_try_init(read).await;
+        found.map_err(|error| self.mark_damage(error))
+    }
+
+    /// Verifies the checksums of the selected part, unless that was done for this summary.
+    async fn verify_checksums(&self, contents: &Contents) -> Result<()> {
+        let check = async || {
+            self.announce_check();
+            let selection = selection(self.request, self.archive, self.definition)?;
+            let count = |passed| self.report_count(passed);
+            checksums::check_units(self.archive, &selection, &self.progress, count).await
         };
-        self.contents.get_or_try_init(read).await.map_err(as_damage)
+        let checked = contents.verified.get_or_try_init(check).await;
+        checked.copied().map_err(|error| self.mark_damage(error))
+    }
+
+    fn announce_check(&self) {
+        if !self.session.is_dry_run {
+            let name = &self.archive.header().collection;
+            let doing = &format!("check the archive of `{name}`");
+            self.session.reporter.event(&Event::Stage { doing });
+        }
+    }
+
+    /// Reports that the check has `passed` this many objects. Fails if the job is to stop.
+    fn report_count(&self, passed: u64) -> Result<()> {
+        if !self.session.is_dry_run {
+            let total = Some(self.archive.object_count());
+            self.session.reporter.notice(Notice::Counted(passed, total));
+        }
+        self.session.stop.check()
+    }
+
+    /// Marks a difference in an archive of this program as damage, for which the job may take another archive.
+    fn mark_damage(&self, error: Error) -> Error {
+        if error.kind() != Kind::Difference || !self.archive.is_ours() {
+            return error;
+        }
+        let hint = error
+            .hint()
+            .unwrap_or("replace the archive with an undamaged copy")
+            .to_owned();
+        error.with_salvage_hint(hint)
     }
 }

@@ -37,6 +37,7 @@ impl Precheck<'_> {
         if self.request.moves_objects(self.archive) {
             let there = self.existing_schema().await?;
             let contents = self.contents(there.as_ref()).await?;
+            self.verify_checksums(contents).await?;
             if let Some(retry) = retry {
                 check_found(retry, contents.count)?;
             }
@@ -157,8 +158,10 @@ impl Precheck<'_> {
             return Ok(());
         }
         let stop = || self.session.stop.check();
+        let (policy, progress) = (self.session.context().policy, &self.progress);
         let (words, count) =
-            dimensions::find_mismatched_objects(self.archive, selection, stop).await?;
+            dimensions::find_mismatched_objects(&policy, self.archive, selection, progress, stop)
+                .await?;
         if count == contents.count {
             let (options, other_way) = match self.request.replace {
                 true => (None, self.advice_to_clear()?),

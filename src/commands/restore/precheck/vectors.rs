@@ -7,7 +7,8 @@ use crate::commands::receiver::{
     VectorModelChange, possible_source_names_of_vector, vector_names, vectors_missing_in_source,
 };
 use crate::commands::restore::precheck::Precheck;
-use crate::commands::restore::precheck::contents::Contents;
+use crate::commands::restore::precheck::contents::{Contents, vectors_from_trailer};
+use crate::commands::restore::precheck::selection::selection;
 use crate::error::Result;
 use crate::model::Definition;
 
@@ -30,6 +31,20 @@ impl Precheck<'_> {
             there,
             is_edited,
         )
+    }
+
+    /// The numbers of all objects and vectors in the selected tenants, if they are known without reading the archive. A
+    /// vector that none of these objects lacks is not lacking in any selection of them.
+    pub fn listed_vectors(&self) -> Result<Option<Contents>> {
+        if self
+            .archive
+            .conversion()
+            .is_some_and(|it| it.changes_vectors())
+        {
+            return Ok(None);
+        }
+        let selection = selection(self.request, self.archive, self.definition)?;
+        Ok(vectors_from_trailer(self.archive, &selection))
     }
 
     /// The names of the vectors that the server computes again with its new model; none without `--revectorize`.

@@ -1,0 +1,31 @@
+//! Verifies the checksums of an archive whose objects the check need not read.
+//!
+//! A unit that an earlier attempt has found intact is not read again. Should it be damaged since, the restore still
+//! sends nothing of it, because each unit is also checked when its objects are read.
+
+use crate::archive::{Archive, Selection};
+use crate::error::Result;
+use crate::journal::StageProgress;
+
+/// Compares the selected units with their checksums, from where `progress` says. `stop` gets the number of objects that
+/// are passed, and may end the check early.
+pub(super) async fn check_units(
+    archive: &Archive,
+    selection: &Selection,
+    progress: &StageProgress,
+    mut stop: impl FnMut(u64) -> Result<()>,
+) -> Result<()> {
+    let mut passed: u64 = 0;
+    let progress = progress.based_on(&("checksums", selection))?;
+    let mut walk = progress.resume_units(archive.unit_count(), |objects| passed = objects)?;
+    for index in walk.rest() {
+        stop(passed)?;
+        let objects = walk.forget_if_damaged(archive.check_unit(index, selection))?;
+        passed = passed.saturating_add(objects);
+        if walk.is_step_due(index + 1) {
+            walk.record_until(index + 1, &passed)?;
+        }
+        tokio::task::yield_now().await;
+    }
+    Ok(())
+}

@@ -1,0 +1,81 @@
+//! The progress of a stage that goes through the units of an archive in order, which are its frames or parts.
+
+use std::ops::Range;
+use std::time::Instant;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::{FLUSH_EVERY, STEPS_PER_DOUBLING, StageProgress};
+use crate::error::{Kind, Result};
+use crate::job::Bounds;
+
+/// The units of one archive that a stage goes through in order. A step consists of whole units.
+pub(crate) struct UnitWalk {
+    progress: StageProgress,
+    /// The units that no step covers.
+    rest: Range<u64>,
+    /// The unit with which this attempt has begun.
+    first: u64,
+    recorded_at: Instant,
+}
+
+impl StageProgress {
+    /// Returns a walk through `count` units that continues where earlier attempts have stopped. `add` gets the findings
+    /// of each earlier step. A step counts only if no gap lies before it.
+    pub fn resume_units<T: DeserializeOwned>(
+        &self,
+        count: u64,
+        mut add: impl FnMut(T),
+    ) -> Result<UnitWalk> {
+        let mut next = 0;
+        self.replay(|units, found| {
+            if let Bounds::Frames { from, to } = units
+                && from == next
+                && to <= count
+            {
+                next = to;
+                add(found);
+            }
+        })?;
+        Ok(UnitWalk {
+            progress: self.clone(),
+            rest: next..count,
+            first: next,
+            recorded_at: Instant::now(),
+        })
+    }
+}
+
+impl UnitWalk {
+    /// The units that are left.
+    pub fn rest(&self) -> Range<u64> {
+        self.rest.clone()
+    }
+
+    /// True if a step should end before the unit `next`. After the last unit that is always so, even if the walk is not
+    /// recorded.
+    pub fn is_step_due(&self, next: u64) -> bool {
+        let earlier = self.rest.start - self.first;
+        let is_enough = next > self.rest.start + earlier / STEPS_PER_DOUBLING
+            || self.recorded_at.elapsed() >= FLUSH_EVERY;
+        next >= self.rest.end || self.progress.is_recorded() && is_enough
+    }
+
+    /// Records a step: all units before `next` are done. `found` is what the stage has found since the previous step.
+    pub fn record_until(&mut self, next: u64, found: &impl Serialize) -> Result<()> {
+        let from = std::mem::replace(&mut self.rest.start, next);
+        self.recorded_at = Instant::now();
+        self.progress
+            .record(&Bounds::Frames { from, to: next }, found)
+    }
+
+    /// Passes on the result of reading a unit. Damage makes all steps void, because the user may answer it with another
+    /// copy of the archive, which has the same seal and may be damaged elsewhere.
+    pub fn forget_if_damaged<T>(&self, read: Result<T>) -> Result<T> {
+        if read.as_ref().is_err_and(|it| it.kind() == Kind::Difference) {
+            self.progress.start_over()?;
+        }
+        read
+    }
+}
