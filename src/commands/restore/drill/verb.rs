@@ -24,6 +24,7 @@ use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::{Job, Pass, Summary, Verdict};
 use crate::model::{CollectionName, Tenant};
+use crate::printed;
 use crate::weaviate::Client;
 
 #[derive(Clone, Copy, Debug)]
@@ -218,7 +219,8 @@ impl Drill<'_> {
         }
         let job = self.restore.receiver.folder.id();
         error.with_kept(format!(
-            "the scratch collections still exist; `elysiactl jobs cancel {job}` deletes them"
+            "the scratch collections still exist; `{}` deletes them",
+            printed::jobs_cancel(&job)
         ))
     }
 
