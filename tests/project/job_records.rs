@@ -91,7 +91,7 @@ fn the_page_lists_every_declared_record_with_its_rules() {
 #[test]
 fn the_page_lists_every_file_that_the_folder_of_a_job_names() {
     let folder = source("journal/folder.rs");
-    let calls = ["self.file(\"", "self.save(\"", "self.text(\""];
+    let calls = ["self.file_path(\"", "self.save(\"", "self.read_text(\""];
     let names = calls.iter().flat_map(|call| folder.split(call).skip(1));
     let names = Vec::from_iter(names.map(|rest| between(rest, "", "\"")));
     assert!(names.contains(&"state.json"));
