@@ -28,9 +28,10 @@ pub(crate) struct Holdings {
     pub timeline: Timeline,
     /// The drops to half of a collection's objects or less that nobody has accepted.
     pub losses: Losses,
-    /// The unaccepted losses that show if each archive counts only the tenants that it has read itself, without those
-    /// in its holders. There are none if no archive has left out a tenant.
-    pub losses_in_read_tenants: Losses,
+    /// The unaccepted losses that raise no alarm, but for which retention keeps archives. The first show if each archive
+    /// counts only the tenants that it has read itself. The second show in the estimated sizes of encrypted restore
+    /// points. There are none if no archive has left out a tenant.
+    pub possible_losses: [Losses; 2],
     /// The size of each archive's restore point.
     sizes: Vec<PointSize>,
     now: Timestamp,
@@ -58,21 +59,23 @@ impl Holdings {
             size: sizes[place],
         });
         let losses = Losses::find_in_archives(steps.clone(), ArchiveInHistory::is_point_halved);
-        let mut losses_in_read_tenants = Losses::default();
+        let mut possible_losses = <[Losses; 2]>::default();
         if archives.iter().any(|it| it.entry.has_left_out_tenants()) {
-            let own = steps.map(|step| ArchiveInHistory {
+            let own = steps.clone().map(|step| ArchiveInHistory {
                 size: PointSize::exactly(step.archive.entry.object_count),
                 ..step
             });
-            losses_in_read_tenants =
-                Losses::find_in_archives(own, ArchiveInHistory::is_read_halved);
+            possible_losses = [
+                Losses::find_in_archives(own, ArchiveInHistory::is_read_halved),
+                Losses::find_in_archives(steps, ArchiveInHistory::is_estimate_halved),
+            ];
         }
         Holdings {
             archives,
             runs,
             timeline,
             losses,
-            losses_in_read_tenants,
+            possible_losses,
             sizes,
             now,
         }

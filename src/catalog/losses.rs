@@ -29,6 +29,14 @@ impl ArchiveInHistory<'_> {
         self.size.halving(&later.size).is_some()
     }
 
+    /// True if the restore point of the `later` archive is probably half as large as this archive's, or smaller, although
+    /// encryption hides the counts that would prove it.
+    pub fn is_estimate_halved(&self, later: &Self) -> bool {
+        [self, later].iter().all(|it| it.archive.summary.is_some())
+            && is_half_or_more_lost(self.size.estimate, later.size.estimate)
+            && !self.is_point_halved(later)
+    }
+
     /// True if half of the objects that this archive has read itself are gone in the restore point of the `later` one.
     pub fn is_read_halved(&self, later: &Self) -> bool {
         let (entry, later) = (&self.archive.entry, later.archive);

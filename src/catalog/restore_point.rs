@@ -220,15 +220,13 @@ impl Holdings {
         Ok(doubtful.into_iter().map(search_below).collect())
     }
 
-    /// The archives after which half of the objects that they have read themselves are gone, or may be. Either the
-    /// restore point as a whole shows no loss, or nobody can tell without the counts of the tenants. Retention keeps
-    /// these archives, but they cause no alarm.
+    /// The archives after which half of the objects that they have read, or of their restore points, are gone or may be.
+    /// Either the restore point as a whole shows no loss, or nobody can tell without the counts of the tenants.
+    /// Retention keeps these archives, but they cause no alarm.
     pub fn archives_before_possible_losses(&self) -> BTreeSet<usize> {
-        let of_read_tenants = self
-            .losses_in_read_tenants
-            .losses_protected_from_prune()
-            .into_iter();
-        let mut kept = BTreeSet::from_iter(of_read_tenants.map(|it| it.before));
+        let possible = self.possible_losses.iter();
+        let possible = possible.flat_map(|it| it.losses_protected_from_prune());
+        let mut kept = BTreeSet::from_iter(possible.map(|it| it.before));
         for history in self.per_source_histories_lacking_tenants().into_keys() {
             let archives = history.iter().map(|at| (*at, &self.archives[*at]));
             let mut archives = archives.filter(|it| is_good_and_not_renamed(it.1));

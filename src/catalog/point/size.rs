@@ -23,8 +23,8 @@ pub(crate) struct PointSize {
     pub at_least: u64,
     /// The upper bound of the number of objects.
     pub at_most: u64,
-    /// The number of objects if all tenants of a holder had the same size. It only weighs collections against each
-    /// other.
+    /// The number of objects if all tenants of a holder had the same size. It weighs collections against each other,
+    /// and makes retention keep archives, but raises no alarm.
     pub estimate: u64,
     /// The number of tenants, if it is known.
     pub tenants: Option<u64>,

@@ -185,11 +185,8 @@ pub(crate) fn accept_losses(
     for file in &files {
         let named = catalog::find_archive_named_by_user(holdings, file)?;
         let mut places = holdings.losses.archives_to_mark_accepted(named);
-        places.extend(
-            holdings
-                .losses_in_read_tenants
-                .archives_to_mark_accepted(named),
-        );
+        let possible = holdings.possible_losses.iter();
+        places.extend(possible.flat_map(|it| it.archives_to_mark_accepted(named)));
         places.extend(
             choices
                 .iter()
