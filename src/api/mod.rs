@@ -37,7 +37,7 @@ pub use crate::commands::{
     BlockWrites, BlockedUntil, ClearInactive, ClearMethod, Inactive, Labels, Outcome, Reshape,
     Subset, Unfinished,
 };
-use crate::commands::{JobOrRun, RecordedCommand, Running, Server, Servers, Session};
+use crate::commands::{JobOrRun, OperationFuture, RecordedCommand, Server, Servers, Session};
 pub use crate::engine::Stop;
 pub use crate::error::{Error, Kind, Result};
 use crate::event::Silent;
@@ -142,7 +142,7 @@ impl Runner {
 struct Answers<F>(F);
 
 impl<F: Fn(&Question) -> bool + Send + Sync> Confirm for Answers<F> {
-    fn confirm<'a>(&'a self, question: &'a Question) -> Running<'a, ()> {
+    fn confirm<'a>(&'a self, question: &'a Question) -> OperationFuture<'a, ()> {
         Box::pin(async move {
             if self.0(question) {
                 return Ok(());

@@ -34,7 +34,7 @@ impl DroppedBackup {
     }
 
     /// Those of these `names` that belong to such files. An append-only destination still lists one that was removed.
-    pub fn present_among<'a>(
+    pub fn existing_files_among<'a>(
         storage: &dyn Storage,
         names: impl Iterator<Item = &'a String>,
     ) -> Result<BTreeSet<String>> {

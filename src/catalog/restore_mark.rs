@@ -125,24 +125,24 @@ impl RestoreMark {
     }
 
     pub fn covers(&self, tenant: &TenantHash) -> bool {
-        self.is_damaged || self.group_of(tenant).is_some()
+        self.is_damaged || self.origin_group_of(tenant).is_some()
     }
 
     /// True if the restore has created this tenant.
-    pub fn has_created(&self, tenant: &TenantHash) -> bool {
+    pub fn has_created_tenant(&self, tenant: &TenantHash) -> bool {
         self.tenants
             .iter()
             .any(|it| it.created.contains_key(tenant))
     }
 
-    fn group_of(&self, tenant: &TenantHash) -> Option<&TenantsFromArchive> {
+    fn origin_group_of(&self, tenant: &TenantHash) -> Option<&TenantsFromArchive> {
         let mut groups = self.tenants.iter();
         groups.find(|it| it.changed.contains(tenant) || it.created.contains_key(tenant))
     }
 
     /// The archive from which this tenant was restored.
     pub fn source_of(&self, tenant: &TenantHash) -> Option<&ArchiveRef> {
-        self.group_of(tenant)?.source.as_ref()
+        self.origin_group_of(tenant)?.source.as_ref()
     }
 
     /// The archives from which the marked tenants were restored.
@@ -152,14 +152,14 @@ impl RestoreMark {
 
     /// The archive whose copy of `tenant` equals the tenant on the server, with the number of its objects. There is one
     /// if a whole restore has created the tenant, and all other `marks` name the same source.
-    pub fn sole_origin<'a>(
+    pub fn archive_equal_to_tenant<'a>(
         marks: &[&'a RestoreMark],
         tenant: &TenantHash,
     ) -> Option<(&'a ArchiveRef, Option<u64>)> {
         let creator = marks
             .iter()
-            .find(|it| it.is_whole && it.has_created(tenant))?;
-        let group = creator.group_of(tenant)?;
+            .find(|it| it.is_whole && it.has_created_tenant(tenant))?;
+        let group = creator.origin_group_of(tenant)?;
         let source = group.source.as_ref()?;
         let is_sole = marks.iter().all(|it| it.source_of(tenant) == Some(source));
         is_sole.then(|| (source, group.created.get(tenant).copied().flatten()))
@@ -200,7 +200,7 @@ impl Holdings {
     /// Picks from `newest`, the newest archives of one collection's histories, those whose next backups a restore
     /// concerns. The restore writes an archive of `cluster` to the server at `address`. Backups of the whole collection
     /// go before those of a selection.
-    pub fn concerned_histories(
+    pub fn histories_affected_by_restore(
         &self,
         newest: &[usize],
         cluster: &str,
@@ -215,7 +215,7 @@ impl Holdings {
     /// True if retention must keep the sources of `mark`, because the backups of its server have not taken it over yet.
     /// `newest` has the newest archives of the histories of its collection.
     pub fn is_mark_unseen(&self, mark: &RestoreMark, newest: &[usize]) -> bool {
-        let concerned = self.concerned_histories(newest, &mark.cluster, &mark.address);
+        let concerned = self.histories_affected_by_restore(newest, &mark.cluster, &mark.address);
         let deciding = self.narrowed(&concerned, |it| it.was_made_at(&mark.address));
         let mut deciding = deciding.into_iter().map(|at| &self.archives[at]);
         deciding.any(|it| !it.has_seen_mark(&mark.id))
@@ -224,7 +224,7 @@ impl Holdings {
     /// True if the file of `mark` is no longer needed: each concerned history has read its tenants, or has found them
     /// deleted. `newest` has the newest archives of the histories of its collection.
     pub fn is_mark_spent(&self, mark: &RestoreMark, newest: &[usize]) -> bool {
-        let concerned = self.concerned_histories(newest, &mark.cluster, &mark.address);
+        let concerned = self.histories_affected_by_restore(newest, &mark.cluster, &mark.address);
         concerned.into_iter().all(|at| {
             let archive = &self.archives[at];
             let mut counting = archive.summary.iter().flat_map(|it| &it.counting_marks);

@@ -151,7 +151,7 @@ impl RunRecord {
     }
 
     /// A copy of the record without its selection and its files, and with only those collections whose archives have names that `is_kept` accepts.
-    pub fn with_archives(&self, is_kept: impl Fn(&str) -> bool) -> Self {
+    pub fn reduced_to_archives(&self, is_kept: impl Fn(&str) -> bool) -> Self {
         let all = self.collections.iter();
         let kept = all.filter(|it| it.archive.as_ref().is_some_and(|it| is_kept(&it.file)));
         RunRecord {

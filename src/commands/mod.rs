@@ -55,16 +55,18 @@ pub(crate) use driver::partitioned::{
 };
 pub(crate) use driver::starting_over_message;
 pub(crate) use inventory::{
-    ArchiveChoice, CheckedCollection, CheckedScope, ChosenArchives, ListedRun, Remains,
+    ArchiveChoice, ArchiveFate, CheckedCollection, CheckedScope, ChosenArchives, ListedRun,
     WantedState, check_collections, choose_archives, list_drills, list_runs, minute,
-    plan_retirement, quoted, replace_archives,
+    plan_prune_of_retired, quoted, replace_archives,
 };
 pub use inventory::{
     Archived, Fate, Freshness, Listing, PrunePlan, PruneRequest, PrunedArchives, Scope, Status,
     Verdict, check_fresh, find_archives, find_exactly, latest_archives, list_archives, plan_prune,
     prune, show_archive,
 };
-pub(crate) use inventory::{accept_losses, details_at, outline_at, plan_removal, rekey};
+pub(crate) use inventory::{
+    accept_losses, plan_removal, read_archive_details, read_archive_outline, rekey,
+};
 pub use live::health::health;
 pub use live::identity::state_with_source_as_target as state_at_source;
 pub(crate) use live::indexes::Miss;
@@ -97,7 +99,7 @@ pub use session::pipes;
 pub(crate) use session::server::{Server, Servers};
 pub use session::subset::Subset;
 pub use session::{FIRST_LOOK, Outcome, Session, Unfinished};
-pub(crate) use session::{Running, run_on_blocking_thread};
+pub(crate) use session::{OperationFuture, run_on_blocking_thread};
 pub(crate) use status::{
     BackupTrial, Finding, RemedyFlags, StatusRequest, collect_status_findings,
 };

@@ -21,7 +21,7 @@ use crate::job::{Cursor, Job, Lane, LaneId};
 use crate::journal::{Entry, JobFolder, Store};
 use crate::pipe::{Reject, Sink};
 use crate::retry::Progress;
-use work::Work;
+use work::CommitterThread;
 
 type Barrier = Arc<dyn Fn() -> Result<()> + Send + Sync>;
 
@@ -49,12 +49,12 @@ enum Message {
 }
 
 struct Request {
-    ask: Ask,
+    ask: CommitAction,
     rejects: Vec<Reject>,
     reply: oneshot::Sender<Result<()>>,
 }
 
-enum Ask {
+enum CommitAction {
     Entry(Entry),
     /// Splits the lane `parent` at `end`. The committer gives the new lane its number when it processes the request.
     Split {
@@ -70,7 +70,7 @@ pub struct Submitted(oneshot::Receiver<Result<()>>);
 
 impl Submitted {
     /// Waits until the step is durable. After an error, it may or may not be.
-    pub async fn durable(self) -> Result<()> {
+    pub async fn wait_until_durable(self) -> Result<()> {
         self.0.await.map_err(|_| journal_closed_error())?
     }
 }
@@ -85,7 +85,7 @@ impl Committer {
         progress: Progress,
         repeats: Arc<AtomicU64>,
     ) -> Result<Self> {
-        let work = Work::new(store, job, folder, reporter, (progress, repeats))?;
+        let work = CommitterThread::new(store, job, folder, reporter, (progress, repeats))?;
         let (inbox, messages) = channel();
         std::thread::Builder::new()
             .name("committer".to_owned())
@@ -113,24 +113,24 @@ impl Committer {
 
     /// Commits a step to the journal and waits until it is durable. After an error, the step may or may not be durable.
     pub async fn commit(&self, entry: Entry) -> Result<()> {
-        self.submit(entry, Vec::new())?.durable().await
+        self.submit(entry, Vec::new())?.wait_until_durable().await
     }
 
     /// Submits a journal entry and the rejected objects of its batch, and returns a handle to wait for the commit. The
     /// entry becomes durable only after all that the sink has written before.
     pub fn submit(&self, entry: Entry, rejects: Vec<Reject>) -> Result<Submitted> {
-        self.send(Ask::Entry(entry), rejects)
+        self.send(CommitAction::Entry(entry), rejects)
     }
 
     /// Splits a lane and returns both parts; the split is durable on return.
     pub async fn split(&self, parent: LaneId, end: Cursor) -> Result<(Lane, Lane)> {
         let (reply, halves) = oneshot::channel();
-        let ask = Ask::Split { parent, end, reply };
-        self.send(ask, Vec::new())?.durable().await?;
+        let ask = CommitAction::Split { parent, end, reply };
+        self.send(ask, Vec::new())?.wait_until_durable().await?;
         halves.await.map_err(|_| journal_closed_error())
     }
 
-    fn send(&self, ask: Ask, rejects: Vec<Reject>) -> Result<Submitted> {
+    fn send(&self, ask: CommitAction, rejects: Vec<Reject>) -> Result<Submitted> {
         let (reply, answer) = oneshot::channel();
         self.inbox
             .send(Message::Commit(Request {
@@ -154,7 +154,7 @@ impl Committer {
 
     /// Tells the committer that a lane has failed. It then refuses the batches that wait for an earlier position in a
     /// single-file archive, because this attempt will never fill the gap.
-    pub(super) fn abandon(&self) {
+    pub(super) fn report_failed_lane(&self) {
         let _ = self.inbox.send(Message::Abandon);
     }
 

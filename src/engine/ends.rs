@@ -71,18 +71,18 @@ impl Ends {
 
     /// Sets whether the sink is a distant server, which needs as many batches in flight as memory allows. `source` says
     /// how much memory each lane then needs.
-    pub(crate) fn across(self, is_far: bool, source: FarSource) -> Self {
+    pub(crate) fn with_distant_sink(self, is_far: bool, source: FarSource) -> Self {
         Ends {
             far: is_far.then_some(source),
             ..self
         }
     }
 
-    pub(super) fn expected(&self) -> Option<u64> {
+    pub(super) fn expected_object_count(&self) -> Option<u64> {
         self.expected
     }
 
-    pub(super) fn lanes(&self) -> Vec<(Member, Bounds)> {
+    pub(super) fn initial_lanes(&self) -> Vec<(Member, Bounds)> {
         self.lanes.clone().unwrap_or_else(|| self.pair.lanes())
     }
 
@@ -93,7 +93,7 @@ impl Ends {
 
     /// Moves the objects of the job's unfinished lanes. The lanes of the collections that were passed to
     /// [`Ends::with_last_collections`] are left to a later call while any other lane is unfinished.
-    pub(super) fn walk<'a>(
+    pub(super) fn run_lanes<'a>(
         &'a self,
         context: &'a Context,
         committer: &'a Committer,

@@ -35,7 +35,7 @@ pub(super) async fn run_all_lanes<S: Source, K: Sink>(shared: Arc<PassState<S, K
                     shared.lock_lane_queue().active = tasks.len();
                     if let Err(error) = done.unwrap_or_else(|cause| Err(worker_crash_error(cause))) {
                         keep_first_error(&mut failed, error);
-                        shared.committer.abandon();
+                        shared.committer.report_failed_lane();
                         shared.halt.cancel();
                     }
                 }
@@ -53,7 +53,7 @@ pub(super) async fn run_all_lanes<S: Source, K: Sink>(shared: Arc<PassState<S, K
     shared.readers.wait().await;
     match failed {
         Some(error) => Err(error),
-        None if shared.halt.is_cancelled() => Err(stop::interrupted()),
+        None if shared.halt.is_cancelled() => Err(stop::interrupted_error()),
         None => Ok(()),
     }
 }

@@ -35,7 +35,7 @@ pub(crate) use page_size::FarSource;
 pub use page_size::{usual_batch, usual_page};
 pub(crate) use rate::{Amount, Permit, RateLimiter};
 pub use run::run;
-pub(crate) use run::run_part;
+pub(crate) use run::run_job_or_lanes;
 pub use stop::Stop;
 pub use threads::threads;
 pub use verb::{Learned, Stage, Verb};

@@ -229,7 +229,7 @@ impl RateLimiter {
         }
         self.ledger.lock().waited += left;
         let slept = stop.run_until_cancelled(tokio::time::sleep(left)).await;
-        slept.ok_or_else(stop::interrupted)
+        slept.ok_or_else(stop::interrupted_error)
     }
 }
 

@@ -52,7 +52,7 @@ impl Reader {
         self.wanted.notify_one();
         tokio::select! {
             page = self.pages.recv() => page.unwrap_or_else(|| Err(reader_crash_error())),
-            () = self.halt.cancelled() => Err(stop::interrupted()),
+            () = self.halt.cancelled() => Err(stop::interrupted_error()),
         }
     }
 }

@@ -21,20 +21,20 @@ pub async fn run<V: Verb>(
     opened: Opened,
     context: &Context,
 ) -> Result<Summary> {
-    let summary = run_part(verb, (folder, opened), context, None).await?;
+    let summary = run_job_or_lanes(verb, (folder, opened), context, None).await?;
     summary.ok_or_else(|| Error::new(Kind::Failed, "the job has not reached its end"))
 }
 
 /// A function that says, for the number of a lane, whether this process works on that lane.
-type Own<'a> = &'a (dyn Fn(LaneId) -> bool + Sync);
+type LaneFilter<'a> = &'a (dyn Fn(LaneId) -> bool + Sync);
 
 /// Runs a job like [`run`], or one share of a partitioned job. With `own`, this process works only on the chosen lanes
 /// of the objects pass and splits none of them. It returns `None` instead of a summary when those lanes are finished.
-pub(crate) async fn run_part<V: Verb>(
+pub(crate) async fn run_job_or_lanes<V: Verb>(
     verb: &V,
     (folder, opened): (Arc<JobFolder>, Opened),
     context: &Context,
-    own: Option<Own<'_>>,
+    own: Option<LaneFilter<'_>>,
 ) -> Result<Option<Summary>> {
     let Opened {
         store,
@@ -73,7 +73,7 @@ pub(crate) async fn run_part<V: Verb>(
 
 struct Run<'a, V: Verb> {
     verb: &'a V,
-    own: Option<Own<'a>>,
+    own: Option<LaneFilter<'a>>,
     context: &'a Context,
     folder: &'a JobFolder,
     committer: &'a Committer,
@@ -106,7 +106,7 @@ impl<V: Verb> Run<'_, V> {
             }
             self.context.stop.check()?;
             let facts = decode_facts(self.folder, &job)?;
-            match self.next_step(&job, facts).await {
+            match self.run_next_step(&job, facts).await {
                 Ok(Some(step)) => {
                     drop(job);
                     self.committer.commit(step.into()).await?;
@@ -119,7 +119,7 @@ impl<V: Verb> Run<'_, V> {
                         .pause(error.with_reaction(transient).with_hint(hint))
                         .await?;
                 }
-                Err(error) => self.set_aside(&job, error).await?,
+                Err(error) => self.set_failed_collection_aside(&job, error).await?,
             }
         }
     }
@@ -135,7 +135,7 @@ impl<V: Verb> Run<'_, V> {
 
     /// Records that the job continues without the collection that has failed with `error`, and without those that refer
     /// to it. Returns the error instead if it concerns the whole job, or if no collection would be left.
-    async fn set_aside(&mut self, job: &Job, error: Error) -> Result<()> {
+    async fn set_failed_collection_aside(&mut self, job: &Job, error: Error) -> Result<()> {
         let is_separable = self.own.is_none() && is_of_one_collection(&error);
         let Some(member) = error.member().filter(|_| is_separable) else {
             return Err(error);
@@ -160,7 +160,7 @@ impl<V: Verb> Run<'_, V> {
 
     /// Runs the next stage or pass of the job, and returns the step to commit; `None` if the lanes have committed their
     /// own steps.
-    async fn next_step(&mut self, job: &Job, facts: V::Facts) -> Result<Option<Step>> {
+    async fn run_next_step(&mut self, job: &Job, facts: V::Facts) -> Result<Option<Step>> {
         match &job.phase {
             Phase::Planned => Ok(Some(Step::Planned)),
             Phase::Preparing => match next_stage(job, self.verb.before(&facts)?) {
@@ -176,7 +176,7 @@ impl<V: Verb> Run<'_, V> {
                 if *pass == Pass::Objects {
                     context.reporter.notice(Notice::Moving);
                 }
-                ends.walk(context, committer, &ids, job).await?;
+                ends.run_lanes(context, committer, &ids, job).await?;
                 Ok(None)
             }
             Phase::Moving(pass) => match self.next_pass(Some(*pass)) {
@@ -200,7 +200,7 @@ impl<V: Verb> Run<'_, V> {
     async fn open_pass(&mut self, pass: Option<Pass>, job: &Job, facts: &V::Facts) -> Result<Step> {
         let pass = pass.unwrap_or(Pass::Objects);
         let ends = self.open_ends(pass, job, facts).await?;
-        let (mut lanes, expected) = (ends.lanes(), ends.expected());
+        let (mut lanes, expected) = (ends.initial_lanes(), ends.expected_object_count());
         // An earlier attempt may have opened lanes already; they are not opened twice.
         lanes.retain(|(member, _)| {
             let is_it = |lane: &Lane| lane.pass == pass && lane.member == *member;

@@ -42,7 +42,7 @@ impl Stop {
     pub async fn cuts_short<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
         tokio::select! {
             outcome = work => outcome,
-            () = self.asked() => Err(interrupted()),
+            () = self.asked() => Err(interrupted_error()),
         }
     }
 
@@ -54,7 +54,7 @@ impl Stop {
     /// Fails with [`Kind::Interrupted`] if a stop was requested.
     pub fn check(&self) -> Result<()> {
         match self.is_asked() {
-            true => Err(interrupted()),
+            true => Err(interrupted_error()),
             false => Ok(()),
         }
     }
@@ -64,6 +64,6 @@ impl Stop {
     }
 }
 
-pub(super) fn interrupted() -> Error {
+pub(super) fn interrupted_error() -> Error {
     Error::new(Kind::Interrupted, "interrupted")
 }

@@ -111,7 +111,7 @@ pub(super) async fn run_lane<S: Source, K: Sink>(
         return match end {
             BatchEnd::Drained => shared.committer.commit(Step::Drained(lane.id).into()).await,
             BatchEnd::Failed(error) => Err(error),
-            BatchEnd::Open => Err(stop::interrupted()),
+            BatchEnd::Open => Err(stop::interrupted_error()),
         };
     }
 }
@@ -132,7 +132,7 @@ fn empty_page(end: Cursor) -> Page {
 /// Waits until the previous batch is committed.
 async fn wait_for_commit(before: &mut Option<Submitted>) -> Result<()> {
     match before.take() {
-        Some(submitted) => submitted.durable().await,
+        Some(submitted) => submitted.wait_until_durable().await,
         None => Ok(()),
     }
 }
@@ -341,10 +341,10 @@ fn write_in_pieces<'a, S: Source, K: Sink>(
         loop {
             write_and_submit(shared, lane, &mut batch, gathered)
                 .await?
-                .durable()
+                .wait_until_durable()
                 .await?;
             if shared.halt.is_cancelled() {
-                return Err(stop::interrupted());
+                return Err(stop::interrupted_error());
             }
             (batch, gathered) = (
                 shared.sink.begin(lane),
@@ -399,5 +399,5 @@ async fn repeat_intended_batch<S: Source, K: Sink>(
         ));
     }
     let applied = write_and_submit(shared, lane, &mut batch, gathered).await?;
-    applied.durable().await
+    applied.wait_until_durable().await
 }

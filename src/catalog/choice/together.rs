@@ -119,13 +119,13 @@ impl<'a> Choice<'a> {
             chosen.newest?,
             self.recent_archives_before_newest(chosen).pop()?,
         );
-        (!self.corrects_point(newest, previous)).then_some(previous)
+        (!self.corrects_restore_point(newest, previous)).then_some(previous)
     }
 
     /// True if the restore point of the archive `newer` must not be given up for that of the `older` one, even for the
     /// sake of references. That holds if it knows of a restore that has changed tenants, or if a backup of its own has
     /// made it to read inactive tenants.
-    fn corrects_point(&self, newer: usize, older: usize) -> bool {
+    fn corrects_restore_point(&self, newer: usize, older: usize) -> bool {
         let Holdings {
             archives, timeline, ..
         } = self.holdings;

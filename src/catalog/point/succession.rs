@@ -68,14 +68,14 @@ impl HistoryWalk {
         let read = shown.held.as_ref().map(|it| it.len() as u64);
         let own = Arc::new(ArchiveRef::to(&archive.entry, read));
         match &shown.record {
-            Some(record) => self.take_record(record, &own, shown, &archive.restored),
+            Some(record) => self.take_lines_from_record(record, &own, shown, &archive.restored),
             None => self.search_archive(archive, &own, shown),
         }
     }
 
     /// Takes the lines of the wanted tenants from the `record` of the archive `own`. A tenant without a line did not
     /// exist then, so its search ends, unless an earlier release has noted it as `restored`.
-    fn take_record(
+    fn take_lines_from_record(
         &mut self,
         record: &PointRecord,
         own: &Arc<ArchiveRef>,
@@ -86,7 +86,7 @@ impl HistoryWalk {
         self.search.stop_searching_for(&ended);
         for tenant in ended {
             let Some(mut line) = record.tenants.get(&tenant).cloned() else {
-                self.end_search(tenant, own);
+                self.note_tenant_absent(tenant, own);
                 continue;
             };
             if line.copy == LastCopy::Own {
@@ -109,7 +109,7 @@ impl HistoryWalk {
     ) {
         let met = (self.search).search_next_archive(shown, &archive.restored);
         for tenant in met.unlisted {
-            self.end_search(tenant, own);
+            self.note_tenant_absent(tenant, own);
         }
         // An archive that hides only what it has read ends the search either way: it is the holder, or there is none.
         if shown.held.is_some() || shown.left_out.is_some() {
@@ -145,7 +145,7 @@ impl HistoryWalk {
 
     /// Notes that a tenant did not exist at the time of the archive `own`. If its holder is unknown, a restore will
     /// search, and needs that archive to stop at.
-    fn end_search(&mut self, tenant: TenantHash, own: &ArchiveRef) {
+    fn note_tenant_absent(&mut self, tenant: TenantHash, own: &ArchiveRef) {
         let line = self.point.tenants.get(&tenant);
         if line.is_some_and(|it| it.copy == LastCopy::Unknown) {
             self.add_candidate(own);
@@ -160,7 +160,7 @@ impl HistoryWalk {
 
     fn finish(mut self) -> PointRecord {
         for tenant in &self.woken {
-            self.point.note_activity(tenant);
+            self.point.note_tenant_active(tenant);
         }
         self.point.tidy_candidates();
         self.point
@@ -200,7 +200,7 @@ impl PointRecord {
             }
             // A backup that ran during the restore may have read the tenant, with writes that its source lacks.
             let was_overlapped = here.iter().any(|it| it.is_of_job_among(&seen));
-            let created = RestoreMark::sole_origin(&here, tenant)
+            let created = RestoreMark::archive_equal_to_tenant(&here, tenant)
                 .filter(|_| !was_overlapped || line.copy == LastCopy::None)
                 .and_then(|(source, objects)| {
                     Some((present.iter().find(|it| ***it == *source)?, objects))
@@ -225,7 +225,7 @@ impl PointRecord {
     }
 
     /// Notes that a backup has seen this tenant active, so that it may have changed since its holder.
-    pub fn note_activity(&mut self, tenant: &TenantHash) {
+    pub fn note_tenant_active(&mut self, tenant: &TenantHash) {
         if let Some(line) = self.tenants.get_mut(tenant) {
             line.is_resting = false;
         }

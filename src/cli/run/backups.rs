@@ -222,7 +222,7 @@ async fn show(run: &Run, args: &BackupsShowArgs) -> Result<Done> {
     let (from, id) = (destination(&args.from)?, args.id.clone());
     let found = run_on_blocking_thread(move || {
         let (archived, path) = commands::show_archive(&session, &from, &id)?;
-        Ok((commands::details_at(&path)?, archived, path))
+        Ok((commands::read_archive_details(&path)?, archived, path))
     });
     let (details, archived, path) = found.await?;
     let Outline {
@@ -490,7 +490,7 @@ async fn accept_losses(run: &Run, args: &BackupsPruneArgs) -> Result<Done> {
 async fn planned(session: &Session, request: &PruneRequest, retire: bool) -> Result<PrunePlan> {
     let (session, request) = (session.clone(), request.clone());
     let plan = if retire {
-        commands::plan_retirement
+        commands::plan_prune_of_retired
     } else {
         commands::plan_prune
     };

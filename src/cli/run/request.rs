@@ -17,7 +17,7 @@ use crate::cli::screen::{Screen, Slot};
 use crate::commands::request::{Access, RequiredAccess};
 use crate::commands::run::{Caller, CollectionResult};
 use crate::commands::session::question::Confirm;
-use crate::commands::{Running, Server, Servers, Session, outline_at};
+use crate::commands::{OperationFuture, Server, Servers, Session, read_archive_outline};
 use crate::count::counted;
 use crate::engine::Stop;
 use crate::error::{Error, Kind, Result};
@@ -161,7 +161,7 @@ impl Run {
             let path = outcome.archive.as_ref();
             let path = path.filter(|it| is_differential_archive_name(&it.to_string_lossy()));
             if let Some((metrics, path)) = self.screen.metrics().zip(path)
-                && let Ok(outline) = outline_at(path)
+                && let Ok(outline) = read_archive_outline(path)
             {
                 metrics.made(name, &outline);
             }
@@ -260,7 +260,7 @@ impl Asker {
 }
 
 impl Confirm for Asker {
-    fn confirm<'a>(&'a self, Question { plan, risk }: &'a Question) -> Running<'a, ()> {
+    fn confirm<'a>(&'a self, Question { plan, risk }: &'a Question) -> OperationFuture<'a, ()> {
         match risk {
             Risk::DataLoss(name) => Box::pin(self.destroy(plan, name.as_str())),
             Risk::Cost(cost) => Box::pin(self.agree(plan, format!("{cost}."), "--revectorize")),

@@ -8,7 +8,7 @@ use crate::catalog::RunMember;
 use crate::cli::numbers::minute;
 use crate::cli::render::render_table;
 use crate::cli::run::{Done, Run};
-use crate::commands::{self, ListedRun, Remains, Scope, run_on_blocking_thread};
+use crate::commands::{self, ArchiveFate, ListedRun, Scope, run_on_blocking_thread};
 use crate::count::{grouped, some_of};
 use crate::error::Result;
 
@@ -48,8 +48,8 @@ fn cells(listed: &ListedRun) -> Vec<String> {
     let objects: Vec<u64> = good
         .filter_map(|(it, _)| Some(it.archive.as_ref()?.objects))
         .collect();
-    let lack = |(member, remains): (&RunMember, &Remains)| match (remains, member.exit_code) {
-        (Remains::NotSaved, Some(code)) => format!("{} (exit code {code})", member.name),
+    let lack = |(member, remains): (&RunMember, &ArchiveFate)| match (remains, member.exit_code) {
+        (ArchiveFate::NotSaved, Some(code)) => format!("{} (exit code {code})", member.name),
         _ => format!("{} ({})", member.name, remains.name()),
     };
     let lacks = collections().filter(|(_, remains)| !remains.is_good() && record.end.is_some());
@@ -69,7 +69,7 @@ fn cells(listed: &ListedRun) -> Vec<String> {
 
 fn members(listed: &ListedRun) -> Value {
     let record = &listed.record;
-    let collection = |(member, remains): (&RunMember, &Remains)| {
+    let collection = |(member, remains): (&RunMember, &ArchiveFate)| {
         let archive = member.archive.as_ref();
         json!({
             "collection": member.name,

@@ -17,7 +17,10 @@ use crate::printed::{self, Flag, PrintedCommand, Verb};
 use crate::storage::Storage;
 
 /// The flags with which a restore also brings the roles and users of `run`; none if it has none.
-pub(in crate::commands) fn restoring_flags(run: &RunRecord, storage: &dyn Storage) -> Vec<Flag> {
+pub(in crate::commands) fn access_restore_flags(
+    run: &RunRecord,
+    storage: &dyn Storage,
+) -> Vec<Flag> {
     let summary = stored::summarise_access(run, storage);
     if summary.as_ref().is_some_and(AccessSummary::is_empty) {
         return Vec::new();
@@ -66,7 +69,7 @@ pub(crate) fn restore_of_omitted(
         return Ok(None);
     };
     let storage = &**stored::newest_archive(archives)?.place().0;
-    let mut flags = restoring_flags(&run, storage);
+    let mut flags = access_restore_flags(&run, storage);
     if flags.is_empty() {
         return Ok(None);
     }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::archive::Archive;
 use crate::archive::encryption::{Recipients, keyring};
 use crate::catalog::{AccessSummary, RunFiles, RunRecord};
-use crate::commands::inventory::outline_at;
+use crate::commands::inventory::read_archive_outline;
 use crate::commands::inventory::runs::Runs;
 use crate::commands::request::EncryptTo;
 use crate::commands::session::Session;
@@ -46,7 +46,7 @@ pub(in crate::commands) fn write(
         // a rekey.
         let mut keys = keys.clone();
         for saved in run.collections.iter().filter_map(|it| it.archive.as_ref()) {
-            let outline = outline_at(&storage.path(&saved.file))?;
+            let outline = read_archive_outline(&storage.path(&saved.file))?;
             keys.extend(outline.features.encryption.map(|it| it.key));
         }
         recipients = Recipients::of_keys(&keys)?;

@@ -15,7 +15,7 @@ use crate::commands::access::{drop_nameless_permissions, read_rules, read_source
 use crate::commands::request::{AccessOptions, Request, Work};
 use crate::commands::session::server::{Server, Servers};
 use crate::commands::session::{
-    Outcome, Running, Session, is_missing_permission_error, is_permanent_refusal,
+    OperationFuture, Outcome, Session, is_missing_permission_error, is_permanent_refusal,
 };
 use crate::count::{counted, some_of};
 use crate::error::{Error, Kind, Result};
@@ -197,7 +197,7 @@ impl<'a> Transfer<'a> {
 
     /// Adds the missing roles, users and assignments, and reports what still differs. Does nothing if this attempt has
     /// done so before.
-    pub fn apply(&self) -> Running<'_, ()> {
+    pub fn apply(&self) -> OperationFuture<'_, ()> {
         Box::pin(async {
             self.applied
                 .get_or_try_init(|| self.add_missing())

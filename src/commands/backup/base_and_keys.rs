@@ -98,7 +98,7 @@ impl Lineage {
                     Err("objects were missed in the last try".to_owned())
                 }
                 Ok(base) => match earlier
-                    .in_cold_storage(&**storage, &[&base.entry.file])
+                    .archives_in_cold_storage(&**storage, &[&base.entry.file])
                     .pop()
                 {
                     Some((name, _)) => Err(format!("the base `{name}` is in cold storage")),

@@ -79,7 +79,10 @@ impl Backup<'_> {
                 if error.kind() == Kind::Unauthorised && self.lineage.recipients.is_some() =>
             {
                 let sentence = not_compared_error(error).to_string();
-                return Ok(Verification::finding(Verdict::Incomplete, sentence));
+                return Ok(Verification::with_one_finding(
+                    Verdict::Incomplete,
+                    sentence,
+                ));
             }
             Err(error) if error.kind() == Kind::Interrupted => {
                 return Err(not_compared_error(error));
@@ -90,7 +93,7 @@ impl Backup<'_> {
             self.folder.update_state(|state| DECRYPTED.set(state))?;
         }
         let made = if let Some(compared) = compared {
-            stage::make(self.session, &self.folder, std::future::ready(compared)).await
+            stage::run_verification(self.session, &self.folder, std::future::ready(compared)).await
         } else {
             let progress = self.open_verify_progress(&archive)?;
             let comparison = self.with_identity_checks(self.compare_with_index(job, &progress));
@@ -108,7 +111,10 @@ impl Backup<'_> {
             // This error becomes a finding, because a later attempt could not compare the archive either.
             Kind::NotFound | Kind::SourceRefused | Kind::Incompatible => {
                 let sentence = not_compared_error(error).to_string();
-                Ok(Verification::finding(Verdict::Incomplete, sentence))
+                Ok(Verification::with_one_finding(
+                    Verdict::Incomplete,
+                    sentence,
+                ))
             }
             _ => Err(not_compared_error(error)),
         })
@@ -139,7 +145,7 @@ impl Backup<'_> {
                     let checked = progress.last_note(CHECKED_PIECES)?.unwrap_or(0);
                     archive.verify_stored(checked, |checked| {
                         stop.check()?;
-                        progress.note(CHECKED_PIECES, &checked)
+                        progress.record_note(CHECKED_PIECES, &checked)
                     })
                 };
                 match &compared {
@@ -259,10 +265,13 @@ impl Backup<'_> {
     /// The finding that the archive is damaged. For a differential, a full backup is requested first, because the
     /// damage may be in its base.
     fn damaged_archive_finding(&self, facts: &BackupFacts, error: &Error) -> Result<Verification> {
-        if self.differential_survey()?.is_some() {
+        if self.differential_counts()?.is_some() {
             self.request_new_archive(facts, error.to_string())?;
         }
-        Ok(Verification::finding(Verdict::Different, error.to_string()))
+        Ok(Verification::with_one_finding(
+            Verdict::Different,
+            error.to_string(),
+        ))
     }
 
     /// Marks the archive as different from its collection, and ends the job with an error that makes another backup
@@ -272,9 +281,9 @@ impl Backup<'_> {
         if self.may_repeat_backup()
             && let Ok(archive) = open_without_key(&self.storage, &facts.created()?.archive)
         {
-            record::mark_different(&archive)?;
+            record::mark_failed_verification(&archive)?;
         }
-        self.repeat_because(why)
+        self.request_repeat_backup(why)
     }
 
     /// Runs `comparison`, and fails unless the collection is still the one that the backup has read. Deleted tenants do

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 
 use crate::archive::Assurance;
 use crate::commands::backup::FILLER;
-use crate::commands::backup::facts::{BackupFacts, Census, Compared, FinalInspection};
+use crate::commands::backup::facts::{BackupFacts, Compared, FinalInspection, IdDifferences};
 use crate::commands::backup::job::Backup;
 use crate::commands::listing::key_merge::KeyStream as _;
 use crate::commands::listing::keys::Keys;
@@ -17,7 +17,7 @@ use crate::commands::live::assurance::StaleReplicaCheck;
 use crate::commands::live::identity::replicas;
 use crate::commands::live::identity::{IsSameCollection, identify_existing_collection};
 use crate::commands::live::lookup;
-use crate::commands::live::progress::Listed;
+use crate::commands::live::progress::ListedObjects;
 use crate::commands::live::tenants::activation::TENANTS_WITH_COUNT_MISMATCH;
 use crate::commands::live::tenants::presence::TenantObstacle;
 use crate::commands::session::notes::job_start_millis;
@@ -129,7 +129,7 @@ impl Backup<'_> {
             .await?;
         if self.guard.witness_renewal_count() > 0 {
             let name = &self.request.collection;
-            self.repeat_because(format!(
+            self.request_repeat_backup(format!(
                 "`{name}` was imported again or re-created during the backup"
             ))?;
         }
@@ -190,7 +190,7 @@ impl Backup<'_> {
         let mut check =
             StaleReplicaCheck::new(self.session, &waiting, &self.client, name, all.clone())
                 .with_tenant_presence(presence)
-                .recorded_in(progress.clone());
+                .with_recorded_start(progress.clone());
         if facts.created()?.counted != at_end.counted || !self.client.counts_majority() {
             check.wait_for_replica_repair_round().await?;
         }
@@ -221,7 +221,7 @@ impl Backup<'_> {
     /// The number of objects that were read in active tenants, selected or not. What earlier attempts did not select is
     /// not known, so a resumed job compares the ids.
     fn objects_read(&self, job: &Job) -> Result<u64> {
-        if let Some(survey) = self.differential_survey()? {
+        if let Some(survey) = self.differential_counts()? {
             return Ok(survey.listed);
         }
         let unselected = self.unselected.load(Ordering::Relaxed);
@@ -257,7 +257,9 @@ impl Backup<'_> {
             Some(before) => before,
             None => {
                 let before = self.counts_to_compare(&self.seen.chosen).await?;
-                progress.note(COUNTS_BEFORE, &before).map(|()| before)?
+                progress
+                    .record_note(COUNTS_BEFORE, &before)
+                    .map(|()| before)?
             }
         };
         let found = self.compare_all_ids(job, facts, progress).await?;
@@ -284,13 +286,13 @@ impl Backup<'_> {
     async fn find_shortfalls(
         &self,
         before: Option<BTreeMap<Tenant, u64>>,
-        listed: &Listed,
+        listed: &ListedObjects,
         activated: BTreeMap<Tenant, u64>,
     ) -> Result<Shortfalls> {
         let Some(mut before) = before else {
             return Ok(Shortfalls::new());
         };
-        before.retain(|tenant, count| *count > listed.objects_in(tenant));
+        before.retain(|tenant, count| *count > listed.count_in_tenant(tenant));
         let short = Vec::from_iter(before.keys().cloned());
         let mut counts = self
             .seen
@@ -300,7 +302,7 @@ impl Backup<'_> {
         counts.retain(|(tenant, count)| before.get(tenant) == Some(count));
         counts.extend(activated);
         let shortfall = |(tenant, count)| {
-            let listed = listed.objects_in(&tenant);
+            let listed = listed.count_in_tenant(&tenant);
             (listed < count).then_some((tenant, (count, listed)))
         };
         Ok(counts.into_iter().filter_map(shortfall).collect())
@@ -315,7 +317,7 @@ impl Backup<'_> {
         let listing = self.id_source(tenants);
         let mut keys = Keys::of(&self.seen.live.policy, &listing);
         while keys.next().await?.is_some() {}
-        let listed = Listed::of(keys.take_listed(), &self.client, &self.request.collection);
+        let listed = ListedObjects::of(keys.take_listed(), &self.client, &self.request.collection);
         self.find_shortfalls(before, &listed, listing.take_server_counts())
             .await
     }
@@ -355,7 +357,7 @@ impl Backup<'_> {
             entries.map(|it| Ok(it?.key.id)).collect::<Result<_>>()?
         } else {
             let archive = self.unfinished_archive(facts)?.sealed()?;
-            reconcile::ids(&self.session.context().policy, &archive.source()).await?
+            reconcile::distinct_ids(&self.session.context().policy, &archive.source()).await?
         };
         let unreadable = reconcile::read_rejected(&self.folder, 0)?;
         ids.extend(unreadable.iter().map(|key| key.id));
@@ -385,7 +387,7 @@ pub(super) fn describe_unlisted_aliases(facts: &BackupFacts) -> Option<String> {
 pub(super) fn notes_on_changes(
     job: &Job,
     facts: &BackupFacts,
-    census: Census,
+    census: IdDifferences,
     is_filtered: bool,
 ) -> Vec<String> {
     let (added, deleted) = match is_filtered {

@@ -96,14 +96,14 @@ pub(super) struct FinalInspection {
 /// The result of [`Stage::Compare`].
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Compared {
-    pub census: Census,
+    pub census: IdDifferences,
     /// The number of objects that the server counts but does not list.
     pub unlisted: u64,
 }
 
 /// How the ids of archive and collection differ.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Census {
+pub(super) struct IdDifferences {
     /// The number of objects that are missing in the archive, although they were created before the backup started.
     pub lost: u64,
     /// The number of objects that are missing in the archive, and were created after the backup started.

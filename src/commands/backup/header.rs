@@ -12,7 +12,7 @@ use crate::archive::{
 use crate::catalog::{HALF_FILLED_TAG, swap_full_and_diff};
 use crate::commands::backup::base_and_keys::{open_base, workspace};
 use crate::commands::backup::completeness::notes_on_changes;
-use crate::commands::backup::facts::{BackupFacts, Census, Created};
+use crate::commands::backup::facts::{BackupFacts, Created, IdDifferences};
 use crate::commands::backup::job::{Backup, SEALED_STATE};
 use crate::commands::backup::source_fingerprint::TRAITS;
 use crate::commands::backup::stream::Stream;
@@ -60,7 +60,7 @@ impl BackupOptions {
 impl Backup<'_> {
     /// Chooses a free name for the archive, and returns the archive without creating it. The name contains the second
     /// in which the backup started; later archives of that second get rising numbers.
-    fn new_archive(&self) -> Result<UnfinishedArchive> {
+    fn choose_archive_name(&self) -> Result<UnfinishedArchive> {
         let state = self.folder.state()?;
         let header = self.header(state.started_at()?)?;
         let (format, codec) = match self.request.delivery {
@@ -118,7 +118,7 @@ impl Backup<'_> {
         let (encryption, key_file) = keys.unzip();
         let features = Features {
             series: lineage.series.clone(),
-            base: self.differential_survey()?.and(lineage.base.clone()),
+            base: self.differential_counts()?.and(lineage.base.clone()),
             encryption,
         };
         let spelling = (self.request.format.name(), self.request.codec);
@@ -135,7 +135,7 @@ impl Backup<'_> {
 
     /// The keys, times and hashes of everything that an archive of version 2.0 restores.
     pub(super) fn index_entries(&self, job: &Job) -> Result<Entries> {
-        let is_differential = self.differential_survey()?.is_some();
+        let is_differential = self.differential_counts()?.is_some();
         workspace(&self.folder).state(&job.receipts_in_order(), is_differential)
     }
 
@@ -205,7 +205,7 @@ impl Backup<'_> {
     }
 
     pub(super) fn create_archive(&self) -> Result<Created> {
-        let archive = self.new_archive()?;
+        let archive = self.choose_archive_name()?;
         let opening: Option<Opening> = workspace(&self.folder).load(OPENING)?;
         // Recorded before the file is created, so that a cancelled job can delete it.
         self.folder.update_state(|state| {
@@ -241,7 +241,7 @@ impl Backup<'_> {
         &self,
         job: &Job,
         facts: &BackupFacts,
-        census: Option<Census>,
+        census: Option<IdDifferences>,
     ) -> Result<Ending> {
         let at_end = facts.at_end()?;
 
@@ -274,7 +274,7 @@ impl Backup<'_> {
                 .clone()
                 .map_or_else(|| self.definition_at_start(), Ok)?;
             let is_complete = doubts.is_empty() && census.lost + job.tally.rejected == 0;
-            notes.extend(self.point_notes(job, &tenants, &definition, is_complete)?);
+            notes.extend(self.restore_point_notes(job, &tenants, &definition, is_complete)?);
         }
         Ok(Ending {
             // The clock may have been set back during the backup.
@@ -297,7 +297,7 @@ impl Backup<'_> {
         &self,
         job: &Job,
         facts: &BackupFacts,
-        census: Option<Census>,
+        census: Option<IdDifferences>,
     ) -> Result<()> {
         if census.is_none() && self.lineage.is_version_2() {
             return Ok(());
@@ -326,7 +326,7 @@ impl Backup<'_> {
     /// Fails if the archive is a differential and its base is gone, replaced or damaged, because it could not be
     /// restored without it.
     fn check_base(&self) -> Result<()> {
-        let Some(base) = self.differential_survey()?.and(self.lineage.base.as_ref()) else {
+        let Some(base) = self.differential_counts()?.and(self.lineage.base.as_ref()) else {
             return Ok(());
         };
         open_base(&self.storage, base)?.map(drop).map_err(|why| {

@@ -163,9 +163,9 @@ impl FinishedBackup<'_> {
         let recorded = archive.and_then(|archive| {
             match summary.verdict {
                 Verdict::Complete if is_verified => {
-                    record::verified_with(&archive, true, is_decrypted)?
+                    record::save_verification_result(&archive, true, is_decrypted)?
                 }
-                Verdict::Different if is_verified => record::mark_different(&archive)?,
+                Verdict::Different if is_verified => record::mark_failed_verification(&archive)?,
                 _ => {}
             }
             save_summary_file(&archive)?;
@@ -240,7 +240,7 @@ impl Backup<'_> {
             .live
             .new_object_source(fields, tenants)
             .only(self.selection.clone())
-            .converted(Some(self.member_watch()))
+            .converted(Some(self.new_member_watch()))
     }
 
     pub(super) fn with_tenant_activation<S: CollectionBackedSource>(

@@ -194,11 +194,11 @@ impl Labels {
     pub(super) fn write(&self, options: &mut Options, address: &str) {
         options.tags.clone_from(&self.tags);
         options.note.clone_from(&self.note);
-        options.cluster = self.cluster_at(address).to_owned();
+        options.cluster = self.label_or_address(address).to_owned();
     }
 
     /// The name by which archives identify the cluster at this `address`: its label, or else the address.
-    pub(in crate::commands) fn cluster_at<'a>(&'a self, address: &'a str) -> &'a str {
+    pub(in crate::commands) fn label_or_address<'a>(&'a self, address: &'a str) -> &'a str {
         match self.cluster.as_str() {
             "" => address,
             label => label,

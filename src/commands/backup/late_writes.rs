@@ -9,12 +9,12 @@ use std::collections::{BTreeMap, HashSet};
 use crate::archive::Archive;
 use crate::commands::backup::job::Backup;
 use crate::commands::backup::second_attempt::READ_AGAIN;
-use crate::commands::backup::tenants::Roster;
-use crate::commands::compare::diff::{Lacking, SLOWEST_WRITE, SinceBackup};
+use crate::commands::backup::tenants::TenantRoster;
+use crate::commands::compare::diff::{LackingObjects, SLOWEST_WRITE, SinceBackup};
 use crate::commands::listing::key_merge::KeyStream as _;
 use crate::commands::listing::keys::Keys;
 use crate::commands::listing::reconcile;
-use crate::commands::live::progress::Listed;
+use crate::commands::live::progress::ListedObjects;
 use crate::error::Result;
 use crate::job::Job;
 use crate::journal::{Encoding, JobRecord, OnDamage, OnRestart, OneFile};
@@ -37,8 +37,8 @@ impl Backup<'_> {
         }
         let progress = self.open_progress("list recent objects");
         progress.cover_tenants(&self.seen.chosen.iter().cloned().collect())?;
-        let (mut recent, mut listed) = (Vec::new(), Listed::default());
-        let mut walk = progress.resume(|(step, in_step): (Vec<u64>, Listed)| {
+        let (mut recent, mut listed) = (Vec::new(), ListedObjects::default());
+        let mut walk = progress.resume(|(step, in_step): (Vec<u64>, ListedObjects)| {
             recent.extend(step);
             listed.add(in_step);
         })?;
@@ -51,13 +51,14 @@ impl Backup<'_> {
             self.session.stop.check()?;
             let next = keys.next().await?;
             if let Some((key, times)) = &next {
-                recent.extend((times.updated >= earliest).then(|| Lacking::hash_key(key)));
+                recent.extend((times.updated >= earliest).then(|| LackingObjects::hash_key(key)));
                 walk.count_key(key);
                 if !walk.is_step_due() {
                     continue;
                 }
             }
-            let listed = Listed::of(keys.take_listed(), &self.client, &self.request.collection);
+            let listed =
+                ListedObjects::of(keys.take_listed(), &self.client, &self.request.collection);
             walk.record_until(
                 next.as_ref().map(|it| &it.0),
                 &(&recent[recorded..], listed),
@@ -77,7 +78,7 @@ impl Backup<'_> {
             rejected: reconcile::read_rejected(&self.folder, 0)?,
             started: self.started_on_server()?,
             has_true_versions: self.reads_true_versions(),
-            lacking: Lacking::new(recent.map(HashSet::from_iter)),
+            lacking: LackingObjects::new(recent.map(HashSet::from_iter)),
             presence: Some(self.seen.presence.clone()),
         })
     }
@@ -106,8 +107,8 @@ impl Backup<'_> {
         };
         let is_counted = self.client.replication(&self.request.collection).is_none()
             || self.client.counts_majority();
-        let Some(roster) =
-            Roster::of(&self.folder)?.filter(|_| is_counted && !self.selection.selects_objects())
+        let Some(roster) = TenantRoster::of(&self.folder)?
+            .filter(|_| is_counted && !self.selection.selects_objects())
         else {
             return Ok(false);
         };

@@ -52,7 +52,9 @@ use super::request::{BackupOptions, BlockedUntil, Work};
 use super::session::notes::{ARCHIVE, RESUME_COUNT, SERVER_START_TIME};
 use super::session::server::Server;
 use super::session::shares::{PartOfPartitionedJob, SHARE};
-use super::session::{ClaimedJob, Outcome, Running, Session, Unfinished, has_published_archive};
+use super::session::{
+    ClaimedJob, OperationFuture, Outcome, Session, Unfinished, has_published_archive,
+};
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
 use crate::job::JobId;
@@ -76,7 +78,7 @@ use plan::{describe_size, plan};
 use point::EarlierArchives;
 use point_start::PointStart;
 use second_attempt::READ_AGAIN;
-use tenants::Roster;
+use tenants::TenantRoster;
 
 /// The address of the server at the start of the job, which may have moved since then.
 const CLUSTER: Note<String> = Note::named("cluster");
@@ -143,7 +145,7 @@ pub(super) fn back_up<'a>(
     request: &'a BackupOptions,
     storage: Arc<dyn Storage>,
     follow: FollowUpBackup,
-) -> Running<'a, Outcome> {
+) -> OperationFuture<'a, Outcome> {
     let (is_before_clear, destination) = (follow == FollowUpBackup::Always, storage.clone());
     let operation = move |follow| {
         Ok::<_, Error>(BackupOperation {
@@ -286,7 +288,7 @@ impl BackupOperation<'_> {
         found: &LiveCollection,
         mut reads: ReadScope<'_>,
         activated: &BTreeSet<String>,
-        roster: Roster,
+        roster: TenantRoster,
     ) -> Result<(InspectedSource, Option<PointStart>)> {
         if roster.skips_inactive && reads.inactive == Inactive::Activate {
             reads.inactive = Inactive::Skip;
@@ -317,7 +319,7 @@ impl BackupOperation<'_> {
             return Lineage::of(&earlier.folder);
         }
         let origin = BaseRequirements {
-            cluster: self.request.labels.cluster_at(self.client.address()),
+            cluster: self.request.labels.label_or_address(self.client.address()),
             shards: &seen.incarnation.shards,
             reads_again,
         };
@@ -357,7 +359,7 @@ impl BackupOperation<'_> {
     /// Removes the records that a finished job no longer needs, from its folder and from the destination. A failure
     /// costs only space, or a false alarm that names its fix.
     fn remove_spent_records(&self, folder: &JobFolder, summary: &Summary, had_marks: bool) {
-        let _ = Roster::clear(folder);
+        let _ = TenantRoster::clear(folder);
         let _ = SEALED_STATE.in_folder(folder).clear();
         if had_marks && let Err(error) = self.earlier_archives().remove_spent_marks() {
             self.session
@@ -408,7 +410,7 @@ impl Operation for BackupOperation<'_> {
                 && found.definition.has_tenants()?
                 && !unfinished_job::was_archive_deleted(&*self.storage, &earlier.state)?
             {
-                roster = Roster::of(&earlier.folder)?;
+                roster = TenantRoster::of(&earlier.folder)?;
             }
         }
         let ranges = earlier.map(ranges_of_share).transpose()?.flatten();
@@ -418,7 +420,7 @@ impl Operation for BackupOperation<'_> {
             (request.subset).schema_with_only_selected_properties(found.definition.clone())?;
         let is_first_look = roster.is_none();
         let mut marks = None;
-        if is_first_look && request.records_point(&definition)? {
+        if is_first_look && request.records_restore_point(&definition)? {
             let read = self.earlier_archives().read_marks();
             marks = Some(check_destination(read, self.destination_flag)?);
         }
@@ -435,11 +437,12 @@ impl Operation for BackupOperation<'_> {
         };
         let lineage = self.decide_lineage(continued, &seen, reads_again)?;
         if let Some(marks) = &marks {
-            point =
-                Some(
-                    self.earlier_archives()
-                        .start_point(&seen, marks, &lineage, &definition)?,
-                );
+            point = Some(self.earlier_archives().prepare_restore_point(
+                &seen,
+                marks,
+                &lineage,
+                &definition,
+            )?);
         }
         if let Some(due) = point.as_ref().and_then(|it| it.due.as_ref()) {
             seen.activate_only(due);
@@ -574,7 +577,7 @@ impl Operation for BackupOperation<'_> {
         let fill = |folder: &JobFolder| {
             marks.save(folder)?;
             lineage.save(folder)?;
-            Roster::save(seen, plan.point.as_ref(), folder)?;
+            TenantRoster::save(seen, plan.point.as_ref(), folder)?;
             // The schema is recorded because every attempt must create the same header, even if the server's answers
             // change.
             folder.save_definition(found.definition.text())
@@ -688,7 +691,7 @@ impl Operation for BackupOperation<'_> {
         next_backup::announce_earlier_archive(session, &before, is_followed);
         let outcome = Outcome {
             archive: Some(storage.path(&archive_name(&folder)?)),
-            unarchived: stage::unarchived(&folder)?,
+            unarchived: stage::count_unarchived(&folder)?,
             ..Outcome::from(summary)
         };
         self.sequel = is_followed.then_some(RepeatReason::NewBackup);

@@ -15,7 +15,7 @@ use super::facts::ArchivedTenants;
 use super::job::Backup;
 use super::point_start::PointStart;
 use super::source_fingerprint::traits_of_tenants;
-use super::tenants::Roster;
+use super::tenants::TenantRoster;
 use crate::archive::{Options, short_name};
 use crate::catalog::{
     ArchiveRef, BackupContext, CatalogArchive, Condition, PointRecord, PointSummary, ReadTenant,
@@ -23,7 +23,9 @@ use crate::catalog::{
 };
 use crate::commands::inventory::new_archives::NewArchives;
 use crate::commands::inventory::points::HistoryKey;
-use crate::commands::inventory::{Stock, notes_of_point, selection_by_user, unread_tenants};
+use crate::commands::inventory::{
+    DestinationContents, notes_of_point, selection_by_user, unread_tenants,
+};
 use crate::commands::live::source::InspectedSource;
 use crate::commands::request::BackupOptions;
 use crate::commands::session::Session;
@@ -37,7 +39,7 @@ const CLOCK_TOLERANCE: SignedDuration = SignedDuration::from_mins(1);
 
 impl BackupOptions {
     /// True if the archive of a collection with this schema records its restore point.
-    pub(super) fn records_point(&self, definition: &Definition) -> Result<bool> {
+    pub(super) fn records_restore_point(&self, definition: &Definition) -> Result<bool> {
         Ok(definition.has_tenants()? && !self.schema_only && self.delivery.is_none())
     }
 
@@ -75,7 +77,7 @@ impl EarlierArchives<'_> {
 
     /// Finds the holders of the tenants that the job may leave out. With `--activate-every`, also decides which inactive
     /// tenants are due. `definition` is the schema of the new archive.
-    pub fn start_point(
+    pub fn prepare_restore_point(
         &self,
         seen: &InspectedSource,
         marks: &[RestoreMark],
@@ -100,8 +102,9 @@ impl EarlierArchives<'_> {
             if !self.follows_other_source(&stock, seen) {
                 let holders = earlier.tenants.values().filter_map(RecordedTenant::holder);
                 reliable.extend(holders.map(|it| &**it));
-                reliable
-                    .retain(|it| is_young(it, every) && is_intact(&stock, it, lineage, definition));
+                reliable.retain(|it| {
+                    is_holder_recent(it, every) && is_intact(&stock, it, lineage, definition)
+                });
             }
             let may_rest = |it: &Tenant| {
                 earlier.may_rest(&TenantHash::from_name(it.as_str()), |it| {
@@ -120,25 +123,25 @@ impl EarlierArchives<'_> {
         self.read_stock()?.remove_spent_marks(&self.read_marks()?)
     }
 
-    fn read_stock(&self) -> Result<Stock> {
+    fn read_stock(&self) -> Result<DestinationContents> {
         let own = NewArchives::default();
         let runs = self
             .shared
             .unwrap_or(&own)
-            .runs_at(self.session, &**self.storage)?;
-        Stock::of_collection(self.storage, self.request.collection.as_str(), &runs)
+            .runs_at_destination(self.session, &**self.storage)?;
+        DestinationContents::of_collection(self.storage, self.request.collection.as_str(), &runs)
     }
 
     /// Where each selected tenant was last saved, and what the `marks` say about it.
     fn last_saved(
         &self,
-        stock: &Stock,
+        stock: &DestinationContents,
         seen: &InspectedSource,
         marks: &[RestoreMark],
     ) -> Result<PointRecord> {
         let key = HistoryKey {
             collection: self.request.collection.as_str(),
-            cluster: self.request.labels.cluster_at(self.address),
+            cluster: self.request.labels.label_or_address(self.address),
             selection: &self.request.selection_text(),
         };
         let tenants = seen.tenants_for_archive().0;
@@ -152,7 +155,7 @@ impl EarlierArchives<'_> {
 
     /// True if the last archive seems to be of another cluster with the same name, because only an older archive shares
     /// a hash of tenant names with the collection.
-    fn follows_other_source(&self, stock: &Stock, seen: &InspectedSource) -> bool {
+    fn follows_other_source(&self, stock: &DestinationContents, seen: &InspectedSource) -> bool {
         let own = traits_of_tenants(self.session, self.address, seen);
         let is_own = |at: &usize| {
             stock.holdings.archives[*at]
@@ -162,7 +165,7 @@ impl EarlierArchives<'_> {
         };
         let history = stock.holdings.history_of(
             self.request.collection.as_str(),
-            self.request.labels.cluster_at(self.address),
+            self.request.labels.label_or_address(self.address),
             &self.request.selection_text(),
         );
         history.iter().position(is_own).is_some_and(|nth| nth > 0)
@@ -170,7 +173,7 @@ impl EarlierArchives<'_> {
 }
 
 /// True if the backup of the `holder` started less than `every` ago.
-fn is_young(holder: &ArchiveRef, every: Duration) -> bool {
+fn is_holder_recent(holder: &ArchiveRef, every: Duration) -> bool {
     let age = Timestamp::now().duration_since(holder.started);
     age > -CLOCK_TOLERANCE && age.unsigned_abs() < every
 }
@@ -178,7 +181,7 @@ fn is_young(holder: &ArchiveRef, every: Duration) -> bool {
 /// True if the `holder` and its base exist, are complete, are not known to be damaged or in cold storage, and have the
 /// recipients of the new archive and a schema that fits its `definition`.
 fn is_intact(
-    stock: &Stock,
+    stock: &DestinationContents,
     holder: &ArchiveRef,
     lineage: &Lineage,
     definition: &Definition,
@@ -206,7 +209,7 @@ fn is_intact(
             .is_some_and(|it| it.backup.schema.fits(definition))
         && stock
             .listing
-            .in_cold_storage(&*stock.storage, &[&entry.file])
+            .archives_in_cold_storage(&*stock.storage, &[&entry.file])
             .is_empty()
 }
 
@@ -223,14 +226,14 @@ impl Backup<'_> {
 
     /// The notes with the summary and the record of the archive's restore point. There are none if an earlier release
     /// has started the job. `definition` is the last schema of the collection.
-    pub(super) fn point_notes(
+    pub(super) fn restore_point_notes(
         &self,
         job: &Job,
         tenants: &ArchivedTenants,
         definition: &Definition,
         is_complete: bool,
     ) -> Result<Vec<String>> {
-        let Some(start) = Roster::of(&self.folder)?.and_then(|it| it.point) else {
+        let Some(start) = TenantRoster::of(&self.folder)?.and_then(|it| it.point) else {
             return Ok(Vec::new());
         };
         let address = super::CLUSTER.of(&self.state)?.unwrap_or_default();
@@ -256,7 +259,7 @@ impl Backup<'_> {
             .map(Tenant::as_str)
             .chain(tenants.woken.iter().map(String::as_str))
         {
-            record.note_activity(&TenantHash::from_name(name));
+            record.note_tenant_active(&TenantHash::from_name(name));
         }
         let mut halved = record.halved_holders(&read, &left_out);
         record.finish(&read, &left_out, is_complete);
@@ -284,7 +287,7 @@ impl Backup<'_> {
         let left_out = unread_tenants(&self.seen.skipped, &tenants.states).into_iter();
         let left_out = left_out.map(|it| (TenantHash::from_name(it), offloaded.contains(it)));
         let left_out = BTreeMap::from_iter(left_out);
-        let counts = self.archived_objects(job)?;
+        let counts = self.archived_counts_by_tenant(job)?;
         let mut read = BTreeMap::new();
         for state in &tenants.states {
             let hash = TenantHash::from_name(&state.name);

@@ -58,7 +58,8 @@ impl Backup<'_> {
         }
         self.client.clear_evidence(&self.request.collection);
         let policy = self.session.context().policy.apart();
-        let (listed, _) = reconcile::count(&policy, &self.active_id_source(), 0).await?;
+        let (listed, _) =
+            reconcile::count_with_examples(&policy, &self.active_id_source(), 0).await?;
         Ok(listed == read)
     }
 

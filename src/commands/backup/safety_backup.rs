@@ -68,7 +68,7 @@ impl SafetyBackup {
             )));
         }
         Ok(SafetyBackup {
-            last_update: reconcile::last_update(&policy, &archive).await?,
+            last_update: reconcile::latest_update_in_archive(&policy, &archive).await?,
             unarchived: outcome.unarchived,
             path,
             archive,
@@ -82,7 +82,7 @@ impl SafetyBackup {
         live: &CollectionSource,
     ) -> Result<()> {
         let policy = session.context().policy;
-        let unarchived = reconcile::unarchived(&policy, live, &self.archive).await?;
+        let unarchived = reconcile::count_unarchived(&policy, live, &self.archive).await?;
         let first = unarchived.earliest.unwrap_or(i64::MAX);
         self.last_update = self.last_update.min(first - 1);
         Ok(())

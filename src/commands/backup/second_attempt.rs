@@ -66,7 +66,7 @@ impl Backup<'_> {
 
     /// Returns an error that ends the job and makes another backup follow, for the reason `why`. Does nothing if this
     /// job may not be repeated.
-    pub(super) fn repeat_because(&self, why: String) -> Result<()> {
+    pub(super) fn request_repeat_backup(&self, why: String) -> Result<()> {
         if !self.may_repeat_backup() {
             return Ok(());
         }
@@ -85,7 +85,7 @@ impl Backup<'_> {
         if lost == 0 {
             return Ok(());
         }
-        self.repeat_because(missed_objects_reason(lost))
+        self.request_repeat_backup(missed_objects_reason(lost))
     }
 }
 

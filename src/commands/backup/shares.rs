@@ -16,7 +16,7 @@ impl Backup<'_> {
     /// The ranges of keys into which the backup is divided for its shares; `None` unless this attempt plans a
     /// partitioned job.
     pub(super) async fn lanes_of_shares(&self) -> Result<Option<Vec<(Member, Bounds)>>> {
-        let wanted = self.differential_survey()?.map(|survey| survey.wanted);
+        let wanted = self.differential_counts()?.map(|survey| survey.wanted);
         let objects = wanted.unwrap_or(self.seen.count);
         let Some(numbers) = planned_lanes_and_shares(&self.state, &self.session.tuning, objects)?
         else {

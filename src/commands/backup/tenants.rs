@@ -22,7 +22,7 @@ use crate::model::{Tenant, matches_glob};
 use crate::weaviate::{TenantState, TenantStatus};
 
 /// The record of the tenants and their counts at the start of a backup.
-const ROSTER: JobRecord<OneFile, Roster> = JobRecord {
+const ROSTER: JobRecord<OneFile, TenantRoster> = JobRecord {
     file: OneFile("tenants.json"),
     encoding: Encoding::JSON,
     on_restart: OnRestart::Dropped,
@@ -32,7 +32,7 @@ const ROSTER: JobRecord<OneFile, Roster> = JobRecord {
 /// The tenants of the collection and their counts at the start of the job. Jobs of earlier releases have no such
 /// record.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Roster {
+pub(super) struct TenantRoster {
     pub tenants: Vec<TenantState>,
     /// The number of objects in each active tenant.
     counts: BTreeMap<String, u64>,
@@ -44,7 +44,7 @@ pub(super) struct Roster {
     pub point: Option<PointStart>,
 }
 
-impl Roster {
+impl TenantRoster {
     pub fn save(
         seen: &InspectedSource,
         point: Option<&PointStart>,
@@ -54,7 +54,7 @@ impl Roster {
             .counts
             .iter()
             .map(|(it, count)| (it.as_str().to_owned(), *count));
-        let roster = Roster {
+        let roster = TenantRoster {
             tenants: seen.tenants.clone(),
             counts: counts.collect(),
             skips_inactive: skipped_although_due(seen, point.and_then(|it| it.due.as_ref()))
@@ -149,9 +149,12 @@ impl Backup<'_> {
         if !self.seen.live.definition.has_tenants()? || self.request.schema_only {
             return Ok(None);
         }
-        let (mut now, mut held) = (self.states_now().await?, self.archived_objects(job)?);
+        let (mut now, mut held) = (
+            self.current_tenant_states().await?,
+            self.archived_counts_by_tenant(job)?,
+        );
         let (roster, is_cut) = (
-            Roster::of(&self.folder)?,
+            TenantRoster::of(&self.folder)?,
             TENANT_CUT_SHORT.is_in(&self.folder.state()?),
         );
         let (mut states, mut deleted, mut changed, mut unfinished) =
@@ -182,7 +185,7 @@ impl Backup<'_> {
             match self.seen.presence.obstacle_to_reading_tenant(&tenant) {
                 _ if self.seen.chosen.binary_search(&tenant).is_err() => {
                     woken.extend((now == TenantStatus::Hot).then(|| name.clone()));
-                    state = self.state_of_unread(name, *status)
+                    state = self.state_of_unread_tenant(name, *status)
                 }
                 Some(TenantObstacle::Deleted) => {
                     self.check_not_named(name)?;
@@ -201,7 +204,7 @@ impl Backup<'_> {
                             SKIPPED.clone_into(&mut state.status)
                         }
                         (1.., _) | (_, TenantStatus::Cold) => unfinished.push(name.as_str()),
-                        (0, offloaded) => state = self.state_of_unread(name, offloaded),
+                        (0, offloaded) => state = self.state_of_unread_tenant(name, offloaded),
                     }
                 }
                 _ => {}
@@ -222,7 +225,7 @@ impl Backup<'_> {
         let created = Vec::from_iter(now.keys().map(String::as_str));
         // A job that refuses inactive tenants would not even start again.
         if !unfinished.is_empty() && self.request.inactive != Inactive::Refuse {
-            self.repeat_because("a tenant was deactivated while it was read".to_owned())?;
+            self.request_repeat_backup("a tenant was deactivated while it was read".to_owned())?;
         }
         let notes = [
             tenant_sentence(
@@ -245,7 +248,7 @@ impl Backup<'_> {
 
     /// The state that the archive lists for a tenant that the job has not read. Before a clear or a replace, an
     /// offloaded tenant keeps that state, because these must know it.
-    fn state_of_unread(&self, name: &str, status: TenantStatus) -> archive::TenantState {
+    fn state_of_unread_tenant(&self, name: &str, status: TenantStatus) -> archive::TenantState {
         let mut state = archived_state(name, status);
         let skips = self.request.skips_offloaded || self.request.inactive == Inactive::Skip;
         if skips
@@ -258,7 +261,7 @@ impl Backup<'_> {
     }
 
     /// The current state of each tenant, as it would be without the job's own activations.
-    async fn states_now(&self) -> Result<BTreeMap<String, TenantStatus>> {
+    async fn current_tenant_states(&self) -> Result<BTreeMap<String, TenantStatus>> {
         let name = &self.request.collection;
         let own = temporary_activation::tenants_to_deactivate(&self.folder, &self.client, name)?;
         let state = |it: TenantState| {
@@ -279,9 +282,9 @@ impl Backup<'_> {
     }
 
     /// The number of objects that the archive restores in each tenant that has any.
-    pub(super) fn archived_objects(&self, job: &Job) -> Result<BTreeMap<Tenant, u64>> {
+    pub(super) fn archived_counts_by_tenant(&self, job: &Job) -> Result<BTreeMap<Tenant, u64>> {
         let mut counts = BTreeMap::<Tenant, u64>::new();
-        if self.differential_survey()?.is_some() {
+        if self.differential_counts()?.is_some() {
             for entry in self.index_entries(job)? {
                 *counts.entry(entry?.key.tenant).or_default() += 1;
             }

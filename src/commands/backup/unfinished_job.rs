@@ -5,7 +5,7 @@ use crate::catalog::{DroppedBackup, is_differential_archive_name};
 use crate::commands::backup::base_and_keys::{Lineage, open_base};
 use crate::commands::backup::blocked_writes::{is_still_blocked, needs_block};
 use crate::commands::backup::discard::DISCARDED;
-use crate::commands::backup::tenants::Roster;
+use crate::commands::backup::tenants::TenantRoster;
 use crate::commands::backup::{BackupOperation, lease, second_attempt};
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::identity::{
@@ -102,7 +102,7 @@ impl BackupOperation<'_> {
             if !has_no_marks
                 || policy.run("check the collection", look).await? != CollectionAge::OlderThanJob
             {
-                return Err(earlier.needs_confirmation());
+                return Err(earlier.needs_confirmation_error());
             }
         }
         Ok(())
@@ -126,7 +126,7 @@ impl BackupOperation<'_> {
     /// dropped. `None` for a backup of only a part.
     pub(super) fn dropped_backup_mark(&self) -> Option<DroppedBackup> {
         let request = self.request;
-        let cluster = request.labels.cluster_at(self.client.address());
+        let cluster = request.labels.label_or_address(self.client.address());
         let is_whole = !request.schema_only
             && request.delivery.is_none()
             && request.selection_text().is_empty();
@@ -178,7 +178,7 @@ impl BackupOperation<'_> {
         if self.request.inactive == Inactive::Skip
             && !has_published_archive(state)
             && !PLANNED.is_in(state)
-            && Roster::of(&earlier.folder)?.is_none()
+            && TenantRoster::of(&earlier.folder)?.is_none()
             && let Some(text) = earlier.folder.definition()?
             && Definition::parse(text)?.has_tenants()?
         {

@@ -128,7 +128,7 @@ impl Visit for Watching<'_> {
 
 impl Backup<'_> {
     /// A new [`MemberWatch`], which records the undeclared members that a source of this backup reads.
-    pub(super) fn member_watch(&self) -> Arc<MemberWatch> {
+    pub(super) fn new_member_watch(&self) -> Arc<MemberWatch> {
         let is_share = SHARE.is_in(&self.state);
         Arc::new(MemberWatch {
             definition: self.seen.live.definition.clone(),
@@ -143,7 +143,7 @@ impl Backup<'_> {
         let state = self.folder.state()?;
         let has_seen_all = !self.request.schema_only
             && !SHARES.is_in(&state)
-            && self.differential_survey()?.is_none();
+            && self.differential_counts()?.is_none();
         let has_none = UNDECLARED.of(&state)?.is_some_and(|it| it.is_empty());
         Ok((has_seen_all && has_none).then(|| Trailer::ONLY_DECLARED.to_owned()))
     }

@@ -92,7 +92,7 @@ impl Verb for Backup<'_> {
         // Writes are blocked here, too, because an earlier attempt may have run the stage that creates the archive.
         self.block_writes().await?;
         let is_often_interrupted = self.resumed > 1;
-        if let Some(survey) = self.differential_survey()? {
+        if let Some(survey) = self.differential_counts()? {
             self.record_replica_checks(false)?;
             let unfinished = self.unfinished_archive(facts)?;
             let sink = unfinished.reopen(&job.receipts_in_order(), self.sink_options())?;
@@ -137,7 +137,7 @@ impl Verb for Backup<'_> {
             .unwrap_or_else(|| self.tenants_at_start());
         let missing_tenants = self.missing_tenants(&tenants, &mut notes);
         let whole = Tally {
-            accepted: job.tally.accepted + self.differential_survey()?.map_or(0, |it| it.unchanged),
+            accepted: job.tally.accepted + self.differential_counts()?.map_or(0, |it| it.unchanged),
             ..job.tally
         };
         notes.extend(

@@ -11,7 +11,7 @@ use crate::commands::backup::versions::LiveVersion;
 use crate::commands::compare::diff::{Change, LATE, LackingPart, SinceBackup};
 use crate::commands::compare::verify::stage::Verification;
 use crate::commands::listing::key_merge::{Following, KeyMerge, Pair};
-use crate::commands::live::progress::Listed;
+use crate::commands::live::progress::ListedObjects;
 use crate::count::{counted, grouped};
 use crate::error::Result;
 use crate::event::Notice;
@@ -38,7 +38,7 @@ struct ComparedHashes {
     lacking: u64,
     named: Vec<Key>,
     explained: BTreeMap<String, u64>,
-    listed: Listed,
+    listed: ListedObjects,
 }
 
 impl ComparedHashes {
@@ -82,7 +82,7 @@ impl ComparedHashes {
             created: 0,
             updated: it.updated,
         });
-        match since.explanation(change, key, [then, live.map(|it| it.times)]) {
+        match since.explain_difference(change, key, [then, live.map(|it| it.times)]) {
             Some(why) => *self.explained.entry(why.to_owned()).or_default() += 1,
             None => {
                 self.differences += 1;

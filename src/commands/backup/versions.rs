@@ -9,7 +9,7 @@ use crate::commands::listing::key_merge::{KeyStream, Next};
 use crate::commands::listing::keys::PageItems;
 use crate::commands::listing::pages::Pages;
 use crate::commands::live::handle::{CollectionHandle, Fields};
-use crate::commands::live::progress::Listed;
+use crate::commands::live::progress::ListedObjects;
 use crate::commands::live::tenants::activation::{ActivatingSource, IfUnreadable};
 use crate::commands::session::has_published_archive;
 use crate::error::{Error, Result};
@@ -54,7 +54,7 @@ impl Backup<'_> {
         &self,
         shape: Option<Arc<Shape>>,
         walk: &KeyWalk,
-        listed: &Listed,
+        listed: &ListedObjects,
     ) -> Result<LiveVersions<'_>> {
         listed.continue_read(&self.client, &self.request.collection);
         let fields = shape.as_ref().map_or(Fields::Keys, |_| self.seen.fields);
@@ -89,8 +89,8 @@ pub(super) fn hash_objects(page: &Page, shape: &Arc<Shape>) -> Result<Vec<Indexe
 
 impl LiveVersions<'_> {
     /// The counts of the objects that were listed since the last call, up to the object that was handed out last.
-    pub fn take_listed(&mut self) -> Listed {
-        Listed::of(self.page.take_listed(), &self.live.client, &self.live.name)
+    pub fn take_listed(&mut self) -> ListedObjects {
+        ListedObjects::of(self.page.take_listed(), &self.live.client, &self.live.name)
     }
 
     fn versions_of_page(&self, page: Page) -> Result<Vec<(Key, LiveVersion)>> {

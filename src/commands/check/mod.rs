@@ -10,7 +10,7 @@ mod scan;
 use crate::commands::live::identity::warn_of_unfinished_writers;
 use crate::commands::request::CheckOptions;
 use crate::commands::session::server::Server;
-use crate::commands::session::{Running, Session};
+use crate::commands::session::{OperationFuture, Session};
 use crate::error::Result;
 use crate::printed;
 use crate::weaviate::Role;
@@ -24,7 +24,7 @@ pub(crate) fn check_indexes<'a>(
     server: &'a Server,
     options: &'a CheckOptions,
     on_miss: OnMiss<'a>,
-) -> Running<'a, CheckReport> {
+) -> OperationFuture<'a, CheckReport> {
     Box::pin(async move {
         let plan = ScanPlan::of(session, server.new_client(Role::Source)?, options).await?;
         warn_of_unfinished_writers(session, &plan.client, &plan.name).await?;

@@ -25,7 +25,7 @@ use crate::commands::request::{CheckOptions, Work};
 use crate::commands::session::facts::require_stage_result;
 use crate::commands::session::question::{Question, Risk};
 use crate::commands::session::server::Server;
-use crate::commands::session::{self, ClaimedJob, Outcome, Running, Session};
+use crate::commands::session::{self, ClaimedJob, OperationFuture, Outcome, Session};
 use crate::count::counted;
 use crate::engine::{self, Ends, Verb};
 use crate::error::Result;
@@ -45,7 +45,7 @@ pub(in crate::commands) fn repair<'a>(
     driver: &'a Driver<'a>,
     server: &'a Server,
     options: &'a CheckOptions,
-) -> Running<'a, Outcome> {
+) -> OperationFuture<'a, Outcome> {
     Box::pin(async move {
         // Every option is named, so that a new one does not compile until it is decided here.
         let CheckOptions {
@@ -88,7 +88,7 @@ fn undo_temporary_changes<'a>(
     session: &'a Session,
     client: &'a Arc<Client>,
     folder: &'a JobFolder,
-) -> Running<'a, ()> {
+) -> OperationFuture<'a, ()> {
     Box::pin(async move {
         let name = CollectionName::parse(folder.state()?.collection())?;
         let values = undo_nudges(session, client, folder).await;
@@ -297,7 +297,7 @@ impl Verb for Repair<'_> {
         // Indexing an object again can make others unreachable in a graph, so only a scan that repairs nothing counts.
         let mut report = loop {
             let scan = Scan::new(self.session, &self.plan, Some(&self.mending), &|_| Ok(()))?;
-            let scan: Running<'_, CheckReport> = Box::pin(scan.run());
+            let scan: OperationFuture<'_, CheckReport> = Box::pin(scan.run());
             let report = scan.await?;
             mended += report.mended;
             self.mending.is_first_scan.store(false, Ordering::Relaxed);

@@ -95,7 +95,7 @@ impl ArchivedCopy {
         let mut counts =
             ReadCompletenessCheck::new(&policy, client, name, active.cloned().collect());
         counts.reset_and_count_before_read().await?;
-        let unarchived = reconcile::unarchived(&policy, &source, &archive).await?;
+        let unarchived = reconcile::count_unarchived(&policy, &source, &archive).await?;
         if unarchived.count > 0 {
             return Err(changed_since_backup(unarchived.count, &self.path));
         }

@@ -41,11 +41,11 @@ impl engine::Stage for Stage {
 /// The results of a clear's finished stages, which the journal keeps.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct ClearFacts {
-    pub check: Option<Check>,
+    pub check: Option<SchemaCheck>,
     inactive: Option<u64>,
     /// The first setting of the re-created collection that differs from the original.
     pub differs: Option<String>,
-    left: Option<Left>,
+    left: Option<ObjectsLeft>,
 }
 
 impl engine::Learned for ClearFacts {
@@ -54,7 +54,7 @@ impl engine::Learned for ClearFacts {
 
 /// The result of [`Stage::CheckDefinition`]: whether the server re-creates the schema exactly.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Check {
+pub(super) enum SchemaCheck {
     /// A server of this version re-creates the schema exactly.
     Passed(String),
     /// The server does not re-create the schema exactly, for this reason.
@@ -63,7 +63,7 @@ pub(super) enum Check {
 
 /// The result of [`Stage::CountLeft`]: how many objects remain after a clear, and why.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub(super) struct Left {
+pub(super) struct ObjectsLeft {
     /// The number of selected objects that are still in the collection.
     pub all: u64,
     /// The number of remaining objects that the server does not delete.
@@ -80,15 +80,15 @@ impl ClearFacts {
         self.inactive = Some(objects);
     }
 
-    pub fn inactive(&self) -> Result<u64> {
+    pub fn inactive_object_count(&self) -> Result<u64> {
         require_stage_result(Stage::CountInactive, self.inactive.as_ref()).copied()
     }
 
-    pub fn count_left(&mut self, left: Left) {
+    pub fn count_left(&mut self, left: ObjectsLeft) {
         self.left = Some(left);
     }
 
-    pub fn left(&self) -> Result<Left> {
+    pub fn remaining_objects(&self) -> Result<ObjectsLeft> {
         require_stage_result(Stage::CountLeft, self.left.as_ref()).copied()
     }
 }
@@ -101,7 +101,10 @@ mod tests {
     #[test]
     fn a_missing_count_is_damage_instead_of_zero() {
         let facts = ClearFacts::default();
-        for error in [facts.left().err(), facts.inactive().err()] {
+        for error in [
+            facts.remaining_objects().err(),
+            facts.inactive_object_count().err(),
+        ] {
             assert_eq!(error.unwrap().kind(), Kind::JournalDamaged);
         }
     }

@@ -34,7 +34,7 @@ use super::session::cancel::delete_job_with_note;
 use super::session::notes::SERVER_START_TIME;
 use super::session::question::{Question, Risk};
 use super::session::server::Server;
-use super::session::{ClaimedJob, Outcome, Running, Session};
+use super::session::{ClaimedJob, OperationFuture, Outcome, Session};
 use crate::error::{Error, Kind, Result};
 use crate::job::{Identity, JobKind};
 use crate::journal::{JobFolder, Note, Obligation, State};
@@ -129,7 +129,7 @@ pub(super) fn clear<'a>(
     server: &'a Server,
     request: &'a ClearOptions,
     confirmed: Option<ClearPlan>,
-) -> Running<'a, Outcome> {
+) -> OperationFuture<'a, Outcome> {
     Box::pin(async move {
         let mut operation = ClearOperation {
             session: driver.session,

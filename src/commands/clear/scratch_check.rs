@@ -62,7 +62,7 @@ impl Recreation {
     }
 
     /// True if a scratch collection may still exist.
-    pub fn owes_scratch(&self) -> Result<bool> {
+    pub fn must_delete_scratch(&self) -> Result<bool> {
         let is_it = |owed: &Obligation| matches!(owed, Obligation::ScratchCollection { .. });
         Ok(self.folder.obligations()?.iter().any(is_it))
     }

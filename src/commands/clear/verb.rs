@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tokio::sync::OnceCell;
 
-use crate::commands::clear::facts::{Check, ClearFacts, Left, Stage};
+use crate::commands::clear::facts::{ClearFacts, ObjectsLeft, SchemaCheck, Stage};
 use crate::commands::clear::recreate::Recreation;
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions};
 use crate::commands::listing::reconcile;
@@ -69,30 +69,30 @@ impl Clear<'_> {
     /// exactly.
     fn is_by_id(&self, facts: &ClearFacts) -> bool {
         let is_by_id =
-            self.method == ClearMethod::ById || matches!(facts.check, Some(Check::Failed(_)));
+            self.method == ClearMethod::ById || matches!(facts.check, Some(SchemaCheck::Failed(_)));
         is_by_id && !self.request.delete_schema
     }
 
-    fn announce(&self, doing: &str) {
+    fn announce_stage(&self, doing: &str) {
         self.session.reporter.event(&Event::Stage { doing });
     }
 
-    async fn check_definition(&self) -> Result<Check> {
-        self.announce("check that the server re-creates this definition exactly");
+    async fn check_definition(&self) -> Result<SchemaCheck> {
+        self.announce_stage("check that the server re-creates this definition exactly");
         match self.recreation.check_with_scratch().await {
-            Ok(()) => Ok(Check::Passed(self.version.clone())),
+            Ok(()) => Ok(SchemaCheck::Passed(self.version.clone())),
             Err(error) => self.fall_back_to_ids(error),
         }
     }
 
     /// Turns the `error` of the schema check into the decision to delete by id, with a warning. Returns the error if it
     /// has another cause, or if the flags or inactive tenants rule that method out.
-    fn fall_back_to_ids(&self, error: Error) -> Result<Check> {
+    fn fall_back_to_ids(&self, error: Error) -> Result<SchemaCheck> {
         let is_about_the_definition = match error.kind() {
             Kind::Incompatible | Kind::TargetRefused => true,
             // An API key that is limited to this collection may not create the scratch collection.
             Kind::Unauthorised if error.reaction() == Reaction::Forbidden => {
-                !self.recreation.owes_scratch()?
+                !self.recreation.must_delete_scratch()?
             }
             _ => false,
         };
@@ -106,10 +106,10 @@ impl Clear<'_> {
         }
         self.session
             .warn(&format!("{error}; its objects are deleted by id"));
-        Ok(Check::Failed(error.message().to_owned()))
+        Ok(SchemaCheck::Failed(error.message().to_owned()))
     }
 
-    fn source(&self, facts: &ClearFacts, fields: Fields) -> CollectionSource {
+    fn open_source(&self, facts: &ClearFacts, fields: Fields) -> CollectionSource {
         let tenants = match self.is_by_id(facts) {
             true => self.tenants_to_clear(),
             false => Vec::new(),
@@ -122,7 +122,7 @@ impl Clear<'_> {
     }
 
     /// True if the object is still there and matches the selection.
-    async fn is_selected(&self, key: &Key) -> Result<bool> {
+    async fn is_still_selected(&self, key: &Key) -> Result<bool> {
         if !self.selection.selects_objects() {
             return Ok(true);
         }
@@ -133,11 +133,11 @@ impl Clear<'_> {
     }
 
     /// Counts the remaining objects: created since the job started, or impossible to delete.
-    async fn count_left(&self, facts: &ClearFacts) -> Result<Left> {
+    async fn count_left(&self, facts: &ClearFacts) -> Result<ObjectsLeft> {
         let name = &self.request.collection;
         if self.request.delete_schema {
             return match self.client.collection(name).await? {
-                Collection::Missing => Ok(Left::default()),
+                Collection::Missing => Ok(ObjectsLeft::default()),
                 _ => Err(self.recreation.reappeared_collection_error()),
             };
         }
@@ -152,7 +152,7 @@ impl Clear<'_> {
             .client
             .count_in(name, &self.tenants_to_count(facts).await?)
             .await?;
-        let mut left = Left {
+        let mut left = ObjectsLeft {
             all,
             stuck: 0,
             unread: 0,
@@ -162,12 +162,12 @@ impl Clear<'_> {
             let policy = self.session.context().policy;
             let began = job_start_millis(&self.folder.state()?)?;
             // The ids are listed over REST, because the gRPC address may lead to a stale copy that shows other objects.
-            let source = self.source(facts, Fields::KeysOverRest);
+            let source = self.open_source(facts, Fields::KeysOverRest);
             self.wait_for_replicas(facts).await?;
             let times = (began, self.updated_until);
             let progress = self.open_listing_progress(all).await?;
             let remains =
-                reconcile::remains(&policy, &self.client, name, &source, times, &progress);
+                reconcile::count_remaining(&policy, &self.client, name, &source, times, &progress);
             let remains = remains.await?;
             (left.all, left.stuck) = (remains.stuck + remains.newer, remains.stuck);
             left.unread = remains.unread;
@@ -190,7 +190,7 @@ impl Clear<'_> {
 
     /// Waits while the replica that answers lacks objects, because those would neither be deleted nor reported.
     async fn wait_for_replicas(&self, facts: &ClearFacts) -> Result<()> {
-        let source = self.source(facts, Fields::KeysOverRest);
+        let source = self.open_source(facts, Fields::KeysOverRest);
         let (name, tenants) = (&self.request.collection, self.tenants_to_clear());
         assurance::list_until_replicas_agree(self.session, &self.client, name, tenants, &source)
             .await
@@ -228,7 +228,7 @@ impl Clear<'_> {
                     .is_none_or(|until| times.updated <= until);
                 times.created == witness.created && is_archived
             });
-            if is_it && self.is_selected(&witness.key).await? {
+            if is_it && self.is_still_selected(&witness.key).await? {
                 self.client.delete_object(name, &witness.key).await?;
             }
             let is_left = self.client.created(name, &witness.key).await?.is_some();
@@ -278,7 +278,7 @@ impl Clear<'_> {
                 count += objects;
             })?;
             if !cold.is_empty() {
-                self.announce("count the objects of inactive tenants");
+                self.announce_stage("count the objects of inactive tenants");
             }
             for some in Vec::from_iter(cold).chunks(TENANTS_PER_WINDOW) {
                 let names = Vec::from_iter(some.iter().map(Tenant::to_string));
@@ -331,7 +331,7 @@ impl Clear<'_> {
     }
 
     /// Records witnesses in tenants that were just activated and could not be read before.
-    async fn note_witnesses(&self) -> Result<()> {
+    async fn record_new_witnesses(&self) -> Result<()> {
         let marks = self.guard.current_identity_marks();
         if !marks.need_witnesses() || !marks.witnesses.is_empty() {
             return Ok(());
@@ -404,18 +404,18 @@ impl Verb for Clear<'_> {
     async fn run(&self, stage: Stage, _: &Job, mut facts: ClearFacts) -> Result<ClearFacts> {
         match stage {
             Stage::Delete => {
-                self.announce("delete the collection");
+                self.announce_stage("delete the collection");
                 if self.is_unloaded {
                     self.recreation.delete_unloaded().await?;
                 } else {
-                    self.recreation.delete_for_good().await?;
+                    self.recreation.delete_without_recreating().await?;
                 }
             }
             Stage::CheckDefinition => facts.check = Some(self.check_definition().await?),
             Stage::CountInactive => facts.count_inactive(self.count_inactive().await?),
             Stage::Recreate => {
-                self.announce("delete and re-create the collection");
-                let passed = Check::Passed(self.version.clone());
+                self.announce_stage("delete and re-create the collection");
+                let passed = SchemaCheck::Passed(self.version.clone());
                 let is_checked = facts.check.as_ref() == Some(&passed);
                 facts.differs = self.recreation.recreate(is_checked).await?;
             }
@@ -436,12 +436,12 @@ impl Verb for Clear<'_> {
     async fn ends(&self, _: Pass, _: &Job, facts: &ClearFacts) -> Result<Ends> {
         replicas::record_missing_replicas(self.session, &self.client, &self.folder)?;
         if self.activate(facts).await? {
-            self.note_witnesses().await?;
+            self.record_new_witnesses().await?;
         }
         let (client, name) = (self.client.clone(), self.request.collection.clone());
         let eraser = CollectionEraser::new(client, name, self.guard.clone())
             .sparing_updated_since(self.updated_until);
-        let source = self.source(facts, Fields::Keys);
+        let source = self.open_source(facts, Fields::Keys);
         let source = source.counted(self.counts.iter().cloned());
         let witnesses = self.guard.current_identity_marks().witnesses.into_iter();
         let source = IdSource::new(source)
@@ -451,7 +451,7 @@ impl Verb for Clear<'_> {
     }
 
     fn summary(&self, job: &Job, facts: &ClearFacts) -> Result<Summary> {
-        let left = facts.left()?;
+        let left = facts.remaining_objects()?;
         let mut notes = Vec::new();
         if left.stuck > 0 {
             notes.push(format!(
@@ -488,7 +488,7 @@ impl Verb for Clear<'_> {
             false => {
                 tally.accepted = self.state.total.unwrap_or(0);
                 if !self.request.delete_schema {
-                    tally.accepted += facts.inactive()?;
+                    tally.accepted += facts.inactive_object_count()?;
                 }
             }
         }

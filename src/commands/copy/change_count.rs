@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::commands::copy::changes::{Changes, Comparison};
 use crate::commands::copy::collection_copy::CollectionCopy;
-use crate::commands::live::progress::Listed;
+use crate::commands::live::progress::ListedObjects;
 use crate::commands::live::tenants::inactive::group_tenants_to_activate_together;
 use crate::error::Result;
 use crate::journal::{KeyWalk, StageProgress};
@@ -18,7 +18,7 @@ pub(super) type ComparisonOf<'a> = &'a (dyn Fn(&[Tenant]) -> Result<Comparison> 
 #[derive(Serialize, Deserialize)]
 struct CountedStep {
     changes: Changes,
-    listed: Listed,
+    listed: ListedObjects,
 }
 
 /// A running count of the differences between source and target. Its position is a key with the tenant's name in the
@@ -46,7 +46,11 @@ impl ChangeCount {
             if let Some(end) = end {
                 let step = CountedStep {
                     changes: std::mem::take(&mut changes),
-                    listed: Listed::of(differences.take_listed(), &source.client, &source.name),
+                    listed: ListedObjects::of(
+                        differences.take_listed(),
+                        &source.client,
+                        &source.name,
+                    ),
                 };
                 self.walk.record_until(Some(&end), &step)?;
                 self.changes.add(step.changes);
@@ -67,7 +71,7 @@ impl CollectionCopy<'_> {
         tenants: &[Tenant],
     ) -> Result<ChangeCount> {
         progress.cover_tenants(&self.request.tenants_in_target(tenants))?;
-        let (mut changes, mut listed) = (Changes::default(), Listed::default());
+        let (mut changes, mut listed) = (Changes::default(), ListedObjects::default());
         let walk = progress.resume(|step: CountedStep| {
             changes.add(step.changes);
             listed.add(step.listed);
@@ -78,7 +82,11 @@ impl CollectionCopy<'_> {
 
     /// True if a count has not finished all of these tenants of the source.
     pub(super) fn is_left_to_count(&self, count: &ChangeCount, tenants: &[Tenant]) -> bool {
-        let is_left = |it| count.walk.reaches(&self.request.tenant_in_target(it));
+        let is_left = |it| {
+            count
+                .walk
+                .has_keys_left_in(&self.request.tenant_in_target(it))
+        };
         tenants.iter().any(is_left)
     }
 

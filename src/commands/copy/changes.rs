@@ -333,7 +333,8 @@ impl Comparison {
         let [source, target] = [&self.source.keys, &self.target.keys].map(|end| {
             let stored = |key: &Key| key.in_tenant(end.stored_tenant(&key.tenant));
             let (after, until) = (after.as_ref().map(stored), None);
-            Keys::within(&self.policy, end, vec![Bounds::Keys { after, until }]).at_once(keys)
+            Keys::within(&self.policy, end, vec![Bounds::Keys { after, until }])
+                .with_page_size(keys)
         });
         Differences {
             of: self,

@@ -19,7 +19,7 @@ use crate::commands::live::tenants::activation::TenantsToActivate;
 use crate::commands::live::tenants::inactive::group_tenants_to_activate_together;
 use crate::commands::live::tenants::scope::TenantScope;
 use crate::commands::receiver::{MergeOutcomeCounts, TargetFacts, conflict_error};
-use crate::commands::session::Running;
+use crate::commands::session::OperationFuture;
 use crate::commands::session::notes::CATCH_UP;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
@@ -44,7 +44,7 @@ impl CollectionCopy<'_> {
         let progress = self.open_progress("find ids", facts).await?;
         let progress = progress.based_on(&tenants)?;
         let source = self
-            .source(&tenants, Fields::KeysOverRest)
+            .open_source(&tenants, Fields::KeysOverRest)
             .without_count_checks();
         reconcile::count_ids(&self.session.context().policy, &source, &progress).await
     }
@@ -53,14 +53,14 @@ impl CollectionCopy<'_> {
     /// anything is written.
     pub async fn refuse_conflicts(&self, facts: &MemberFacts) -> Result<()> {
         let (now, made, mut tenants) = (
-            self.definitions().await?,
+            self.read_both_schemas().await?,
             facts.creation_result()?,
             self.copied_tenants(facts)?,
         );
         let existing = &made.active | &made.inactive;
         tenants.retain(|it| existing.contains(&self.request.tenant_in_target(it)));
         let comparison = |tenants: &[Tenant]| {
-            let mut comparison = self.comparison(&now, tenants)?;
+            let mut comparison = self.build_comparison(&now, tenants)?;
             comparison
                 .hidden
                 .extend(self.target.target_only_properties(made)?);
@@ -101,16 +101,26 @@ impl CollectionCopy<'_> {
         &'s self,
         stage: &'s str,
         facts: &'s MemberFacts,
-    ) -> Running<'s, StageProgress> {
+    ) -> OperationFuture<'s, StageProgress> {
         Box::pin(async move {
-            let (objects, tenants) = (self.expected().unwrap_or(u64::MAX), self.seen.chosen.len());
+            let (objects, tenants) = (
+                self.source_object_count().unwrap_or(u64::MAX),
+                self.seen.chosen.len(),
+            );
             let progress = self.target.open_progress(stage, objects, tenants).await?;
-            progress.based_on(&(facts.caught_up().is_some(), facts.cut_over_done().is_some()))
+            progress.based_on(&(
+                facts.catch_up_result().is_some(),
+                facts.cut_over_done().is_some(),
+            ))
         })
     }
 
     /// Counts what differs between source and target.
-    pub async fn compare(&self, job: &Job, facts: &MemberFacts) -> Result<Changes> {
+    pub async fn count_remaining_differences(
+        &self,
+        job: &Job,
+        facts: &MemberFacts,
+    ) -> Result<Changes> {
         self.session.reporter.event(&Event::Stage {
             doing: &format!("compare the ids of `{}` with its source", self.target.name),
         });
@@ -120,7 +130,7 @@ impl CollectionCopy<'_> {
         replicas::record_missing_replicas(self.session, &self.target.client, &self.target.folder)?;
         let followed = facts.followed_tenants();
         let mut tenants = self.source_tenants(facts, &followed).await?;
-        let now = self.definitions().await?;
+        let now = self.read_both_schemas().await?;
         let mut changes = loop {
             let error = match self.count_changes(facts, &now, &tenants.active).await {
                 Err(error) if error.kind() == Kind::SourceRefused => error,
@@ -164,9 +174,9 @@ impl CollectionCopy<'_> {
             changes.uncounted = changes.uncounted.max(inactive as u64);
         }
         tenants.count_uncompared_tenants(&mut changes);
-        if facts.caught_up().is_none() {
+        if facts.catch_up_result().is_none() {
             changes.gone = self
-                .count_deleted_rejects(&self.rejected(facts)?, &tenants)
+                .count_deleted_rejects(&self.rejected_keys(facts)?, &tenants)
                 .await?;
         }
         Ok(changes)
@@ -180,7 +190,7 @@ impl CollectionCopy<'_> {
         now: &Definitions,
         tenants: &[Tenant],
     ) -> Result<Changes> {
-        let versions = Arc::new(self.versions()?);
+        let versions = Arc::new(self.open_source_versions()?);
         let has_other_vectors = now.has_other_vectors_than(&self.source_definition)?;
         if has_other_vectors {
             versions.clear()?;
@@ -194,13 +204,13 @@ impl CollectionCopy<'_> {
                 .contains(&self.request.tenant_in_target(it))
         });
         let comparison = |tenants: &[Tenant]| {
-            let mut comparison = self.comparison(now, tenants)?;
+            let mut comparison = self.build_comparison(now, tenants)?;
             comparison.hidden.extend(
                 self.target
                     .target_only_properties(facts.creation_result()?)?,
             );
             Ok::<_, Error>(Comparison {
-                rejected: self.rejected(facts)?,
+                rejected: self.rejected_keys(facts)?,
                 copied: Some(versions.clone()),
                 vanished: is_in_use
                     .then(|| self.target.open_missing_keys())
@@ -219,7 +229,7 @@ impl CollectionCopy<'_> {
         let progress = stage.based_on(&has_other_vectors)?;
         let mut check =
             StaleReplicaCheck::new(self.session, &policy, &self.source, name, tenants.to_vec())
-                .recorded_in(progress.clone());
+                .with_recorded_start(progress.clone());
         if !self.source.counts_majority() {
             check.wait_for_replica_repair_round().await?;
         }
@@ -237,7 +247,8 @@ impl CollectionCopy<'_> {
                 || late.is_some()
                 || !self.may_copy_missing().await?
             {
-                self.assurance().record_and_warn_if_unproven(assurance)?;
+                self.assurance_record()
+                    .record_and_warn_if_unproven(assurance)?;
                 return Ok(Changes {
                     copied_late: late.unwrap_or(0),
                     ..changes
@@ -245,7 +256,7 @@ impl CollectionCopy<'_> {
             }
             progress.start_over()?;
             late = Some(
-                self.copy_missing(&stage, now, &tenants, &comparison)
+                self.copy_missing_objects(&stage, now, &tenants, &comparison)
                     .await?,
             );
         }
@@ -290,7 +301,7 @@ impl CollectionCopy<'_> {
         if self.request.skip_references {
             skipped.extend(self.source_definition.reference_names()?);
         }
-        let mut excused = self.rejected(facts)?;
+        let mut excused = self.rejected_keys(facts)?;
         if facts.changes().is_ok_and(|it| it.vanished > 0) {
             self.target.add_missing_object_keys_to(&mut excused).await?;
         }
@@ -332,7 +343,7 @@ impl CollectionCopy<'_> {
             }
             Ok(found)
         };
-        let made = stage::make(self.session, &self.target.folder, comparison).await;
+        let made = stage::run_verification(self.session, &self.target.folder, comparison).await;
         made.map_err(|error| error.within("source and target were not compared"))
     }
 }

@@ -109,7 +109,7 @@ pub(super) struct CollectionCopy<'a> {
 impl CollectionCopy<'_> {
     /// Builds the result of the stage that creates the target: the collection that was `made`, the tenants to copy, and
     /// the properties that the user has removed.
-    pub fn created(&self, made: PreparedCollection) -> Result<Created> {
+    pub fn creation_stage_result(&self, made: PreparedCollection) -> Result<Created> {
         let mut removed = BTreeSet::new();
         if has_changed_schema(&self.target.folder.state()?) {
             let lacking =
@@ -125,7 +125,7 @@ impl CollectionCopy<'_> {
     }
 
     /// Reads the schemas of both ends.
-    pub async fn definitions(&self) -> Result<Definitions> {
+    pub async fn read_both_schemas(&self) -> Result<Definitions> {
         let (name, version) = (&self.request.collection, self.source_version.clone());
         let source =
             lookup::read_schema_of_required_collection(self.session, &self.source, name, version)
@@ -167,8 +167,8 @@ impl CollectionCopy<'_> {
     }
 
     /// Returns the keys of the objects that could not be copied. After a catch-up, only those count that failed again.
-    pub fn rejected(&self, facts: &MemberFacts) -> Result<BTreeSet<Key>> {
-        match facts.caught_up() {
+    pub fn rejected_keys(&self, facts: &MemberFacts) -> Result<BTreeSet<Key>> {
+        match facts.catch_up_result() {
             Some(done) => Ok(done.rejects.iter().map(|it| it.key.clone()).collect()),
             None => reconcile::read_rejected(&self.target.folder, self.number),
         }
@@ -177,7 +177,7 @@ impl CollectionCopy<'_> {
     /// The objects that the first two passes have rejected, with the reasons.
     pub fn reject_reasons(&self) -> Result<BTreeMap<Key, String>> {
         let lines = self.target.folder.rejected()?.unwrap_or_default();
-        reconcile::reasons_in(&lines, self.number)
+        reconcile::parse_reject_reasons(&lines, self.number)
     }
 
     /// Returns the alias that `--switch-alias` should point at the target, if any attempt of the job has named one.
@@ -201,7 +201,7 @@ impl CollectionCopy<'_> {
         }
         left_out.extend(
             empty_blob_hashes_warning(&self.target.definition)?
-                .filter(|_| self.expected() != Some(0)),
+                .filter(|_| self.source_object_count() != Some(0)),
         );
         let tally = job.tally_of(self.number);
         left_out.extend(
@@ -260,7 +260,7 @@ impl CollectionCopy<'_> {
         Ok(copied.into_iter().collect())
     }
 
-    pub fn source(&self, tenants: &[Tenant], fields: Fields) -> ActivatingSource {
+    pub fn open_source(&self, tenants: &[Tenant], fields: Fields) -> ActivatingSource {
         let source = self
             .seen
             .live
@@ -311,19 +311,19 @@ impl CollectionCopy<'_> {
     }
 
     /// The number of objects in the source; `None` if it has inactive tenants.
-    pub fn expected(&self) -> Option<u64> {
+    pub fn source_object_count(&self) -> Option<u64> {
         Some(self.seen.count).filter(|_| self.seen.to_activate.is_empty())
     }
 
     /// Opens the source and the sink of the objects pass for this collection.
-    pub async fn object_ends(
+    pub async fn open_objects_pass(
         &self,
         job: &Job,
         facts: &MemberFacts,
     ) -> Result<(PassSource, ConflictSink)> {
         let target = &self.target;
         target.confirm_grpc_reaches_same_server().await?;
-        let source = self.source(&self.copied_tenants(facts)?, self.seen.fields);
+        let source = self.open_source(&self.copied_tenants(facts)?, self.seen.fields);
         let is_own = |lane: &Lane| lane.member == self.number;
         let mut receipts = job.receipts_in_order();
         receipts.retain(|receipt| job.lane(receipt.lane).is_some_and(is_own));
@@ -334,10 +334,14 @@ impl CollectionCopy<'_> {
             source: self.source_definition.clone(),
             target: facts.created()?.made.definition.clone(),
         };
-        let sent = SentObjects::open(&target.folder, self.number, &self.comparison(&now, &[])?)?;
+        let sent = SentObjects::open(
+            &target.folder,
+            self.number,
+            &self.build_comparison(&now, &[])?,
+        )?;
         let source = PassSource {
             on_read: OnRead::Record(versions, sent.map(Box::new)),
-            matched: self.pattern_source()?,
+            matched: self.source_matched_by_pattern()?,
             source,
         };
         Ok((source, sink))
@@ -350,7 +354,7 @@ impl CollectionCopy<'_> {
         Ok(CATCH_UP.is_in(&state) || switches_aliases(&state))
     }
 
-    pub fn pattern_source(&self) -> Result<PatternSource> {
+    pub fn source_matched_by_pattern(&self) -> Result<PatternSource> {
         let may_go = self.request.is_matched && !self.is_live_migration()?;
         Ok(PatternSource(may_go.then(|| self.seen.live.clone())))
     }
@@ -375,19 +379,19 @@ impl CollectionCopy<'_> {
     }
 
     /// Opens the file that records, for each copied object, its update time in the source.
-    pub fn versions(&self) -> Result<Versions> {
+    pub fn open_source_versions(&self) -> Result<Versions> {
         Versions::open(&self.target.folder.versions_path(self.number)?)
     }
 
     pub fn version_recorder(&self) -> Result<VersionRecorder> {
         Ok(VersionRecorder {
-            file: Arc::new(self.versions()?),
+            file: Arc::new(self.open_source_versions()?),
             started: self.began - SKEW,
         })
     }
 
     /// Builds the comparison of source and target in these tenants, which must be active.
-    pub fn comparison(&self, now: &Definitions, tenants: &[Tenant]) -> Result<Comparison> {
+    pub fn build_comparison(&self, now: &Definitions, tenants: &[Tenant]) -> Result<Comparison> {
         let comparison = Comparison::new(
             self.session,
             &self.request,
@@ -405,7 +409,7 @@ impl CollectionCopy<'_> {
 
     /// Creates the source's aliases for the target if both have the same name, and counts the objects that were left
     /// out because they had expired.
-    pub async fn settle(&self, facts: &MemberFacts) -> Result<Settled> {
+    pub async fn run_settle_stage(&self, facts: &MemberFacts) -> Result<Settled> {
         let (aliases, unlisted) = match self.request.name == self.request.collection {
             true => {
                 self.source
@@ -443,7 +447,8 @@ impl CollectionCopy<'_> {
             .live
             .new_object_source(Fields::Properties, tenants)
             .only(selection);
-        let (count, _) = reconcile::count(&self.session.context().policy, &source, 0).await?;
+        let (count, _) =
+            reconcile::count_with_examples(&self.session.context().policy, &source, 0).await?;
         Ok(count)
     }
 

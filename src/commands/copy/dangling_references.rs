@@ -29,7 +29,7 @@ impl CollectionCopy<'_> {
         {
             return Ok(found);
         }
-        let mut rejected = Vec::from_iter(self.rejected(facts)?);
+        let mut rejected = Vec::from_iter(self.rejected_keys(facts)?);
         if rejected.is_empty() || self.request.moved_tenant().is_some() {
             return Ok(found);
         }
@@ -42,7 +42,7 @@ impl CollectionCopy<'_> {
             !self.seen.presence.is_deleted_or_unreadable(&key.tenant)
                 && !deleted.contains(&key.tenant)
         });
-        let comparison = self.comparison(&self.definitions().await?, &[])?;
+        let comparison = self.build_comparison(&self.read_both_schemas().await?, &[])?;
         let runs = Vec::from_iter(rejected.chunk_by(|one, two| one.tenant == two.tenant));
         for keys in runs {
             self.session.stop.check()?;

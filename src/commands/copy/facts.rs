@@ -187,7 +187,7 @@ impl MemberFacts {
     }
 
     /// What `--catch-up` did; `None` without it.
-    pub fn caught_up(&self) -> Option<&CaughtUp> {
+    pub fn catch_up_result(&self) -> Option<&CaughtUp> {
         self.caught_up.as_ref()
     }
 
@@ -228,11 +228,11 @@ impl TargetFacts for MemberFacts {
         Ok(&self.created()?.made)
     }
 
-    fn shared(&self) -> &CommonTargetFacts {
+    fn common_facts(&self) -> &CommonTargetFacts {
         &self.shared
     }
 
-    fn shared_mut(&mut self) -> &mut CommonTargetFacts {
+    fn common_facts_mut(&mut self) -> &mut CommonTargetFacts {
         &mut self.shared
     }
 }

@@ -191,7 +191,7 @@ pub(super) fn vectors_left_out(state: &State, member: Member) -> Result<BTreeSet
 }
 
 /// Returns the settings of `--block-writes` from the job's state; `None` if no attempt was given that flag.
-pub(super) fn block_writes(state: &State) -> Result<Option<BlockWrites>> {
+pub(super) fn recorded_block_settings(state: &State) -> Result<Option<BlockWrites>> {
     let (limit, drain) = (BLOCK_WRITES.of(state)?, DRAIN.of(state)?);
     Ok(limit.map(|limit| BlockWrites {
         at_most: Duration::from_millis(limit),
@@ -210,7 +210,7 @@ pub(in crate::commands) fn add_recorded_options(
     request.force_schema |= FORCE_SCHEMA.is_in(state);
     request.revectorize |= REVECTORIZE.is_in(state);
     request.switch_alias = COPY_SWITCH_ALIAS.of_member(member).of(state)?;
-    request.block_writes = block_writes(state)?;
+    request.block_writes = recorded_block_settings(state)?;
     // `--block-writes` sets the flag for catching up too, so the flag alone does not show that `--catch-up` was given.
     request.catch_up |= CATCH_UP.is_in(state) && request.block_writes.is_none();
     Ok(())

@@ -46,7 +46,7 @@ use super::request::{BlockWrites, CopyOptions, Work};
 use super::session::notes::SERVER_START_TIME;
 use super::session::question::{Question, Risk};
 use super::session::server::Server;
-use super::session::{self, ClaimedJob, Outcome, Running, Session, Unfinished};
+use super::session::{self, ClaimedJob, OperationFuture, Outcome, Session, Unfinished};
 use crate::commands::receiver::{Receiver, TargetPlan, TimeToLiveRule};
 use crate::commands::session::notes::is_sync_job;
 use crate::error::{Error, Kind, Result};
@@ -111,7 +111,7 @@ pub(super) fn copy<'a>(
     source: &'a Server,
     target: &'a Server,
     requests: &'a [CopyOptions],
-) -> Running<'a, Outcome> {
+) -> OperationFuture<'a, Outcome> {
     Box::pin(async move { try_copy(driver, source, target, requests).await.0 })
 }
 
@@ -521,7 +521,7 @@ fn build_copy_verb<'a>(
         ),
         moves_together: is_sync_job(state)
             || job_settings::switches_aliases(state)
-            || job_settings::block_writes(state)?.is_some(),
+            || job_settings::recorded_block_settings(state)?.is_some(),
         judged: OnceLock::new(),
     })
 }
@@ -540,8 +540,8 @@ fn open_collection_copy<'a>(
     let source_guard = IdentityGuard::for_copy_source(source.clone(), source_name, folder.clone())?;
     // New witnesses may replace rewritten ones only if the final comparison would show every foreign object, and no
     // application moves to the target.
-    let is_cut_over =
-        job_settings::switches_aliases(state) || job_settings::block_writes(state)?.is_some();
+    let is_cut_over = job_settings::switches_aliases(state)
+        || job_settings::recorded_block_settings(state)?.is_some();
     let may_renew = request.sync.is_some() || !request.merge && !is_cut_over;
     let source_guard = source_guard.with_witness_renewal(if may_renew {
         WitnessRenewalRule::IfAnyExists

@@ -19,7 +19,7 @@ use crate::model::{Key, ObjectId, Tenant};
 const COPIES_LATE: &str = "copies late";
 
 impl CollectionCopy<'_> {
-    pub(super) fn assurance(&self) -> AssuranceRecord<'_> {
+    pub(super) fn assurance_record(&self) -> AssuranceRecord<'_> {
         AssuranceRecord {
             session: self.session,
             client: &self.source,
@@ -35,7 +35,7 @@ impl CollectionCopy<'_> {
         job: &Job,
         facts: &MemberFacts,
     ) -> Result<()> {
-        let versions = self.versions()?;
+        let versions = self.open_source_versions()?;
         let progress = self.open_progress("spread", facts).await?;
         // Unlike a listing, the versions include objects that were deleted from the source since.
         self.target
@@ -46,7 +46,7 @@ impl CollectionCopy<'_> {
         }
 
         let source = self
-            .source(&self.copied_tenants(facts)?, Fields::Keys)
+            .open_source(&self.copied_tenants(facts)?, Fields::Keys)
             .without_count_checks();
         let policy = self.session.context().policy;
         self.target
@@ -68,8 +68,8 @@ impl CollectionCopy<'_> {
         Ok(may_have_hidden && !self.alias_leads_to_target().await?)
     }
 
-    /// Finishes [`CollectionCopy::copy_missing`] if an earlier attempt has begun it, because a job does that only once.
-    /// Returns the number of copied objects, or `None` if there is nothing to finish.
+    /// Finishes [`CollectionCopy::copy_missing_objects`] if an earlier attempt has begun it, because a job does that
+    /// only once. Returns the number of copied objects, or `None` if there is nothing to finish.
     pub(super) async fn resume_late_copy(
         &self,
         stage: &StageProgress,
@@ -80,12 +80,12 @@ impl CollectionCopy<'_> {
         if stage.last_note(COPIES_LATE)? != Some(true) || self.alias_leads_to_target().await? {
             return Ok(None);
         }
-        let copied = self.copy_missing(stage, now, tenants, comparison);
+        let copied = self.copy_missing_objects(stage, now, tenants, comparison);
         copied.await.map(Some)
     }
 
     /// Copies the objects of these tenants that only the source has, and returns their number in all attempts.
-    pub(super) async fn copy_missing(
+    pub(super) async fn copy_missing_objects(
         &self,
         stage: &StageProgress,
         now: &Definitions,
@@ -94,11 +94,11 @@ impl CollectionCopy<'_> {
     ) -> Result<u64> {
         let doing = "copy the objects that were not listed before";
         self.session.reporter.event(&Event::Stage { doing });
-        stage.note(COPIES_LATE, &true)?;
+        stage.record_note(COPIES_LATE, &true)?;
         let (progress, mut copied) = (stage.based_on(&COPIES_LATE)?.outlasting_writes(), 0);
         let mut walk = progress.resume(|step: u64| copied += step)?;
         for (window, in_target) in self.divide_into_windows(tenants) {
-            if let Some(last) = in_target.last().filter(|it| walk.reaches(it)) {
+            if let Some(last) = in_target.last().filter(|it| walk.has_keys_left_in(it)) {
                 let copier = Copier::new(self, now, comparison(&window)?)?;
                 let copy = Box::pin(self.copy_missing_in_window(&copier, &mut walk, last));
                 copied += self.target.with_tenants_active(&in_target, copy).await?;

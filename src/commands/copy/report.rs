@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::commands::copy::changes::{ALTERED, Changes};
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::{MemberFacts, Synced};
-use crate::commands::copy::job_settings::block_writes;
+use crate::commands::copy::job_settings::recorded_block_settings;
 use crate::commands::copy::migration::{DAMAGE, left_blocked};
 use crate::commands::live::identity::replicas;
 use crate::commands::live::obligations::drain;
@@ -22,7 +22,7 @@ use crate::pipe::Reject;
 use crate::printed;
 
 /// The outcome of a finished copy for one collection.
-pub(super) struct Judged {
+pub(super) struct CollectionOutcome {
     pub summary: Summary,
     /// The objects that are still rejected at the end.
     pub rejects: Vec<Reject>,
@@ -31,7 +31,11 @@ pub(super) struct Judged {
 }
 
 impl CollectionCopy<'_> {
-    pub(super) fn collection_outcome(&self, job: &Job, facts: &MemberFacts) -> Result<Judged> {
+    pub(super) fn collection_outcome(
+        &self,
+        job: &Job,
+        facts: &MemberFacts,
+    ) -> Result<CollectionOutcome> {
         let (mut summary, rejects) = match &facts.synced {
             _ if facts.is_source_deleted => (self.summarise_deleted(job), Vec::new()),
             Some(done) => (self.summarise_sync(job, done)?, done.rejects.clone()),
@@ -49,7 +53,7 @@ impl CollectionCopy<'_> {
             "exit_code": summary.verdict.exit_code(),
             "accepted": tally.accepted,
             "rejected": tally.rejected,
-            "passes": facts.caught_up().map(|done| &done.passes),
+            "passes": facts.catch_up_result().map(|done| &done.passes),
             "writes_blocked_ms": facts.cut_over_done().map(|done| done.blocked_ms),
             "writes_left_blocked_ms": left_blocked.map(|time| time.as_millis()),
             "alias_switched": facts.is_switched(),
@@ -65,7 +69,7 @@ impl CollectionCopy<'_> {
                 "tenants_deleted": done.tenants_deleted,
             });
         }
-        Ok(Judged {
+        Ok(CollectionOutcome {
             summary,
             rejects,
             report,
@@ -80,7 +84,7 @@ impl CollectionCopy<'_> {
     ) -> Result<(Summary, Vec<Reject>)> {
         let mut tally = job.tally_of(self.number);
         tally.accepted += facts.changes()?.copied_late;
-        let rejects = match facts.caught_up() {
+        let rejects = match facts.catch_up_result() {
             Some(done) => {
                 let read = tally.accepted + tally.rejected;
                 tally.rejected = done.rejects.len() as u64;
@@ -152,8 +156,8 @@ impl CollectionCopy<'_> {
     fn replica_verdict(&self, notes: &mut Vec<String>) -> Result<Verdict> {
         let verdict = replicas::verdict_on_missing_replicas(&self.target.folder, notes)?
             .max(self.target.search_verdict_with_notes(notes)?);
-        notes.extend(self.assurance().summary_if_unproven()?);
-        Ok(verdict.max(self.assurance().verdict_on_read_completeness()?))
+        notes.extend(self.assurance_record().summary_if_unproven()?);
+        Ok(verdict.max(self.assurance_record().verdict_on_read_completeness()?))
     }
 
     fn summarise(
@@ -216,7 +220,7 @@ impl CollectionCopy<'_> {
         notes: &mut Vec<String>,
     ) -> Result<Verdict> {
         let folder = &self.target.folder;
-        if let Some(done) = facts.caught_up() {
+        if let Some(done) = facts.catch_up_result() {
             notes.push(format!(
                 "changed in the source in the meantime: {} copied again, {} deleted",
                 counted(done.passes.iter().map(|pass| pass.copied).sum(), "object"),
@@ -268,8 +272,9 @@ impl CollectionCopy<'_> {
             ));
             return Ok(Verdict::Incomplete);
         }
-        let is_late = CATCH_UP.is_in(&folder.state()?) && facts.caught_up().is_none()
-            || block_writes(&folder.state()?)?.is_some() && facts.cut_over_done().is_none()
+        let is_late = CATCH_UP.is_in(&folder.state()?) && facts.catch_up_result().is_none()
+            || recorded_block_settings(&folder.state()?)?.is_some()
+                && facts.cut_over_done().is_none()
             || self.alias_to_switch()?.is_some() && facts.is_switched().is_none();
         if is_late {
             notes.push("an earlier attempt had finished the collection, so the new flags of this attempt were not applied to it".to_owned());

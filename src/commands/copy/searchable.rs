@@ -10,13 +10,13 @@ use crate::archive::Training;
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::MemberFacts;
 use crate::commands::copy::first_sync_writes::SentObjects;
-use crate::commands::copy::job_settings::block_writes;
+use crate::commands::copy::job_settings::recorded_block_settings;
 use crate::commands::copy::migration::batch::Copier;
 use crate::commands::listing::pages::Pages;
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::handle::Fields;
 use crate::commands::receiver::{IndexStageJob, Supplier};
-use crate::commands::session::Running;
+use crate::commands::session::OperationFuture;
 use crate::commands::session::notes::CATCH_UP;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::job::{Bounds, Job};
@@ -32,7 +32,7 @@ impl CollectionCopy<'_> {
     pub(super) async fn make_searchable(&self, job: &Job, facts: &MemberFacts) -> Result<()> {
         let state = self.target.folder.state()?;
         let copied = CopiedObjects {
-            catches_up: CATCH_UP.is_in(&state) || block_writes(&state)?.is_some(),
+            catches_up: CATCH_UP.is_in(&state) || recorded_block_settings(&state)?.is_some(),
             member: self,
             facts,
             accepted: job.tally_of(self.number).accepted,
@@ -57,7 +57,7 @@ impl CopiedObjects<'_> {
     /// Collects the keys of the objects that the job has written, without the rejected ones. If the recorded keys are
     /// too few, as after a power failure or on another machine, the source is listed too.
     async fn read_keys(&self) -> Result<Versions> {
-        let (member, versions) = (self.member, self.member.versions()?);
+        let (member, versions) = (self.member, self.member.open_source_versions()?);
         let keys = member.target.open_emptied_key_file("written")?;
         keys.add_all(&versions)?;
         if keys.count().await? < self.accepted {
@@ -69,7 +69,9 @@ impl CopiedObjects<'_> {
                 now.active.binary_search(it).is_ok() || member.seen.to_activate.contains(it)
             });
             let (source, policy) = (
-                member.source(&tenants, Fields::Keys).without_count_checks(),
+                member
+                    .open_source(&tenants, Fields::Keys)
+                    .without_count_checks(),
                 member.session.context().policy,
             );
             let mut pages = Pages::of(&policy, "list ids", &source, vec![Bounds::ALL_KEYS], PAGE);
@@ -78,7 +80,7 @@ impl CopiedObjects<'_> {
             }
         }
         keys.set(
-            &Vec::from_iter(member.rejected(self.facts)?),
+            &Vec::from_iter(member.rejected_keys(self.facts)?),
             Version::Deleted,
         )?;
         Ok(keys)
@@ -86,9 +88,12 @@ impl CopiedObjects<'_> {
 
     /// Copies those of these objects that the source still has. Returns the rejected ones.
     async fn copy(&self, keys: &[Key]) -> Result<Vec<Reject>> {
-        let (member, now, mut results) =
-            (self.member, self.member.definitions().await?, Vec::new());
-        let copier = Copier::new(member, &now, member.comparison(&now, &[])?)?;
+        let (member, now, mut results) = (
+            self.member,
+            self.member.read_both_schemas().await?,
+            Vec::new(),
+        );
+        let copier = Copier::new(member, &now, member.build_comparison(&now, &[])?)?;
         let active = member
             .source_tenants(self.facts, &self.facts.followed_tenants())
             .await?
@@ -114,7 +119,7 @@ impl CopiedObjects<'_> {
                 ..Selection::default()
             });
             let source = member
-                .source(&inactive, member.seen.fields)
+                .open_source(&inactive, member.seen.fields)
                 .without_count_checks();
             let mut pages =
                 member
@@ -134,7 +139,7 @@ impl CopiedObjects<'_> {
 }
 
 impl IndexStageJob for CopiedObjects<'_> {
-    fn written_keys(&self) -> Running<'_, &Versions> {
+    fn written_keys(&self) -> OperationFuture<'_, &Versions> {
         Box::pin(self.keys.get_or_try_init(|| self.read_keys()))
     }
 
@@ -153,7 +158,7 @@ impl IndexStageJob for CopiedObjects<'_> {
         self.catches_up
     }
 
-    fn write_again_from_source<'s>(&'s self, keys: &'s [Key]) -> Running<'s, ()> {
+    fn write_again_from_source<'s>(&'s self, keys: &'s [Key]) -> OperationFuture<'s, ()> {
         Box::pin(async move {
             // Rejected objects get a second try, because the objects that they refer to may have been written in the
             // first.
@@ -163,7 +168,9 @@ impl IndexStageJob for CopiedObjects<'_> {
             let Some(Reject { key, reason }) = self.copy(keys).await?.pop() else {
                 return Ok(());
             };
-            self.member.versions()?.set(keys, Version::Uncertain)?;
+            self.member
+                .open_source_versions()?
+                .set(keys, Version::Uncertain)?;
             let message = format!("cannot write object {key} again: {reason}");
             Err(Error::new(Kind::Difference, message).with_restart_hint(Restart::start_over()))
         })

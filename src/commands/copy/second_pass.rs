@@ -38,7 +38,7 @@ impl<'a> CollectionCopy<'a> {
             &self.source_definition,
             &facts.creation_result()?.definition,
         )?;
-        let sink = sinks.first_pass_sink(job, self.expected(), is_recorded)?;
+        let sink = sinks.first_pass_sink(job, self.source_object_count(), is_recorded)?;
         if !is_recorded {
             return Ok(sink);
         }
@@ -57,13 +57,13 @@ impl<'a> CollectionCopy<'a> {
         }))
     }
 
-    pub(super) fn second_pass(
+    pub(super) fn prepare_second_pass(
         &'a self,
         facts: &'a MemberFacts,
     ) -> Result<SecondPassMember<'a, PassSource>> {
         let (path, rejected, rules) = (
             self.deferred_keys_path()?,
-            self.rejected(facts)?,
+            self.rejected_keys(facts)?,
             self.target.rules,
         );
         let sinks = self.sink_factory(
@@ -89,9 +89,9 @@ impl<'a> CollectionCopy<'a> {
         Ok(SecondPassMember {
             overwrites: left.is_some() && rules.may_overwrite_existing(),
             source: PassSource {
-                matched: self.pattern_source()?,
+                matched: self.source_matched_by_pattern()?,
                 source: self
-                    .source(&self.copied_tenants(facts)?, fields)
+                    .open_source(&self.copied_tenants(facts)?, fields)
                     .without_count_checks(),
                 on_read,
             },

@@ -8,9 +8,9 @@ use serde_json::json;
 use crate::commands::compare::verify::stage;
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::{CopyFacts, MemberFacts};
-use crate::commands::copy::job_settings::{block_writes, switches_aliases};
+use crate::commands::copy::job_settings::{recorded_block_settings, switches_aliases};
 use crate::commands::copy::migration::{self, Participant};
-use crate::commands::copy::report::Judged;
+use crate::commands::copy::report::CollectionOutcome;
 use crate::commands::copy::sync;
 use crate::commands::receiver::{
     FinishedTarget, Receiver, Stage, Supplier, Target, create_or_check_targets,
@@ -18,7 +18,7 @@ use crate::commands::receiver::{
 };
 use crate::commands::session::notes::CATCH_UP;
 use crate::commands::session::rejects::{self, RejectGroup};
-use crate::commands::session::{Running, add_to_report};
+use crate::commands::session::{OperationFuture, add_to_report};
 use crate::engine::{Ends, FarSource, Stage as _, Verb};
 use crate::error::Result;
 use crate::job::{self, Job, Pass, Summary, Tally};
@@ -34,7 +34,7 @@ pub(super) struct Copy<'a> {
     /// the others.
     pub moves_together: bool,
     /// The results for each collection, for the report.
-    pub judged: OnceLock<Vec<Judged>>,
+    pub judged: OnceLock<Vec<CollectionOutcome>>,
 }
 
 impl Copy<'_> {
@@ -90,7 +90,7 @@ impl Copy<'_> {
     }
 
     /// Returns the outcome of each collection that the job has finished and handed over to the user.
-    fn finished_outcomes(&self, job: &Job, facts: &CopyFacts) -> Result<Vec<Judged>> {
+    fn finished_outcomes(&self, job: &Job, facts: &CopyFacts) -> Result<Vec<CollectionOutcome>> {
         let (mut finished, mut all) = (Vec::new(), Vec::new());
         for (member, facts) in self.receiver.members.iter().zip(&facts.members) {
             if facts.shared.is_released {
@@ -113,7 +113,8 @@ impl Copy<'_> {
         // Once an alias was switched, applications write to the target, and nothing may be copied any more.
         let may_block =
             |facts: &MemberFacts| facts.is_switched().is_none() || facts.cut_over_done().is_some();
-        let is_blocking = block_writes(&state)?.is_some() && facts.members.iter().all(may_block);
+        let is_blocking =
+            recorded_block_settings(&state)?.is_some() && facts.members.iter().all(may_block);
         let is_switched = facts
             .members
             .iter()
@@ -192,7 +193,9 @@ impl Verb for Copy<'_> {
         while let Err(error) = Box::pin(self.run_stage(stage, job, &mut facts)).await {
             let mut has_lost = false;
             for (member, facts) in self.receiver.members.iter().zip(&mut facts.members) {
-                if !facts.is_source_deleted && member.pattern_source()?.is_deleted(&error).await {
+                if !facts.is_source_deleted
+                    && member.source_matched_by_pattern()?.is_deleted(&error).await
+                {
                     member.abandon_deleted_source(facts).await?;
                     has_lost = true;
                 }
@@ -215,23 +218,26 @@ impl Verb for Copy<'_> {
         if pass == Pass::Objects {
             let mut ends = Vec::new();
             for (member, facts) in &open {
-                let opened = member.object_ends(job, facts).await;
+                let opened = member.open_objects_pass(job, facts).await;
                 let (source, sink) = opened.map_err(|error| error.of_member(member.number))?;
                 let sink = member.wrap_training_sink(sink, job, facts)?;
 
                 ends.push((member.number, (source, sink)));
             }
             let (sources, sinks) = Group::of(ends).unzip();
-            let expected = open.iter().map(|(member, _)| member.expected()).sum();
+            let expected = open
+                .iter()
+                .map(|(member, _)| member.source_object_count())
+                .sum();
             let is_far = open.iter().any(|(member, _)| member.target.client.is_far());
             return Ok(Ends::new(sources, sinks)
                 .expecting(expected)
-                .across(is_far, FarSource::PAGES));
+                .with_distant_sink(is_far, FarSource::PAGES));
         }
-        sync::sync_referenced(&self.receiver.members).await?;
+        sync::sync_referenced_standbys(&self.receiver.members).await?;
         let mut all = Vec::new();
         for (member, facts) in open {
-            all.push(member.second_pass(facts)?);
+            all.push(member.prepare_second_pass(facts)?);
         }
         second_pass_source_and_sink(all).await
     }
@@ -265,7 +271,7 @@ async fn create_targets(mut group: Vec<Participant<'_>>) -> Result<()> {
     }
     let all = create_or_check_targets(targets).await?;
     for ((member, facts), made) in group.into_iter().zip(all) {
-        facts.created = Some(member.created(made)?);
+        facts.created = Some(member.creation_stage_result(made)?);
     }
     Ok(())
 }
@@ -316,7 +322,7 @@ impl Supplier for CollectionCopy<'_> {
         job: &'s Job,
         facts: &'s mut MemberFacts,
         group: &'s [Self],
-    ) -> Running<'s, ()> {
+    ) -> OperationFuture<'s, ()> {
         Box::pin(async move {
             // Only a sync may change a standby that has its record.
             let has_record = job
@@ -333,7 +339,7 @@ impl Supplier for CollectionCopy<'_> {
                 }
                 Stage::MakeSearchable if !has_record => self.make_searchable(job, facts).await?,
                 Stage::Compare => {
-                    facts.changes = Some(self.compare(job, facts).await?);
+                    facts.changes = Some(self.count_remaining_differences(job, facts).await?);
                     // Check the indexes again, because the comparison may have copied objects that a stale replica had
                     // not listed.
                     self.make_searchable(job, facts).await?;
@@ -341,7 +347,7 @@ impl Supplier for CollectionCopy<'_> {
                 }
                 Stage::Verify => facts.shared.verification = Some(self.verify(facts).await?),
                 Stage::RecordStandby => sync::record_standby(self, job, facts).await?,
-                Stage::Settle => facts.settled = Some(self.settle(facts).await?),
+                Stage::Settle => facts.settled = Some(self.run_settle_stage(facts).await?),
                 Stage::CheckStandbys
                 | Stage::Create
                 | Stage::CreateTenants

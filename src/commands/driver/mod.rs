@@ -412,7 +412,7 @@ impl<'a> Driver<'a> {
         }
         let questions = Box::pin(operation.questions_to_confirm(plan, earlier)).await?;
         if let Some(earlier) = resumed.filter(|_| !questions.is_empty()) {
-            return Err(earlier.needs_confirmation());
+            return Err(earlier.needs_confirmation_error());
         }
         self.ask_for_confirmation(&questions).await?;
         for question in &questions {

@@ -89,7 +89,7 @@ pub(in crate::commands) fn entry_at(storage: &Arc<dyn Storage>, path: &Path) -> 
 
 /// The start and the number in the name that a backup of this collection has given to its archive, such as
 /// `20260201_103000_2`; `None` for other names.
-pub(super) fn stamp_of<'a>(file: &'a str, collection: &str) -> Option<&'a str> {
+pub(super) fn start_from_archive_name<'a>(file: &'a str, collection: &str) -> Option<&'a str> {
     let rest = file
         .strip_prefix(&short_name(collection))?
         .strip_prefix('_')?;
@@ -158,7 +158,7 @@ pub(super) fn links(archive: &Archive) -> Option<AliasesAndReferences> {
 }
 
 /// What the user has limited a backup with these `options` to, one phrase for each limit.
-fn chosen_parts(options: &Options) -> Vec<String> {
+fn describe_user_selection(options: &Options) -> Vec<String> {
     let mut parts = Vec::new();
     if !options.tenants.is_empty() {
         parts.push(format!("tenants {}", options.tenants.join(", ")));
@@ -180,12 +180,15 @@ fn chosen_parts(options: &Options) -> Vec<String> {
 
 /// The selection by which the entry of an archive with these options will belong to a history.
 pub(in crate::commands) fn selection_by_user(options: &Options) -> String {
-    chosen_parts(options).join("; ")
+    describe_user_selection(options).join("; ")
 }
 
 /// A text that says what the archive is limited to. Two archives with the same text can replace each other.
 fn selection(archive: &Archive) -> String {
-    let (mut parts, left_out) = (chosen_parts(&archive.header().options), left_out(archive));
+    let (mut parts, left_out) = (
+        describe_user_selection(&archive.header().options),
+        left_out(archive),
+    );
     if !left_out.is_empty() {
         // The text has a hash of the left-out tenants, because their names may be very many, and an archive that lacks
         // other tenants holds other data.

@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 
 use crate::catalog::{self, Absence, Choice, RunMember, RunRecord, runs_not_superseded};
 use crate::commands::inventory::chooser::{
-    Chooser, ChosenArchives, Paths, WantedState, cluster_choice_hint, nothing_selected,
+    Chooser, ChosenArchives, Paths, WantedState, cluster_choice_hint, nothing_selected_error,
 };
-use crate::commands::inventory::runs::{BySeal, Remains};
+use crate::commands::inventory::runs::{ArchiveFate, BySeal};
 use crate::commands::inventory::{describe, minute};
 use crate::count::{counted, some_of};
 use crate::error::{Error, Kind, Result};
@@ -18,7 +18,10 @@ use crate::printed::{self, Flag, PrintedCommand};
 impl<'a> Chooser<'a> {
     /// The run whose archives make up the wanted `point`; `None` if the last archive of each collection is wanted
     /// instead.
-    pub(super) fn run_at(&self, point: &WantedState) -> Result<Option<&'a RunRecord>> {
+    pub(super) fn run_for_wanted_state(
+        &self,
+        point: &WantedState,
+    ) -> Result<Option<&'a RunRecord>> {
         Ok(match point {
             WantedState::Run(id) if id == "latest" => {
                 Some(self.last_run()?.ok_or_else(|| self.no_run_error())?)
@@ -35,7 +38,7 @@ impl<'a> Chooser<'a> {
         all.filter(move |run| server.is_none_or(|it| run.cluster == it))
     }
 
-    fn choice_of(&self, run: &RunRecord) -> Option<&Choice<'a>> {
+    fn choice_for_run(&self, run: &RunRecord) -> Option<&Choice<'a>> {
         self.choices.iter().find(|it| it.server == run.cluster)
     }
 
@@ -155,7 +158,7 @@ impl<'a> Chooser<'a> {
             return false;
         };
         let selected = self
-            .choice_of(run)
+            .choice_for_run(run)
             .map(|it| it.selected_collections(&self.selector));
         let last = selected.and_then(|it| it.first()?.1.newest);
         last.is_some_and(|at| {
@@ -186,7 +189,7 @@ impl<'a> Chooser<'a> {
                 archives.remains(member),
             ) {
                 (Some(path), _) => path,
-                (None, Remains::Archive(it))
+                (None, ArchiveFate::Archive(it))
                     if !it.has_failed() && it.entry.job_still_filling_collection().is_none() =>
                 {
                     self.stock.storage.path(&it.entry.file)
@@ -202,7 +205,7 @@ impl<'a> Chooser<'a> {
             return Err(self.refuse_gaps(run, &gaps, !paths.is_empty()));
         }
         if paths.is_empty() {
-            return Err(nothing_selected());
+            return Err(nothing_selected_error());
         }
         let count = counted(paths.len() as u64, "collection");
         self.note(&format!(
@@ -216,7 +219,7 @@ impl<'a> Chooser<'a> {
 
     /// Adds warnings to `chosen` that name the selected collections which have archives and are not in the run.
     fn warn_of_other_collections(&self, run: &RunRecord, chosen: &mut ChosenArchives) {
-        let Some(choice) = self.choice_of(run).filter(|_| !run.is_partial) else {
+        let Some(choice) = self.choice_for_run(run).filter(|_| !run.is_partial) else {
             return;
         };
         let saved = BTreeSet::from_iter(
@@ -248,7 +251,7 @@ impl<'a> Chooser<'a> {
     fn refuse_gaps(
         &self,
         run: &RunRecord,
-        gaps: &[(&RunMember, Remains)],
+        gaps: &[(&RunMember, ArchiveFate)],
         has_others: bool,
     ) -> Error {
         let (mut reasons, mut remedies, mut flags) = (Vec::new(), Vec::new(), Vec::new());

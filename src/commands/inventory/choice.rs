@@ -10,12 +10,12 @@ use jiff::Timestamp;
 use crate::catalog::{self, Absence, Choice, CollectionChoice, RunMember};
 use crate::commands::inventory::chooser::{
     ArchiveChoice, Chooser, ChosenArchives, Paths, WantedState, cluster_choice_hint,
-    nothing_selected,
+    nothing_selected_error,
 };
 use crate::commands::inventory::listing::no_archives_error;
 use crate::commands::inventory::replacement::Replacement;
 use crate::commands::inventory::source_history::GroupHistory;
-use crate::commands::inventory::stock::Stock;
+use crate::commands::inventory::stock::DestinationContents;
 use crate::commands::inventory::{describe, minute, record};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
@@ -46,7 +46,7 @@ pub(crate) fn choose_archives(
         WantedState::Everything(time) => time,
         WantedState::Latest | WantedState::Run(_) => None,
     };
-    let mut stock = Stock::read(session, from)?;
+    let mut stock = DestinationContents::read(session, from)?;
     stock.listing.warn_of_unusable(session);
     for (name, error) in &stock.listing.unreadable {
         if error.kind() == Kind::Difference && !session.is_dry_run {
@@ -86,7 +86,7 @@ pub(crate) fn choose_archives(
     let mut chosen = ChosenArchives::default();
     let paths = match &wanted.point {
         WantedState::Everything(_) => chooser.archives_of_server(&mut chosen)?,
-        point => match chooser.run_at(point)? {
+        point => match chooser.run_for_wanted_state(point)? {
             Some(run) => chooser.archives_of(run, &mut chosen)?,
             None => chooser.last_archives()?,
         },
@@ -195,7 +195,7 @@ impl Chooser<'_> {
         if names.is_empty() {
             return Err(match self.selector.exclude.is_empty() {
                 true => no_archives_error(&*self.stock.storage),
-                false => nothing_selected(),
+                false => nothing_selected_error(),
             });
         }
         if let Some(until) = self.until {
@@ -239,13 +239,13 @@ impl Chooser<'_> {
         let (choice, chosen, place) = found.map_err(|error| self.with_remedy(error, name))?;
         self.stock.check_newer(choice, chosen, place)?;
         if self.until.is_none() {
-            self.note_age(choice, chosen, place);
+            self.note_if_outdated(choice, chosen, place);
         }
         Ok(place)
     }
 
     /// Tells the user if the archive at index `place` is older than the last run.
-    fn note_age(&self, choice: &Choice<'_>, chosen: &CollectionChoice<'_>, place: usize) {
+    fn note_if_outdated(&self, choice: &Choice<'_>, chosen: &CollectionChoice<'_>, place: usize) {
         let (name, file) = (
             chosen.collection,
             &self.holdings.entry_of_archive(place).file,

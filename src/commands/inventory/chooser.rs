@@ -10,7 +10,7 @@ use crate::catalog::{Choice, Holdings};
 use crate::commands::inventory::Scope;
 use crate::commands::inventory::loss::Shrinkage;
 use crate::commands::inventory::replacement::Replacement;
-use crate::commands::inventory::stock::Stock;
+use crate::commands::inventory::stock::DestinationContents;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind};
 use crate::event::Event;
@@ -72,7 +72,7 @@ pub(super) type Paths = BTreeMap<String, PathBuf>;
 
 pub(super) struct Chooser<'a> {
     pub session: &'a Session,
-    pub stock: &'a Stock,
+    pub stock: &'a DestinationContents,
     /// What the destination held at the time `until`.
     pub holdings: &'a Holdings,
     pub until: Option<Timestamp>,
@@ -120,6 +120,6 @@ pub(super) fn cluster_choice_hint(last: &str, other: &str) -> String {
     )
 }
 
-pub(super) fn nothing_selected() -> Error {
+pub(super) fn nothing_selected_error() -> Error {
     Error::new(Kind::NotFound, "--exclude leaves no collection")
 }

@@ -1,13 +1,13 @@
 //! Finds archives that a lifecycle rule has moved to cold storage. Such rules spare small files, so the archive still opens.
 
-use crate::commands::inventory::listing::{Listing, in_parallel};
+use crate::commands::inventory::listing::{Listing, map_on_threads};
 use crate::error::Error;
 use crate::storage::{Storage, is_cold, is_remote};
 
 impl Listing {
     /// Those of the archives `files` that are in cold storage, or whose bases are, each with the refusal of the store.
     /// It reads one byte of each. Other failures prove nothing, and are ignored.
-    pub(in crate::commands) fn in_cold_storage<'a>(
+    pub(in crate::commands) fn archives_in_cold_storage<'a>(
         &self,
         storage: &dyn Storage,
         files: &[&'a str],
@@ -26,7 +26,7 @@ impl Listing {
             refusal(file)
                 .or_else(|| refusal(&self.outlines.get(file)?.features.base.as_ref()?.name))
         };
-        let found = in_parallel(storage, files, with_base).into_iter();
+        let found = map_on_threads(storage, files, with_base).into_iter();
         found
             .filter_map(|(at, error)| Some((files[at], error?)))
             .collect()

@@ -25,12 +25,12 @@ fn open(path: &Path) -> Result<Option<Archive>> {
 }
 
 /// The outline of the archive at `path`.
-pub(crate) fn outline_at(path: &Path) -> Result<Outline> {
+pub(crate) fn read_archive_outline(path: &Path) -> Result<Outline> {
     Ok(open(path)?.map(|it| it.outline()).unwrap_or_default())
 }
 
 /// The details of the archive at `path`. A differential without its base has no query.
-pub(crate) fn details_at(path: &Path) -> Result<Details> {
+pub(crate) fn read_archive_details(path: &Path) -> Result<Details> {
     let Some(archive) = open(path)?.filter(|it| it.envelope().is_some()) else {
         return Ok(Details::default());
     };

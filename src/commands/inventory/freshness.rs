@@ -13,7 +13,7 @@ use crate::commands::inventory::archived::Archived;
 use crate::commands::inventory::listing::no_archives_error;
 use crate::commands::inventory::loss::Shrinkage;
 use crate::commands::inventory::source_history::GroupHistory;
-use crate::commands::inventory::stock::Stock;
+use crate::commands::inventory::stock::DestinationContents;
 use crate::commands::inventory::{Scope, accept_command, describe};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
@@ -84,7 +84,7 @@ pub(crate) fn check_collections(
     max_age: Duration,
     now: Timestamp,
 ) -> Result<Vec<CheckedCollection>> {
-    let stock = Stock::read(session, from)?;
+    let stock = DestinationContents::read(session, from)?;
     let holdings = &stock.holdings;
     stock.listing.warn_of_unusable(session);
     if holdings.archives.is_empty() && holdings.runs.is_empty() && scope.collections.is_empty() {
@@ -132,7 +132,7 @@ pub(crate) fn check_collections(
                 session.warn(&format!("`{name}` was not on the server during {run}"));
             }
         }
-        for it in judge_collections(session, &stock, choice, &selected, max_age, now)? {
+        for it in judge_collection_freshness(session, &stock, choice, &selected, max_age, now)? {
             let Freshness {
                 collection,
                 cluster,
@@ -178,9 +178,9 @@ pub(in crate::commands) fn is_recent(start: Timestamp, max_age: Duration, now: T
 
 /// Decides for each of the `selected` collections whether its last archive is at most `max_age` old, and whether a run
 /// has missed it.
-pub(super) fn judge_collections(
+pub(super) fn judge_collection_freshness(
     session: &Session,
-    stock: &Stock,
+    stock: &DestinationContents,
     choice: &Choice<'_>,
     selected: &[(&str, &CollectionChoice<'_>)],
     max_age: Duration,

@@ -53,7 +53,7 @@ impl Listing {
     }
 
     /// Lists the archives that have the names which backups of this collection give. Opens all except the `known` ones.
-    pub(super) fn of_collection_besides(
+    pub(super) fn of_collection_except_known(
         storage: &Arc<dyn Storage>,
         collection: &str,
         known: &[Entry],
@@ -269,7 +269,7 @@ impl ArchiveReader<'_> {
         let read_together = |some: &[(&'n str, u64)], stays_open: bool| {
             let read = |(name, length): (&'n str, u64)| (name, self.read(name, length, stays_open));
             Vec::from_iter(
-                in_parallel(&**self.storage, some, read)
+                map_on_threads(&**self.storage, some, read)
                     .into_iter()
                     .map(|it| it.1),
             )
@@ -367,7 +367,7 @@ fn has_cached_length(entry: &Entry, length: u64) -> bool {
 
 /// Calls `look` with each of the `items`, on as many threads as suit the `storage`. Returns the results with the
 /// indexes of their items, in order.
-pub(in crate::commands) fn in_parallel<T: Copy + Sync, R: Send>(
+pub(in crate::commands) fn map_on_threads<T: Copy + Sync, R: Send>(
     storage: &dyn Storage,
     items: &[T],
     look: impl Fn(T) -> R + Sync,

@@ -13,7 +13,7 @@ use crate::catalog::{
 use crate::commands::inventory::folder_of;
 use crate::commands::inventory::listing::Listing;
 use crate::commands::inventory::source_history::GroupHistory;
-use crate::commands::inventory::stock::Stock;
+use crate::commands::inventory::stock::DestinationContents;
 use crate::commands::session::Session;
 use crate::count::{counted, grouped};
 use crate::error::Result;
@@ -123,7 +123,9 @@ pub(crate) fn warn_of_losses_before(session: &Session, archives: &[PathBuf]) {
         let Ok(listing) = Listing::read_among_names(&storage, names, &[], is_related) else {
             continue;
         };
-        let Ok(Stock { holdings, .. }) = Stock::of(storage.clone(), listing, Vec::new()) else {
+        let Ok(DestinationContents { holdings, .. }) =
+            DestinationContents::of(storage.clone(), listing, Vec::new())
+        else {
             continue;
         };
         for place in 0..holdings.archives.len() {
@@ -135,7 +137,11 @@ pub(crate) fn warn_of_losses_before(session: &Session, archives: &[PathBuf]) {
 }
 
 /// Accepts that the roles and users of the run `id` are gone. False if no run with roles and users has this id.
-fn accept_vanished_access(session: &Session, stock: &Stock, id: &str) -> Result<bool> {
+fn accept_vanished_access(
+    session: &Session,
+    stock: &DestinationContents,
+    id: &str,
+) -> Result<bool> {
     let mut runs = stock.holdings.runs.iter();
     let Some(run) = runs.find(|it| it.id == id && it.has_attachments()) else {
         return Ok(false);
@@ -156,7 +162,7 @@ pub(crate) fn accept_losses(
     from: &Path,
     wanted: &[String],
 ) -> Result<Vec<String>> {
-    let mut stock = Stock::read(session, from)?;
+    let mut stock = DestinationContents::read(session, from)?;
     let mut archives = Vec::new();
     for id in wanted {
         if !accept_vanished_access(session, &stock, id)? {
@@ -173,7 +179,7 @@ pub(crate) fn accept_losses(
     }
     stock.listing.file_under_aliases(&[]);
     let (
-        Stock {
+        DestinationContents {
             storage,
             listing,
             holdings,
@@ -201,7 +207,9 @@ pub(crate) fn accept_losses(
                 .into_iter()
                 .map(|at| &holdings.entry_of_archive(at).file),
         );
-        let of_source = groups.iter().flat_map(|it| it.source_ending_with(file));
+        let of_source = groups
+            .iter()
+            .flat_map(|it| it.archives_of_ended_source(file));
         others.extend(of_source.map(|at| &listing.archives[at].entry.file));
         others.remove(file);
         // The archive that the user has named is marked last, so that an interrupted command can be repeated.

@@ -47,21 +47,21 @@ pub use archived::{Archived, Status};
 pub(crate) use choice::choose_archives;
 pub use choice::latest_archives;
 pub(crate) use chooser::{ArchiveChoice, ChosenArchives, WantedState};
-pub(crate) use details::{details_at, outline_at};
+pub(crate) use details::{read_archive_details, read_archive_outline};
 pub(super) use freshness::is_recent;
 pub(crate) use freshness::{CheckedCollection, CheckedScope, check_collections};
 pub use freshness::{Freshness, check_fresh};
 pub(crate) use listing::list_drills;
 pub use listing::{Listing, list_archives};
 pub(crate) use loss::{Shrinkage, accept_losses, warn_of_losses_before};
-pub(super) use older_archives::{compare_with_previous, next_older};
+pub(super) use older_archives::{compare_with_previous, next_older_archive};
 pub(super) use overview::Overview;
 pub use prune::{Fate, PrunePlan, PruneRequest, PrunedArchives, Verdict, plan_prune, prune};
-pub(crate) use prune::{plan_removal, plan_retirement};
+pub(crate) use prune::{plan_prune_of_retired, plan_removal};
 pub(crate) use rekey::rekey;
 pub(crate) use replacement::replace_archives;
-pub(crate) use runs::{ListedRun, Remains, list_runs};
-pub(super) use stock::Stock;
+pub(crate) use runs::{ArchiveFate, ListedRun, list_runs};
+pub(super) use stock::DestinationContents;
 pub use stock::{find_archives, find_exactly, show_archive};
 pub(super) use tenants::{
     left_out, note_of_left_out, notes_of_point, point_summary, shows_names, unread_tenants,

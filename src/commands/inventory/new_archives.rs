@@ -40,7 +40,11 @@ impl NewArchives {
     }
 
     /// The runs at a destination, oldest first. They are read once for all collections of the command.
-    pub fn runs_at(&self, session: &Session, storage: &dyn Storage) -> Result<Arc<Vec<RunRecord>>> {
+    pub fn runs_at_destination(
+        &self,
+        session: &Session,
+        storage: &dyn Storage,
+    ) -> Result<Arc<Vec<RunRecord>>> {
         if let Some(known) = self.runs.lock().get(&storage.path("")) {
             return Ok(known.clone());
         }
@@ -65,7 +69,7 @@ impl NewArchives {
             self.catalogues.lock().insert(place.clone(), all);
         }
         let known = (self.catalogues.lock().get(&place)).and_then(|it| it.get(collection).cloned());
-        Listing::of_collection_besides(storage, collection, &known.unwrap_or_default())
+        Listing::of_collection_except_known(storage, collection, &known.unwrap_or_default())
     }
 
     pub fn known(&self, path: &Path) -> Option<Entry> {

@@ -13,7 +13,7 @@ use crate::catalog::{
     self, Entry, PointSize, Verification, is_half_or_more_lost, split_collection_from_archive_name,
     summary_file_name,
 };
-use crate::commands::inventory::archived::{Archived, stamp, stamp_of};
+use crate::commands::inventory::archived::{Archived, stamp, start_from_archive_name};
 use crate::commands::inventory::description::Description;
 use crate::commands::inventory::folder_of;
 use crate::commands::inventory::loss::Shrinkage;
@@ -58,16 +58,16 @@ impl Folder {
 
     /// True if older archives must be opened to decide on a warning about `later`. False if the catalogue file has all
     /// other archives of the collection, so that none is encrypted, and none of them is much larger.
-    fn may_warn_of(&self, later: &Entry) -> bool {
+    fn must_open_older_archives(&self, later: &Entry) -> bool {
         let read = || -> BTreeMap<String, u64> {
             let entries = catalog::cached(&*self.storage)
                 .unwrap_or_default()
                 .into_iter();
             entries.map(|it| (it.file, it.object_count)).collect()
         };
-        let mut others = self
-            .names_of(&later.collection)
-            .filter(|name| **name != later.file && stamp_of(name, &later.collection).is_some());
+        let mut others = self.names_of(&later.collection).filter(|name| {
+            **name != later.file && start_from_archive_name(name, &later.collection).is_some()
+        });
         others.any(|name| {
             let count = self.counts.get_or_init(read).get(name);
             later.has_left_out_tenants()
@@ -83,7 +83,8 @@ impl Folder {
         most: usize,
     ) -> impl Iterator<Item = Description> + use<'_> {
         let stamped = self.names_of(collection);
-        let stamped = stamped.filter_map(|name| Some((stamp_of(name, collection)?, name)));
+        let stamped =
+            stamped.filter_map(|name| Some((start_from_archive_name(name, collection)?, name)));
         let mut names: Vec<(&str, &String)> = stamped.filter(|it| it.0 < stamp).collect();
         names.sort_unstable();
         names.into_iter().rev().take(most).filter_map(|(_, name)| {
@@ -119,13 +120,13 @@ impl Folder {
 
     /// The good archives before `later` that have its collection, cluster and selection, whichever tenants they have
     /// left out, newest first. Opens at most `most`.
-    fn of_history_before(
+    fn earlier_archives_of_history(
         &self,
         later: &Entry,
         most: usize,
     ) -> impl Iterator<Item = Description> + use<'_> {
         let (start, later) = (stamp(later.timestamp), later.clone());
-        let own = stamp_of(&later.file, &later.collection).unwrap_or(&start);
+        let own = start_from_archive_name(&later.file, &later.collection).unwrap_or(&start);
         let earlier = self.good_archives_before(&later.collection, own, most);
         earlier.filter(move |Description { entry, .. }| {
             (&entry.collection, &entry.cluster, &entry.contents)
@@ -148,11 +149,11 @@ pub(in crate::commands) fn compare_with_previous(
         if let Some(folder) = folder.or_insert_with_key(|path| Folder::read(session, path).ok())
             && new
                 .known(path)
-                .is_none_or(|later| folder.may_warn_of(&later))
+                .is_none_or(|later| folder.must_open_older_archives(&later))
             && let Some(later) = path
                 .file_name()
                 .and_then(|it| folder.describe(it.to_str()?))
-            && let Some(earlier) = (folder.of_history_before(&later.entry, MOST_OPENED))
+            && let Some(earlier) = (folder.earlier_archives_of_history(&later.entry, MOST_OPENED))
                 .find(|it| comparable_sizes(it, &later).is_some())
         {
             let sizes = comparable_sizes(&earlier, &later);
@@ -197,13 +198,16 @@ fn comparable_sizes(earlier: &Description, later: &Description) -> Option<[Point
 }
 
 /// The entry and the path of the next older good archive that can replace the one at `path`.
-pub(in crate::commands) fn next_older(session: &Session, path: &Path) -> Option<(Entry, PathBuf)> {
+pub(in crate::commands) fn next_older_archive(
+    session: &Session,
+    path: &Path,
+) -> Option<(Entry, PathBuf)> {
     let folder = Folder::read(session, folder_of(path)).ok()?;
     let name = path.file_name()?.to_str()?;
     let older = match folder.describe(name) {
         Some(later) => {
             folder
-                .of_history_before(&later.entry, usize::MAX)
+                .earlier_archives_of_history(&later.entry, usize::MAX)
                 .next()?
                 .entry
         }
@@ -211,8 +215,11 @@ pub(in crate::commands) fn next_older(session: &Session, path: &Path) -> Option<
         // from.
         None => {
             let (collection, _) = split_collection_from_archive_name(name)?;
-            let earlier =
-                folder.good_archives_before(collection, stamp_of(name, collection)?, usize::MAX);
+            let earlier = folder.good_archives_before(
+                collection,
+                start_from_archive_name(name, collection)?,
+                usize::MAX,
+            );
             let earlier = earlier.map(|it| it.entry);
             let mut earlier =
                 earlier.filter(|it| it.contents == "full" && it.selection_by_user().is_empty());

@@ -7,16 +7,16 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::catalog::{self, DrillMark, DroppedBackup, RestoreMark};
-use crate::commands::inventory::freshness::{CheckedCollection, judge_collections};
+use crate::commands::inventory::freshness::{CheckedCollection, judge_collection_freshness};
 use crate::commands::inventory::points::AwaitedTenants;
-use crate::commands::inventory::stock::Stock;
+use crate::commands::inventory::stock::DestinationContents;
 use crate::commands::session::Session;
 use crate::error::{Kind, Result};
 use crate::model::Selector;
 
 /// What was read from a backup destination, and how recent the backups of one cluster's selected collections are.
 pub(in crate::commands) struct Overview {
-    pub stock: Stock,
+    pub stock: DestinationContents,
     pub collections: Vec<CheckedCollection>,
     /// The marks of the drills of this cluster, oldest first.
     pub drills: Vec<DrillMark>,
@@ -36,7 +36,7 @@ impl Overview {
         selector: &Selector,
         max_age: Duration,
     ) -> Result<Option<Self>> {
-        let mut stock = match Stock::read(session, from) {
+        let mut stock = match DestinationContents::read(session, from) {
             Err(error) if error.kind() == Kind::NotFound => return Ok(None),
             stock => stock?,
         };
@@ -52,10 +52,15 @@ impl Overview {
         );
         let selected = choice.selected_collections(selector);
         Ok(Some(Overview {
-            collections: judge_collections(session, &stock, &choice, &selected, max_age, now)?,
+            collections: judge_collection_freshness(
+                session, &stock, &choice, &selected, max_age, now,
+            )?,
             awaited: stock.awaited_tenants(&session.state)?,
             marks: stock.marks()?,
-            dropped: DroppedBackup::present_among(&*stock.storage, stock.listing.names.keys())?,
+            dropped: DroppedBackup::existing_files_among(
+                &*stock.storage,
+                stock.listing.names.keys(),
+            )?,
             stock,
             drills,
         }))

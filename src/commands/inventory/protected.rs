@@ -14,7 +14,7 @@ pub(super) type Reasons = Vec<(usize, String)>;
 /// The archives of `group` that are kept because a recipient may be mistyped, or its key lost: the last one that
 /// somebody has decrypted or that is not encrypted, and the last one for each earlier set of recipients. `group` has
 /// the oldest archive first.
-pub(super) fn kept_for_keys(
+pub(super) fn archives_kept_for_keys(
     archives: &[Archived],
     group: &[usize],
     outlines: &Outlines,

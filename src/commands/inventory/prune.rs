@@ -8,11 +8,11 @@ use jiff::Timestamp;
 
 use crate::catalog::{self, Candidate, Group, Policy, Reason, Removal, RestorePointRole};
 use crate::commands::inventory::archived::{Archived, Status};
-use crate::commands::inventory::listing::{Listing, in_parallel};
+use crate::commands::inventory::listing::{Listing, map_on_threads};
 use crate::commands::inventory::points::remove_spent_marks;
 use crate::commands::inventory::runs::prune_runs;
 use crate::commands::inventory::source_history::GroupHistory;
-use crate::commands::inventory::stock::Stock;
+use crate::commands::inventory::stock::DestinationContents;
 use crate::commands::inventory::{Scope, open, protected};
 use crate::commands::session::Session;
 use crate::error::{Error, IoContext as _, Kind, Result};
@@ -90,7 +90,7 @@ pub fn plan_prune(session: &Session, request: &PruneRequest, now: Timestamp) -> 
 }
 
 /// Like [`plan_prune`], for collections that no longer exist: only what is renamed or in use is kept.
-pub(crate) fn plan_retirement(
+pub(crate) fn plan_prune_of_retired(
     session: &Session,
     request: &PruneRequest,
     now: Timestamp,
@@ -105,7 +105,7 @@ pub(crate) fn plan_removal(
     wanted: &str,
     now: Timestamp,
 ) -> Result<PrunePlan> {
-    let mut stock = Stock::read(session, &request.from)?;
+    let mut stock = DestinationContents::read(session, &request.from)?;
     stock.listing.warn_of_unusable(session);
     if stock
         .listing
@@ -154,7 +154,7 @@ pub(crate) fn plan_removal(
         }
     }
     keep_restore_points(&stock, &listing, &mut fates)?;
-    let verdicts = keep_needed(session, &*storage, request, fates, listing, now)?;
+    let verdicts = decide_final_fates(session, &*storage, request, fates, listing, now)?;
     let why = match verdicts
         .iter()
         .find(|it| it.archived == named)
@@ -182,7 +182,7 @@ fn plan(
     policy: Option<&Policy>,
     now: Timestamp,
 ) -> Result<PrunePlan> {
-    let mut stock = Stock::read(session, &request.from)?;
+    let mut stock = DestinationContents::read(session, &request.from)?;
     let needed = needed_archives(session, &stock)?;
     if let Some(others) = request
         .scope
@@ -209,7 +209,7 @@ fn plan(
     check_kept_tags(session, request, &listing)?;
     let mut fates = fates_by_policy(session, &*storage, policy, (&listing, &needed), now);
     keep_restore_points(&stock, &listing, &mut fates)?;
-    let verdicts = keep_needed(session, &*storage, request, fates, listing, now)?;
+    let verdicts = decide_final_fates(session, &*storage, request, fates, listing, now)?;
     if verdicts.iter().any(|verdict| verdict.fate == Fate::Deleted) {
         storage.check_permitted()?;
     }
@@ -220,7 +220,10 @@ fn plan(
 }
 
 /// The archives that a restore of collections, or of roles and users, needs; each with the reason.
-fn needed_archives(session: &Session, stock: &Stock) -> Result<BTreeMap<String, String>> {
+fn needed_archives(
+    session: &Session,
+    stock: &DestinationContents,
+) -> Result<BTreeMap<String, String>> {
     let mut needed =
         BTreeMap::from_iter(catalog::archives_of_vanished_access(&stock.holdings.runs));
     needed.extend(stock.archives_to_keep(session)?);
@@ -287,7 +290,7 @@ fn fates_by_policy(
             let mut held = group.protected_archives(session);
             for places in group.of_each_source() {
                 keep_by_policy(listing, &places, policy, &mut fates);
-                held.extend(protected::kept_for_keys(
+                held.extend(protected::archives_kept_for_keys(
                     &listing.archives,
                     &places,
                     &listing.outlines,
@@ -305,7 +308,11 @@ fn fates_by_policy(
 
 /// Changes `fates` so that the holders of the archives that stay are kept, too. Archives that are not in the `listing`
 /// are not judged, and so they stay.
-fn keep_restore_points(stock: &Stock, listing: &Listing, fates: &mut [Fate]) -> Result<()> {
+fn keep_restore_points(
+    stock: &DestinationContents,
+    listing: &Listing,
+    fates: &mut [Fate],
+) -> Result<()> {
     let (holdings, lists) = (&stock.holdings, |at| stock.tenants_of(at));
     let judged = listing.archives.iter().zip(fates);
     let deleted = judged.filter(|it| *it.1 == Fate::Deleted);
@@ -328,7 +335,7 @@ fn keep_restore_points(stock: &Stock, listing: &Listing, fates: &mut [Fate]) -> 
 
 /// The final decision for each archive of `listing`. Beyond the `fates` so far, it keeps what is in use, locked, or the
 /// base of an archive that stays.
-fn keep_needed(
+fn decide_final_fates(
     session: &Session,
     storage: &dyn Storage,
     request: &PruneRequest,
@@ -359,7 +366,7 @@ fn keep_needed(
             *fate = Fate::Needed(needed);
         }
     }
-    keep_locked(storage, &archives, &mut fates, now)?;
+    keep_locked_archives(storage, &archives, &mut fates, now)?;
     let deleted = archives
         .iter()
         .zip(&fates)
@@ -414,7 +421,7 @@ fn keep_by_policy(listing: &Listing, places: &[usize], policy: &Policy, fates: &
 
 /// Changes `fates` so that archives under an object lock are kept. A versioned bucket would accept their deletion, hide
 /// them, and free nothing.
-fn keep_locked(
+fn keep_locked_archives(
     storage: &dyn Storage,
     archives: &[Archived],
     fates: &mut [Fate],
@@ -423,7 +430,7 @@ fn keep_locked(
     let deleted = (0..fates.len()).filter(|at| fates[*at] == Fate::Deleted);
     let deleted: Vec<usize> = deleted.collect();
     let look = |at: usize| catalog::archive_object_lock_expiry(storage, &archives[at].entry.file);
-    for (place, until) in in_parallel(storage, &deleted, look) {
+    for (place, until) in map_on_threads(storage, &deleted, look) {
         let why = match until?.filter(|until| *until > now) {
             None => continue,
             Some(until) if until == Timestamp::MAX => "locked by a legal hold".to_owned(),
@@ -502,7 +509,10 @@ pub fn prune(
     now: Timestamp,
 ) -> Result<PrunedArchives> {
     let storage = open(&request.from, &session.context().policy)?;
-    let (jobs, changed) = (Jobs::unfinished(session)?, changed_groups(&*storage, plan)?);
+    let (jobs, changed) = (
+        Jobs::unfinished(session)?,
+        groups_pruned_by_others(&*storage, plan)?,
+    );
     for group in &changed {
         session.warn(&format!(
             "no archive of `{}` is deleted, because another process is deleting its archives; run `elysiactl backups prune` again",
@@ -527,7 +537,7 @@ pub fn prune(
             }
         };
         let mut outcome = Ok(());
-        for (place, removal) in in_parallel(&*storage, deleted, remove) {
+        for (place, removal) in map_on_threads(&*storage, deleted, remove) {
             match removal {
                 Ok(removal) => pruned.add(session, deleted[place], removal),
                 Err(error) if is_locked(&error) => session.warn(&format!(
@@ -598,12 +608,12 @@ fn remove_old_revisions(
     let names = old.names()?;
     let names: Vec<&String> = names.iter().collect();
     let remove = |name: &String| session.stop.check().and_then(|()| old.remove(name));
-    let mut removed = in_parallel(storage, &names, remove).into_iter();
+    let mut removed = map_on_threads(storage, &names, remove).into_iter();
     removed.try_for_each(|(_, outcome)| outcome)
 }
 
 /// The groups that have lost an archive which the `plan` keeps, because another process is pruning them.
-fn changed_groups(storage: &dyn Storage, plan: &PrunePlan) -> Result<BTreeSet<Group>> {
+fn groups_pruned_by_others(storage: &dyn Storage, plan: &PrunePlan) -> Result<BTreeSet<Group>> {
     let names: BTreeSet<String> = storage
         .list("")?
         .into_iter()

@@ -14,7 +14,7 @@ use crate::storage::{self, Storage, hurried};
 
 /// Records the result of a verification beside one of our archives.
 pub(in crate::commands) fn save_verification(archive: &Archive, is_good: bool) -> Result<()> {
-    verified_with(
+    save_verification_result(
         archive,
         is_good,
         archive.is_encrypted() && archive.is_readable(),
@@ -23,7 +23,7 @@ pub(in crate::commands) fn save_verification(archive: &Archive, is_good: bool) -
 
 /// Records the result of a verification like [`save_verification`], but is told whether the archive `is_decrypted`.
 /// That is needed for an archive that was opened again without its key.
-pub(in crate::commands) fn verified_with(
+pub(in crate::commands) fn save_verification_result(
     archive: &Archive,
     is_good: bool,
     is_decrypted: bool,
@@ -46,7 +46,7 @@ pub(in crate::commands) fn verified_with(
 }
 
 /// Records that a new archive has failed its verification: it is damaged, or differs from its collection.
-pub(in crate::commands) fn mark_different(archive: &Archive) -> Result<()> {
+pub(in crate::commands) fn mark_failed_verification(archive: &Archive) -> Result<()> {
     if is_damaged(archive) {
         return save_verification(archive, false);
     }
@@ -54,7 +54,7 @@ pub(in crate::commands) fn mark_different(archive: &Archive) -> Result<()> {
 }
 
 /// Removes the mark of an intact archive that once differed from its collection, and now equals it.
-pub(in crate::commands) fn equals_source(archive: &Archive) -> Result<()> {
+pub(in crate::commands) fn clear_difference_mark(archive: &Archive) -> Result<()> {
     match last_verification(archive)?.filter(|it| it.is_intact) {
         Some(earlier) => save(
             archive,

@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use crate::catalog::Entry;
-use crate::commands::inventory::archived::{entry_at, stamp_of};
+use crate::commands::inventory::archived::{entry_at, start_from_archive_name};
 use crate::commands::inventory::folder_of;
-use crate::commands::inventory::stock::Stock;
+use crate::commands::inventory::stock::DestinationContents;
 use crate::commands::live::lookup::absolute_path;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
@@ -22,7 +22,7 @@ impl Replacement {
     pub fn all(session: &Session, paths: &[PathBuf]) -> Result<Vec<Self>> {
         let mut all: Vec<Self> = Vec::new();
         for path in paths {
-            let entry = entry_of(session, path)?;
+            let entry = read_catalog_entry(session, path)?;
             all.retain(|it| it.entry.collection != entry.collection);
             let path = path.clone();
             all.push(Replacement { entry, path });
@@ -31,7 +31,11 @@ impl Replacement {
     }
 
     /// Like [`Replacement::all`]. An archive of this destination gets its path there, however it was typed.
-    pub fn at(session: &Session, stock: &Stock, paths: &[PathBuf]) -> Result<Vec<Self>> {
+    pub fn at(
+        session: &Session,
+        stock: &DestinationContents,
+        paths: &[PathBuf],
+    ) -> Result<Vec<Self>> {
         let mut all = Replacement::all(session, paths)?;
         for it in &mut all {
             let there = stock.storage.path(&it.entry.file);
@@ -54,7 +58,7 @@ impl Replacement {
     }
 }
 
-fn entry_of(session: &Session, path: &Path) -> Result<Entry> {
+fn read_catalog_entry(session: &Session, path: &Path) -> Result<Entry> {
     let storage = storage::open(folder_of(path), &session.context().policy)?;
     entry_at(&storage, path)
 }
@@ -67,12 +71,12 @@ pub(crate) fn replace_archives(
 ) -> Result<()> {
     for replacement in Replacement::all(session, replacements)? {
         let collection = &replacement.entry.collection;
-        let holds_it = |path: &Path| match entry_of(session, path) {
+        let holds_it = |path: &Path| match read_catalog_entry(session, path) {
             Ok(found) => found.collection == *collection,
             // The archive is damaged or gone, so only its name tells its collection.
             Err(_) => {
                 let name = path.file_name().unwrap_or_default().to_string_lossy();
-                stamp_of(&name, collection).is_some()
+                start_from_archive_name(&name, collection).is_some()
             }
         };
         let place = archives.iter_mut().find(|path| holds_it(path));

@@ -8,7 +8,7 @@ use crate::catalog::{Absence, Choice, CollectionChoice, MAX_FALLBACK_SECONDS, Op
 use crate::commands::inventory::chooser::{Chooser, ChosenArchives};
 use crate::commands::inventory::loss::{Shrinkage, warn_of_earlier_losses};
 use crate::commands::inventory::minute;
-use crate::commands::inventory::points::restore_of_points;
+use crate::commands::inventory::points::restore_command_for_points;
 use crate::commands::inventory::stock::passed_over_warnings;
 use crate::count::{counted, grouped, some_of};
 use crate::printed::{self, Flag, PrintedCommand, Verb};
@@ -40,7 +40,7 @@ impl Chooser<'_> {
             else {
                 continue;
             };
-            passed.extend(self.stock.warning_of_missing(choice, chosen, place));
+            passed.extend(self.stock.missing_newer_warning(choice, chosen, place));
             passed.extend(passed_over_warnings(choice, chosen, place, |it| {
                 taken.contains_key(it)
             }));
@@ -184,7 +184,7 @@ impl Chooser<'_> {
             let paths = Vec::from_iter(all.iter().map(|it| self.path(it.1)));
             let points = all.iter().zip(&paths);
             let points = points.map(|(it, path)| (it.0.collection, path.as_path()));
-            restore_of_points(&Vec::from_iter(points))
+            restore_command_for_points(&Vec::from_iter(points))
         } else {
             restore.operands(all.iter().map(|it| printed::absolute(&self.path(it.1))))
         };

@@ -11,7 +11,7 @@ use crate::catalog::{
     runs_not_superseded,
 };
 use crate::commands::inventory::archived::Archived;
-use crate::commands::inventory::listing::{Listing, in_parallel, list_archives};
+use crate::commands::inventory::listing::{Listing, list_archives, map_on_threads};
 use crate::commands::inventory::{Scope, open};
 use crate::commands::session::Session;
 use crate::error::{Kind, Result};
@@ -36,7 +36,7 @@ impl Runs {
             ));
         };
         let mut all = Vec::new();
-        for (_, read) in in_parallel(storage, &files, |files| {
+        for (_, read) in map_on_threads(storage, &files, |files| {
             files.read_newest_record(storage, ignore)
         }) {
             match read {
@@ -80,7 +80,7 @@ pub(in crate::commands) fn check_roles(archive: &Archive) -> Result<()> {
     // An archive can be used alone, by somebody who may read nothing beside it.
     let all = RunFiles::list_all(storage).unwrap_or_default();
     let all: Vec<&RunFiles> = all.iter().filter(|it| it.may_have_attachments()).collect();
-    let runs = in_parallel(storage, &all, |files| {
+    let runs = map_on_threads(storage, &all, |files| {
         files.read_newest_record(storage, |_| ())
     });
     let mut runs = runs.into_iter().filter_map(|(_, run)| run.ok().flatten());
@@ -90,7 +90,7 @@ pub(in crate::commands) fn check_roles(archive: &Archive) -> Result<()> {
 
 /// What has become of one collection of a run.
 #[derive(Clone, Debug)]
-pub(crate) enum Remains {
+pub(crate) enum ArchiveFate {
     /// The collection's archive is at the destination.
     Archive(Box<Archived>),
     /// The collection's archive is at the destination and cannot be opened.
@@ -101,25 +101,25 @@ pub(crate) enum Remains {
     NotSaved,
 }
 
-impl Remains {
+impl ArchiveFate {
     /// The word for this state in lists and in JSON, such as `deleted`.
     pub fn name(&self) -> &'static str {
         match self {
-            Remains::Archive(archived) => archived.status().name(),
-            Remains::Unreadable => "unreadable",
-            Remains::Deleted => "deleted",
-            Remains::NotSaved => "not saved",
+            ArchiveFate::Archive(archived) => archived.status().name(),
+            ArchiveFate::Unreadable => "unreadable",
+            ArchiveFate::Deleted => "deleted",
+            ArchiveFate::NotSaved => "not saved",
         }
     }
 
     pub fn is_good(&self) -> bool {
-        matches!(self, Remains::Archive(archived) if archived.status().is_good())
+        matches!(self, ArchiveFate::Archive(archived) if archived.status().is_good())
     }
 
     pub fn is_damaged(&self) -> bool {
         match self {
-            Remains::Archive(archived) => archived.has_failed(),
-            other => matches!(other, Remains::Unreadable),
+            ArchiveFate::Archive(archived) => archived.has_failed(),
+            other => matches!(other, ArchiveFate::Unreadable),
         }
     }
 }
@@ -142,16 +142,16 @@ impl<'a> BySeal<'a> {
         BySeal { archives, listing }
     }
 
-    pub fn remains(&self, member: &RunMember) -> Remains {
+    pub fn remains(&self, member: &RunMember) -> ArchiveFate {
         let Some(saved) = &member.archive else {
-            return Remains::NotSaved;
+            return ArchiveFate::NotSaved;
         };
         let copies = self.archives.get(saved.seal.as_str()).into_iter().flatten();
         let is_unreadable = || self.listing.unreadable.iter().any(|it| it.0 == saved.file);
         match copies.max_by_key(|it| (it.status().is_good(), it.entry.file == saved.file)) {
-            Some(archived) => Remains::Archive(Box::new(Archived::clone(archived))),
-            None if is_unreadable() => Remains::Unreadable,
-            None => Remains::Deleted,
+            Some(archived) => ArchiveFate::Archive(Box::new(Archived::clone(archived))),
+            None if is_unreadable() => ArchiveFate::Unreadable,
+            None => ArchiveFate::Deleted,
         }
     }
 }
@@ -160,7 +160,7 @@ impl<'a> BySeal<'a> {
 pub(crate) struct ListedRun {
     pub record: RunRecord,
     /// What is left of each collection, in the order of the record.
-    pub remains: Vec<Remains>,
+    pub remains: Vec<ArchiveFate>,
 }
 
 impl ListedRun {
@@ -172,9 +172,9 @@ impl ListedRun {
             "unfinished"
         } else if members.any(|it| it.exit_code != Some(0) || it.archive.is_none()) {
             "incomplete"
-        } else if remains().any(Remains::is_damaged) {
+        } else if remains().any(ArchiveFate::is_damaged) {
             "damaged"
-        } else if remains().all(Remains::is_good) {
+        } else if remains().all(ArchiveFate::is_good) {
             "complete"
         } else {
             "thinned"

@@ -184,7 +184,7 @@ impl<'a> GroupHistory<'a> {
 
     /// The indexes of all archives of a source that exists beside another one, if `file` is its last archive; otherwise
     /// none.
-    pub fn source_ending_with(&self, file: &str) -> Vec<usize> {
+    pub fn archives_of_ended_source(&self, file: &str) -> Vec<usize> {
         let mut histories = self.of_each_source();
         if histories.len() < 2 {
             return Vec::new();

@@ -12,9 +12,9 @@ use crate::catalog::{
     self, AwaitedTenantsMark, CatalogArchive, Choice, CollectionChoice, Condition, Entry, Holdings,
     RunRecord, accepted_loss_file_name, split_collection_from_archive_name,
 };
-use crate::commands::inventory::archived::{Archived, Status, links, stamp_of};
+use crate::commands::inventory::archived::{Archived, Status, links, start_from_archive_name};
 use crate::commands::inventory::listing::{
-    Listing, in_parallel, no_archives_error, unknown_collection_error,
+    Listing, map_on_threads, no_archives_error, unknown_collection_error,
 };
 use crate::commands::inventory::runs::{Runs, with_clusters_from_runs};
 use crate::commands::inventory::tenants::tenants;
@@ -27,19 +27,19 @@ use crate::storage::Storage;
 
 /// Everything that was read from a destination. The archives of the listing have the same indexes in the holdings; the
 /// unreadable ones follow.
-pub(in crate::commands) struct Stock {
+pub(in crate::commands) struct DestinationContents {
     pub storage: Arc<dyn Storage>,
     pub listing: Listing,
     pub holdings: Holdings,
 }
 
-impl Stock {
+impl DestinationContents {
     pub fn read(session: &Session, from: &Path) -> Result<Self> {
         let storage = open(from, &session.context().policy)?;
         // The records are read before the archives, because an archive is there before a record names it.
         let Runs(runs) = Runs::read(session, &*storage, None)?;
         let listing = Listing::read(&storage)?;
-        Stock::of(storage, listing, runs)
+        DestinationContents::of(storage, listing, runs)
     }
 
     /// Reads only the archives that may belong to the restore points of these ones. They lie at one destination.
@@ -60,7 +60,7 @@ impl Stock {
         };
         let Runs(runs) = Runs::read(session, &*storage, None)?;
         let listing = Listing::read_matching(&storage, &[], is_related)?;
-        Stock::of(storage, listing, runs)
+        DestinationContents::of(storage, listing, runs)
     }
 
     /// Reads only the archives and the hidden files of one collection. `runs` are those of the destination, oldest first.
@@ -69,10 +69,10 @@ impl Stock {
         collection: &str,
         runs: &[RunRecord],
     ) -> Result<Self> {
-        let listing = Listing::of_collection_besides(storage, collection, &[])?;
-        let is_own = |file: &str| stamp_of(file, collection).is_some();
-        let runs = runs.iter().map(|run| run.with_archives(is_own));
-        Stock::of(storage.clone(), listing, runs.collect())
+        let listing = Listing::of_collection_except_known(storage, collection, &[])?;
+        let is_own = |file: &str| start_from_archive_name(file, collection).is_some();
+        let runs = runs.iter().map(|run| run.reduced_to_archives(is_own));
+        DestinationContents::of(storage.clone(), listing, runs.collect())
     }
 
     /// Moves the listing out, for a caller that narrows it. The holdings stay, and their tenants can still be read.
@@ -113,7 +113,7 @@ impl Stock {
             unreadable_archives(&listing),
             &runs,
         ));
-        Ok(Stock {
+        Ok(DestinationContents {
             holdings: Holdings::new(archives, runs, Timestamp::now()),
             storage,
             listing,
@@ -156,7 +156,7 @@ impl Stock {
                 let listed = |it: &Archive| (!has_summary).then(|| Arc::new(tenants(it)));
                 archive.ok().map(|it| (links(&it), listed(&it)))
             };
-            for (nth, found) in in_parallel(&*self.storage, &places, look) {
+            for (nth, found) in map_on_threads(&*self.storage, &places, look) {
                 let holding = &mut self.holdings.archives[places[nth]];
                 if let Some((links, tenants)) = found {
                     holding.links = links;
@@ -186,13 +186,13 @@ impl Stock {
     }
 
     /// The warning for an archive that is `taken` because a newer one is not at the destination.
-    pub(super) fn warning_of_missing(
+    pub(super) fn missing_newer_warning(
         &self,
         choice: &Choice<'_>,
         chosen: &CollectionChoice<'_>,
         taken: usize,
     ) -> Option<String> {
-        let missing = self.missing_newer(choice, chosen)?;
+        let missing = self.missing_newer_archive(choice, chosen)?;
         let file = &choice.holdings.entry_of_archive(taken).file;
         Some(format!(
             "`{file}` is used, because the newer `{missing}` is missing"
@@ -200,7 +200,7 @@ impl Stock {
     }
 
     /// The name of an archive that is known to be newer than the newest usable one, and is not at the destination.
-    fn missing_newer<'a>(
+    fn missing_newer_archive<'a>(
         &'a self,
         choice: &Choice<'a>,
         chosen: &CollectionChoice<'_>,
@@ -208,7 +208,9 @@ impl Stock {
         let recorded = choice
             .newer_archive_recorded_but_missing(chosen)
             .filter(|it| !self.listing.names.contains_key(*it));
-        recorded.or_else(|| self.reported_after(choice.holdings.entry_of_archive(chosen.newest?)))
+        recorded.or_else(|| {
+            self.later_archive_from_report(choice.holdings.entry_of_archive(chosen.newest?))
+        })
     }
 
     /// A phrase that says which later archive is lost, if the newest usable archive of a collection was made with
@@ -236,18 +238,18 @@ impl Stock {
         damaged.or_else(|| {
             Some(format!(
                 "`{}` is missing",
-                self.missing_newer(choice, chosen)?
+                self.missing_newer_archive(choice, chosen)?
             ))
         })
     }
 
     /// The name of the last archive after `entry` of which only the report is left. A backup of one collection leaves
     /// no other trace.
-    fn reported_after(&self, entry: &Entry) -> Option<&str> {
-        let own = stamp_of(&entry.file, &entry.collection)?;
+    fn later_archive_from_report(&self, entry: &Entry) -> Option<&str> {
+        let own = start_from_archive_name(&entry.file, &entry.collection)?;
         let (stamp, file) = self
             .missing_but_reported(&entry.collection)
-            .filter_map(|it| Some((stamp_of(it, &entry.collection)?, it)))
+            .filter_map(|it| Some((start_from_archive_name(it, &entry.collection)?, it)))
             .max()?;
         // A report does not show its server, so it counts only if the destination has archives of a single one.
         (stamp > own && self.holdings.servers().len() == 1).then_some(file)
@@ -341,7 +343,7 @@ impl Stock {
             let choice = catalog::choose_archives_to_restore(&self.holdings, &entry.cluster);
             if let Some(chosen) = choice.collections.get(entry.collection.as_str()) {
                 self.check_newer(&choice, chosen, place)?;
-                let missing = self.warning_of_missing(&choice, chosen, place);
+                let missing = self.missing_newer_warning(&choice, chosen, place);
                 for warning in
                     missing
                         .into_iter()
@@ -541,7 +543,7 @@ fn why_passed_over(holdings: &Holdings, taken: usize, place: usize) -> String {
 
 /// The paths of the archives that a user names at a destination: by id, by file name, `latest` or `latest:COLLECTION`.
 pub fn find_archives(session: &Session, from: &Path, wanted: &[String]) -> Result<Vec<PathBuf>> {
-    let stock = Stock::read(session, from)?;
+    let stock = DestinationContents::read(session, from)?;
     stock.listing.warn_of_unusable(session);
     if stock.listing.archives.is_empty() {
         return Err(no_archives_error(&*stock.storage));
@@ -553,7 +555,7 @@ pub fn find_archives(session: &Session, from: &Path, wanted: &[String]) -> Resul
 /// The path of the archive at a destination with exactly this id or file name, or that `latest` means; `None` if there
 /// is none, because a collection may be meant.
 pub fn find_exactly(session: &Session, from: &Path, word: &str) -> Result<Option<PathBuf>> {
-    let stock = Stock::read(session, from)?;
+    let stock = DestinationContents::read(session, from)?;
     let is_latest = word == "latest" || word.starts_with("latest:");
     let is_named = |it: &Archived| it.entry.id == word || it.entry.file == word;
     if !is_latest && !stock.listing.archives.iter().any(is_named) {
@@ -565,7 +567,7 @@ pub fn find_exactly(session: &Session, from: &Path, word: &str) -> Result<Option
 
 /// An archive as a user names it, and its path.
 pub fn show_archive(session: &Session, from: &Path, wanted: &str) -> Result<(Archived, PathBuf)> {
-    let stock = Stock::read(session, from)?;
+    let stock = DestinationContents::read(session, from)?;
     stock.listing.warn_of_unusable(session);
     let found = stock.find(session, wanted)?;
     Ok((found.clone(), stock.storage.path(&found.entry.file)))

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use crate::catalog::{Absence, Choice, CollectionChoice, Obstacle};
-use crate::commands::inventory::chooser::{Chooser, ChosenArchives, Paths, nothing_selected};
+use crate::commands::inventory::chooser::{Chooser, ChosenArchives, Paths, nothing_selected_error};
 use crate::commands::inventory::listing::no_archives_error;
 use crate::commands::inventory::loss::Shrinkage;
 use crate::commands::inventory::{accept_command, describe, minute};
@@ -15,7 +15,7 @@ use crate::printed::{self, Flag, PrintedCommand};
 
 impl<'a> Chooser<'a> {
     pub(super) fn archives_of_server(&self, result: &mut ChosenArchives) -> Result<Paths> {
-        let choice = self.only_choice()?;
+        let choice = self.choice_for_only_server()?;
         let selected = Vec::from_iter(
             choice
                 .selected_collections(&self.selector)
@@ -27,7 +27,7 @@ impl<'a> Chooser<'a> {
                 true => self
                     .nothing_before_error()
                     .unwrap_or_else(|| no_archives_error(&*self.stock.storage)),
-                false => nothing_selected(),
+                false => nothing_selected_error(),
             });
         }
         let (mut paths, mut deleted, mut replaced) = (Paths::new(), Vec::new(), Vec::new());
@@ -107,7 +107,7 @@ impl<'a> Chooser<'a> {
     /// The catalogue's choice for the only server that may be meant; fails if there are several. Neither the latest
     /// backup nor the address of the target shows which one is meant then: a staging server or the empty new one may
     /// have been backed up last.
-    fn only_choice(&self) -> Result<&Choice<'a>> {
+    fn choice_for_only_server(&self) -> Result<&Choice<'a>> {
         if let [only] = &self.choices[..] {
             return Ok(only);
         }

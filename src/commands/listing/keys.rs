@@ -82,7 +82,7 @@ impl<'a, S: Source> Keys<'a, S> {
     }
 
     /// Limits each page to this number of `keys`; `None` keeps the usual size.
-    pub fn at_once(mut self, keys: Option<u32>) -> Self {
+    pub fn with_page_size(mut self, keys: Option<u32>) -> Self {
         self.pages.most.objects = keys.unwrap_or(PAGE.objects);
         self
     }

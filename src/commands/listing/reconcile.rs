@@ -24,7 +24,7 @@ pub(crate) struct Unarchived {
 }
 
 /// Counts the objects of the `live` collection that the archive lacks or has with another update time.
-pub(crate) async fn unarchived(
+pub(crate) async fn count_unarchived(
     policy: &Policy,
     live: &impl Source,
     archive: &Archive,
@@ -46,7 +46,7 @@ pub(crate) async fn unarchived(
 }
 
 /// The latest update time in an archive, in Unix milliseconds by the server's clock; 0 for an empty archive.
-pub(crate) async fn last_update(policy: &Policy, archive: &Archive) -> Result<i64> {
+pub(crate) async fn latest_update_in_archive(policy: &Policy, archive: &Archive) -> Result<i64> {
     let source = archive.source();
     let mut archived = Keys::of(policy, &source);
     let mut last = 0;
@@ -57,7 +57,10 @@ pub(crate) async fn last_update(policy: &Policy, archive: &Archive) -> Result<i6
 }
 
 /// The ids of the objects of a source, each once, even if several tenants have it.
-pub(crate) async fn ids(policy: &Policy, source: &impl Source) -> Result<BTreeSet<ObjectId>> {
+pub(crate) async fn distinct_ids(
+    policy: &Policy,
+    source: &impl Source,
+) -> Result<BTreeSet<ObjectId>> {
     let mut keys = Keys::of(policy, source);
     let mut ids = BTreeSet::new();
     while let Some((key, _)) = keys.next().await? {
@@ -109,7 +112,7 @@ pub(crate) fn lanes_in_order(archive: &Archive) -> Vec<Bounds> {
 
 /// What remains in a collection after a clear by id.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Remains {
+pub(crate) struct RemainingObjects {
     /// The number of objects that cannot be deleted.
     pub stuck: u64,
     /// The number of objects that were created or changed after the clear started.
@@ -125,15 +128,15 @@ pub(crate) struct Remains {
 ///
 /// Objects updated after `updated_until` are not in the archive that was made before, and are kept. The listing
 /// continues where `progress` says.
-pub(crate) async fn remains(
+pub(crate) async fn count_remaining(
     policy: &Policy,
     client: &Client,
     name: &CollectionName,
     live: &CollectionSource,
     (began, updated_until): (i64, Option<i64>),
     progress: &StageProgress,
-) -> Result<Remains> {
-    let mut found = Remains::default();
+) -> Result<RemainingObjects> {
+    let mut found = RemainingObjects::default();
     // Each step has the sums up to its end.
     let walk = progress
         .based_on(&(began, updated_until))?
@@ -144,10 +147,10 @@ pub(crate) async fn remains(
             let is_spared = updated_until.is_some_and(|until| times.updated > until);
             if live.has_filters() && times == Times::default() {
                 found.unread += 1;
-            } else if is_spared || !is_older(times.created, began) {
+            } else if is_spared || !may_be_older(times.created, began) {
                 found.newer += 1;
             } else {
-                found.stuck += u64::from(is_stuck(policy, client, name, &key).await?);
+                found.stuck += u64::from(resists_deletion(policy, client, name, &key).await?);
             }
         }
         if scan.is_step_due() {
@@ -159,12 +162,12 @@ pub(crate) async fn remains(
 
 /// True if an object that was `created` at this time may be older than the server's time `began`. A second is added,
 /// because the server returns its time in whole seconds, rounded down.
-pub(crate) fn is_older(created: i64, began: i64) -> bool {
+pub(crate) fn may_be_older(created: i64, began: i64) -> bool {
     created < began + 1_000
 }
 
 /// Deletes one object by its id. True if the object still exists because the server fails repeatedly on it alone.
-async fn is_stuck(
+async fn resists_deletion(
     policy: &Policy,
     client: &Client,
     name: &CollectionName,
@@ -190,7 +193,7 @@ async fn is_stuck(
 }
 
 /// The number of readable objects of a source, and the first of them, at most `most`.
-pub(crate) async fn count(
+pub(crate) async fn count_with_examples(
     policy: &Policy,
     live: &CollectionSource,
     most: usize,
@@ -207,7 +210,7 @@ pub(crate) async fn count(
 }
 
 /// The first objects of a collection, at most `most`. An unreadable object has the time zero.
-pub(crate) async fn first(
+pub(crate) async fn first_objects(
     policy: &Policy,
     live: &CollectionSource,
     most: usize,
@@ -224,16 +227,16 @@ pub(crate) async fn first(
 
 /// The rejected keys of a collection, from the job's `rejects.jsonl`.
 pub(crate) fn read_rejected(folder: &JobFolder, of: Member) -> Result<BTreeSet<Key>> {
-    rejected_in(&folder.rejected()?.unwrap_or_default(), of)
+    parse_rejected_keys(&folder.rejected()?.unwrap_or_default(), of)
 }
 
 /// The rejected keys of a collection in the text of a `rejects.jsonl`.
-pub(crate) fn rejected_in(text: &str, of: Member) -> Result<BTreeSet<Key>> {
-    Ok(reasons_in(text, of)?.into_keys().collect())
+pub(crate) fn parse_rejected_keys(text: &str, of: Member) -> Result<BTreeSet<Key>> {
+    Ok(parse_reject_reasons(text, of)?.into_keys().collect())
 }
 
 /// The rejected keys of a collection in the text of a `rejects.jsonl`, each with the reason.
-pub(crate) fn reasons_in(text: &str, of: Member) -> Result<BTreeMap<Key, String>> {
+pub(crate) fn parse_reject_reasons(text: &str, of: Member) -> Result<BTreeMap<Key, String>> {
     #[derive(serde::Deserialize)]
     struct Line {
         id: String,

@@ -299,7 +299,7 @@ impl<'a> StaleReplicaCheck<'a> {
 
     /// Makes the first read of this attempt continue the one whose start is in `progress`. The caller must pass on what
     /// that read has [listed](crate::commands::live::progress::Listed).
-    pub fn recorded_in(self, progress: StageProgress) -> Self {
+    pub fn with_recorded_start(self, progress: StageProgress) -> Self {
         StaleReplicaCheck { progress, ..self }
     }
 
@@ -340,7 +340,7 @@ impl<'a> StaleReplicaCheck<'a> {
             began: self.began,
             has_repeated: self.has_repeated,
         };
-        self.progress.note(ReadStart::NOTE, &start)
+        self.progress.record_note(ReadStart::NOTE, &start)
     }
 
     /// Takes over what an earlier attempt knew before its read.
@@ -576,7 +576,7 @@ pub(crate) async fn list_until_replicas_agree(
     let mut check = StaleReplicaCheck::new(session, &waiting, client, name, tenants);
     loop {
         check.prepare_for_read().await?;
-        reconcile::count(&policy, source, 0).await?;
+        reconcile::count_with_examples(&policy, source, 0).await?;
         if check.accept_or_repeat_read().await?.is_break() {
             return Ok(());
         }

@@ -41,17 +41,17 @@ pub(crate) async fn until_restart(
 
 /// The objects that a part of a read has listed, selected or not, and what the read has shown about the replicas.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Listed {
+pub(crate) struct ListedObjects {
     /// The number of objects in each tenant, by the name that the server knows.
     pub counts: BTreeMap<Tenant, u64>,
     /// The evidence of the whole read so far, without its counts; `None` if replicas are not compared.
     evidence: Option<Evidence>,
 }
 
-impl Listed {
+impl ListedObjects {
     /// These counts of tenants, which may repeat, with what the client's pages of a collection have shown so far.
     pub fn of(counts: Vec<(Tenant, u64)>, client: &Client, name: &CollectionName) -> Self {
-        let mut listed = Listed::default();
+        let mut listed = ListedObjects::default();
         listed.add_counts(counts);
         listed.add_evidence(client, name);
         listed
@@ -72,7 +72,7 @@ impl Listed {
     }
 
     /// The number of objects that were listed in a tenant.
-    pub fn objects_in(&self, tenant: &Tenant) -> u64 {
+    pub fn count_in_tenant(&self, tenant: &Tenant) -> u64 {
         self.counts.get(tenant).copied().unwrap_or(0)
     }
 
@@ -82,7 +82,7 @@ impl Listed {
     }
 
     /// Adds a later part of the same read.
-    pub fn add(&mut self, later: Listed) {
+    pub fn add(&mut self, later: ListedObjects) {
         self.add_counts(later.counts);
         self.evidence = later.evidence;
     }

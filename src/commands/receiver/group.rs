@@ -13,7 +13,7 @@ use crate::commands::receiver::stage::{Stage, TargetFacts};
 use crate::commands::receiver::target_setup::creation::PreparedCollection;
 use crate::commands::receiver::{Target, TargetRules};
 use crate::commands::session::{
-    Running, Session, is_missing_permission_error, is_permanent_refusal,
+    OperationFuture, Session, is_missing_permission_error, is_permanent_refusal,
 };
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
@@ -53,7 +53,7 @@ pub(in crate::commands) trait Supplier: Send + Sync + Sized {
         job: &'s Job,
         facts: &'s mut Self::Facts,
         group: &'s [Self],
-    ) -> Running<'s, ()>;
+    ) -> OperationFuture<'s, ()>;
 
     /// True if this collection needs a second pass, which writes its references after all objects exist.
     fn has_references(&self) -> bool {
@@ -149,7 +149,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
     ) -> Vec<(&'s M, &'s M::Facts)> {
         let mut all = Vec::from_iter(self.members.iter().zip(facts));
         all.retain(|(it, facts)| {
-            !facts.shared().is_released && !it.target().is_set_aside_after_failure(job)
+            !facts.common_facts().is_released && !it.target().is_set_aside_after_failure(job)
         });
         all
     }
@@ -216,7 +216,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         }
         let mut due = Vec::from_iter(self.members.iter().zip(facts));
         due.retain(|(it, facts)| {
-            facts.shared().target_still_needs_stage(stage)
+            facts.common_facts().target_still_needs_stage(stage)
                 && !it.target().is_set_aside_after_failure(job)
         });
         Ok(due)
@@ -255,7 +255,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         if matches!(stage, Stage::Count | Stage::Compare | Stage::Verify) && target.rules.merge {
             let tenants = member.tenants_to_create(facts)?;
             let filled = member.tenants_with_objects(facts)?;
-            facts.shared_mut().deleted_tenants =
+            facts.common_facts_mut().deleted_tenants =
                 target.find_deleted_tenants(tenants, filled).await?;
         }
         match stage {
@@ -272,7 +272,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
                     .run_source_stage(Stage::MakeSearchable, job, facts, group)
                     .await?
             }
-            Stage::Settle if facts.shared().is_released => {
+            Stage::Settle if facts.common_facts().is_released => {
                 target.guard.require_same_collection().await?;
                 target
                     .set_final_tenant_states(
@@ -280,7 +280,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
                         member.tenants_to_create(facts)?,
                     )
                     .await?;
-                facts.shared_mut().is_kept_active = false;
+                facts.common_facts_mut().is_kept_active = false;
                 return target.hand_over_to_user().await;
             }
             Stage::Settle => {
@@ -297,7 +297,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
             }
             Stage::Release => {
                 target.hand_over_to_user().await?;
-                facts.shared_mut().is_released = true;
+                facts.common_facts_mut().is_released = true;
             }
             Stage::CheckStandbys
             | Stage::Create

@@ -174,6 +174,6 @@ pub(in crate::commands) trait TargetFacts: Send + Sync {
     /// stage has not recorded a result.
     fn creation_result(&self) -> Result<&PreparedCollection>;
     /// The results that restore and copy record in the same form.
-    fn shared(&self) -> &CommonTargetFacts;
-    fn shared_mut(&mut self) -> &mut CommonTargetFacts;
+    fn common_facts(&self) -> &CommonTargetFacts;
+    fn common_facts_mut(&mut self) -> &mut CommonTargetFacts;
 }

@@ -27,7 +27,7 @@ pub(super) async fn outcome_if_unchanged(
 ) -> Result<Option<Outcome>> {
     let (is_merge, different) = (state.spec.identity.merge, Verdict::Different.exit_code());
     if is_merge && state.exit_code == Some(different)
-        || !are_finished_targets_unchanged(session, &super::targets(group), state).await?
+        || !are_finished_targets_unchanged(session, &super::target_plans(group), state).await?
     {
         return Ok(None);
     }
@@ -35,7 +35,7 @@ pub(super) async fn outcome_if_unchanged(
     for planned in group {
         let is_in_use = planned.target.is_alias_already_switched() && stage::WANTED.is_in(state);
         let is_wanted = planned.request.verify && !session.is_dry_run && !is_in_use;
-        if (is_wanted || is_merge) && planned.request.moves_objects(&planned.archive) {
+        if (is_wanted || is_merge) && planned.request.restores_objects(&planned.archive) {
             let allowed = (
                 planned.request.merge,
                 planned.target.rules.may_keep_existing(),
@@ -128,7 +128,7 @@ fn add_comparison(
     outcome: &mut Outcome,
 ) -> Result<()> {
     outcome.exit_code = outcome.exit_code.max(found.verdict_of_job().exit_code());
-    let sentences = found.sentences();
+    let sentences = found.describe_findings();
     sentences.iter().for_each(|sentence| session.warn(sentence));
     outcome.notes.extend(sentences);
     if stage::WANTED.is_in(state) {

@@ -44,7 +44,7 @@ impl RestoreOptions {
     /// True if the restore to the server at `address` makes a copy, which does not take the place of the collection
     /// that the backups save. A server that has moved is known by the profile that backs it up, or by the address in
     /// the archive's summary.
-    fn is_copy(&self, archive: &Archive, address: &str) -> bool {
+    fn makes_separate_copy(&self, archive: &Archive, address: &str) -> bool {
         let source = archive.header().options.cluster.as_str();
         source.contains("://")
             && source != address
@@ -62,7 +62,7 @@ impl ArchivePlan {
             return;
         };
         if !request.restores_tenants_in_place(&self.archive, &self.target.name)
-            || request.is_copy(&self.archive, address)
+            || request.makes_separate_copy(&self.archive, address)
         {
             return;
         }
@@ -95,7 +95,7 @@ impl CollectionRestore<'_> {
         }
         let address = self.target.client.address();
         let (mut missing, mut dwindled) = (BTreeSet::new(), BTreeSet::new());
-        if !request.is_copy(archive, address) {
+        if !request.makes_separate_copy(archive, address) {
             missing = self.missing_tenants().await?;
             dwindled.extend(Box::pin(self.shrunken_tenants(job)).await?);
         }

@@ -26,7 +26,7 @@ impl ArchivePlan {
     ) -> Result<Vec<Caution>> {
         let (request, archive, rules) = (&self.request, &self.archive, self.target.rules);
         let mut all = self.target.wanted.cautions.clone();
-        if !request.moves_objects(archive) || request.retry.is_some() {
+        if !request.restores_objects(archive) || request.retry.is_some() {
             return Ok(all);
         }
         let (precheck, there) = (self.precheck(session), self.target.schema_to_merge_into());
@@ -39,7 +39,7 @@ impl ArchivePlan {
         );
         let (computed, models) = (
             precheck.recomputed_vectors(there)?,
-            precheck.changed_models(there)?,
+            precheck.vectors_with_changed_model(there)?,
         );
         for model in models.iter().filter(|it| !computed.contains(&it.vector)) {
             all.push(model.old_vectors_kept_warning("--revectorize"));
@@ -55,7 +55,7 @@ impl ArchivePlan {
             let objects = |names: &[String]| contents.to_be_computed(names, &computed);
             all.extend(computing.plan_cautions_for_revectorize_flag(
                 &models,
-                request.moves_vectors(archive),
+                request.restores_vectors(archive),
                 objects,
             )?);
         }

@@ -99,7 +99,7 @@ impl CollectionRestore<'_> {
     }
 
     /// A source that reads the part of the archive that is restored.
-    pub async fn source(&self, facts: &MemberFacts) -> Result<ArchiveSource> {
+    pub async fn open_source(&self, facts: &MemberFacts) -> Result<ArchiveSource> {
         let mut source = self.archive.source();
         if !self.has_objects() {
             source = source.without_objects();
@@ -110,7 +110,7 @@ impl CollectionRestore<'_> {
 
     /// Opens the list of the keys that the first pass has written. The list may lack some keys after a power failure,
     /// or if the job has moved to another machine.
-    pub fn stored_keys(&self) -> Result<Versions> {
+    pub fn open_written_keys(&self) -> Result<Versions> {
         Versions::open(&self.target.folder.versions_path(self.number)?)
     }
 
@@ -236,7 +236,7 @@ impl CollectionRestore<'_> {
                 None => Box::pin(self.compare_with_archive(facts, VERIFY_STAGE, None)).await,
             }
         };
-        let made = stage::make(self.session, &self.target.folder, comparison).await;
+        let made = stage::run_verification(self.session, &self.target.folder, comparison).await;
         made.map_err(|error| error.within(NOT_COMPARED))
     }
 
@@ -300,6 +300,6 @@ impl CollectionRestore<'_> {
         };
         let compared =
             diff::verify_restore_activating(self.session, part, to_activate, progress).await;
-        compared.map_err(diff::of_target)
+        compared.map_err(diff::as_target_error)
     }
 }

@@ -7,7 +7,9 @@ use std::path::{Path, PathBuf};
 
 use crate::catalog::Entry;
 use crate::commands::driver::Driver;
-use crate::commands::inventory::{minute, next_older, read_marks, record, replace_archives};
+use crate::commands::inventory::{
+    minute, next_older_archive, read_marks, record, replace_archives,
+};
 use crate::commands::request::{Request, RestoreOptions, Work};
 use crate::commands::restore::RestoreOperation;
 use crate::commands::restore::facts::DAMAGED;
@@ -171,7 +173,7 @@ impl RestoreOperation<'_> {
                     path.display()
                 ));
             }
-            if let Some((older, path)) = next_older(session, &path) {
+            if let Some((older, path)) = next_older_archive(session, &path) {
                 described.push(describe_archive(&older));
                 flags.push(Flag::use_archive(&path));
                 is_written |= job.as_ref().is_some_and(|job| !is_damaged(job, member));
@@ -206,7 +208,7 @@ pub(super) fn unreadable_archive_hint(session: &Session, path: &Path) -> Option<
     if !session.is_dry_run {
         record::remove_from_catalogue(path);
     }
-    let (older, path) = next_older(session, path)?;
+    let (older, path) = next_older_archive(session, path)?;
     let command = PrintedCommand::same().with([Flag::use_archive(&path)]);
     Some(older_archive_hint(&describe_archive(&older), &command))
 }

@@ -73,7 +73,7 @@ async fn run_checks(
         .rules
         .target_only_properties(&target.fitted.definition, found)?;
     taken.selection.left_out_properties.extend(unwritten);
-    if !planned.request.moves_objects(&planned.archive) {
+    if !planned.request.restores_objects(&planned.archive) {
         return Ok(None);
     }
     count_conflicts(session, planned, taken).await.map(Some)
@@ -97,7 +97,7 @@ async fn count_conflicts(
     };
     let comparison = diff::verify_restore(&quiet, part);
     let found = session.stop.cuts_short(comparison).await;
-    let found = found.map_err(diff::of_target)?;
+    let found = found.map_err(diff::as_target_error)?;
     let (different, new) = (found.counts.different, found.counts.missing);
     let others = different + new + found.counts.repeated;
     Ok(ConflictCounts {

@@ -47,7 +47,7 @@ pub(super) struct MemberFacts {
     #[serde(flatten)]
     pub shared: CommonTargetFacts,
     #[serde(default)]
-    pub deleted: Deleted,
+    pub deleted: DeletionOutcome,
     /// The number of objects in the restored tenants beyond those of the archive.
     #[serde(default)]
     pub others: u64,
@@ -64,7 +64,7 @@ pub(super) struct MemberFacts {
 
 /// What has become of the objects that `--replace` was to delete.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub(super) struct Deleted {
+pub(super) struct DeletionOutcome {
     pub gone: u64,
     /// The number of objects that are kept, because they were changed after the comparison.
     pub changed: u64,
@@ -174,11 +174,11 @@ impl TargetFacts for MemberFacts {
         require_stage_result(Stage::Create, self.created.as_ref()).map(|(_, made)| made)
     }
 
-    fn shared(&self) -> &CommonTargetFacts {
+    fn common_facts(&self) -> &CommonTargetFacts {
         &self.shared
     }
 
-    fn shared_mut(&mut self) -> &mut CommonTargetFacts {
+    fn common_facts_mut(&mut self) -> &mut CommonTargetFacts {
         &mut self.shared
     }
 }

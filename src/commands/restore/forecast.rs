@@ -81,7 +81,9 @@ impl<'a> Forecaster<'a> {
         request.opened = Some(archive);
         let (requests, nothing) = ([request], vec![(Collection::Missing, None)]);
         let group = Group::of(&self.session, &requests)?;
-        for mut planned in group.plans(&requests, &self.client, self.version, nothing)? {
+        for mut planned in
+            group.plan_each_archive(&requests, &self.client, self.version, nothing)?
+        {
             if let Some(live) = live {
                 planned.target.fitted = adapt_schema_to_server_version(live, self.version)?;
             }

@@ -17,7 +17,7 @@ pub(super) fn erased_properties_warning(planned: &ArchivePlan) -> Option<String>
     };
     let replaces =
         planned.target.rules.may_overwrite_existing() && !planned.target.rules.is_narrowed;
-    let is_merged = request.merge && request.retry.is_none() && request.moves_objects(archive);
+    let is_merged = request.merge && request.retry.is_none() && request.restores_objects(archive);
     if !(replaces && is_merged && archive.foreign()?.lacks_definition) {
         return None;
     }
@@ -42,7 +42,7 @@ pub(super) async fn check_partial_merge(session: &Session, planned: &ArchivePlan
         return Ok(());
     };
     let contents = precheck.contents(Some(there)).await?;
-    let lacking = precheck.vectors_of_target(contents, Some(there))?;
+    let lacking = precheck.recomputed_and_absent_vectors(contents, Some(there))?;
     let source = Some(planned.archive.source().only(planned.selection.clone()));
     target
         .check_merge_keeps_unselected_properties(session, source, lacking)

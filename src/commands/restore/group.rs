@@ -134,7 +134,7 @@ impl RestoreOperation<'_> {
     pub async fn archives_lacking_reference_targets(&self) -> Result<Vec<(usize, Error)>> {
         let (mut group, mut found) = (self.look_up_targets().await?, Vec::new());
         while let Err(error) =
-            check_reference_properties_of_targets(self.session, &super::targets(&group)).await
+            check_reference_properties_of_targets(self.session, &super::target_plans(&group)).await
         {
             let Some(member) = error.member() else {
                 return Err(error);

@@ -18,7 +18,7 @@ use crate::commands::earlier::Earlier;
 use crate::commands::inventory::points::{
     Gap, GapCause, HOLDERS, HolderCheck, HolderSearch, TenantSources,
 };
-use crate::commands::inventory::{Stock, left_out};
+use crate::commands::inventory::{DestinationContents, left_out};
 use crate::commands::live::lookup::absolute_path;
 use crate::commands::receiver::{VectorModelChange, vector_names};
 use crate::commands::request::RestoreOptions;
@@ -239,7 +239,8 @@ fn search_all_holders(
     }
     let mut found = Vec::new();
     for searches in by_folder.into_values() {
-        let stock = Stock::read_related(session, searches.iter().map(|it| &it.archive))?;
+        let stock =
+            DestinationContents::read_related(session, searches.iter().map(|it| &it.archive))?;
         for search in searches {
             if !session.is_dry_run && !search.wanted.is_empty() {
                 let name = &search.archive.header().collection;
@@ -255,11 +256,11 @@ fn search_all_holders(
 impl PendingSearch {
     /// Finds the holders of the wanted tenants, and the archived counts of the existing tenants that a merge leaves
     /// unchanged. Blocks.
-    fn run(mut self, session: &Session, stock: &Stock) -> Result<Holders> {
+    fn run(mut self, session: &Session, stock: &DestinationContents) -> Result<Holders> {
         let by_hash = |name: &String| (TenantHash::from_name(name), name.clone());
         let mut merged = BTreeSet::new();
         if let Some(place) = stock.place_of(&self.archive) {
-            merged = self.existing.take_merged(session, stock, place)?;
+            merged = self.existing.take_merged_tenants(session, stock, place)?;
         }
         let wanted = self.wanted.iter().chain(&merged).map(by_hash).collect();
         let (mut sources, parts) =
@@ -288,7 +289,7 @@ impl PendingSearch {
 /// The search for the holders of the `newest` archive, with the rule by which a restore accepts them.
 pub(in crate::commands) fn holder_search<'a>(
     session: &'a Session,
-    stock: &'a Stock,
+    stock: &'a DestinationContents,
     newest: &'a Archive,
     check: HolderCheck,
 ) -> HolderSearch<'a> {
@@ -348,7 +349,7 @@ impl ArchivePlan {
     }
 
     /// Names the holders in the state of the job, so that a prune keeps them.
-    pub(super) fn note_holders(&self, state: &mut State) {
+    pub(super) fn name_holders_in_state(&self, state: &mut State) {
         if self.request.tenant_sources.is_some() {
             let folder = self.archive.place().0;
             let paths = self.archive.holder_names().into_iter();

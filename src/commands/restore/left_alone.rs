@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::catalog::{LastCopy, TenantHash, is_half_or_more_lost};
-use crate::commands::inventory::Stock;
+use crate::commands::inventory::DestinationContents;
 use crate::commands::request::RestoreOptions;
 use crate::commands::session::Session;
 use crate::error::Result;
@@ -60,10 +60,10 @@ impl ExistingTenants {
     /// Removes and returns the tenants that are merged although they exist. `place` is the index of the restored
     /// archive in `stock`. If that archive is the last one before a loss, the inactive tenants that no later backup has
     /// read are removed without being returned, because nothing shows yet that they are part of the loss.
-    pub fn take_merged(
+    pub fn take_merged_tenants(
         &mut self,
         session: &Session,
-        stock: &Stock,
+        stock: &DestinationContents,
         place: usize,
     ) -> Result<BTreeSet<String>> {
         let holdings = &stock.holdings;

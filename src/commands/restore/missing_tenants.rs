@@ -11,7 +11,7 @@ use super::drill::is_scratch;
 use super::holders::holder_search;
 use crate::archive::Archive;
 use crate::catalog::TenantHash;
-use crate::commands::inventory::Stock;
+use crate::commands::inventory::DestinationContents;
 use crate::commands::inventory::points::{
     AwaitedTenants, GapCause, HolderCheck, MAX_PRINTED_TENANTS, TenantRestore,
 };
@@ -285,7 +285,7 @@ fn missing_tenant_warnings(
     all: &[LackingCollection],
     flags: &[Flag],
 ) -> Result<Vec<String>> {
-    let mut stock = Stock::read_related(session, all.iter().map(|it| &it.archive))?;
+    let mut stock = DestinationContents::read_related(session, all.iter().map(|it| &it.archive))?;
     stock.open_links(None, |_| true);
     let target_of = |collection: &str| {
         let found = all
@@ -339,7 +339,7 @@ fn missing_tenant_warnings(
             tenants,
         }));
     }
-    let mut restores = stock.restores_of(&awaited);
+    let mut restores = stock.restores_of_awaited_tenants(&awaited);
     for it in &mut restores {
         let renamed = target_of(&it.collection).filter(|name| *name != it.collection);
         it.new_name = renamed.map(str::to_owned);

@@ -57,7 +57,7 @@ use super::request::{RestoreOptions, Work};
 use super::session::question::{Question, Risk};
 use super::session::server::Server;
 use super::session::shares::SHARE;
-use super::session::{ClaimedJob, Outcome, Running, Session};
+use super::session::{ClaimedJob, OperationFuture, Outcome, Session};
 use crate::archive::{Archive, Contents, Selection};
 use crate::commands::compare::diff::RestoredPart;
 use crate::commands::inventory::read_marks;
@@ -77,10 +77,10 @@ pub(super) use job_identity::add_recorded_options;
 use plan::plan;
 use precheck::{Precheck, contents, selection};
 pub(super) use questions::{cost_questions, merge_questions};
-use replace::start::Start;
+use replace::start::ReplaceStart;
 use replace::survey::Survey;
-use retry::Copied;
-pub(super) use retry::{for_rejects, with_own_rejects};
+use retry::InheritedRejects;
+pub(super) use retry::{options_to_retry_rejects, with_own_rejects};
 use verb::Restore;
 
 impl RestoreOptions {
@@ -116,7 +116,7 @@ impl RestoreOptions {
                 RestoreOrCopyWording::RESTORE
             },
             merge: self.merge,
-            with_vectors: self.moves_vectors(archive),
+            with_vectors: self.restores_vectors(archive),
             is_selection: self.subset.selects_objects()
                 || archive.header().options.filter.is_some()
                 || !archive.header().options.ids.is_empty(),
@@ -145,12 +145,12 @@ impl RestoreOptions {
     }
 
     /// False if vectors are left out, by this restore or by the backup.
-    fn moves_vectors(&self, archive: &Archive) -> bool {
+    fn restores_vectors(&self, archive: &Archive) -> bool {
         !self.skip_vectors && archive.header().options.vectors
     }
 
     /// True if the archive has objects and they are to be restored.
-    fn moves_objects(&self, archive: &Archive) -> bool {
+    fn restores_objects(&self, archive: &Archive) -> bool {
         !self.skip_data && archive.header().contents == Contents::Full && archive.object_count() > 0
     }
 }
@@ -190,7 +190,7 @@ impl ArchivePlan {
     }
 
     /// The label or the address of the server that the archive comes from, unless that is the address of the target.
-    fn other_source(&self) -> Option<&str> {
+    fn foreign_source_server(&self) -> Option<&str> {
         let source = self.archive.header().options.cluster.as_str();
         Some(source).filter(|it| !["", self.target.client.address()].contains(it))
     }
@@ -208,14 +208,14 @@ impl ArchivePlan {
 
         // Only an address proves that the source is another server; a label may well be that of the target.
         if let Some(source) = self
-            .other_source()
+            .foreign_source_server()
             .filter(|it| request.replace && it.contains("://"))
         {
             session.warn(&format!(
                 "`{name}` is made equal to an archive of another server, {source}"
             ));
         }
-        let writes = request.moves_objects(&self.archive);
+        let writes = request.restores_objects(&self.archive);
         let deletes = self.survey.as_ref().is_some_and(|it| it.extra > 0);
         self.target
             .check_server_and_permissions(session, &request.tenants, writes, deletes)
@@ -229,7 +229,9 @@ impl ArchivePlan {
         if writes && self.target.rules.is_narrowed && !earlier.is_some_and(Earlier::continues) {
             Box::pin(foreign_file_gaps::check_partial_merge(session, self)).await?;
         }
-        refuse_unconfirmed_vectorization(questions::unconfirmed_cost(session, self, earlier).await?)
+        refuse_unconfirmed_vectorization(
+            questions::unconfirmed_vector_cost(session, self, earlier).await?,
+        )
     }
 
     /// Describes the part of the archive in `selection` for a comparison with the target collection.
@@ -266,7 +268,7 @@ impl ArchivePlan {
                 .filter(|it| it.count > 0)
                 .map(|it| it.tenant.clone()),
         );
-        let (precheck, writes) = (self.precheck(session), request.moves_objects(archive));
+        let (precheck, writes) = (self.precheck(session), request.restores_objects(archive));
         // The job reports an archive that cannot be read, and continues with the others.
         if writes
             && (!archive.is_ours() || request.subset.selects_objects())
@@ -300,7 +302,7 @@ fn plans_with_work(group: &[ArchivePlan]) -> impl Iterator<Item = &ArchivePlan> 
     group.iter().filter(|planned| planned.request.has_work())
 }
 
-fn targets(group: &[ArchivePlan]) -> Vec<&TargetPlan> {
+fn target_plans(group: &[ArchivePlan]) -> Vec<&TargetPlan> {
     group.iter().map(|planned| &planned.target).collect()
 }
 
@@ -338,7 +340,7 @@ pub(super) fn restore<'a>(
     driver: &'a Driver<'a>,
     server: &'a Server,
     requests: &'a [RestoreOptions],
-) -> Running<'a, Outcome> {
+) -> OperationFuture<'a, Outcome> {
     Box::pin(async move {
         let session = driver.session;
         let mut operation = RestoreOperation::open(session, server, requests.to_vec())?;
@@ -365,20 +367,21 @@ pub(super) fn restore<'a>(
             let error = operation.requests.iter().fold(error, |error, request| {
                 replacement_checks::complete_hint(request, error)
             });
-            let error = operation.offer_exclusion(error);
-            operation.explain_damage(driver, operation.offer_removal(error))
+            let error = operation.add_exclusion_hint(error);
+            operation.explain_damage(driver, operation.add_removal_hint(error))
         });
         if let Some(in_use) = &mut operation.in_use {
             // An unfinished job needs its archives again.
             let may_be_unfinished = outcome.is_err() || driver.request.partition.is_some();
-            in_use.is_kept = may_be_unfinished && may_continue(session, &operation.group.identity);
+            in_use.is_kept =
+                may_be_unfinished && may_have_unfinished_job(session, &operation.group.identity);
         }
         outcome
     })
 }
 
 /// True if an unfinished job has the same archives and collections as `identity`, or if the jobs cannot be listed.
-fn may_continue(session: &Session, identity: &Identity) -> bool {
+fn may_have_unfinished_job(session: &Session, identity: &Identity) -> bool {
     let Ok(jobs) = session.state.unsettled_jobs() else {
         return true;
     };
@@ -445,14 +448,14 @@ impl<'a> RestoreOperation<'a> {
             Ok(found)
         });
         let (version, found) = lookup::connect_grpc_during(self.session, client, find_all).await?;
-        group.plans(&self.requests, client, &version, found)
+        group.plan_each_archive(&self.requests, client, &version, found)
     }
 }
 
 impl Group {
     /// The plan of each archive for a server of this `version`. For each target, `found` has what exists under its
     /// name, and `Some` if the API key is known to be allowed to read it.
-    fn plans(
+    fn plan_each_archive(
         &self,
         requests: &[RestoreOptions],
         client: &Arc<Client>,
@@ -462,7 +465,7 @@ impl Group {
         let (mut all, parts) = (Vec::new(), requests.iter().zip(&self.parts));
         for (member, ((request, part), (there, readable))) in (0..).zip(parts.zip(found)) {
             let part = part.with_final_schema(request, &there)?;
-            let request = &request.for_shown_tenants(&part.archive);
+            let request = &request.with_moved_tenant_name(&part.archive);
             let mut fitted = adapt_schema_to_server_version(&part.wanted.definition, version)?;
             if let (Collection::Found(found), true) = (&there, request.replace) {
                 // An import may have added properties, and the server cannot remove one.
@@ -506,7 +509,7 @@ impl Group {
 impl RestoreOperation<'_> {
     /// Compares each collection that `--replace` changes with its archive, unless the `earlier` job has done so and the
     /// user has confirmed the result.
-    async fn take_surveys(
+    async fn compare_replaced_targets(
         &self,
         group: &mut [ArchivePlan],
         earlier: Option<&Earlier>,
@@ -530,7 +533,8 @@ impl RestoreOperation<'_> {
             ))
         };
         for planned in group.iter_mut().filter(|it| it.request.replace) {
-            let taken = Box::pin(planned.take_survey(self.session, earlier, new_job())).await;
+            let taken =
+                Box::pin(planned.compare_for_replace(self.session, earlier, new_job())).await;
             taken.map_err(|error| error.of_member(planned.target.member))?;
         }
         Ok(())
@@ -579,7 +583,7 @@ impl Operation for RestoreOperation<'_> {
             let targets = group.iter_mut().map(|it| &mut it.target).collect();
             Box::pin(receiver::plan_all_tenant_activations(self.session, targets)).await?;
         }
-        self.take_surveys(&mut group, earlier).await?;
+        self.compare_replaced_targets(&mut group, earlier).await?;
         Ok(group)
     }
 
@@ -607,7 +611,7 @@ impl Operation for RestoreOperation<'_> {
             let shown = dry_run::dry_run(self.session, self.job_key(), planned, earlier).await;
             shown.map_err(|error| error.of_member(planned.target.member))?;
         }
-        check_reference_properties_of_targets(self.session, &targets(group)).await
+        check_reference_properties_of_targets(self.session, &target_plans(group)).await
     }
 
     async fn questions_to_confirm(
@@ -619,7 +623,7 @@ impl Operation for RestoreOperation<'_> {
         if self.is_retry() {
             return Ok(Vec::new());
         }
-        let mut all = Vec::from_iter(questions::empty_question(group, earlier));
+        let mut all = Vec::from_iter(questions::empty_archives_question(group, earlier));
         all.extend(questions::merge_questions(self.session, group, earlier).await?);
         all.extend(questions::switch_questions(group, earlier));
         all.extend(questions::cost_questions(self.session, group, earlier).await?);
@@ -656,7 +660,7 @@ impl Operation for RestoreOperation<'_> {
             session.show_plan(&plan(planned));
             planned.check(session, earlier).await?;
         }
-        check_reference_properties_of_targets(session, &targets(group)).await
+        check_reference_properties_of_targets(session, &target_plans(group)).await
     }
 
     async fn decide_fate_of_earlier_job(
@@ -697,7 +701,7 @@ impl Operation for RestoreOperation<'_> {
         };
         if let Some(earlier) = earlier.filter(|_| group.iter().any(lacks_survey)) {
             return Err(earlier
-                .needs_confirmation()
+                .needs_confirmation_error()
                 .with_restart_hint(Restart::pass_to("see and confirm the plan")));
         }
         let open = group.iter_mut().filter(|it| it.request.has_work());
@@ -721,7 +725,7 @@ impl Operation for RestoreOperation<'_> {
         new: NewJob<'_>,
     ) -> Result<ClaimedJob> {
         let requests = &self.requests;
-        let copied = Copied::of(self.session, self.job_key(), group).await?;
+        let copied = InheritedRejects::of(self.session, self.job_key(), group).await?;
         // The backup of `--backup-to` is a job of its own. It records the restore as its request, so that its resume
         // continues with the restore.
         let driver = Driver {
@@ -732,7 +736,7 @@ impl Operation for RestoreOperation<'_> {
         let mut starts = Vec::new();
         for planned in &*group {
             starts.extend(
-                Box::pin(Start::prepare(
+                Box::pin(ReplaceStart::prepare(
                     &driver,
                     &self.server,
                     self.job_key(),
@@ -742,7 +746,7 @@ impl Operation for RestoreOperation<'_> {
             );
         }
         let note_targets =
-            receiver::state_initializer_for_new_job(self.session, targets(group)).await?;
+            receiver::state_initializer_for_new_job(self.session, target_plans(group)).await?;
         group.iter().for_each(ArchivePlan::mark_tenants_as_awaited);
         let fill = |folder: &JobFolder| {
             starts.iter().try_for_each(|start| start.save(folder))?;
@@ -759,13 +763,13 @@ impl Operation for RestoreOperation<'_> {
             state.total =
                 is_known.then(|| group.iter().map(ArchivePlan::expected_object_count).sum());
             note_targets(state);
-            group.iter().for_each(|it| it.note_holders(state));
+            group.iter().for_each(|it| it.name_holders_in_state(state));
             let archives = requests.iter().map(|request| request.archive.display());
             state.archives = archives.map(|archive| archive.to_string()).collect();
-            starts.iter().for_each(|start| start.note(state));
+            starts.iter().for_each(|start| start.record_in_state(state));
 
             if let Some(copied) = &copied {
-                copied.note(state);
+                copied.record_in_state(state);
             }
         })
     }
@@ -818,10 +822,10 @@ fn build_verb<'a>(
             planned.save_holders(&claimed.folder)?;
             claimed
                 .folder
-                .update_state(|state| planned.note_holders(state))?;
+                .update_state(|state| planned.name_holders_in_state(state))?;
         }
     }
-    let targets = Target::open_all(session, &targets(&group), claimed)?;
+    let targets = Target::open_all(session, &target_plans(&group), claimed)?;
     let members = group
         .into_iter()
         .zip(targets)

@@ -14,7 +14,7 @@ pub(super) fn plan(planned: &ArchivePlan) -> Plan {
 /// The text for the plan about possible conflicts with existing objects, as far as they are known without a comparison.
 pub(super) fn describe_conflicts(planned: &ArchivePlan) -> &'static str {
     let is_merged = planned.target.schema_to_merge_into().is_some();
-    if is_merged && !planned.request.moves_objects(&planned.archive) {
+    if is_merged && !planned.request.restores_objects(&planned.archive) {
         return "none: no objects are restored";
     }
     planned.target.describe_possible_conflicts()
@@ -47,7 +47,7 @@ pub(super) fn plan_with_counts(
             header.collection, header.weaviate_version
         ),
     );
-    if let Some(source) = planned.other_source() {
+    if let Some(source) = planned.foreign_source_server() {
         plan.field("backed up from", source);
     }
     plan.field("type", header.contents.name());

@@ -55,7 +55,10 @@ pub(in crate::commands) async fn merge_questions(
 
 /// The question whether to restore the archives that a loss has left empty, one for all of them. `None` if there are
 /// none, or if the `earlier` job continues.
-pub(super) fn empty_question(group: &[ArchivePlan], earlier: Option<&Earlier>) -> Option<Question> {
+pub(super) fn empty_archives_question(
+    group: &[ArchivePlan],
+    earlier: Option<&Earlier>,
+) -> Option<Question> {
     let (mut plan, mut flags) = (Plan::new("restore empty archives"), Vec::new());
     for planned in group.iter().filter(|it| !it.request.skip_data) {
         if let Some(Shrinkage {
@@ -95,7 +98,7 @@ pub(in crate::commands) async fn cost_questions(
 ) -> Result<Vec<Question>> {
     let mut questions = Vec::new();
     for planned in group {
-        if let Some(cost) = unconfirmed_cost(session, planned, earlier).await? {
+        if let Some(cost) = unconfirmed_vector_cost(session, planned, earlier).await? {
             questions.push(vectorization_cost_question(plan(planned), cost));
         }
     }
@@ -104,7 +107,7 @@ pub(in crate::commands) async fn cost_questions(
 
 /// A description of the vectors that the server would compute. `None` if there are none, or if the user has confirmed
 /// the cost.
-pub(super) async fn unconfirmed_cost(
+pub(super) async fn unconfirmed_vector_cost(
     session: &Session,
     planned: &ArchivePlan,
     earlier: Option<&Earlier>,
@@ -117,7 +120,7 @@ pub(super) async fn unconfirmed_cost(
         .vectorizers()?;
     modules.retain(|(_, module)| !is_ref2vec_module(module));
     let is_confirmed = request.revectorize || earlier.is_some_and(Earlier::continues);
-    if modules.is_empty() || is_confirmed || !request.moves_objects(&planned.archive) {
+    if modules.is_empty() || is_confirmed || !request.restores_objects(&planned.archive) {
         return Ok(None);
     }
     let precheck = planned.precheck(session);
@@ -144,22 +147,22 @@ pub(super) async fn unconfirmed_cost(
     // A yes counts as --revectorize, which also replaces the vectors of an old model.
     cost(
         contents,
-        VectorModelChange::outdated_vector_names(&precheck.changed_models(there)?),
+        VectorModelChange::outdated_vector_names(&precheck.vectors_with_changed_model(there)?),
     )
 }
 
 /// A text with the number of objects without `properties` in a file of another program. `None` if there are none, or if
 /// the user has passed `--flat`.
-fn flat_objects(planned: &ArchivePlan) -> Option<String> {
+fn describe_flat_objects(planned: &ArchivePlan) -> Option<String> {
     let (request, count) = (&planned.request, planned.archive.foreign()?.flat);
-    let is_open = count > 0 && !request.reading.flat && request.moves_objects(&planned.archive);
+    let is_open = count > 0 && !request.reading.flat && request.restores_objects(&planned.archive);
     is_open.then(|| format!("{} without `properties`", counted(count, "object")))
 }
 
 /// Refuses objects without `properties` unless the user has confirmed that their other members are their properties,
 /// because they might be anything.
 pub(super) fn refuse_flat_objects(planned: &ArchivePlan) -> Result<()> {
-    let Some(objects) = flat_objects(planned) else {
+    let Some(objects) = describe_flat_objects(planned) else {
         return Ok(());
     };
     let flat = "pass --flat if their other members are their properties";
@@ -194,7 +197,7 @@ impl RestoreOperation<'_> {
         let question = |planned: &ArchivePlan| {
             let text = format!(
                 "{}: their other members are restored as properties",
-                flat_objects(planned)?
+                describe_flat_objects(planned)?
             );
             Some(Risk::FlatObjects(text).into_question(plan(planned)))
         };

@@ -56,7 +56,7 @@ impl CollectionRestore<'_> {
             verdict = verdict.max(Verdict::Incomplete);
         }
         notes.extend(self.informational_notes()?);
-        notes.extend(self.missing_training(facts)?);
+        notes.extend(self.missing_training_note(facts)?);
         let expired = self
             .target
             .rules

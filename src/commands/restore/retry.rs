@@ -53,7 +53,7 @@ impl RestoreOperation<'_> {
 
 /// Turns the options of a finished restore into those that send its rejected objects again. Objects that were changed
 /// in the collection since are kept.
-pub(in crate::commands) fn for_rejects(
+pub(in crate::commands) fn options_to_retry_rejects(
     session: &Session,
     id: &JobId,
     requests: &mut [RestoreOptions],
@@ -123,7 +123,7 @@ fn restrict_to_rejects(
         request.retry = Some(Retry {
             job: job.clone(),
             is_merge,
-            objects: reconcile::rejected_in(rejects, member)?,
+            objects: reconcile::parse_rejected_keys(rejects, member)?,
             since: began.unwrap_or(i64::MIN),
         });
     }
@@ -200,20 +200,20 @@ pub(super) async fn identify_retry_target(
 
 /// What a `--retry-rejects` job copies from the folder of the earlier job: the rejects, and what identifies the
 /// collections.
-pub(super) struct Copied {
+pub(super) struct InheritedRejects {
     rejects: String,
     marks: Vec<IdentityMarks>,
     since: Option<i64>,
 }
 
-impl Copied {
+impl InheritedRejects {
     /// Reads what the new job needs from the earlier one, or returns `None` for an ordinary restore. Refuses
     /// collections that are not those of the earlier job.
     pub async fn of(
         session: &Session,
         identity: &Identity,
         group: &[ArchivePlan],
-    ) -> Result<Option<Copied>> {
+    ) -> Result<Option<InheritedRejects>> {
         let Some(retry) = group
             .first()
             .and_then(|planned| planned.request.retry.as_ref())
@@ -226,7 +226,7 @@ impl Copied {
         for planned in plans_with_work(group) {
             marks.push(identify_retry_target(session, identity, &folder, planned).await?);
         }
-        Ok(Some(Copied {
+        Ok(Some(InheritedRejects {
             rejects: read_job_rejects(&folder, &state)?,
             marks,
             since: SERVER_START_TIME.of(&state)?.filter(|_| retry.is_merge),
@@ -238,7 +238,7 @@ impl Copied {
         self.marks.iter().try_for_each(|marks| marks.save(folder))
     }
 
-    pub fn note(&self, state: &mut State) {
+    pub fn record_in_state(&self, state: &mut State) {
         if let Some(since) = &self.since {
             SERVER_START_TIME.set(state, since);
         }

@@ -15,7 +15,7 @@ use crate::commands::live::tenants::visits::WindowVisitor;
 use crate::commands::receiver::{IndexStageJob, Supplier, TargetFacts};
 use crate::commands::restore::collection_restore::CollectionRestore;
 use crate::commands::restore::facts::MemberFacts;
-use crate::commands::session::Running;
+use crate::commands::session::OperationFuture;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::job::Job;
 use crate::model::{Key, Tenant};
@@ -44,7 +44,7 @@ impl CollectionRestore<'_> {
 
     /// A note that the target is not compressed like the archived collection, if an application and not the restore has
     /// created it.
-    pub(super) fn missing_training(&self, facts: &MemberFacts) -> Result<Option<String>> {
+    pub(super) fn missing_training_note(&self, facts: &MemberFacts) -> Result<Option<String>> {
         if !self.request.fills || Quantizers::of(&self.target.definition)?.is_none() {
             return Ok(None);
         }
@@ -61,7 +61,11 @@ impl CollectionRestore<'_> {
         }))
     }
 
-    pub(super) fn first_pass(&self, job: &Job, facts: &MemberFacts) -> Result<impl Sink + use<>> {
+    pub(super) fn open_first_pass_sink(
+        &self,
+        job: &Job,
+        facts: &MemberFacts,
+    ) -> Result<impl Sink + use<>> {
         let (sinks, totals) = (self.sink_factory(facts)?, facts.objects_by_tenant()?);
         let sink = sinks.first_pass_sink(
             job,
@@ -69,7 +73,7 @@ impl CollectionRestore<'_> {
             self.has_references(),
         )?;
         let (sink, source) = (
-            sink.recording_accepted_keys_in(self.stored_keys()?),
+            sink.recording_accepted_keys_in(self.open_written_keys()?),
             self.source_training()?,
         );
         let source = Box::new(move || Ok(source.clone()));
@@ -86,7 +90,7 @@ impl CollectionRestore<'_> {
         }
         let (target, keys) = (&self.target, OnceCell::new());
         target.inactive.expect_objects(facts.objects_by_tenant()?);
-        let restored = Restored {
+        let restored = RestoredObjects {
             member: self,
             facts,
             accepted: job.tally_of(self.number).accepted,
@@ -119,7 +123,7 @@ impl CollectionRestore<'_> {
 
     /// Finds and records the objects that are missing, if the target has fewer objects than the rejects and the known
     /// losses explain.
-    pub(super) async fn explain_shortfall(&self, job: &Job, facts: &MemberFacts) -> Result<()> {
+    pub(super) async fn find_missing_objects(&self, job: &Job, facts: &MemberFacts) -> Result<()> {
         let (tally, absent) = (
             job.tally_of(self.number),
             self.target.objects_recorded_as_missing()?.count,
@@ -130,7 +134,7 @@ impl CollectionRestore<'_> {
         if !is_short || !self.has_objects() {
             return Ok(());
         }
-        let restored = Restored {
+        let restored = RestoredObjects {
             member: self,
             facts,
             accepted: tally.accepted,
@@ -150,26 +154,26 @@ impl CollectionRestore<'_> {
         if earlier.is_some_and(|earlier| count < earlier) {
             progress.start_over()?;
         }
-        progress.note(LAST_COUNT, &count)?;
+        progress.record_note(LAST_COUNT, &count)?;
         self.target
             .record_missing_objects(made, written, &progress)
             .await
     }
 }
 
-struct Restored<'a> {
+struct RestoredObjects<'a> {
     member: &'a CollectionRestore<'a>,
     facts: &'a MemberFacts,
     accepted: u64,
     keys: OnceCell<Versions>,
 }
 
-impl Restored<'_> {
+impl RestoredObjects<'_> {
     /// The keys that the job has written. The archive is read once more only if the stored list lacks some of them.
     async fn read_keys(&self) -> Result<Versions> {
         let (member, policy) = (self.member, self.member.session.context().policy);
         let rejected = reconcile::read_rejected(&member.target.folder, member.number)?;
-        let (keys, taken) = (member.stored_keys()?, self.facts.selected_part()?);
+        let (keys, taken) = (member.open_written_keys()?, self.facts.selected_part()?);
         if keys.count().await? + taken.repeated >= self.accepted {
             return Ok(keys);
         }
@@ -184,8 +188,8 @@ impl Restored<'_> {
     }
 }
 
-impl IndexStageJob for Restored<'_> {
-    fn written_keys(&self) -> Running<'_, &Versions> {
+impl IndexStageJob for RestoredObjects<'_> {
+    fn written_keys(&self) -> OperationFuture<'_, &Versions> {
         Box::pin(self.keys.get_or_try_init(|| self.read_keys()))
     }
 
@@ -200,7 +204,7 @@ impl IndexStageJob for Restored<'_> {
     fn compare_with_visitor(
         &self,
         visitor: WindowVisitor,
-    ) -> Result<Option<Running<'_, Comparison>>> {
+    ) -> Result<Option<OperationFuture<'_, Comparison>>> {
         let member = self.member;
         // A merge looks for deleted tenants before it compares, and the repair of a reference activates other tenants.
         if member.request.merge || member.has_references() || !member.is_to_be_verified()? {
@@ -215,7 +219,7 @@ impl IndexStageJob for Restored<'_> {
         Ok(Some(Box::pin(member.compare_early(self.facts, visitor))))
     }
 
-    fn write_again_from_source<'s>(&'s self, keys: &'s [Key]) -> Running<'s, ()> {
+    fn write_again_from_source<'s>(&'s self, keys: &'s [Key]) -> OperationFuture<'s, ()> {
         Box::pin(async move {
             let (member, policy) = (self.member, self.member.session.context().policy);
             let source = member.archive.source().only(Selection {

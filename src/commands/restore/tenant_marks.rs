@@ -14,7 +14,7 @@ use super::facts::MemberFacts;
 use super::precheck::selection::archived_tenants;
 use crate::archive::{Archive, Hex, short_name};
 use crate::catalog::{ArchiveRef, LastCopy, RestoreMark, TenantHash, TenantsFromArchive};
-use crate::commands::inventory::Stock;
+use crate::commands::inventory::DestinationContents;
 use crate::commands::inventory::points::{HistoryKey, is_last_backup};
 use crate::commands::inventory::record::storage_with_mode;
 use crate::commands::live::lookup::absolute_path;
@@ -74,12 +74,12 @@ impl CollectionRestore<'_> {
     /// Marks the tenants that the restore changes, before the first write of an attempt. Only the first attempt can see
     /// which tenants the job creates. A failure is not reported here, but when the mark is set again at the end.
     pub(super) async fn mark_before_writing(&self, is_first_attempt: bool) {
-        let _ = self.set_marks(is_first_attempt, None).await;
+        let _ = self.write_tenant_marks(is_first_attempt, None).await;
     }
 
     /// Marks the changed tenants again at the end of the job. If that fails, warns which backup must follow.
     pub(super) async fn mark_after_writing(&self, job: &Job, facts: &MemberFacts) {
-        if let Err(error) = self.set_marks(false, Some((job, facts))).await {
+        if let Err(error) = self.write_tenant_marks(false, Some((job, facts))).await {
             self.session.warn(&format!(
                 "cannot record that tenants of `{}` were restored ({error}), so a backup that leaves \
                  inactive tenants out does not save them; make the next backup with --activate-tenants",
@@ -125,7 +125,7 @@ impl CollectionRestore<'_> {
 
     /// Writes a mark to each destination at which some tenant needs one. With `asks_server`, the tenants that the server
     /// lacks now count as created. `ended` has the job and its results once all is written.
-    async fn set_marks(
+    async fn write_tenant_marks(
         &self,
         asks_server: bool,
         ended: Option<(&Job, &MemberFacts)>,
@@ -146,10 +146,10 @@ impl CollectionRestore<'_> {
             let mut created = asked.clone();
             created.retain(|tenant| {
                 let hash = TenantHash::from_name(tenant.as_str());
-                asks_server || found.replaced.iter().any(|it| it.has_created(&hash))
+                asks_server || found.replaced.iter().any(|it| it.has_created_tenant(&hash))
             });
             if asks_server && self.request.merge && !created.is_empty() {
-                for existing in self.existing_among(&created).await? {
+                for existing in self.existing_tenants_among(&created).await? {
                     created.remove(&Tenant::named(&existing.name));
                 }
             }
@@ -160,7 +160,7 @@ impl CollectionRestore<'_> {
     }
 
     /// The states of those of these `tenants` that the server has. There are none if it lacks the collection.
-    async fn existing_among(&self, tenants: &BTreeSet<Tenant>) -> Result<Vec<TenantState>> {
+    async fn existing_tenants_among(&self, tenants: &BTreeSet<Tenant>) -> Result<Vec<TenantState>> {
         let (client, name) = (&self.target.client, &self.target.name);
         let server = self.session.server_handle(client);
         if !matches!(server.clone().collection(name).await?, Collection::Found(_)) {
@@ -229,16 +229,17 @@ impl Changes {
         {
             return Ok(None);
         }
-        let stock = Stock::of_collection(&storage, &self.target, &[])?;
+        let stock = DestinationContents::of_collection(&storage, &self.target, &[])?;
         let newest = stock.holdings.newest_of_histories();
         let cluster = &self.archive.header().options.cluster;
-        let concerned = stock
-            .holdings
-            .concerned_histories(&newest, cluster, &self.address);
+        let concerned =
+            stock
+                .holdings
+                .histories_affected_by_restore(&newest, cluster, &self.address);
         if concerned.is_empty() {
             return Ok(None);
         }
-        let sources = self.sources_in(&stock);
+        let sources = self.source_archive_by_tenant(&stock);
         let mut differing = self.mixed.clone();
         for place in concerned {
             let archive = &stock.holdings.archives[place];
@@ -272,7 +273,10 @@ impl Changes {
     }
 
     /// For each tenant whose objects come from an archive in `stock`, that archive.
-    fn sources_in(&self, stock: &Stock) -> BTreeMap<Tenant, Arc<ArchiveRef>> {
+    fn source_archive_by_tenant(
+        &self,
+        stock: &DestinationContents,
+    ) -> BTreeMap<Tenant, Arc<ArchiveRef>> {
         let with_seal = |seal: &str| {
             let mut all = stock.holdings.archives.iter();
             let found = all.find(|it| it.entry.seal == seal && self.is_own_collection())?;
@@ -306,7 +310,7 @@ impl Changes {
     /// looked up in the history of the archive `newest`.
     fn equal_to_holders(
         &self,
-        stock: &Stock,
+        stock: &DestinationContents,
         newest: usize,
         sources: &BTreeMap<Tenant, Arc<ArchiveRef>>,
     ) -> Result<BTreeSet<Tenant>> {

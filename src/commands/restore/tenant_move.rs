@@ -58,7 +58,7 @@ pub(super) fn with_moved_tenant(request: &RestoreOptions, archive: Archive) -> R
 
 impl RestoreOptions {
     /// These options with the new name of the moved tenant in `tenants`, because `archive` shows it under that name.
-    pub(super) fn for_shown_tenants(&self, archive: &Archive) -> RestoreOptions {
+    pub(super) fn with_moved_tenant_name(&self, archive: &Archive) -> RestoreOptions {
         let mut request = self.clone();
         if let Some(moved) = archive.tenant_move().filter(|it| it.from != Tenant::NONE) {
             request.tenants = Vec::from_iter(moved.to.name().map(str::to_owned));

@@ -11,7 +11,7 @@ use super::opening::OpenedArchives;
 use crate::archive::Archive;
 use crate::catalog::{CatalogArchive, TenantHash};
 use crate::commands::inventory::points::TenantRestore;
-use crate::commands::inventory::{Stock, minute};
+use crate::commands::inventory::{DestinationContents, minute};
 use crate::commands::listing::pages::Pages;
 use crate::commands::request::{LeftOut, RestoreOptions};
 use crate::commands::session::{Session, run_on_blocking_thread};
@@ -185,7 +185,7 @@ fn search_older_archives(
     if chosen.clone().next().is_none() {
         return Ok(found);
     }
-    let stock = Stock::read_related(session, chosen.clone().map(|it| &it.archive))?;
+    let stock = DestinationContents::read_related(session, chosen.clone().map(|it| &it.archive))?;
     for misfit in chosen {
         let earlier = stock
             .place_of(&misfit.archive)

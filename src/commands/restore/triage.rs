@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::commands::inventory::points::{
-    GapCause, TenantSources, restore_of_archive, restore_of_points,
+    GapCause, TenantSources, restore_command_for_archive, restore_command_for_points,
 };
 use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::identity::read_first_objects_as_witnesses;
@@ -16,7 +16,7 @@ use crate::commands::request::RestoreOptions;
 use crate::commands::restore::already_done::compare_finished_target;
 use crate::commands::restore::earlier_options::EarlierRestore;
 use crate::commands::restore::missing_tenants::warn_of_missing_tenants;
-use crate::commands::restore::questions::unconfirmed_cost;
+use crate::commands::restore::questions::unconfirmed_vector_cost;
 use crate::commands::restore::{ArchivePlan, RestoreOperation};
 use crate::commands::session::notes::HAS_ITS_ARCHIVE;
 use crate::count::counted;
@@ -60,7 +60,7 @@ impl RestoreOperation<'_> {
                 {
                     Err(error) if needs_user_decision(&error) => Triage::Held(error),
                     Err(error) if error.unloaded().is_some() => {
-                        Triage::Held(self.offer_removal(error))
+                        Triage::Held(self.add_removal_hint(error))
                     }
                     judged => judged?,
                 },
@@ -80,8 +80,11 @@ impl RestoreOperation<'_> {
                 .try_for_each(|it| refuse_held_references(it, &held))
             {
                 Ok(()) => {
-                    check_reference_properties_of_targets(self.session, &super::targets(&group))
-                        .await
+                    check_reference_properties_of_targets(
+                        self.session,
+                        &super::target_plans(&group),
+                    )
+                    .await
                 }
                 waits => waits,
             };
@@ -292,7 +295,9 @@ impl RestoreOperation<'_> {
         if possible_vector_cost(planned)?.is_none() {
             return Ok(());
         }
-        refuse_unconfirmed_vectorization(unconfirmed_cost(self.session, planned, None).await?)
+        refuse_unconfirmed_vectorization(
+            unconfirmed_vector_cost(self.session, planned, None).await?,
+        )
     }
 
     /// The reason why the existing collection may hold objects, or `None` if it is empty. Counts can lag behind, so
@@ -327,7 +332,7 @@ impl RestoreOperation<'_> {
     async fn passes_comparison(&self, planned: &ArchivePlan, job: &State) -> Result<bool> {
         if !planned.request.verify
             || self.session.is_dry_run
-            || !planned.request.moves_objects(&planned.archive)
+            || !planned.request.restores_objects(&planned.archive)
         {
             return Ok(true);
         }
@@ -408,7 +413,7 @@ fn restore_command_with_linked(
         next += 1;
     }
     if linked.len() == 1 {
-        return Ok(restore_of_archive(
+        return Ok(restore_command_for_archive(
             &planned.stored,
             &planned.request.archive,
         ));
@@ -420,7 +425,7 @@ fn restore_command_with_linked(
             it.request.archive.as_path(),
         )
     });
-    Ok(restore_of_points(&Vec::from_iter(archives)))
+    Ok(restore_command_for_points(&Vec::from_iter(archives)))
 }
 
 /// The first collection that `schema` refers to and for which `is_missing` is true.

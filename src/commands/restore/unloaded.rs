@@ -9,7 +9,7 @@ use crate::archive::Contents;
 use crate::commands::driver::Driver;
 use crate::commands::inventory::minute;
 use crate::commands::request::{LeftOut, RestoreOptions, Work};
-use crate::commands::restore::{RestoreOperation, may_continue, restore};
+use crate::commands::restore::{RestoreOperation, may_have_unfinished_job, restore};
 use crate::commands::session::Outcome;
 use crate::commands::session::server::Server;
 use crate::error::{Error, Result};
@@ -46,7 +46,7 @@ impl RestoreOperation<'_> {
             };
             let more = match RestoreOperation::open(driver.session, server, all.clone()) {
                 // A job that has begun keeps its collections.
-                Ok(it) if !may_continue(driver.session, &it.group.identity) => {
+                Ok(it) if !may_have_unfinished_job(driver.session, &it.group.identity) => {
                     it.find_unloaded(&error).await
                 }
                 _ => Vec::new(),
@@ -117,7 +117,7 @@ impl RestoreOperation<'_> {
     }
 
     /// Adds to the hint of `error` how the other collections of the job can be restored while one is not loaded.
-    pub(super) fn offer_exclusion(&self, error: Error) -> Error {
+    pub(super) fn add_exclusion_hint(&self, error: Error) -> Error {
         let mut parts = self.group.parts.iter();
         let broken = error
             .unloaded()
@@ -135,7 +135,7 @@ impl RestoreOperation<'_> {
     }
 
     /// Adds `col rm` to the hint, if no node has loaded a shard of the target and its archive has all of it.
-    pub(super) fn offer_removal(&self, error: Error) -> Error {
+    pub(super) fn add_removal_hint(&self, error: Error) -> Error {
         let Some(unloaded) = error.unloaded().filter(|it| it.is_whole) else {
             return error;
         };

@@ -7,7 +7,7 @@ use tokio::sync::OnceCell;
 
 use crate::archive::Contents;
 use crate::commands::compare::verify::stage;
-use crate::commands::inventory::points::restore_of_archive;
+use crate::commands::inventory::points::restore_command_for_archive;
 use crate::commands::receiver::{
     FinishedTarget, MergeOutcomeCounts, Receiver, Stage, Supplier, Target, TargetFacts,
     create_or_check_targets, second_pass_source_and_sink,
@@ -17,12 +17,12 @@ use crate::commands::restore::collection_restore::CollectionRestore;
 use crate::commands::restore::dangling_references::find_dangling;
 use crate::commands::restore::facts::{DAMAGED, MemberFacts, RestoreFacts};
 use crate::commands::restore::precheck::selection::is_offloaded;
-use crate::commands::restore::precheck::tenants::{foreign_tenants, status_of};
+use crate::commands::restore::precheck::tenants::{foreign_tenants, parse_tenant_status};
 use crate::commands::restore::replace::deletion::delete_surplus;
 use crate::commands::session::notes::{DELETED_OBJECTS, REPLACING_OBJECTS, SERVER_START_TIME};
 use crate::commands::session::report::{self, TIMES_NOT_RESTORED};
 use crate::commands::session::shares::planned_lanes_and_shares;
-use crate::commands::session::{Running, add_to_report};
+use crate::commands::session::{OperationFuture, add_to_report};
 use crate::engine::{Ends, FarSource, Verb};
 use crate::error::{Error, Result};
 use crate::job::{self, Job, Pass, Summary, Verdict};
@@ -68,8 +68,8 @@ impl Restore<'_> {
                 expected += facts.selected_part()?.expected;
             } else if !job.set_aside.contains_key(&member.number) {
                 let taken = member.check_selected_part().await;
-                self.note_damage(member, taken.as_ref().err())?;
-                let taken = taken.map_err(|error| attribute_to(member, error))?;
+                self.record_archive_damage(member, taken.as_ref().err())?;
+                let taken = taken.map_err(|error| attribute_to_collection(member, error))?;
                 expected += taken.expected;
                 targets.push((&member.target, member.tenants_changed_by(&taken)?));
                 all.push((facts, taken));
@@ -85,7 +85,11 @@ impl Restore<'_> {
     }
 
     /// Records whether the check of an archive has found damage: the job may then take another archive.
-    fn note_damage(&self, member: &CollectionRestore<'_>, error: Option<&Error>) -> Result<()> {
+    fn record_archive_damage(
+        &self,
+        member: &CollectionRestore<'_>,
+        error: Option<&Error>,
+    ) -> Result<()> {
         let note = DAMAGED.of_member(member.number);
         let is_damaged = error.is_some_and(Error::can_be_salvaged);
         if is_damaged {
@@ -229,7 +233,7 @@ impl Restore<'_> {
 }
 
 /// Attributes `error` to the collection `member`, so that it stops only that collection and those that refer to it.
-fn attribute_to(member: &CollectionRestore<'_>, error: Error) -> Error {
+fn attribute_to_collection(member: &CollectionRestore<'_>, error: Error) -> Error {
     error.of_member(member.number)
 }
 
@@ -306,7 +310,7 @@ impl Verb for Restore<'_> {
             let mut all = Vec::new();
             for (member, facts) in open {
                 expected += facts.selected_part()?.expected;
-                all.push(member.second_pass(job, facts)?);
+                all.push(member.prepare_second_pass(job, facts)?);
             }
             return Ok(second_pass_source_and_sink(all)
                 .await?
@@ -314,9 +318,9 @@ impl Verb for Restore<'_> {
         }
         let (state, mut of_shares) = (self.receiver.folder.state()?, None::<Vec<_>>);
         for (member, facts) in open {
-            let source = member.source(facts).await;
+            let source = member.open_source(facts).await;
             let (source, objects) = (
-                source.map_err(|it| attribute_to(member, it))?,
+                source.map_err(|it| attribute_to_collection(member, it))?,
                 facts.selected_part()?.expected,
             );
             if let Some((lanes, _)) =
@@ -327,7 +331,7 @@ impl Verb for Restore<'_> {
                 of_shares.get_or_insert_default().extend(lanes);
             }
             sources.push((member.number, source));
-            sinks.push((member.number, member.first_pass(job, facts)?));
+            sinks.push((member.number, member.open_first_pass_sink(job, facts)?));
             expected += objects;
         }
         let ends = Ends::new(Group::of(sources), Group::of(sinks));
@@ -341,7 +345,7 @@ impl Verb for Restore<'_> {
             .members
             .iter()
             .map(|it| it.archive.bytes_per_lane());
-        let ends = ends.across(
+        let ends = ends.with_distant_sink(
             is_far,
             FarSource {
                 bytes_per_lane: units.max().unwrap_or(0),
@@ -413,7 +417,7 @@ impl Supplier for CollectionRestore<'_> {
                 .tenants
                 .as_ref()
                 .is_none_or(|chosen| chosen.contains(&Tenant::named(&tenant.name)));
-            let mut status = status_of(&tenant.status)?;
+            let mut status = parse_tenant_status(&tenant.status)?;
             if is_chosen && !is_offloaded(status) {
                 if self
                     .target
@@ -449,7 +453,7 @@ impl Supplier for CollectionRestore<'_> {
         let for_all = request.reading.tenant_for_all.iter();
         let patch = request.reshape.patch.iter();
         let url = self.target.client.address().to_owned();
-        restore_of_archive(&self.archive, &request.archive)
+        restore_command_for_archive(&self.archive, &request.archive)
             .with([
                 Flag::Name(self.target.name.to_string()),
                 Flag::Tenants(tenants),
@@ -465,7 +469,7 @@ impl Supplier for CollectionRestore<'_> {
         job: &'s Job,
         facts: &'s mut MemberFacts,
         group: &'s [Self],
-    ) -> Running<'s, ()> {
+    ) -> OperationFuture<'s, ()> {
         Box::pin(async move {
             let (request, target) = (&self.request, &self.target);
             match stage {
@@ -486,7 +490,7 @@ impl Supplier for CollectionRestore<'_> {
                 Stage::Count => {
                     facts.dangling = Box::pin(find_dangling(self, job, facts, group)).await?;
                     self.record_object_counts(facts).await?;
-                    Box::pin(self.explain_shortfall(job, facts)).await?;
+                    Box::pin(self.find_missing_objects(job, facts)).await?;
                 }
                 Stage::Verify if self.is_to_be_verified()? => {
                     facts.shared.verification = Some(self.verify(facts).await?);

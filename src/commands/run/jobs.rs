@@ -17,7 +17,7 @@ use crate::commands::request::{RestoreOptions, Work};
 use crate::commands::session::notes::{RUN, time_since};
 use crate::commands::session::server::{Server, Servers};
 use crate::commands::session::shares::{RUN_ID, SHARES};
-use crate::commands::session::{Running, Session};
+use crate::commands::session::{OperationFuture, Session};
 use crate::commands::{backup, check, clear, copy, restore};
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
@@ -255,7 +255,7 @@ pub(crate) fn options_for_rejects(
         Work::Restore(all) => all,
         _ => Vec::new(),
     };
-    restore::for_rejects(session, id, &mut all)?;
+    restore::options_to_retry_rejects(session, id, &mut all)?;
     all.iter_mut()
         .for_each(|it| it.force_schema |= force_schema);
     Ok(all)
@@ -274,7 +274,7 @@ pub(crate) fn cancel<'a>(
     servers: &'a Servers,
     id: &'a JobId,
     remove_target: bool,
-) -> Running<'a, ()> {
+) -> OperationFuture<'a, ()> {
     Box::pin(async move {
         let _hold = take_over_job(session, &servers.main, id).await?;
         let (folder, server) = (session.state.open_job(id)?, &servers.main);

@@ -53,7 +53,7 @@ impl<'a> Recorder<'a> {
         let mut by_place: BTreeMap<(&Path, &str), Recorder<'a>> = BTreeMap::new();
         for options in all.iter().filter(|it| it.delivery.is_none()) {
             let place = (options.destination.as_path(), &*options.labels.cluster);
-            let cluster = options.labels.cluster_at(&run.address);
+            let cluster = options.labels.label_or_address(&run.address);
             let record = || RunRecord::new(run.id.as_str(), run.started, cluster, selector.clone());
             let Recorder { record, .. } = by_place.entry(place).or_insert_with(|| Recorder {
                 options,

@@ -85,7 +85,7 @@ pub struct Session {
 
 /// The boxed future of a running operation, such as a backup. It is boxed because a plain `async fn` would be compiled
 /// again in each crate that awaits it.
-pub type Running<'a, T> = futures_util::future::BoxFuture<'a, Result<T>>;
+pub type OperationFuture<'a, T> = futures_util::future::BoxFuture<'a, Result<T>>;
 
 /// The result of a backup, restore, copy or clear that has run to its end.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -307,7 +307,7 @@ impl Session {
         let context = self.context();
         let is_own = part.map(|part| move |lane| part.owns_lane(lane));
         let own = is_own.as_ref().map(|it| it as _);
-        let outcome = Box::pin(engine::run_part(
+        let outcome = Box::pin(engine::run_job_or_lanes(
             verb,
             (folder.clone(), opened),
             &context,

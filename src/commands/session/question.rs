@@ -3,7 +3,7 @@
 //! Each kind of job makes its own questions, and `driver` asks them. How they are shown and answered is left to the
 //! caller, which implements `Confirm`.
 
-use crate::commands::session::Running;
+use crate::commands::session::OperationFuture;
 use crate::event::Plan;
 use crate::model::CollectionName;
 
@@ -43,7 +43,7 @@ impl Risk {
 /// terminal.
 pub(crate) trait Confirm: Send + Sync {
     /// Asks for confirmation of one question. Succeeds if the answer is yes, and fails otherwise.
-    fn confirm<'a>(&'a self, question: &'a Question) -> Running<'a, ()>;
+    fn confirm<'a>(&'a self, question: &'a Question) -> OperationFuture<'a, ()>;
 
     /// True if somebody is there to answer. If false, every question is refused, except those that were confirmed in
     /// advance.

@@ -18,29 +18,32 @@ impl ReportMembers {
     /// Reads the report of the job in `folder`; `None` if it has none.
     pub fn read(folder: &JobFolder) -> Result<Option<Self>> {
         let members = folder.report()?.map(|text| serde_json::from_str(&text));
-        Ok(members.transpose().map_err(damaged)?.map(ReportMembers))
+        Ok(members
+            .transpose()
+            .map_err(damaged_report_error)?
+            .map(ReportMembers))
     }
 
     /// Adds or replaces the member `name`.
     pub fn set(&mut self, name: &str, value: &impl Serialize) -> Result<()> {
-        let text = serde_json::to_string_pretty(value).map_err(damaged)?;
+        let text = serde_json::to_string_pretty(value).map_err(damaged_report_error)?;
         // JSON has no line breaks within strings, so this only indents.
         let indented = text.replace('\n', "\n  ");
         drop(text);
-        let value = RawValue::from_string(indented).map_err(damaged)?;
+        let value = RawValue::from_string(indented).map_err(damaged_report_error)?;
         self.0.insert(name.to_owned(), value);
         Ok(())
     }
 
     /// Replaces the report of the job in `folder`.
     pub fn write(self, folder: &JobFolder) -> Result<()> {
-        let mut text = serde_json::to_string_pretty(&self.0).map_err(damaged)?;
+        let mut text = serde_json::to_string_pretty(&self.0).map_err(damaged_report_error)?;
         drop(self);
         text.push('\n');
         folder.write_report(&text)
     }
 }
 
-fn damaged(cause: serde_json::Error) -> Error {
+fn damaged_report_error(cause: serde_json::Error) -> Error {
     Error::new(Kind::Failed, "the report of the job is damaged").with_cause(cause)
 }

@@ -65,7 +65,7 @@ impl StatusContext<'_> {
 /// The commands that bring the roles and users of `run` back, or give them up. Unless these are readable, nothing can see
 /// that they are back, so only the second command ends the problem.
 fn remedy_for_loss(run: &RunRecord, storage: &dyn Storage, is_readable: bool) -> String {
-    let restore = losses::restore_command(run, storage, losses::restoring_flags(run, storage));
+    let restore = losses::restore_command(run, storage, losses::access_restore_flags(run, storage));
     let accept = losses::accept_loss_command(run, storage);
     if is_readable {
         return format!("`{restore}`; or, if the loss is intended, `{accept}`");

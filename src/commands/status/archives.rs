@@ -82,7 +82,7 @@ impl StatusContext<'_> {
             BTreeMap::from_iter(needed.map(|it| (it.file.as_str(), it.collection.as_str())));
         let cold = stock
             .listing
-            .in_cold_storage(&*stock.storage, &Vec::from_iter(needed.keys().copied()));
+            .archives_in_cold_storage(&*stock.storage, &Vec::from_iter(needed.keys().copied()));
         let error = &cold.first()?.1;
         let names = Vec::from_iter(cold.iter().map(|it| needed[it.0]));
         let message = format!(

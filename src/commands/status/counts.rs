@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use crate::catalog::{Halving, PointSize, TenantHash, is_half_or_more_lost};
-use crate::commands::inventory::Stock;
+use crate::commands::inventory::DestinationContents;
 use crate::error::Result;
 use crate::model::{CollectionName, Tenant};
 use crate::weaviate::{Client, TenantStatus};
@@ -34,7 +34,7 @@ pub(super) async fn count_collection(
     client: &Client,
     name: &CollectionName,
     tenants: Option<&TenantStates>,
-    (stock, place): (&Stock, usize),
+    (stock, place): (&DestinationContents, usize),
 ) -> Result<LiveCount> {
     let point = stock.holdings.point_size(place);
     let size = match tenants {
@@ -83,7 +83,7 @@ async fn count_active(
 fn add_inactive(
     mut size: PointSize,
     tenants: &TenantStates,
-    stock: &Stock,
+    stock: &DestinationContents,
     place: usize,
 ) -> Result<PointSize> {
     let holdings = &stock.holdings;

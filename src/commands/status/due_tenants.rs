@@ -19,7 +19,7 @@ const ONLY_CHANGED: &str = "365d";
 
 impl StatusContext<'_> {
     /// Makes a suggested `backup` read the inactive tenants that are due, whatever the profile says about them.
-    pub fn reading_due_tenants(&self, backup: PrintedCommand) -> PrintedCommand {
+    pub fn with_due_tenant_flags(&self, backup: PrintedCommand) -> PrintedCommand {
         self.with_activation_interval(backup, ONLY_CHANGED)
     }
 
@@ -37,7 +37,7 @@ impl StatusContext<'_> {
     pub fn due_backup_command(&self) -> String {
         format!(
             "`{}`",
-            self.reading_due_tenants(self.suggested_backup_command())
+            self.with_due_tenant_flags(self.suggested_backup_command())
         )
     }
 

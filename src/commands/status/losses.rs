@@ -111,7 +111,7 @@ impl<'a> StatusContext<'a> {
             |names: &[&str]| format!("archived, but not on the server: {}", abridged_names(names));
         let mut findings = Vec::new();
         if !wanted.is_empty() {
-            let restore = self.return_of_missing(&wanted);
+            let restore = self.commands_to_restore_missing(&wanted);
             let is_named = wanted.iter().any(|it| named.contains(*it));
             findings.push(self.advising_backup(|backup| {
                 let otherwise = if is_named {
@@ -243,7 +243,7 @@ impl<'a> StatusContext<'a> {
         let has_tenants = self.server.is_none_or(|it| !it.tenants.is_empty());
         match self.suggested_backup_command() {
             backup if self.request.skips_inactive && has_tenants => {
-                self.reading_due_tenants(backup)
+                self.with_due_tenant_flags(backup)
             }
             backup => backup,
         }
@@ -453,7 +453,7 @@ impl<'a> StatusContext<'a> {
                 // The collections are back or are being restored, which the next backup will record.
                 continue;
             }
-            let restore = self.return_of_missing(&gone);
+            let restore = self.commands_to_restore_missing(&gone);
             let accept = accept_command(storage, [self.catalog_entry_of_archive_at(last)]);
             let message = format!(
                 "half of the server's objects or more were lost with {}",

@@ -44,7 +44,7 @@ impl StatusContext<'_> {
 
     /// The commands, between backticks, that bring back the collections with these `names`, which the server lacks. One
     /// that is tied by references to a collection that has shrunk returns with the merge of that collection.
-    pub fn return_of_missing(&self, names: &[&str]) -> String {
+    pub fn commands_to_restore_missing(&self, names: &[&str]) -> String {
         let (mut alone, mut commands) = (names.to_vec(), Vec::new());
         let present = self.server.iter().flat_map(|it| &it.collections);
         for place in present.filter_map(|it| self.archive_before_halving(it)) {

@@ -11,10 +11,10 @@ use super::server::ServerState;
 use super::{RemedyFlags, StatusRequest};
 use crate::archive::Archive;
 use crate::catalog::{Choice, CollectionChoice, RunRecord, TenantHash};
-use crate::commands::access::losses::restoring_flags;
-use crate::commands::inventory::listing::in_parallel;
+use crate::commands::access::losses::access_restore_flags;
+use crate::commands::inventory::listing::map_on_threads;
 use crate::commands::inventory::points::{HolderCheck, TenantSources};
-use crate::commands::inventory::{Stock, left_out, shows_names};
+use crate::commands::inventory::{DestinationContents, left_out, shows_names};
 use crate::commands::restore::forecast::{Forecast, Forecaster};
 use crate::commands::restore::holders::holder_search;
 use crate::commands::session::Session;
@@ -39,7 +39,7 @@ impl CheckedRestorePoint {
     /// `stock`. Returns `None` if the archive has left out no tenant, or hides even the hashes of their names.
     fn find_skipped_tenant_holders(
         session: &Session,
-        stock: &Stock,
+        stock: &DestinationContents,
         place: usize,
         archive: &Archive,
     ) -> Result<Option<Self>> {
@@ -111,21 +111,21 @@ impl<'a> RestoreAllForecast<'a> {
     pub async fn run_restore_checks(
         &mut self,
         session: &Session,
-        stock: &Stock,
+        stock: &DestinationContents,
         server: &ServerState,
         client: Client,
     ) -> Result<()> {
         let choice = self.choice;
         let holdings = self.choice.holdings;
         if let Some(run) = run_with_access(choice) {
-            self.access_flags = restoring_flags(run, &*stock.storage);
+            self.access_flags = access_restore_flags(run, &*stock.storage);
         }
         let places = Vec::from_iter(choice.collections.values().filter_map(|it| it.archive));
         let mut forecaster = Forecaster::new(session, client, &server.version);
         for some in places.chunks(OPEN_AT_ONCE) {
             session.stop.check()?;
             let open = |at: usize| stock.open(holdings.entry_of_archive(at));
-            for (nth, archive) in in_parallel(&*stock.storage, some, open) {
+            for (nth, archive) in map_on_threads(&*stock.storage, some, open) {
                 let name = &holdings.entry_of_archive(some[nth]).collection;
                 match archive {
                     Ok(archive) => {

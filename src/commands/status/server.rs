@@ -12,7 +12,7 @@ use super::StatusRequest;
 use super::counts::{LiveCount, TenantStates, count_collection};
 use super::finding::{Finding, abridged_names};
 use crate::catalog::Halving;
-use crate::commands::inventory::Stock;
+use crate::commands::inventory::DestinationContents;
 use crate::commands::inventory::quoted;
 use crate::commands::live::read_only::{self, ReadOnlyShards};
 use crate::commands::live::{lookup, permissions};
@@ -163,7 +163,7 @@ impl ServerState {
     pub async fn read_object_counts(
         &mut self,
         client: &Client,
-        stock: &Stock,
+        stock: &DestinationContents,
         mut all: Vec<(&str, usize)>,
     ) {
         let is_unloaded = |name: &str| {
@@ -201,7 +201,7 @@ impl ServerState {
         &self,
         client: &Client,
         name: &str,
-        last: (&Stock, usize),
+        last: (&DestinationContents, usize),
     ) -> Result<(LiveCount, Option<TenantStates>)> {
         let name = CollectionName::parse(self.aliases.get(name).map_or(name, String::as_str))?;
         let tenants = self.read_tenant_states(client, &name).await?;

@@ -150,7 +150,7 @@ impl StatusContext<'_> {
         );
         let names = BTreeSet::from_iter(entries.values().map(|it| it.collection.as_str()));
         let names = Vec::from_iter(names);
-        let restores = stock.restores_of(&awaited);
+        let restores = stock.restores_of_awaited_tenants(&awaited);
         let tenants = BTreeSet::from_iter(restores.iter().flat_map(|it| &it.tenants));
         let mut flags = TenantRestore::merge_flags();
         flags.extend(

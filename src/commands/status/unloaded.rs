@@ -73,7 +73,7 @@ impl StatusContext<'_> {
             && !self.recovery.forecast.refusals.contains_key(name)
             && stock
                 .listing
-                .in_cold_storage(&*stock.storage, &[entry.file.as_str()])
+                .archives_in_cold_storage(&*stock.storage, &[entry.file.as_str()])
                 .is_empty()
             && stock
                 .open(entry)

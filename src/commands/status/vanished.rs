@@ -102,7 +102,7 @@ impl StatusContext<'_> {
         vanished
             .iter_mut()
             .for_each(|it| it.tenants.retain(|it| *it <= last_printed));
-        let restores = stock.restores_of(&vanished);
+        let restores = stock.restores_of_awaited_tenants(&vanished);
         let names = restores
             .iter()
             .flat_map(|it| it.tenants.iter().map(String::as_str));

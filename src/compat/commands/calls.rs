@@ -20,7 +20,7 @@ use crate::commands::run::recorded_request::{RecordedCommand, check_resumable};
 use crate::commands::run::released_jobs::rebuild_work;
 use crate::commands::session::question::{Question, Risk};
 use crate::commands::session::server::{Server, Servers};
-use crate::commands::session::{Outcome, Running, Session, Unfinished};
+use crate::commands::session::{OperationFuture, Outcome, Session, Unfinished};
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
 use crate::job::{JobId, JobKind};
@@ -117,7 +117,7 @@ pub fn clear<'a>(
     session: &'a Session,
     request: &'a ClearRequest,
     plan: ClearPlan,
-) -> Running<'a, Outcome> {
+) -> OperationFuture<'a, Outcome> {
     Box::pin(async move {
         let (server, options) = (
             Server::from_connection(&request.connection),
@@ -153,7 +153,7 @@ pub async fn restore(session: &Session, request: &RestoreRequest) -> Result<Outc
 pub fn restore_group<'a>(
     session: &'a Session,
     requests: &'a [RestoreRequest],
-) -> Running<'a, Outcome> {
+) -> OperationFuture<'a, Outcome> {
     Box::pin(async move {
         let (server, options) = restore_options(requests)?;
         let request = request_of(session, &server, Work::Restore(options.clone()));
@@ -338,7 +338,11 @@ pub async fn resume_copy(
 }
 
 /// Continues this job alone, also if it is a part of a run or of a clear.
-fn resume<'a>(session: &'a Session, job: &'a State, servers: &'a Servers) -> Running<'a, Outcome> {
+fn resume<'a>(
+    session: &'a Session,
+    job: &'a State,
+    servers: &'a Servers,
+) -> OperationFuture<'a, Outcome> {
     Box::pin(async move {
         let (request, server) = (
             &RecordedCommand::of_job(&session.state, job)?.request,

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
 
-use super::{Ask, Barrier, Message, Request};
+use super::{Barrier, CommitAction, Message, Request};
 use crate::engine::stop;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter};
@@ -18,7 +18,7 @@ use crate::retry::Progress;
 const MAX_STATE_AGE: Duration = Duration::from_secs(1);
 
 /// The journal and the state of the job, owned by the committer's thread.
-pub(super) struct Work {
+pub(super) struct CommitterThread {
     /// The open journal, or `None` after a failed commit. Its files are then closed at once, so that nothing more is
     /// written to a full disk.
     store: Option<Box<dyn Store>>,
@@ -45,7 +45,7 @@ pub(super) struct Work {
     poison: Option<(Kind, String)>,
 }
 
-impl Work {
+impl CommitterThread {
     /// Creates the committer's state for a job, and removes from `rejects.jsonl` the lines after the last commit.
     pub fn new(
         store: Box<dyn Store>,
@@ -57,7 +57,7 @@ impl Work {
         let before = folder.state()?;
         let mut rejects = folder.rejects()?;
         rejects.truncate(job.rejects_length)?;
-        Ok(Work {
+        Ok(CommitterThread {
             place: job
                 .receipts
                 .iter()
@@ -90,7 +90,7 @@ impl Work {
                 match message {
                     Message::Commit(request) => self.enqueue_request(request, &mut group),
                     Message::Serve { barrier, origin } => self.register_sink(barrier, origin),
-                    Message::Abandon => self.abandon(),
+                    Message::Abandon => self.refuse_waiting_batches(),
                     Message::Show(reply) => {
                         let _ = reply.send(self.job.clone());
                     }
@@ -121,17 +121,17 @@ impl Work {
         self.place = self.place.or(origin);
     }
 
-    fn abandon(&mut self) {
+    fn refuse_waiting_batches(&mut self) {
         self.is_abandoned = true;
         for (_, request) in std::mem::take(&mut self.waiting) {
-            let _ = request.reply.send(Err(stop::interrupted()));
+            let _ = request.reply.send(Err(stop::interrupted_error()));
         }
     }
 
     /// Adds a request to the `group` that is committed next. A batch with bytes in a single-file archive is held back
     /// instead, until the bytes before it are committed.
     fn enqueue_request(&mut self, request: Request, group: &mut Vec<Request>) {
-        match place_of(&request.ask) {
+        match place_of_batch(&request.ask) {
             Some(place) if place.length > 0 && self.poison.is_none() => {
                 self.waiting.insert(place.offset, request);
             }
@@ -144,11 +144,11 @@ impl Work {
             return;
         };
         while let Some(request) = self.waiting.remove(&next) {
-            next += place_of(&request.ask).map_or(0, |place| place.length);
+            next += place_of_batch(&request.ask).map_or(0, |place| place.length);
             group.push(request);
         }
         if self.is_abandoned {
-            self.abandon();
+            self.refuse_waiting_batches();
         }
     }
 
@@ -214,7 +214,7 @@ impl Work {
     fn record_rejects(&mut self, group: &mut [Request]) -> Result<()> {
         let mut is_dirty = false;
         for request in group {
-            if let Ask::Entry(Entry {
+            if let CommitAction::Entry(Entry {
                 step: Step::Committed(lane, receipt, _),
                 ..
             }) = &mut request.ask
@@ -254,7 +254,7 @@ impl Work {
                 });
             }
             match request.ask {
-                Ask::Entry(Entry {
+                CommitAction::Entry(Entry {
                     step: Step::Committed(lane, receipt, _),
                     ..
                 }) => {
@@ -267,12 +267,12 @@ impl Work {
                         tally: self.job.tally,
                     });
                 }
-                Ask::Split { reply, .. } => {
+                CommitAction::Split { reply, .. } => {
                     if let Some(both) = halves.next() {
                         let _ = reply.send(both);
                     }
                 }
-                Ask::Entry(_) => {}
+                CommitAction::Entry(_) => {}
             }
             let _ = request.reply.send(Ok(()));
         }
@@ -286,7 +286,7 @@ impl Work {
             state.retries = self.before.0 + self.progress.retries() - self.retries_elsewhere;
             state.repeats = self.before.1 + self.repeats.load(Ordering::Relaxed);
             if self.poison.is_none() {
-                self.fill_state(state);
+                self.copy_progress_to_state(state);
             }
         });
         if let Err(error) = written {
@@ -296,7 +296,7 @@ impl Work {
         }
     }
 
-    fn fill_state(&self, state: &mut State) {
+    fn copy_progress_to_state(&self, state: &mut State) {
         state.stage = phase_name(&self.job.phase).to_owned();
         state.is_done = self.job.is_done();
         state.exit_code = match &self.job.phase {
@@ -314,9 +314,9 @@ impl Work {
     }
 }
 
-fn place_of(ask: &Ask) -> Option<Place> {
+fn place_of_batch(ask: &CommitAction) -> Option<Place> {
     match ask {
-        Ask::Entry(Entry {
+        CommitAction::Entry(Entry {
             step: Step::Committed(_, receipt, _),
             ..
         }) => receipt.place,
@@ -324,20 +324,20 @@ fn place_of(ask: &Ask) -> Option<Place> {
     }
 }
 
-fn is_batch(ask: &Ask) -> bool {
+fn is_batch(ask: &CommitAction) -> bool {
     matches!(
         ask,
-        Ask::Entry(Entry {
+        CommitAction::Entry(Entry {
             step: Step::Committed(..),
             ..
         })
     )
 }
 
-fn entry_for_request(ask: &Ask, job: &Job) -> Entry {
+fn entry_for_request(ask: &CommitAction, job: &Job) -> Entry {
     match ask {
-        Ask::Entry(entry) => entry.clone(),
-        Ask::Split { parent, end, .. } => Step::Split {
+        CommitAction::Entry(entry) => entry.clone(),
+        CommitAction::Split { parent, end, .. } => Step::Split {
             parent: *parent,
             end: end.clone(),
             child: job.lanes.len() as LaneId,

@@ -198,7 +198,7 @@ impl StageProgress {
             }
             None => {}
         }
-        self.note(COVERED_TENANTS, tenants)
+        self.record_note(COVERED_TENANTS, tenants)
     }
 
     /// Records that the stage has finished these keys, and what it has found there.
@@ -220,7 +220,7 @@ impl StageProgress {
     }
 
     /// Records a value that is about the whole stage.
-    pub fn note(&self, name: &str, value: &impl Serialize) -> Result<()> {
+    pub fn record_note(&self, name: &str, value: &impl Serialize) -> Result<()> {
         self.append(|stage| {
             let (name, value) = (name.to_owned(), encode(value)?);
             Ok(Line::Note { stage, name, value })
@@ -255,7 +255,7 @@ impl StageProgress {
 
     /// Calls `each` for every valid step, in the order in which they were recorded.
     pub fn replay<T: DeserializeOwned>(&self, mut each: impl FnMut(Bounds, T)) -> Result<()> {
-        let marks = self.void_marks()?;
+        let marks = self.read_void_marks()?;
         self.read_lines(|number, own, line| {
             if let Some(Line::Step { stage, keys, found }) = line
                 && stage == own.stage
@@ -268,7 +268,7 @@ impl StageProgress {
         })
     }
 
-    fn void_marks(&self) -> Result<VoidMarks> {
+    fn read_void_marks(&self) -> Result<VoidMarks> {
         let mut marks = VoidMarks::default();
         self.read_lines(|number, own, line| match line {
             Some(Line::Void { stage, tenants }) => {

@@ -110,7 +110,7 @@ impl KeyWalk {
     }
 
     /// True if keys of this tenant may be left.
-    pub fn reaches(&self, tenant: &Tenant) -> bool {
+    pub fn has_keys_left_in(&self, tenant: &Tenant) -> bool {
         self.rest().is_some_and(|it| it.reaches(tenant))
     }
 

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::archive::Archive;
-use crate::commands::backup::facts::{BackupFacts, Census};
+use crate::commands::backup::facts::{BackupFacts, IdDifferences};
 use crate::commands::backup::job::Backup;
 use crate::commands::compare::diff::{Change, DELETED_SINCE, LackingPart, SinceBackup};
 use crate::commands::listing::key_merge::{Following, KeyMerge, KeyStream, Pair};
 use crate::commands::listing::keys::Keys;
 use crate::commands::listing::reconcile;
-use crate::commands::live::progress::Listed;
+use crate::commands::live::progress::ListedObjects;
 use crate::error::{Error, Result};
 use crate::job::{Bounds, Job};
 use crate::journal::{KeyWalk, StageProgress};
@@ -20,8 +20,8 @@ use crate::model::{Key, Tenant, Times};
 /// What a comparison of the ids has found, in one step or in all of them.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct ComparedIds {
-    pub census: Census,
-    pub listed: Listed,
+    pub census: IdDifferences,
+    pub listed: ListedObjects,
     /// The server's counts of the tenants that were activated for the listing.
     pub counted: BTreeMap<Tenant, u64>,
     /// True if an earlier listing was interrupted and has done a part.
@@ -41,11 +41,11 @@ impl ComparedIds {
     fn count_difference<A>(&mut self, key: &Key, pair: &Pair<A, Times>, since: &SinceBackup) {
         match pair {
             Pair::First(_) => {
-                let why = since.explanation(Change::Missing, key, [None; 2]);
+                let why = since.explain_difference(Change::Missing, key, [None; 2]);
                 self.census.removed += u64::from(why == Some(DELETED_SINCE));
             }
             Pair::Second(times) if !since.rejected.contains(key) => {
-                match since.explanation(Change::Extra, key, [None, Some(*times)]) {
+                match since.explain_difference(Change::Extra, key, [None, Some(*times)]) {
                     Some(_) => self.census.added += 1,
                     None => self.census.lost += 1,
                 }
@@ -119,7 +119,7 @@ impl Backup<'_> {
                 }
             }
             let counts = keys.streams_mut().1.take_listed();
-            step.listed = Listed::of(counts, &self.client, &self.request.collection);
+            step.listed = ListedObjects::of(counts, &self.client, &self.request.collection);
             step.counted = listing.take_server_counts();
             let lacking = since
                 .lacking

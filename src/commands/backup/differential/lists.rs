@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::DifferentialCounts;
 use crate::archive::{Entries, IndexWriter, Indexed};
-use crate::commands::live::progress::Listed;
+use crate::commands::live::progress::ListedObjects;
 use crate::error::Result;
 use crate::journal::{KeyWalk, StageProgress};
 use crate::model::Key;
@@ -21,7 +21,7 @@ pub(super) struct SurveyStep {
     outdated: Vec<Key>,
     /// The number of objects that are known to be new, changed or deleted without being read.
     pub changes: u64,
-    pub listed: Listed,
+    pub listed: ListedObjects,
 }
 
 pub(super) struct DifferentialLists<'a> {

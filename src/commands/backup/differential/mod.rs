@@ -95,7 +95,7 @@ impl Backup<'_> {
     }
 
     /// The result of the comparison with the base if the archive is a differential; `None` for a full archive.
-    pub(super) fn differential_survey(&self) -> Result<Option<DifferentialCounts>> {
+    pub(super) fn differential_counts(&self) -> Result<Option<DifferentialCounts>> {
         Ok(self.stored_base_comparison()?.and_then(Result::ok))
     }
 

@@ -33,7 +33,7 @@ pub(in crate::commands::backup) async fn preview(
         .live
         .new_object_source(Fields::Keys, seen.active_tenants().cloned());
     let source = source.only(planned.selection.clone());
-    let live = Keys::of(&seen.live.policy, &source).at_once(source.keys_at_once());
+    let live = Keys::of(&seen.live.policy, &source).with_page_size(source.keys_at_once());
     let mut pairs = KeyMerge::new(index.entries.after(None), live);
     let (mut stored, mut deleted) = (0, 0);
     while let Some((key, pair)) = session.stop.cuts_short(pairs.next()).await? {

@@ -15,7 +15,7 @@ use crate::commands::backup::lease::lease_file::{
     LeaseContent, now_in_whole_seconds, read_if_present,
 };
 use crate::commands::backup::{Session, complete_if_killed};
-use crate::commands::inventory::listing::in_parallel;
+use crate::commands::inventory::listing::map_on_threads;
 use crate::commands::session::notes::ARCHIVE;
 use crate::error::{Error, Kind, Result};
 use crate::job::JobId;
@@ -188,7 +188,7 @@ impl LeaseRequest<'_> {
             .collect();
         // An append-only destination lists the leases of all backups since the last prune.
         let storage = &**self.storage;
-        for (place, text) in in_parallel(storage, &keys, |key| read_if_present(storage, key)) {
+        for (place, text) in map_on_threads(storage, &keys, |key| read_if_present(storage, key)) {
             let key = keys[place].clone();
             // A job of this state directory that cannot be read is ignored, and so is its lease.
             let job = key.rsplit('.').nth(1).and_then(|id| JobId::parse(id).ok());

@@ -9,7 +9,7 @@ use super::lease_file::LeaseContent;
 use crate::archive::short_name;
 use crate::catalog;
 use crate::commands::backup::lease::acquire::{LeaseRequest, has_unfinished_job};
-use crate::commands::inventory::listing::in_parallel;
+use crate::commands::inventory::listing::map_on_threads;
 use crate::error::Result;
 use crate::storage::Staging;
 
@@ -55,7 +55,7 @@ impl LeaseRequest<'_> {
         let names: Vec<&String> = names.iter().collect();
         let look = |name: &String| Staging::of(storage, name).is_unfinished();
         let mut unfinished = Vec::new();
-        for (place, is_unfinished) in in_parallel(storage, &names, look) {
+        for (place, is_unfinished) in map_on_threads(storage, &names, look) {
             if is_unfinished? {
                 unfinished.push(names[place].clone());
             }

@@ -256,7 +256,7 @@ impl Recreation {
     }
 
     /// Deletes the collection, if it is still the planned one.
-    pub async fn delete_for_good(&self) -> Result<()> {
+    pub async fn delete_without_recreating(&self) -> Result<()> {
         let kept = self.saved_schema()?;
         match self.client.collection(&self.name).await? {
             Collection::Found(found) => match self.find_creator(&kept, &found).await? {

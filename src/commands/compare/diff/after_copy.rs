@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::end::Seen;
-use super::live::{KEPT, NAMED, is_new, of_target};
-use super::merge::{Computed, Judge, Judgement};
-use super::{Wanted, compare};
+use super::end::InspectedEnd;
+use super::live::{KEPT, NAMED, as_target_error, is_new_since};
+use super::merge::{ComputedVectors, Judge, Judgement};
+use super::{ComparisonOptions, compare_ends};
 use crate::archive::Selection;
 use crate::commands::compare::diff::report::{Change, Comparison};
 use crate::commands::live::tenants::activation::TenantsToActivate;
@@ -57,22 +57,22 @@ pub(crate) struct CopiedPart<'a> {
 /// Compares every object of the target with the source, before the tenants of the target get their final states.
 pub(crate) async fn verify_copy(session: &Session, mut part: CopiedPart<'_>) -> Result<Comparison> {
     // The source is the second end, because the times of the second end decide whether a difference is explained.
-    let one = Seen::of_collection(session, part.target, part.target_name).await;
-    let mut one = one.map_err(of_target)?;
+    let one = InspectedEnd::of_collection(session, part.target, part.target_name).await;
+    let mut one = one.map_err(as_target_error)?;
     one.allow_activation(part.to_activate_in_target);
-    let mut two = Seen::of_collection(session, part.source, part.source_name).await?;
+    let mut two = InspectedEnd::of_collection(session, part.source, part.source_name).await?;
     match part.presence {
-        Some(presence) => two.follow(presence, &part.to_activate.folder),
+        Some(presence) => two.follow_tenant_states(presence, &part.to_activate.folder),
         None => two.allow_activation(part.to_activate),
     }
-    two.select(&part.selection);
+    two.limit_to_selection(&part.selection);
     if let Some(moved) = part.moved {
         part.selection.tenants = Some([moved.to.clone()].into());
         two.present_as_tenant(moved);
     }
     if let Some(conversion) = part.conversion {
         two.set_conversion(conversion);
-        one.expect_converted();
+        one.expect_converted_objects();
     }
     // The objects are compared as the target has stored them.
     two.definition = with_names(&one.definition, &part.renames.reversed())?;
@@ -81,7 +81,7 @@ pub(crate) async fn verify_copy(session: &Session, mut part: CopiedPart<'_>) -> 
         rejected: part.rejected,
         merged: part.merged,
         keeps: part.keeps,
-        computed: Computed {
+        computed: ComputedVectors {
             names: one.definition.computed_vectors()?,
             is_target_first: true,
         },
@@ -91,7 +91,7 @@ pub(crate) async fn verify_copy(session: &Session, mut part: CopiedPart<'_>) -> 
         cut_over: part.cut_over.filter(|_| has_no_rejects),
         is_filtered: !part.selection.filters.is_empty(),
     };
-    let wanted = Wanted {
+    let wanted = ComparisonOptions {
         limit: NAMED,
         skip_inactive: true,
         selection: part.selection,
@@ -102,7 +102,7 @@ pub(crate) async fn verify_copy(session: &Session, mut part: CopiedPart<'_>) -> 
         is_change_told: false,
         progress: part.progress,
     };
-    let found = compare(session, one, two, &wanted, &judge).await?;
+    let found = compare_ends(session, one, two, &wanted, &judge).await?;
     Ok(Comparison {
         ends: ["the target", "the source"],
         ..found
@@ -110,7 +110,7 @@ pub(crate) async fn verify_copy(session: &Session, mut part: CopiedPart<'_>) -> 
 }
 
 struct CopyJudge {
-    computed: Computed,
+    computed: ComputedVectors,
     rejected: BTreeSet<Key>,
     merged: bool,
     keeps: bool,
@@ -122,15 +122,20 @@ struct CopyJudge {
 const SINCE_CUT_OVER: &str = "objects that applications have changed since the cut-over";
 
 impl Judge for CopyJudge {
-    fn computed(&self) -> Option<&Computed> {
+    fn computed_vectors(&self) -> Option<&ComputedVectors> {
         Some(&self.computed)
     }
 
     /// Decides how a difference between target and source counts. After a cut-over, both had the same ids, so a missing
     /// or extra object is explained; different contents are explained only if one side was updated since.
-    fn judge_both(&self, change: Change, key: &Key, times: [Option<Times>; 2]) -> Judgement {
+    fn classify_with_both_times(
+        &self,
+        change: Change,
+        key: &Key,
+        times: [Option<Times>; 2],
+    ) -> Judgement {
         let Some((target_time, source_time)) = self.cut_over else {
-            return self.judge(change, key, times[1]);
+            return self.classify_difference(change, key, times[1]);
         };
         let [target, source] = times.map(Option::unwrap_or_default);
         let is_newer = target.updated >= target_time || source.updated >= source_time;
@@ -144,7 +149,7 @@ impl Judge for CopyJudge {
         }
     }
 
-    fn judge(&self, change: Change, key: &Key, times: Option<Times>) -> Judgement {
+    fn classify_difference(&self, change: Change, key: &Key, times: Option<Times>) -> Judgement {
         let times = times.unwrap_or_default();
         match change {
             Change::Missing if self.merged => Judgement::Ignored,
@@ -154,7 +159,7 @@ impl Judge for CopyJudge {
             Change::Extra | Change::Different if self.rejected.contains(key) => {
                 Judgement::Explained("objects that were rejected")
             }
-            Change::Extra if is_new(times, self.began, self.is_filtered) => {
+            Change::Extra if is_new_since(times, self.began, self.is_filtered) => {
                 Judgement::Explained("objects added to the source after the start of the copy")
             }
             Change::Different if times.updated >= self.began => {

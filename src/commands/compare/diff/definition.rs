@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::end::{Scope, Seen};
+use super::end::{InspectedEnd, Scope};
 use crate::commands::compare::diff::report::{Change, Comparison, Difference};
 use crate::error::{Error, Result};
 use crate::model::{Definition, Renames, Tenant};
@@ -14,8 +14,8 @@ use crate::weaviate::{
 
 /// Compares the schemas, tenants and aliases of two ends, and adds the differences to `found`. It counts all of them,
 /// and lists at most `limit`.
-pub(super) fn compare(
-    (one, two): (&Seen, &Seen),
+pub(super) fn compare_definitions(
+    (one, two): (&InspectedEnd, &InspectedEnd),
     names: &Renames,
     scope: &Scope,
     limit: usize,
@@ -45,8 +45,8 @@ pub(super) fn compare(
 /// other has is taken for a default: newer servers have more settings, and files of other programs omit defaults. A
 /// setting that the newer server has dropped, and that only tunes its speed, is added to the `notes`.
 fn setting_differences(
-    one: &Seen,
-    two: &Seen,
+    one: &InspectedEnd,
+    two: &InspectedEnd,
     names: &Renames,
     notes: &mut Vec<String>,
 ) -> Result<Vec<Difference>> {
@@ -77,7 +77,7 @@ fn setting_differences(
 }
 
 /// True if `one` may omit settings that `two` has.
-fn is_less_detailed(one: &Seen, two: &Seen) -> bool {
+fn is_less_detailed(one: &InspectedEnd, two: &InspectedEnd) -> bool {
     if one.is_ours() != two.is_ours() {
         return !one.is_ours();
     }
@@ -130,8 +130,8 @@ fn tenant_flag_differences(one: &Definition, two: &Definition) -> Result<Vec<Set
 }
 
 fn tenant_differences(
-    one: &Seen,
-    two: &Seen,
+    one: &InspectedEnd,
+    two: &InspectedEnd,
     scope: &Scope,
     found: &mut Comparison,
 ) -> Vec<Difference> {
@@ -157,7 +157,11 @@ fn tenant_differences(
 
 /// Returns the aliases that only one end has. Ends with different names are not compared, because an alias belongs to
 /// one collection of a server.
-fn alias_differences(one: &Seen, two: &Seen, found: &mut Comparison) -> Result<Vec<Difference>> {
+fn alias_differences(
+    one: &InspectedEnd,
+    two: &InspectedEnd,
+    found: &mut Comparison,
+) -> Result<Vec<Difference>> {
     if one.definition.name()? != two.definition.name()? {
         if [one, two]
             .iter()
@@ -206,7 +210,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = make(folder.path(), Format::Json, Codec::None, 1, 9);
         let end = |version: &str, value: u32| {
-            let mut seen = Seen::of_archive(Archive::open(&path).unwrap());
+            let mut seen = InspectedEnd::of_archive(Archive::open(&path).unwrap());
             seen.version = version.to_owned();
             let definition = format!(r#"{{"class":"A","setting":{value}}}"#);
             seen.definition = Definition::parse(definition).unwrap();

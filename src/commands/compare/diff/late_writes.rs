@@ -17,7 +17,7 @@ pub(crate) const LATE: &str =
     "objects of slow writes that were stored after the start of the backup";
 
 #[derive(Default)]
-pub(crate) struct Lacking {
+pub(crate) struct LackingObjects {
     /// The hashes of the keys of all recent objects, if the backup has listed them before it read any object.
     listed: Option<HashSet<u64>>,
     found: Mutex<LackingPart>,
@@ -31,9 +31,9 @@ pub(crate) struct LackingPart {
     undecided: BTreeSet<Tenant>,
 }
 
-impl Lacking {
+impl LackingObjects {
     pub fn new(listed: Option<HashSet<u64>>) -> Self {
-        Lacking {
+        LackingObjects {
             listed,
             found: Mutex::default(),
         }
@@ -51,7 +51,7 @@ impl Lacking {
         let mut found = self.found.lock();
         found.has_missed |= !is_recent;
         match &self.listed {
-            Some(listed) => found.has_missed |= listed.contains(&Lacking::hash_key(key)),
+            Some(listed) => found.has_missed |= listed.contains(&LackingObjects::hash_key(key)),
             None => drop(found.undecided.insert(key.tenant.clone())),
         }
     }

@@ -8,11 +8,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::end::{End, Inspected, Seen};
-use super::late_writes::{LATE, Lacking, SLOWEST_WRITE};
-use super::merge::{Computed, Judge, Judgement};
-use super::surplus::{KeyWriter, Surveyed};
-use super::{DiffRequest, Everything, Wanted, compare};
+use super::end::{End, Inspected, InspectedEnd};
+use super::late_writes::{LATE, LackingObjects, SLOWEST_WRITE};
+use super::merge::{ComputedVectors, Judge, Judgement};
+use super::surplus::{KeyWriter, SurveyFiles};
+use super::{ComparisonOptions, DiffRequest, StrictJudge, compare_ends};
 use crate::archive::{Archive, Selection};
 use crate::commands::compare::diff::report::{Change, Comparison};
 use crate::commands::inventory::read_marks::ArchivesInUse;
@@ -63,11 +63,11 @@ pub(crate) async fn verify_cluster(
     // Warnings are dropped here, because the earlier check for damage has already reported a destination that cannot be
     // written.
     let _in_use = ArchivesInUse::of_comparison([&archive])?;
-    let one = Seen::of_archive(archive.clone());
-    let mut two = Seen::inspect(session, &request.two, replicas).await?;
+    let one = InspectedEnd::of_archive(archive.clone());
+    let mut two = InspectedEnd::inspect(session, &request.two, replicas).await?;
     let policy = session.context().policy;
-    two.select_like(&one, None, &policy).await?;
-    let wanted = Wanted {
+    two.adopt_archive_selection(&one, None, &policy).await?;
+    let wanted = ComparisonOptions {
         limit: request.limit,
         skip_inactive: request.skip_inactive,
         selection: Selection::default(),
@@ -79,13 +79,13 @@ pub(crate) async fn verify_cluster(
         progress: StageProgress::unrecorded(),
     };
     let is_source = two.definition.name()? == archive.header().collection;
-    let found = compare(session, one, two, &wanted, &Everything).await?;
+    let found = compare_ends(session, one, two, &wanted, &StrictJudge).await?;
     // Only a comparison with the archive's own source is recorded, because a collection that was restored from the
     // archive equals it, whatever it lacks.
     if found.exit_code() == 0
         && archive.is_ours()
         && is_source
-        && let Err(error) = record::equals_source(&archive)
+        && let Err(error) = record::clear_difference_mark(&archive)
     {
         session.warn(&format!(
             "the comparison is not recorded beside the archive: {error}"
@@ -113,19 +113,20 @@ pub(crate) async fn verify_backup(
     rules: BackupComparison,
 ) -> Result<Comparison> {
     let name = archive.header().collection.clone();
-    let one = Seen::of_archive(archive);
+    let one = InspectedEnd::of_archive(archive);
     let mut two = match source {
-        Some(source) => Seen::of_inspected(source),
-        None => Seen::of_collection(session, client, &name).await?,
+        Some(source) => InspectedEnd::of_inspected(source),
+        None => InspectedEnd::of_collection(session, client, &name).await?,
     };
     // Undo the block's settings in the schema, because writes may still be blocked for a clear that follows.
     two.definition = blocked_writes::schema_with_settings_before_block(folder, two.definition)?;
     if let Some(presence) = &since.presence {
-        two.follow(presence, folder);
+        two.follow_tenant_states(presence, folder);
     }
     let policy = session.context().policy;
-    two.select_like(&one, since.ids.as_ref(), &policy).await?;
-    let wanted = Wanted {
+    two.adopt_archive_selection(&one, since.ids.as_ref(), &policy)
+        .await?;
+    let wanted = ComparisonOptions {
         limit: NAMED,
         skip_inactive: true,
         selection: Selection::default(),
@@ -136,7 +137,7 @@ pub(crate) async fn verify_backup(
         is_change_told: false,
         progress: rules.progress,
     };
-    compare(session, one, two, &wanted, since).await
+    compare_ends(session, one, two, &wanted, since).await
 }
 
 /// The part of an archive that a restore wrote, and where.
@@ -173,11 +174,11 @@ pub(crate) async fn verify_restore_activating(
     to_activate: Option<TenantsToActivate>,
     progress: StageProgress,
 ) -> Result<Comparison> {
-    let judge = Restored {
+    let judge = RestoreJudge {
         rejected: std::mem::take(&mut part.rejected),
         merged: part.merged,
         keeps: part.keeps,
-        computed: Computed {
+        computed: ComputedVectors {
             names: part.definition.computed_vectors()?,
             is_target_first: false,
         },
@@ -192,18 +193,18 @@ async fn compare_restored(
     to_activate: Option<TenantsToActivate>,
     progress: StageProgress,
 ) -> Result<Comparison> {
-    let mut one = Seen::of_archive(part.archive);
+    let mut one = InspectedEnd::of_archive(part.archive);
     // The objects in the archive refer to the old names.
     one.definition = with_names(&part.definition, &part.renames.reversed())?;
-    one.select(&part.selection);
-    let mut two = Seen::of_collection(session, part.client, part.name).await?;
+    one.limit_to_selection(&part.selection);
+    let mut two = InspectedEnd::of_collection(session, part.client, part.name).await?;
     if let Some(to_activate) = to_activate {
         two.allow_activation(to_activate);
     }
     if one.archive().and_then(Archive::conversion).is_some() {
-        two.expect_converted();
+        two.expect_converted_objects();
     }
-    let wanted = Wanted {
+    let wanted = ComparisonOptions {
         limit: NAMED,
         skip_inactive: true,
         selection: part.selection,
@@ -215,12 +216,19 @@ async fn compare_restored(
         is_change_told: false,
         progress,
     };
-    compare(session, one, two, &wanted, judge).await
+    compare_ends(session, one, two, &wanted, judge).await
 }
 
 /// True if the archive holds every object of the collection, unchanged.
 pub(crate) async fn is_part_of(session: &Session, part: RestoredPart<'_>) -> Result<bool> {
-    let found = compare_restored(session, part, &Part, None, StageProgress::unrecorded()).await?;
+    let found = compare_restored(
+        session,
+        part,
+        &SubsetJudge,
+        None,
+        StageProgress::unrecorded(),
+    )
+    .await?;
     Ok(found.counts.objects() == 0 && found.counts.unreadable == 0)
 }
 
@@ -230,12 +238,12 @@ pub(crate) async fn is_part_of(session: &Session, part: RestoredPart<'_>) -> Res
 pub(crate) async fn find_surplus(
     session: &Session,
     part: RestoredPart<'_>,
-    files: Option<&Surveyed>,
+    files: Option<&SurveyFiles>,
     to_activate: Option<TenantsToActivate>,
     began: Option<i64>,
 ) -> Result<(Comparison, i64)> {
     let writer = |file| KeyWriter::into_file(file, &session.state).map(Mutex::new);
-    let judge = Replaced {
+    let judge = ReplaceJudge {
         last_update: Mutex::new(0),
         began,
         is_repeated: AtomicBool::new(false),
@@ -246,7 +254,7 @@ pub(crate) async fn find_surplus(
     // No recorded progress is used, because the result permits deletions.
     let progress = StageProgress::unrecorded();
     let found = compare_restored(session, part, &judge, to_activate, progress).await?;
-    judge.files().try_for_each(|it| it.lock().finish())?;
+    judge.key_writers().try_for_each(|it| it.lock().finish())?;
     let last_update = if found.counts.unreadable == 0 {
         *judge.last_update.lock()
     } else {
@@ -255,7 +263,7 @@ pub(crate) async fn find_surplus(
     Ok((found, last_update))
 }
 
-struct Replaced<'a> {
+struct ReplaceJudge<'a> {
     last_update: Mutex<i64>,
     began: Option<i64>,
     /// True once the whole collection was read and is being read again.
@@ -265,14 +273,14 @@ struct Replaced<'a> {
     equal: Option<Mutex<KeyWriter<'a>>>,
 }
 
-impl<'a> Replaced<'a> {
-    fn files(&self) -> impl Iterator<Item = &Mutex<KeyWriter<'a>>> {
+impl<'a> ReplaceJudge<'a> {
+    fn key_writers(&self) -> impl Iterator<Item = &Mutex<KeyWriter<'a>>> {
         self.surplus.iter().chain(&self.common).chain(&self.equal)
     }
 
     /// Returns the version to record for an object. In a repeated read, a recent object counts as uncertain, because it
     /// was either missed by a stale replica or created in the meantime.
-    fn version(&self, times: Times) -> Version {
+    fn version_to_record(&self, times: Times) -> Version {
         match self
             .began
             .filter(|_| self.is_repeated.load(Ordering::Relaxed))
@@ -283,33 +291,33 @@ impl<'a> Replaced<'a> {
     }
 }
 
-impl Judge for Replaced<'_> {
+impl Judge for ReplaceJudge<'_> {
     fn start(&self) {
-        for file in self.files() {
+        for file in self.key_writers() {
             file.lock().start();
         }
     }
 
-    fn repeat(&self) {
+    fn begin_repeated_read(&self) {
         self.is_repeated.store(true, Ordering::Relaxed);
     }
 
-    fn note_common(&self, key: &Key, times: Times) {
+    fn note_common_object(&self, key: &Key, times: Times) {
         if let Some(common) = &self.common {
-            common.lock().add(key, self.version(times));
+            common.lock().add(key, self.version_to_record(times));
         }
     }
 
-    fn note_equal(&self, key: &Key, times: Times) {
+    fn note_equal_object(&self, key: &Key, times: Times) {
         if let (Some(equal), Some(began)) = (&self.equal, self.began) {
             let version = Version::read_after(times.updated, began);
             equal.lock().add(key, version);
         }
     }
 
-    fn judge(&self, change: Change, key: &Key, times: Option<Times>) -> Judgement {
+    fn classify_difference(&self, change: Change, key: &Key, times: Option<Times>) -> Judgement {
         if let (Change::Extra, Some(times), Some(surplus)) = (change, times, &self.surplus) {
-            surplus.lock().add(key, self.version(times));
+            surplus.lock().add(key, self.version_to_record(times));
         }
         if let (Change::Different, Some(times)) = (change, times) {
             let mut last = self.last_update.lock();
@@ -319,10 +327,10 @@ impl Judge for Replaced<'_> {
     }
 }
 
-struct Part;
+struct SubsetJudge;
 
-impl Judge for Part {
-    fn judge(&self, change: Change, _: &Key, _: Option<Times>) -> Judgement {
+impl Judge for SubsetJudge {
+    fn classify_difference(&self, change: Change, _: &Key, _: Option<Times>) -> Judgement {
         match change {
             Change::Missing => Judgement::Ignored,
             _ => Judgement::Differs,
@@ -331,7 +339,7 @@ impl Judge for Part {
 }
 
 /// Turns errors about a source into errors about a target: the comparison reads a collection that the restore writes.
-pub(crate) fn of_target(error: Error) -> Error {
+pub(crate) fn as_target_error(error: Error) -> Error {
     match error.kind() {
         Kind::SourceRefused => error.with_kind(Kind::TargetRefused),
         _ => error,
@@ -344,7 +352,7 @@ pub(crate) const DELETED_SINCE: &str = "objects deleted after the start of the b
 
 /// True if an object was created at or after `since`. With a filter, an object that was updated since counts too,
 /// because it may match only after that change.
-pub(super) fn is_new(times: Times, since: i64, is_filtered: bool) -> bool {
+pub(super) fn is_new_since(times: Times, since: i64, is_filtered: bool) -> bool {
     times.created >= since || is_filtered && times.updated >= since
 }
 
@@ -364,7 +372,7 @@ pub(crate) struct SinceBackup {
     /// replica.
     pub has_true_versions: bool,
     /// The collector of the objects that the archive lacks without an explanation.
-    pub lacking: Lacking,
+    pub lacking: LackingObjects,
     pub presence: Option<Arc<TenantStateTracker>>,
 }
 
@@ -388,13 +396,13 @@ impl SinceBackup {
 
     /// Returns the reason why a difference is not a fault of the backup; `None` if there is no such reason. `times` are
     /// the object's times in the archive and in the collection.
-    pub fn explanation(
+    pub fn explain_difference(
         &self,
         change: Change,
         key: &Key,
         times: [Option<Times>; 2],
     ) -> Option<&'static str> {
-        match self.judge_both(change, key, times) {
+        match self.classify_with_both_times(change, key, times) {
             Judgement::Explained(why) => Some(why),
             Judgement::Differs | Judgement::Ignored => None,
         }
@@ -402,12 +410,17 @@ impl SinceBackup {
 }
 
 impl Judge for SinceBackup {
-    fn lacking(&self) -> Option<&Lacking> {
+    fn lacking_objects(&self) -> Option<&LackingObjects> {
         Some(&self.lacking)
     }
 
-    fn judge_both(&self, change: Change, key: &Key, times: [Option<Times>; 2]) -> Judgement {
-        match (self.judge(change, key, times[1]), times) {
+    fn classify_with_both_times(
+        &self,
+        change: Change,
+        key: &Key,
+        times: [Option<Times>; 2],
+    ) -> Judgement {
+        match (self.classify_difference(change, key, times[1]), times) {
             // The backup has read an earlier version, so the recent version in the collection was stored after that
             // read.
             (Judgement::Differs, [Some(then), Some(now)])
@@ -430,7 +443,7 @@ impl Judge for SinceBackup {
         }
     }
 
-    fn judge(&self, change: Change, key: &Key, times: Option<Times>) -> Judgement {
+    fn classify_difference(&self, change: Change, key: &Key, times: Option<Times>) -> Judgement {
         let times = times.unwrap_or_default();
         match change {
             Change::Missing if self.is_unreadable(key) => Judgement::Explained(
@@ -440,7 +453,7 @@ impl Judge for SinceBackup {
             Change::Extra if self.rejected.contains(key) => {
                 Judgement::Explained("objects that the backup could not read")
             }
-            Change::Extra if is_new(times, self.started, self.is_filtered) => {
+            Change::Extra if is_new_since(times, self.started, self.is_filtered) => {
                 Judgement::Explained("objects added after the start of the backup")
             }
             Change::Different if times.updated >= self.started => {
@@ -453,23 +466,23 @@ impl Judge for SinceBackup {
 
 pub(super) const KEPT: &str = "existing objects that differ and were kept because of --on-conflict";
 
-struct Restored {
-    computed: Computed,
+struct RestoreJudge {
+    computed: ComputedVectors,
     rejected: BTreeSet<Key>,
     merged: bool,
     keeps: bool,
 }
 
-impl Judge for Restored {
-    fn allows_copies(&self) -> bool {
+impl Judge for RestoreJudge {
+    fn allows_repeated_objects(&self) -> bool {
         true
     }
 
-    fn computed(&self) -> Option<&Computed> {
+    fn computed_vectors(&self) -> Option<&ComputedVectors> {
         Some(&self.computed)
     }
 
-    fn judge(&self, change: Change, key: &Key, _: Option<Times>) -> Judgement {
+    fn classify_difference(&self, change: Change, key: &Key, _: Option<Times>) -> Judgement {
         match change {
             Change::Extra if self.merged => Judgement::Ignored,
             Change::Missing | Change::Different if self.rejected.contains(key) => {
@@ -497,7 +510,7 @@ impl Comparison {
     }
 
     /// The findings as sentence fragments, listed differences first.
-    pub(crate) fn sentences(&self) -> Vec<String> {
+    pub(crate) fn describe_findings(&self) -> Vec<String> {
         let counts = &self.counts;
         let mut sentences: Vec<String> = self
             .shown
@@ -534,7 +547,7 @@ mod tests {
         times: Option<(i64, i64)>,
     ) -> &'static str {
         let times = times.map(|(created, updated)| Times { created, updated });
-        match judge.judge(change, &Key::of(ObjectId::from_u128(id)), times) {
+        match judge.classify_difference(change, &Key::of(ObjectId::from_u128(id)), times) {
             Judgement::Differs => "differs",
             Judgement::Explained(_) => "explained",
             Judgement::Ignored => "ignored",
@@ -570,11 +583,11 @@ mod tests {
 
     #[test]
     fn after_a_restore_only_rejected_objects_are_explained() {
-        let judge = |merged| Restored {
+        let judge = |merged| RestoreJudge {
             rejected: BTreeSet::from([Key::of(ObjectId::from_u128(9))]),
             merged,
             keeps: false,
-            computed: Computed::default(),
+            computed: ComputedVectors::default(),
         };
         for (merged, change, id, expected) in [
             (false, Change::Missing, 1, "differs"),

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::late_writes::Lacking;
-use super::reading::{EntryKind, HashedObject, HashedPage, Reading, Stop};
+use super::late_writes::LackingObjects;
+use super::reading::{EntryKind, HashedObject, HashedPage, ReadTask, Stop};
 use super::steps::StepRecorder;
 use crate::archive::Selection;
 use crate::commands::compare::diff::report::{Change, Counts, Difference, MAX_LISTED_PARTS};
@@ -31,51 +31,56 @@ pub(super) enum Judgement {
 pub(super) trait Judge: Sync {
     /// Decides how a difference in one object counts. `times` are those of the object at the second end, if it exists
     /// there.
-    fn judge(&self, change: Change, key: &Key, times: Option<Times>) -> Judgement;
+    fn classify_difference(&self, change: Change, key: &Key, times: Option<Times>) -> Judgement;
 
-    /// Like [`Judge::judge`], with the times at both ends.
-    fn judge_both(&self, change: Change, key: &Key, times: [Option<Times>; 2]) -> Judgement {
-        self.judge(change, key, times[1])
+    /// Like [`Judge::classify_difference`], with the times at both ends.
+    fn classify_with_both_times(
+        &self,
+        change: Change,
+        key: &Key,
+        times: [Option<Times>; 2],
+    ) -> Judgement {
+        self.classify_difference(change, key, times[1])
     }
 
     /// Tells the judge that both ends were read completely and are about to be read again, because a replica was stale.
-    fn repeat(&self) {}
+    fn begin_repeated_read(&self) {}
 
     /// Tells the judge that both ends have this object. `times` are those at the second end.
-    fn note_common(&self, _key: &Key, _times: Times) {}
+    fn note_common_object(&self, _key: &Key, _times: Times) {}
 
     /// Tells the judge that both ends have this object with the same contents. `times` are those at the second end.
-    fn note_equal(&self, _key: &Key, _times: Times) {}
+    fn note_equal_object(&self, _key: &Key, _times: Times) {}
 
     /// Tells the judge that a read of both ends starts, so that its judgements from an earlier read no longer count.
     fn start(&self) {}
 
     /// Returns the judge's collection of objects that the archive lacks, if it keeps one. A resumed comparison adds the
     /// findings of earlier attempts to it.
-    fn lacking(&self) -> Option<&Lacking> {
+    fn lacking_objects(&self) -> Option<&LackingObjects> {
         None
     }
 
     /// True if the first end may have the same object several times, and the second end once.
-    fn allows_copies(&self) -> bool {
+    fn allows_repeated_objects(&self) -> bool {
         false
     }
 
     /// Returns the vectors that the target may have computed, which the other end need not have.
-    fn computed(&self) -> Option<&Computed> {
+    fn computed_vectors(&self) -> Option<&ComputedVectors> {
         None
     }
 }
 
 /// The vectors that the modules of a target compute for objects that arrive without them.
 #[derive(Default)]
-pub(super) struct Computed {
+pub(super) struct ComputedVectors {
     /// The names of the computed vectors. The empty name stands for the unnamed vector.
     pub names: BTreeSet<String>,
     pub is_target_first: bool,
 }
 
-impl Computed {
+impl ComputedVectors {
     const WHY: &str = "objects with a vector that the server has computed";
 
     fn explains(&self, part: &Part) -> bool {
@@ -89,7 +94,7 @@ impl Computed {
 
 /// One end of a comparison as a stream of hashed objects in key order, with the counts of what it has read.
 pub(super) struct Side {
-    reading: Reading,
+    reading: ReadTask,
     shape: Arc<Shape>,
     page: Option<HashedPage>,
     at: usize,
@@ -99,7 +104,7 @@ pub(super) struct Side {
 }
 
 impl Side {
-    pub fn new(reading: Reading, shape: Arc<Shape>) -> Self {
+    pub fn new(reading: ReadTask, shape: Arc<Shape>) -> Self {
         Side {
             reading,
             shape,
@@ -113,7 +118,7 @@ impl Side {
 
     /// Parses the `wanted` objects of the current page, and returns their contents. If a key is repeated, only its
     /// first object is used.
-    fn contents(&self, wanted: &BTreeSet<Key>) -> Result<BTreeMap<Key, ObjectContent>> {
+    fn parse_wanted_objects(&self, wanted: &BTreeSet<Key>) -> Result<BTreeMap<Key, ObjectContent>> {
         let Some(page) = &self.page else {
             return Ok(BTreeMap::new());
         };
@@ -230,7 +235,7 @@ impl<'a> Merge<'a> {
                 steps.count_pair(&key, &pair);
             }
             if let Some(pair) = pair.filter(|it| it.kind == EntryKind::Object) {
-                self.compare(key, pair);
+                self.compare_pair(key, pair);
             }
             if let Some(key) = page_end {
                 // Finish the objects of this page now, because reading the next object drops it.
@@ -246,27 +251,27 @@ impl<'a> Merge<'a> {
                     && is_key_over
                     && steps.walk.is_step_due()
                 {
-                    self.end_step(steps, Some(&key))?;
+                    self.record_step(steps, Some(&key))?;
                 }
                 self.progress.report();
             }
         }
-        Ok(steps.map_or(Ok(()), |steps| self.end_step(steps, None))?)
+        Ok(steps.map_or(Ok(()), |steps| self.record_step(steps, None))?)
     }
 
     /// Hands the differences up to the key `last`, or up to the end of the range, to the recorder.
-    fn end_step(&mut self, steps: &mut StepRecorder<'_>, last: Option<&Key>) -> Result<()> {
+    fn record_step(&mut self, steps: &mut StepRecorder<'_>, last: Option<&Key>) -> Result<()> {
         self.limit -= self.shown.len();
         let shown = std::mem::take(&mut self.shown);
         steps.record_step(last, std::mem::take(&mut self.counts), shown)
     }
 
-    fn compare(&mut self, key: Key, pair: Pair<HashedObject, HashedObject>) {
+    fn compare_pair(&mut self, key: Key, pair: Pair<HashedObject, HashedObject>) {
         if let Pair::Both(_, two) = &pair {
-            self.judge.note_common(&key, two.times);
+            self.judge.note_common_object(&key, two.times);
         }
         let (change, times) = match pair {
-            Pair::First(one) if one.is_copy && self.judge.allows_copies() => {
+            Pair::First(one) if one.is_copy && self.judge.allows_repeated_objects() => {
                 *self
                     .counts
                     .explained
@@ -285,12 +290,15 @@ impl<'a> Merge<'a> {
                 return;
             }
             Pair::Both(one, two) if one.hash == two.hash => {
-                return self.judge.note_equal(&key, two.times);
+                return self.judge.note_equal_object(&key, two.times);
             }
             Pair::Both(one, two) => (Change::Different, [Some(one.times), Some(two.times)]),
         };
         if change == Change::Different
-            && self.judge.computed().is_some_and(|it| !it.names.is_empty())
+            && self
+                .judge
+                .computed_vectors()
+                .is_some_and(|it| !it.names.is_empty())
         {
             self.undecided.insert(key, times);
         } else {
@@ -302,7 +310,11 @@ impl<'a> Merge<'a> {
     /// explained or as different.
     fn classify_undecided(&mut self) -> Result<()> {
         let undecided = std::mem::take(&mut self.undecided);
-        let Some(computed) = self.judge.computed().filter(|_| !undecided.is_empty()) else {
+        let Some(computed) = self
+            .judge
+            .computed_vectors()
+            .filter(|_| !undecided.is_empty())
+        else {
             return Ok(());
         };
         let parts = self.differing_parts(&undecided.keys().cloned().collect())?;
@@ -310,7 +322,11 @@ impl<'a> Merge<'a> {
             |parts: &Vec<Part>| !parts.is_empty() && parts.iter().all(|it| computed.explains(it));
         for (key, times) in undecided {
             if parts.get(&key).is_some_and(are_computed) {
-                *self.counts.explained.entry(Computed::WHY).or_default() += 1;
+                *self
+                    .counts
+                    .explained
+                    .entry(ComputedVectors::WHY)
+                    .or_default() += 1;
             } else {
                 self.count_difference(Change::Different, key, times);
             }
@@ -322,7 +338,10 @@ impl<'a> Merge<'a> {
     /// ends differ.
     fn differing_parts(&mut self, wanted: &BTreeSet<Key>) -> Result<BTreeMap<Key, Vec<Part>>> {
         let (one, two) = self.sides.streams();
-        let (ones, mut twos) = (one.contents(wanted)?, two.contents(wanted)?);
+        let (ones, mut twos) = (
+            one.parse_wanted_objects(wanted)?,
+            two.parse_wanted_objects(wanted)?,
+        );
         let compared = ones.into_iter().map(|(key, one)| {
             let mut parts = one.parts_that_differ(&twos.remove(&key).unwrap_or_default());
             parts.retain(|part| is_selected(part, &self.selection));
@@ -332,7 +351,7 @@ impl<'a> Merge<'a> {
     }
 
     fn count_difference(&mut self, change: Change, key: Key, times: [Option<Times>; 2]) {
-        match self.judge.judge_both(change, &key, times) {
+        match self.judge.classify_with_both_times(change, &key, times) {
             Judgement::Ignored => {}
             Judgement::Explained(why) => *self.counts.explained.entry(why).or_default() += 1,
             Judgement::Differs => {
@@ -392,9 +411,9 @@ fn is_selected(part: &Part, selection: &Selection) -> bool {
 mod tests {
     use std::sync::Mutex;
 
-    use super::super::Everything;
-    use super::super::end::{Scope, Seen};
-    use super::super::reading::{Feed, Reach};
+    use super::super::StrictJudge;
+    use super::super::end::{InspectedEnd, Scope};
+    use super::super::reading::{Feed, ReadRange};
     use super::super::sort::Sorted;
     use super::super::steps::resume_ranges;
     use super::*;
@@ -467,12 +486,12 @@ mod tests {
         };
         let scope = Scope::default();
         let feed = Feed::Scripted(Box::new(next));
-        let reach = Reach {
+        let reach = ReadRange {
             range: Bounds::ALL_KEYS,
             is_resumed: false,
             has_marks: false,
         };
-        let reading = Reading::begin(feed, reach, shape.clone(), &scope);
+        let reading = ReadTask::begin(feed, reach, shape.clone(), &scope);
         Side::new(reading, shape)
     }
 
@@ -485,7 +504,7 @@ mod tests {
             total: None,
             read: Default::default(),
         };
-        let mut merge = Merge::new(one, two, &Everything, &progress);
+        let mut merge = Merge::new(one, two, &StrictJudge, &progress);
         merge.limit = 5;
         assert!(merge.run(None).await.is_ok());
         // Every third object of the first end is also in the second one, up to the end of the first.
@@ -504,19 +523,19 @@ mod tests {
     async fn count_repeats(
         state: &StateDir,
         keys: &[Key],
-        seen: &Seen,
+        seen: &InspectedEnd,
         steps: &StageProgress,
     ) -> u64 {
         let (mut all, _) = resume_ranges(steps, &[Bounds::ALL_KEYS], [seen, seen], None).unwrap();
         let recorder = &mut all[0];
-        let reach = Reach {
+        let reach = ReadRange {
             range: recorder.walk.rest().unwrap().clone(),
             is_resumed: recorder.walk.is_resumed(),
             has_marks: false,
         };
         let side = |feed: Feed| {
             let shape = Shape::of(&seen.definition).unwrap();
-            let reading = Reading::begin(feed, reach.clone(), shape.clone(), &Scope::default());
+            let reading = ReadTask::begin(feed, reach.clone(), shape.clone(), &Scope::default());
             Side::new(reading, shape)
         };
         let mut distinct = keys.to_vec();
@@ -529,7 +548,7 @@ mod tests {
             total: None,
             read: Default::default(),
         };
-        let mut merge = Merge::new(one, two, &Everything, &progress);
+        let mut merge = Merge::new(one, two, &StrictJudge, &progress);
         assert!(merge.run(Some(&mut *recorder)).await.is_ok());
         recorder.found.counts.repeated
     }
@@ -539,7 +558,7 @@ mod tests {
         let (folder, job) = job_for_tests();
         let state = StateDir::look(folder.path());
         let archive = Archive::open(&make(folder.path(), Format::Json, Codec::None, 1, 1));
-        let seen = Seen::of_archive(archive.unwrap());
+        let seen = InspectedEnd::of_archive(archive.unwrap());
         // The first page ends with the second of four objects with one id. A page of the other end ends with the second
         // repeated id, and another one with an id that is not repeated.
         let ids = (0..3_500).chain([998; 3]).chain([1_999; 3]);

@@ -26,7 +26,7 @@ use std::collections::BTreeSet;
 
 use crate::archive::{Archive, Selection};
 use crate::commands::inventory::read_marks::ArchivesInUse;
-use crate::commands::session::Running;
+use crate::commands::session::OperationFuture;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Plan};
@@ -38,17 +38,17 @@ use crate::weaviate::Replicas;
 pub(crate) use after_copy::{CopiedPart, verify_copy};
 pub use end::End;
 pub(crate) use end::Inspected;
-pub(crate) use late_writes::{LATE, Lacking, LackingPart, SLOWEST_WRITE};
+pub(crate) use late_writes::{LATE, LackingObjects, LackingPart, SLOWEST_WRITE};
 pub(crate) use live::verify_cluster;
 pub use live::verify_live;
 pub(crate) use live::{
-    BackupComparison, DELETED_SINCE, RestoredPart, SinceBackup, find_surplus, is_part_of,
-    of_target, recreated_source_error, verify_backup, verify_restore, verify_restore_activating,
+    BackupComparison, DELETED_SINCE, RestoredPart, SinceBackup, as_target_error, find_surplus,
+    is_part_of, recreated_source_error, verify_backup, verify_restore, verify_restore_activating,
 };
 pub use report::{Change, Comparison, Counts, Difference, EndTally, MAX_LISTED_PARTS};
-pub(crate) use surplus::Surveyed;
+pub(crate) use surplus::SurveyFiles;
 
-use end::{Scope, Seen};
+use end::{InspectedEnd, Scope};
 use merge::{Judge, Judgement};
 use objects::Ends;
 
@@ -79,12 +79,12 @@ pub(crate) async fn diff_clusters(
     request: &DiffRequest,
     replicas: [&Replicas; 2],
 ) -> Result<Comparison> {
-    let mut one = Seen::inspect(session, &request.one, replicas[0]).await?;
-    let mut two = Seen::inspect(session, &request.two, replicas[1]).await?;
+    let mut one = InspectedEnd::inspect(session, &request.one, replicas[0]).await?;
+    let mut two = InspectedEnd::inspect(session, &request.two, replicas[1]).await?;
     let policy = session.context().policy;
-    one.select_like(&two, None, &policy).await?;
-    two.select_like(&one, None, &policy).await?;
-    let wanted = Wanted {
+    one.adopt_archive_selection(&two, None, &policy).await?;
+    two.adopt_archive_selection(&one, None, &policy).await?;
+    let wanted = ComparisonOptions {
         limit: request.limit,
         skip_inactive: request.skip_inactive,
         selection: Selection::default(),
@@ -101,11 +101,11 @@ pub(crate) async fn diff_clusters(
         .collect();
     let in_use = ArchivesInUse::of_comparison(&archives)?;
     in_use.warnings.iter().for_each(|why| session.warn(why));
-    compare(session, one, two, &wanted, &Everything).await
+    compare_ends(session, one, two, &wanted, &StrictJudge).await
 }
 
 /// The options of one comparison of two ends.
-struct Wanted {
+struct ComparisonOptions {
     limit: usize,
     skip_inactive: bool,
     /// The part of the archive that the job moved.
@@ -126,36 +126,36 @@ struct Wanted {
 }
 
 /// The judge that counts every difference, and explains none.
-struct Everything;
+struct StrictJudge;
 
-impl Judge for Everything {
-    fn judge(&self, _: Change, _: &Key, _: Option<Times>) -> Judgement {
+impl Judge for StrictJudge {
+    fn classify_difference(&self, _: Change, _: &Key, _: Option<Times>) -> Judgement {
         Judgement::Differs
     }
 }
 
-fn compare<'a>(
+fn compare_ends<'a>(
     session: &'a Session,
-    one: Seen,
-    two: Seen,
-    wanted: &'a Wanted,
+    one: InspectedEnd,
+    two: InspectedEnd,
+    wanted: &'a ComparisonOptions,
     judge: &'a dyn Judge,
-) -> Running<'a, Comparison> {
+) -> OperationFuture<'a, Comparison> {
     Box::pin(plan_and_compare(session, one, two, wanted, judge))
 }
 
 async fn plan_and_compare(
     session: &Session,
-    one: Seen,
-    two: Seen,
-    wanted: &Wanted,
+    one: InspectedEnd,
+    two: InspectedEnd,
+    wanted: &ComparisonOptions,
     judge: &dyn Judge,
 ) -> Result<Comparison> {
     let scope = Scope::of(&one, &two, &wanted.selection, wanted.skip_inactive)?;
-    session.show_plan(&plan(&one, &two, &scope));
+    session.show_plan(&comparison_plan(&one, &two, &scope));
     let mut found = Comparison {
-        one: EndTally::named(&one.title),
-        two: EndTally::named(&two.title),
+        one: EndTally::empty_for_end(&one.title),
+        two: EndTally::empty_for_end(&two.title),
         left_out: scope.inactive.clone(),
         ..Comparison::default()
     };
@@ -180,7 +180,7 @@ async fn plan_and_compare(
         .notes
         .extend(renamed_references::rename_notes(&one.definition, &names)?);
     if wanted.is_definition_compared {
-        definition::compare((&one, &two), &names, &scope, wanted.limit, &mut found)?;
+        definition::compare_definitions((&one, &two), &names, &scope, wanted.limit, &mut found)?;
     }
     // Prefer the name of the live collection, because the archive may have the name of another one, which is not read
     // at all.
@@ -212,7 +212,7 @@ async fn plan_and_compare(
     }
     let replicas = [&ends.one, &ends.two]
         .into_iter()
-        .filter_map(Seen::degraded);
+        .filter_map(InspectedEnd::unreachable_replicas_reason);
     let replicas = replicas.map(|why| format!("every replica: {why}"));
     // The set removes repeated notes, because both ends may be the same collection.
     found
@@ -228,7 +228,7 @@ async fn plan_and_compare(
     Ok(found)
 }
 
-fn plan(one: &Seen, two: &Seen, scope: &Scope) -> Plan {
+fn comparison_plan(one: &InspectedEnd, two: &InspectedEnd, scope: &Scope) -> Plan {
     let mut plan = Plan::new("compare A with B");
     for (name, seen) in [("A", one), ("B", two)] {
         plan.field(name, &seen.title);

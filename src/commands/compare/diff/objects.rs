@@ -4,14 +4,14 @@ use std::ops::ControlFlow;
 
 use futures_util::future::try_join_all;
 
-use super::Wanted;
-use super::end::{Scope, Seen};
+use super::ComparisonOptions;
+use super::end::{InspectedEnd, Scope};
 use super::merge::{Judge, Merge, Progress, Side};
-use super::reading::{Reach, Reading, Stop};
+use super::reading::{ReadRange, ReadTask, Stop};
 use super::report::{Comparison, EndTally};
 use super::steps::{RangeFindings, StepRecorder, resume_ranges};
 use crate::archive::{Assurance, Selection};
-use crate::commands::live::progress::Listed;
+use crate::commands::live::progress::ListedObjects;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::format::{Shape, Tallies};
@@ -21,8 +21,8 @@ use crate::model::Renames;
 
 /// The two ends of a comparison, and what is compared of them.
 pub(super) struct Ends {
-    pub one: Seen,
-    pub two: Seen,
+    pub one: InspectedEnd,
+    pub two: InspectedEnd,
     /// Maps collection names at the first end to those at the second.
     pub names: Renames,
     pub scope: Scope,
@@ -45,12 +45,12 @@ impl Ends {
     pub async fn compare_objects(
         &self,
         session: &Session,
-        wanted: &Wanted,
+        wanted: &ComparisonOptions,
         judge: &dyn Judge,
         before: &Comparison,
     ) -> Result<Comparison> {
         let policy = session.context().policy.apart();
-        let progress = self.own_progress(&wanted.progress)?;
+        let progress = self.comparison_progress(&wanted.progress)?;
         let round = |is_unsorted| {
             Ok::<_, Error>(Round {
                 session,
@@ -65,7 +65,7 @@ impl Ends {
         for (end, place) in [(&self.one, "first end"), (&self.two, "second end")] {
             let check = end.replica_check(session, &policy, &self.scope);
             let progress = progress.based_on(&place)?;
-            checks.extend(check.map(|check| (end, check.recorded_in(progress))));
+            checks.extend(check.map(|check| (end, check.with_recorded_start(progress))));
         }
         'again: loop {
             for (_, check) in &mut checks {
@@ -76,7 +76,7 @@ impl Ends {
             for (end, check) in &mut checks {
                 match check.accept_or_repeat_read().await? {
                     ControlFlow::Continue(()) => {
-                        judge.repeat();
+                        judge.begin_repeated_read();
                         rounds.iter().try_for_each(|it| it.progress.start_over())?;
                         continue 'again;
                     }
@@ -85,7 +85,7 @@ impl Ends {
                 }
             }
             for (end, assurance) in unproven {
-                end.note_unproven(session, assurance, wanted.is_change_told, &mut found);
+                end.note_unproven_read(session, assurance, wanted.is_change_told, &mut found);
             }
             return Ok(found);
         }
@@ -93,7 +93,7 @@ impl Ends {
 
     /// Returns the part of a stage's progress that belongs to a comparison of the same properties and vectors of the
     /// same two ends.
-    fn own_progress(&self, of_stage: &StageProgress) -> Result<StageProgress> {
+    fn comparison_progress(&self, of_stage: &StageProgress) -> Result<StageProgress> {
         let parts = Selection {
             tenants: None,
             ..self.scope.selection.clone()
@@ -110,8 +110,8 @@ impl Ends {
         if !self.scope.objects {
             return Ok(());
         }
-        let outcome = match self.merge(sorted, found).await {
-            Err(Stop::Disorder) => self.merge(unsorted, found).await,
+        let outcome = match self.compare_one_round(sorted, found).await {
+            Err(Stop::Disorder) => self.compare_one_round(unsorted, found).await,
             outcome => outcome,
         };
         outcome.map_err(|stop| match stop {
@@ -120,18 +120,30 @@ impl Ends {
         })
     }
 
-    async fn merge(&self, round: &Round<'_>, found: &mut Comparison) -> Result<(), Stop> {
+    async fn compare_one_round(
+        &self,
+        round: &Round<'_>,
+        found: &mut Comparison,
+    ) -> Result<(), Stop> {
         round.judge.start();
         let ends = [&self.one, &self.two];
         let ranges = match round.is_unsorted {
             true => vec![Bounds::ALL_KEYS],
-            false => self.one.ranges_with(&self.two, &round.session.tuning),
+            false => self
+                .one
+                .parallel_ranges_with(&self.two, &round.session.tuning),
         };
         if round.progress.is_recorded() {
-            round.progress.cover_tenants(&self.scope.tenants_of(ends))?;
+            round
+                .progress
+                .cover_tenants(&self.scope.compared_tenants(ends))?;
         }
-        let (mut recorders, listed) =
-            resume_ranges(&round.progress, &ranges, ends, round.judge.lacking())?;
+        let (mut recorders, listed) = resume_ranges(
+            &round.progress,
+            &ranges,
+            ends,
+            round.judge.lacking_objects(),
+        )?;
         found.is_resumed = recorders.iter().any(|it| it.walk.is_resumed());
         let mut tallies = <[Tallies; 2]>::default();
         for recorder in &mut recorders {
@@ -140,7 +152,7 @@ impl Ends {
                 all.absorb(earlier);
             }
         }
-        self.merge_rest(round, &mut recorders, &listed, &mut tallies)
+        self.compare_remaining_ranges(round, &mut recorders, &listed, &mut tallies)
             .await?;
         let mut shown = Vec::new();
         for recorder in recorders {
@@ -157,15 +169,15 @@ impl Ends {
 
     /// Compares what is left of each range, and adds the objects to the `tallies` of both ends. `listed` is what earlier
     /// attempts have read there.
-    async fn merge_rest(
+    async fn compare_remaining_ranges(
         &self,
         round: &Round<'_>,
         recorders: &mut [StepRecorder<'_>],
-        listed: &[Listed; 2],
+        listed: &[ListedObjects; 2],
         tallies: &mut [Tallies; 2],
     ) -> Result<(), Stop> {
         let reach = |it: &StepRecorder<'_>| {
-            Some(Reach {
+            Some(ReadRange {
                 range: it.walk.rest()?.clone(),
                 is_resumed: it.walk.is_resumed(),
                 has_marks: round.progress.is_recorded(),
@@ -208,12 +220,12 @@ impl Ends {
     async fn open_sides(
         &self,
         round: &Round<'_>,
-        end: &Seen,
+        end: &InspectedEnd,
         names: &Renames,
-        reaches: &[Reach],
-        listed: &Listed,
+        reaches: &[ReadRange],
+        listed: &ListedObjects,
     ) -> Result<Vec<Side>> {
-        end.continue_read(listed);
+        end.continue_replica_check(listed);
         if reaches.is_empty() {
             return Ok(Vec::new());
         }
@@ -222,20 +234,20 @@ impl Ends {
             shape = shape.aligned_with(&*Shape::of(&other.definition)?);
         }
         let ranges = Vec::from_iter(reaches.iter().map(|it| it.range.clone()));
-        let feeds = end.feeds(
+        let feeds = end.open_feeds(
             round.session,
             &self.scope,
             &ranges,
             round.is_unsorted,
             listed,
         );
-        let side = |(feed, reach): (_, &Reach)| {
-            let reach = Reach {
+        let side = |(feed, reach): (_, &ReadRange)| {
+            let reach = ReadRange {
                 has_marks: reach.has_marks && end.can_mark_positions(),
                 ..reach.clone()
             };
             Side::new(
-                Reading::begin(feed, reach, shape.clone(), &self.scope),
+                ReadTask::begin(feed, reach, shape.clone(), &self.scope),
                 shape.clone(),
             )
         };

@@ -81,7 +81,7 @@ impl From<Error> for Stop {
 
 /// The range of keys that one read of an end covers, and how it continues an earlier attempt.
 #[derive(Clone)]
-pub(super) struct Reach {
+pub(super) struct ReadRange {
     pub range: Bounds,
     /// True if the range starts where an earlier attempt has stopped. The feed may then begin with keys before it.
     pub is_resumed: bool,
@@ -143,16 +143,16 @@ pub(super) struct HashedPage {
 }
 
 /// A background task that reads and hashes the pages of one end.
-pub(super) struct Reading {
+pub(super) struct ReadTask {
     pages: mpsc::Receiver<Result<HashedPage, Stop>>,
     /// True if a page may begin with the key with which the page before it has ended.
     pub may_split_repeats: bool,
     _task: AbortOnDropHandle<()>,
 }
 
-impl Reading {
+impl ReadTask {
     /// Starts the task that reads and hashes the pages of `feed`. All its keys must lie within `reach`.
-    pub fn begin(feed: Feed, reach: Reach, shape: Arc<Shape>, scope: &Scope) -> Self {
+    pub fn begin(feed: Feed, reach: ReadRange, shape: Arc<Shape>, scope: &Scope) -> Self {
         let (sender, pages) = mpsc::channel(1);
         let mut hashing = ObjectHasher::new(shape, scope.clone());
         if let (true, Bounds::Keys { after, .. }) = (reach.is_resumed, &reach.range) {
@@ -169,7 +169,7 @@ impl Reading {
             hashing,
             last: None,
         };
-        Reading {
+        ReadTask {
             pages,
             may_split_repeats,
             _task: AbortOnDropHandle::new(tokio::spawn(reader.run(sender))),
@@ -190,7 +190,7 @@ impl Reading {
 
 struct Reader {
     feed: Feed,
-    reach: Reach,
+    reach: ReadRange,
     hashing: ObjectHasher,
     last: Option<Key>,
 }

@@ -148,7 +148,7 @@ pub struct EndTally {
 
 impl EndTally {
     /// An end of which nothing was read yet.
-    pub(super) fn named(title: &str) -> Self {
+    pub(super) fn empty_for_end(title: &str) -> Self {
         EndTally {
             title: title.to_owned(),
             ..EndTally::default()

@@ -27,7 +27,7 @@ const MAX_MERGED_RUNS: usize = 64;
 const BUFFER: usize = 64 << 10;
 
 /// Reads all pages and returns their objects sorted by key.
-pub(super) async fn sorted<S: Source, R: Deref<Target = S> + Send + Sync>(
+pub(super) async fn sort_by_key<S: Source, R: Deref<Target = S> + Send + Sync>(
     mut pages: Pages<R>,
     state: &StateDir,
 ) -> Result<Sorted> {
@@ -35,7 +35,7 @@ pub(super) async fn sorted<S: Source, R: Deref<Target = S> + Send + Sync>(
     while let Some(page) = pages.next().await? {
         page.objects.walk(&mut sorter.run)?;
         if sorter.run.writer.text().len() >= sorter.run_bytes {
-            sorter.close_run()?;
+            sorter.write_sorted_file()?;
         }
     }
     sorter.finish()
@@ -45,27 +45,27 @@ struct Sorter {
     state: StateDir,
     run_bytes: usize,
     fan: usize,
-    run: Gathered,
+    run: SortBuffer,
     /// The sorted files by the number of times that they were merged; within a level, the oldest first.
     levels: Vec<Vec<File>>,
 }
 
 /// The objects that are gathered for the next sorted file: their JSON lines, and the position of each key's line.
-struct Gathered {
+struct SortBuffer {
     writer: LineWriter,
     places: Vec<(Key, usize, usize)>,
 }
 
-impl Gathered {
+impl SortBuffer {
     fn new() -> Self {
-        Gathered {
+        SortBuffer {
             writer: LineWriter::new("", Vectors::Base64, Framing::Lines),
             places: Vec::new(),
         }
     }
 }
 
-impl Visit for Gathered {
+impl Visit for SortBuffer {
     fn object(&mut self, key: &Key, times: Times) -> Result<()> {
         self.places.push((key.clone(), self.writer.text().len(), 0));
         self.writer.object(key, times)
@@ -94,12 +94,12 @@ impl Sorter {
             state,
             run_bytes,
             fan,
-            run: Gathered::new(),
+            run: SortBuffer::new(),
             levels: Vec::new(),
         }
     }
 
-    fn close_run(&mut self) -> Result<()> {
+    fn write_sorted_file(&mut self) -> Result<()> {
         if self.run.places.is_empty() {
             return Ok(());
         }
@@ -110,7 +110,7 @@ impl Sorter {
             write_record(&mut out, key, &self.run.writer.text()[*start..*end])?;
         }
         let file = finish_file(out)?;
-        self.run = Gathered::new();
+        self.run = SortBuffer::new();
         self.add(0, file)
     }
 
@@ -140,7 +140,7 @@ impl Sorter {
     }
 
     fn finish(mut self) -> Result<Sorted> {
-        self.close_run()?;
+        self.write_sorted_file()?;
         // Runs that were merged more often are older.
         let runs = self.levels.into_iter().rev().flatten().collect();
         Merge::of(runs).map(Sorted)
@@ -322,7 +322,7 @@ mod tests {
             sorter.run.property("n", &value.to_string()).unwrap();
             sorter.run.end().unwrap();
             if sorter.run.writer.text().len() >= sorter.run_bytes {
-                sorter.close_run().unwrap();
+                sorter.write_sorted_file().unwrap();
             }
         }
         assert!(sorter.levels.len() > 3);

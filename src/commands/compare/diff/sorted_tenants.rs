@@ -7,7 +7,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use super::PAGE;
-use super::sort::{Sorted, sorted};
+use super::sort::{Sorted, sort_by_key};
 use crate::archive::Archive;
 use crate::commands::listing::pages::Pages;
 use crate::commands::session::Session;
@@ -63,7 +63,7 @@ impl SortedTenants {
             }));
             let policy = self.session.context().policy;
             let pages = Pages::of(&policy, "read a page", source.clone(), source.lanes(), PAGE);
-            self.current = Some(sorted(pages, &self.session.state).await?);
+            self.current = Some(sort_by_key(pages, &self.session.state).await?);
         }
     }
 }

@@ -8,12 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::end::Seen;
-use super::late_writes::{Lacking, LackingPart};
+use super::end::InspectedEnd;
+use super::late_writes::{LackingObjects, LackingPart};
 use super::reading::{EntryKind, HashedObject};
 use super::report::{Counts, Difference};
 use crate::commands::listing::key_merge::Pair;
-use crate::commands::live::progress::Listed;
+use crate::commands::live::progress::ListedObjects;
 use crate::error::Result;
 use crate::format::{Digest, Tallies};
 use crate::job::Bounds;
@@ -29,7 +29,7 @@ struct Step {
     one: Vec<StepTally>,
     /// The counts and digests of the second end; `None` if they equal those of the first.
     two: Option<Vec<StepTally>>,
-    listed: [Listed; 2],
+    listed: [ListedObjects; 2],
     lacking: LackingPart,
 }
 
@@ -66,11 +66,11 @@ pub(super) struct RangeFindings {
 pub(super) struct StepRecorder<'a> {
     pub walk: KeyWalk,
     pub found: RangeFindings,
-    ends: [&'a Seen; 2],
-    lacking: Option<&'a Lacking>,
+    ends: [&'a InspectedEnd; 2],
+    lacking: Option<&'a LackingObjects>,
     /// The objects of each end since the last step.
     tallies: [Tallies; 2],
-    listed: [Listed; 2],
+    listed: [ListedObjects; 2],
 }
 
 /// Prepares the comparison of these ranges to continue where earlier attempts have stopped. Returns a recorder for each
@@ -79,11 +79,11 @@ pub(super) struct StepRecorder<'a> {
 pub(super) fn resume_ranges<'a>(
     progress: &StageProgress,
     ranges: &[Bounds],
-    ends: [&'a Seen; 2],
-    lacking: Option<&'a Lacking>,
-) -> Result<(Vec<StepRecorder<'a>>, [Listed; 2])> {
+    ends: [&'a InspectedEnd; 2],
+    lacking: Option<&'a LackingObjects>,
+) -> Result<(Vec<StepRecorder<'a>>, [ListedObjects; 2])> {
     let mut found = Vec::from_iter(ranges.iter().map(|_| RangeFindings::default()));
-    let mut listed = <[Listed; 2]>::default();
+    let mut listed = <[ListedObjects; 2]>::default();
     let walks = progress.resume_ranges(ranges, |at, step: Step| {
         let found = &mut found[at];
         found.counts.add_objects(step.counts.into());

@@ -9,7 +9,7 @@ use crate::model::Key;
 const AT_ONCE: usize = 2_000;
 
 /// The files that list a collection's objects by how they compare with an archive, for `--replace`.
-pub(crate) struct Surveyed {
+pub(crate) struct SurveyFiles {
     /// The collection's objects that the archive lacks.
     pub surplus: Versions,
     /// The collection's objects that the archive has, too.

@@ -32,7 +32,7 @@ pub(crate) struct Verification {
 
 impl Verification {
     /// Builds a result with one finding, for a job that has decided it without comparing objects.
-    pub fn finding(verdict: Verdict, sentence: String) -> Self {
+    pub fn with_one_finding(verdict: Verdict, sentence: String) -> Self {
         Verification {
             verdict,
             findings: vec![sentence],
@@ -43,7 +43,7 @@ impl Verification {
 
 /// Runs the `comparison`, writes its details to `verification.json`, and returns its result. A signal stops it at once,
 /// because it changes nothing.
-pub(crate) async fn make(
+pub(crate) async fn run_verification(
     session: &Session,
     folder: &JobFolder,
     comparison: impl Future<Output = Result<Comparison>>,
@@ -59,7 +59,7 @@ pub(crate) async fn make(
         .notice(Notice::Verified(found.verdict_of_job()));
     Ok(Verification {
         verdict: found.verdict_of_job(),
-        findings: found.sentences(),
+        findings: found.describe_findings(),
         digests: Some([&found.one, &found.two].map(|end| end.digest.to_string())),
     })
 }
@@ -76,7 +76,7 @@ pub(crate) fn complete_report(folder: &JobFolder) -> Result<()> {
 
 /// The number of objects that were added or changed since the backup started and that the archive lacks or has in an
 /// earlier version; 0 without a comparison.
-pub(crate) fn unarchived(folder: &JobFolder) -> Result<u64> {
+pub(crate) fn count_unarchived(folder: &JobFolder) -> Result<u64> {
     #[derive(serde::Deserialize)]
     struct Found {
         explained: BTreeMap<String, u64>,

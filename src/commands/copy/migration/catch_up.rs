@@ -15,7 +15,7 @@ use futures_util::future::try_join_all;
 use crate::commands::copy::changes::{Change, Changes, Comparison};
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::{CaughtUp, MemberFacts, PassResult};
-use crate::commands::copy::job_settings::block_writes;
+use crate::commands::copy::job_settings::recorded_block_settings;
 use crate::commands::copy::migration::batch::Copier;
 use crate::commands::copy::tenants::SourceTenants;
 use crate::commands::listing::key_merge::{KeyMerge, Pair};
@@ -67,8 +67,10 @@ pub(super) struct CatchUp<'a> {
 
 impl<'a> CatchUp<'a> {
     pub fn new(member: &'a CollectionCopy<'a>, facts: &'a MemberFacts) -> Result<Self> {
-        let copied = member.versions()?;
-        if member.is_to_be_verified()? && block_writes(&member.target.folder.state()?)?.is_some() {
+        let copied = member.open_source_versions()?;
+        if member.is_to_be_verified()?
+            && recorded_block_settings(&member.target.folder.state()?)?.is_some()
+        {
             // Forget the versions, so that all contents are compared before the block. Then no alias leads to a copy
             // that `--verify` would reject.
             copied.clear()?;
@@ -86,7 +88,7 @@ impl<'a> CatchUp<'a> {
             is_stuck: false,
             left: Changes::default(),
             current: PassResult::default(),
-            done: facts.caught_up().cloned().unwrap_or_default(),
+            done: facts.catch_up_result().cloned().unwrap_or_default(),
         })
     }
 
@@ -253,7 +255,7 @@ impl<'a> CatchUp<'a> {
     /// Adds the source's new properties to the target, and returns a copier for the current schemas.
     async fn add_new_properties(&mut self) -> Result<Copier> {
         let member = self.member;
-        let mut now = member.definitions().await?;
+        let mut now = member.read_both_schemas().await?;
         if now.has_other_vectors_than(&self.definition)? {
             self.copied.clear()?;
             self.knows_target = false;
@@ -266,7 +268,7 @@ impl<'a> CatchUp<'a> {
         let comparison = Comparison {
             copied: Some(self.copied.clone()),
             rejected: self.rejected.keys().cloned().collect(),
-            ..member.comparison(&now, &self.compared)?
+            ..member.build_comparison(&now, &self.compared)?
         };
         Copier::new(member, &now, comparison)
     }

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use crate::archive::Assurance;
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::{CutOver, MemberFacts};
-use crate::commands::copy::job_settings::{block_writes, switches_aliases};
+use crate::commands::copy::job_settings::{recorded_block_settings, switches_aliases};
 use crate::commands::copy::migration::catch_up::{CatchUp, whole_millis};
 use crate::commands::copy::migration::left_blocked;
 use crate::commands::copy::migration::rounds::{Participant, Rounds};
@@ -46,7 +46,7 @@ pub(in crate::commands::copy) async fn cut_over(
     let Some(&(first, _)) = group.first() else {
         return Ok(());
     };
-    let Some(asked) = block_writes(&first.target.folder.state()?)? else {
+    let Some(asked) = recorded_block_settings(&first.target.folder.state()?)? else {
         return Ok(());
     };
     let outcome = cut_over_remaining(job, group, asked.at_most).await;
@@ -195,7 +195,7 @@ async fn copy_last_changes(
     for member in &members {
         let is_replicated = member.source.checks_replicas(&member.request.collection);
         member
-            .assurance()
+            .assurance_record()
             .record_and_warn_if_unproven(is_replicated.then_some(Assurance::Proven))?;
     }
     let mut results = Vec::new();
@@ -285,7 +285,10 @@ async fn compare_without_blocking(job: &Job, rounds: &Rounds<'_>) -> Result<Vec<
         let mut facts = passes.facts.clone();
         facts.record_catch_up(passes.progress_so_far());
         results.push(CutOver {
-            changes: passes.member.compare(job, &facts).await?,
+            changes: passes
+                .member
+                .count_remaining_differences(job, &facts)
+                .await?,
             caught_up: passes.progress_so_far(),
             is_switched: passes.member.alias_to_switch()?.map(|_| false),
             ..CutOver::default()
@@ -380,10 +383,12 @@ pub(in crate::commands::copy) async fn switch_aliases(
             .is_alias_switched(&member.session.context().policy)
             .await?;
         let changes = facts.changes()?;
-        is_complete &= changes.is_empty() && member.rejected(facts)?.len() as u64 <= changes.gone;
+        is_complete &=
+            changes.is_empty() && member.rejected_keys(facts)?.len() as u64 <= changes.gone;
         is_complete &= member.describe_uncopyable_parts(job, facts)?.is_empty();
         is_complete &= member.target.has_passed_search_check()?;
-        is_complete &= member.assurance().verdict_on_read_completeness()? == Verdict::Complete;
+        is_complete &=
+            member.assurance_record().verdict_on_read_completeness()? == Verdict::Complete;
         let verifies = member.is_to_be_verified()?;
         is_complete &=
             facts.shared.content_verdict(verifies, &mut Vec::new())? == Verdict::Complete;
@@ -451,7 +456,7 @@ impl CollectionCopy<'_> {
         if self.alias_to_switch()?.is_none() {
             return Ok(Duration::ZERO);
         }
-        let asked = block_writes(&self.target.folder.state()?)?;
+        let asked = recorded_block_settings(&self.target.folder.state()?)?;
         if let Some(time) = asked.and_then(|asked| asked.drain) {
             return Ok(time);
         }
@@ -545,7 +550,7 @@ impl CollectionCopy<'_> {
         let Some(passed) = PASSED.of_member(self.number).of(&state)? else {
             // An attempt without --block-writes may have switched it after its comparison.
             return Ok(facts.changes().ok().map(|changes| CutOver {
-                caught_up: facts.caught_up().cloned().unwrap_or_default(),
+                caught_up: facts.catch_up_result().cloned().unwrap_or_default(),
                 changes: *changes,
                 is_switched: Some(true),
                 ..CutOver::default()

@@ -484,7 +484,7 @@ impl<'a> StandbyUpdater<'a> {
             &member.target.folder,
         )?;
         member
-            .assurance()
+            .assurance_record()
             .record_and_warn_if_unproven(self.scan.assurance)?;
         let mut left_out = self.sync_aliases().await?;
         left_out.extend(empty_blob_hashes_warning(&self.standby.now.target)?);

@@ -36,7 +36,7 @@ impl<'a> OwnObjects<'a> {
             .standby
             .between(window.after.clone(), window.until.clone());
         let size = comparison.source.keys.keys_at_once();
-        let keys = Keys::of(&comparison.policy, &comparison.target.keys).at_once(size);
+        let keys = Keys::of(&comparison.policy, &comparison.target.keys).with_page_size(size);
         OwnObjects {
             standby,
             comparison,

@@ -134,8 +134,11 @@ pub(super) async fn record_standby(
         member,
         StandbyDescription::of_created(member, facts.created()?)?,
     )?;
-    let copied = member.versions()?;
-    copied.set(&Vec::from_iter(member.rejected(facts)?), Version::Uncertain)?;
+    let copied = member.open_source_versions()?;
+    copied.set(
+        &Vec::from_iter(member.rejected_keys(facts)?),
+        Version::Uncertain,
+    )?;
     let (mut versions, mut count) = (copied.between(None, None), 0);
     let mut of_source = Appender::for_file(&record.source);
     while let Some((key, version)) = versions.next().await? {
@@ -145,8 +148,10 @@ pub(super) async fn record_standby(
     // A power failure may have lost some recorded versions. If none is lost, an object without a version was written by
     // another program.
     let has_lost_versions = count < job.tally_of(member.number).accepted;
-    let comparison =
-        member.comparison(&member.definitions().await?, &member.copied_tenants(facts)?)?;
+    let comparison = member.build_comparison(
+        &member.read_both_schemas().await?,
+        &member.copied_tenants(facts)?,
+    )?;
 
     let size = comparison.source.keys.keys_at_once();
     let target = &member.target;
@@ -159,7 +164,7 @@ pub(super) async fn record_standby(
         &inactive,
     )
     .without_count_checks();
-    let listed = Keys::of(&comparison.policy, &stored).at_once(size);
+    let listed = Keys::of(&comparison.policy, &stored).with_page_size(size);
     let mut keys = KeyMerge::new(copied.between(None, None), listed);
     let mut of_standby = Appender::for_file(&record.standby);
     while let Some((key, pair)) = keys.next().await? {
@@ -208,7 +213,7 @@ pub(super) async fn sync(group: &mut [Participant<'_>]) -> Result<()> {
 
 /// Syncs the existing standbys early, if a new standby with tenants refers to one of them. That must precede its
 /// references pass, because a collection with tenants refuses a reference to a missing object or tenant.
-pub(super) async fn sync_referenced(group: &[CollectionCopy<'_>]) -> Result<()> {
+pub(super) async fn sync_referenced_standbys(group: &[CollectionCopy<'_>]) -> Result<()> {
     let standbys = Vec::from_iter(group.iter().filter(|it| it.is_standby));
     let mut is_needed = false;
     for new in group.iter().filter(|it| !it.is_standby) {

@@ -199,7 +199,7 @@ impl Standby<'_> {
         let mut to_read = ToRead::new(record)?;
         let size = source.source.keys.keys_at_once();
         let mut keys = KeyMerge::new(
-            Keys::of(&source.policy, &source.source.keys).at_once(size),
+            Keys::of(&source.policy, &source.source.keys).with_page_size(size),
             own,
         );
         let of_opposite = self

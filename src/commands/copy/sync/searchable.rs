@@ -5,7 +5,7 @@ use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::sync::standby::Standby;
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::receiver::IndexStageJob;
-use crate::commands::session::Running;
+use crate::commands::session::OperationFuture;
 use crate::model::Key;
 
 pub(super) struct SyncedObjects<'a> {
@@ -15,7 +15,7 @@ pub(super) struct SyncedObjects<'a> {
 }
 
 impl IndexStageJob for SyncedObjects<'_> {
-    fn written_keys(&self) -> Running<'_, &Versions> {
+    fn written_keys(&self) -> OperationFuture<'_, &Versions> {
         Box::pin(async { Ok(self.keys) })
     }
 
@@ -25,7 +25,7 @@ impl IndexStageJob for SyncedObjects<'_> {
 
     /// Records the contents of objects that are about to be indexed again, so that the next scan accepts their new
     /// update times.
-    fn before_reindexing<'s>(&'s self, keys: &'s [Key]) -> Running<'s, ()> {
+    fn before_reindexing<'s>(&'s self, keys: &'s [Key]) -> OperationFuture<'s, ()> {
         Box::pin(async move {
             for some in keys.chunks(self.comparison.objects_per_request()) {
                 let found = self

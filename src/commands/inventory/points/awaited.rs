@@ -10,9 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::command::TenantRestore;
 use crate::archive::{Archive, short_name};
 use crate::catalog::{AwaitedTenantsMark, LastCopy, TenantHash};
-use crate::commands::inventory::archived::stamp_of;
+use crate::commands::inventory::archived::start_from_archive_name;
 use crate::commands::inventory::record::storage_with_mode;
-use crate::commands::inventory::stock::Stock;
+use crate::commands::inventory::stock::DestinationContents;
 use crate::commands::inventory::tenants::shows_names;
 use crate::error::{Kind, Result};
 use crate::journal::StateDir;
@@ -42,11 +42,12 @@ pub(in crate::commands) fn note_restored_tenants(
         .iter()
         .filter_map(|it| AwaitedTenantsMark::archive_of_file_name(&it.0));
     let is_not_older = |file: &&str| {
-        let stamps = stamp_of(file, collection).zip(stamp_of(own, collection));
+        let stamps =
+            start_from_archive_name(file, collection).zip(start_from_archive_name(own, collection));
         stamps.is_some_and(|(theirs, ours)| theirs >= ours)
     };
     let mut files = BTreeSet::from_iter(marked.filter(is_not_older));
-    if !missing.is_empty() || stamp_of(own, collection).is_none() {
+    if !missing.is_empty() || start_from_archive_name(own, collection).is_none() {
         files.insert(own);
     }
     for file in files {
@@ -61,7 +62,7 @@ pub(in crate::commands) fn note_restored_tenants(
     Ok(())
 }
 
-impl Stock {
+impl DestinationContents {
     /// All tenants that are awaited from this destination. Release 0.1.4 has recorded them only in its `jobs`.
     pub fn awaited_tenants(&self, jobs: &StateDir) -> Result<Vec<AwaitedTenants>> {
         let archives = &self.holdings.archives;
@@ -120,7 +121,7 @@ impl Stock {
 
     /// The restores that add `all` these awaited tenants, one for each archive. An encrypted archive whose tenant names
     /// cannot be read is left out.
-    pub fn restores_of(&self, all: &[AwaitedTenants]) -> Vec<TenantRestore> {
+    pub fn restores_of_awaited_tenants(&self, all: &[AwaitedTenants]) -> Vec<TenantRestore> {
         let holdings = &self.holdings;
         let mut by_archive: BTreeMap<usize, BTreeSet<TenantHash>> = BTreeMap::new();
         for it in all {

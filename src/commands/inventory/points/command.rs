@@ -13,7 +13,9 @@ pub(in crate::commands) const MAX_PRINTED_TENANTS: usize = 20;
 
 /// The command that restores the restore points of these `archives`, each given with its collection. They lie in one
 /// folder. An archive that is named by its path alone would be restored without its holders.
-pub(in crate::commands) fn restore_of_points(archives: &[(&str, &Path)]) -> PrintedCommand {
+pub(in crate::commands) fn restore_command_for_points(
+    archives: &[(&str, &Path)],
+) -> PrintedCommand {
     let folder = archives.first().map(|it| folder_of(it.1));
     let folder = folder.filter(|it| !it.as_os_str().is_empty());
     let files = archives.iter().flat_map(|it| it.1.file_name());
@@ -26,11 +28,14 @@ pub(in crate::commands) fn restore_of_points(archives: &[(&str, &Path)]) -> Prin
 }
 
 /// The command that restores the `archive` at `path`, together with its holders if it has any.
-pub(in crate::commands) fn restore_of_archive(archive: &Archive, path: &Path) -> PrintedCommand {
+pub(in crate::commands) fn restore_command_for_archive(
+    archive: &Archive,
+    path: &Path,
+) -> PrintedCommand {
     if !archive.is_ours() || left_out(archive).is_empty() && archive.holder_names().is_empty() {
         return PrintedCommand::of(Verb::Restore, path.display());
     }
-    restore_of_points(&[(archive.header().collection.as_str(), path)])
+    restore_command_for_points(&[(archive.header().collection.as_str(), path)])
 }
 
 /// One collection in a command that restores some tenants.
@@ -100,7 +105,7 @@ fn command(group: &[&TenantRestore], flags: &[Flag]) -> String {
         Some(Flag::Name(format!("{}={name}", it.collection)))
     });
     let tenants = BTreeSet::from_iter(group.iter().flat_map(|it| it.tenants.iter().cloned()));
-    let command = restore_of_points(&Vec::from_iter(archives)).with(names);
+    let command = restore_command_for_points(&Vec::from_iter(archives)).with(names);
     if tenants.len() > MAX_PRINTED_TENANTS {
         let command = command.with(flags.to_vec());
         return format!(

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use crate::archive::Archive;
 use crate::catalog::{LastCopy, Outdated, PointRecord, TenantHash, TenantsOfArchive};
-use crate::commands::inventory::stock::Stock;
+use crate::commands::inventory::stock::DestinationContents;
 use crate::commands::inventory::tenants::tenants;
 use crate::error::{Kind, Result};
 
@@ -19,7 +19,7 @@ pub(in crate::commands) struct HistoryKey<'a> {
     pub selection: &'a str,
 }
 
-impl Stock {
+impl DestinationContents {
     /// The tenants of the archive at index `place`, as far as it shows them without a key. They are unknown if the
     /// archive can no longer be opened.
     pub fn tenants_of(&self, place: usize) -> Result<Arc<TenantsOfArchive>> {
@@ -30,19 +30,18 @@ impl Stock {
         let origin = self.listing.origins.get(&holding.entry.file);
         let opened = match origin.and_then(|it| it.opened.clone()) {
             Some(archive) => Some(archive),
-            None => {
-                unless_unreadable(Archive::find_ours(&self.storage, &holding.entry.file))?.flatten()
-            }
+            None => none_if_unreadable(Archive::find_ours(&self.storage, &holding.entry.file))?
+                .flatten(),
         };
         Ok(opened.map_or_else(|| holding.tenants.clone(), |it| Arc::new(tenants(&it))))
     }
 
-    /// Like [`Stock::tenants_of`], but opens an archive of version 2.0 fully if its key is at hand. That shows the names
-    /// and the counts of its tenants.
+    /// Like [`DestinationContents::tenants_of`], but opens an archive of version 2.0 fully if its key is at hand. That
+    /// shows the names and the counts of its tenants.
     pub fn tenants_with_key(&self, place: usize) -> Result<Arc<TenantsOfArchive>> {
         let entry = self.holdings.entry_of_archive(place);
         if self.listing.outlines.contains_key(&entry.file)
-            && let Some(archive) = unless_unreadable(self.open(entry))?
+            && let Some(archive) = none_if_unreadable(self.open(entry))?
         {
             return Ok(Arc::new(tenants(&archive)));
         }
@@ -65,7 +64,7 @@ impl Stock {
         let mut point = holdings.last_saved_tenants(&history, wanted, &lists)?;
         let mut earlier = history.iter().map(|at| &holdings.archives[*at]);
         let last = earlier.find(|it| it.entry.job_still_filling_collection().is_none());
-        let unseen = self.unseen_after(key, last)?;
+        let unseen = self.unusable_archives_after(key, last)?;
         // For a tenant whose holder is unknown, the restore looks for lost archives itself.
         for (tenant, line) in point
             .tenants
@@ -84,7 +83,7 @@ impl Stock {
 }
 
 /// Turns an error that concerns only one archive into `None`.
-fn unless_unreadable<T>(opened: Result<T>) -> Result<Option<T>> {
+fn none_if_unreadable<T>(opened: Result<T>) -> Result<Option<T>> {
     match opened {
         Err(error) if matches!(error.kind(), Kind::Exhausted | Kind::Interrupted) => Err(error),
         opened => Ok(opened.ok()),

@@ -10,14 +10,14 @@ use jiff::Timestamp;
 
 use crate::archive::{Archive, short_name};
 use crate::catalog::{RestoreMark, is_far_in_future, split_collection_from_archive_name};
-use crate::commands::inventory::archived::{selection_by_user, stamp_of};
+use crate::commands::inventory::archived::{selection_by_user, start_from_archive_name};
 use crate::commands::inventory::listing::Listing;
-use crate::commands::inventory::stock::Stock;
+use crate::commands::inventory::stock::DestinationContents;
 use crate::commands::inventory::tenants::point_summary;
 use crate::error::Result;
 use crate::storage::Storage;
 
-impl Stock {
+impl DestinationContents {
     /// Reads the marks of all collections that the listing shows.
     pub fn marks(&self) -> Result<Vec<RestoreMark>> {
         let names = self.listing.names.keys().map(String::as_str);
@@ -90,7 +90,7 @@ pub(in crate::commands::inventory) fn remove_spent_marks(storage: &Arc<dyn Stora
             .any(|it| Some(it.short_name.as_str()) == collection)
     };
     let listing = Listing::read_among_names(storage, names, &[], is_marked)?;
-    Stock::of(storage.clone(), listing, Vec::new())?.remove_spent_marks(&marks)
+    DestinationContents::of(storage.clone(), listing, Vec::new())?.remove_spent_marks(&marks)
 }
 
 /// True if `archive` is the last backup of its whole collection at this destination, and was made of the server at
@@ -114,7 +114,7 @@ pub(in crate::commands) fn is_last_backup(
     let names = storage.list_starting(&format!("{}_", short_name(collection)))?;
     let last = names
         .iter()
-        .filter_map(|it| stamp_of(&it.0, collection))
+        .filter_map(|it| start_from_archive_name(&it.0, collection))
         .max();
-    Ok(last.is_some() && last == stamp_of(file, collection))
+    Ok(last.is_some() && last == start_from_archive_name(file, collection))
 }

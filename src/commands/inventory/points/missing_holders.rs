@@ -10,8 +10,8 @@ use serde::Deserialize;
 
 use super::lists::HistoryKey;
 use crate::catalog::{self, ArchiveRef, CatalogArchive, TenantHash};
-use crate::commands::inventory::archived::stamp_of;
-use crate::commands::inventory::stock::Stock;
+use crate::commands::inventory::archived::start_from_archive_name;
+use crate::commands::inventory::stock::DestinationContents;
 use crate::error::Result;
 use crate::storage::Staging;
 use crate::storage::small_file::read_bytes;
@@ -32,7 +32,7 @@ pub(super) struct UnseenArchive {
 }
 
 /// The start of the backup in the name of an archive with objects, such as `20260201_103000_2`.
-fn stamp_in(file: &str) -> Option<&str> {
+fn start_in_archive_name(file: &str) -> Option<&str> {
     let (_, rest) = catalog::split_collection_from_archive_name(file)?;
     rest.split('.').next()
 }
@@ -41,7 +41,9 @@ impl UnseenArchive {
     /// Describes an archive that a record names, and that is not at the destination.
     pub fn named(archive: &ArchiveRef) -> Self {
         UnseenArchive {
-            stamp: stamp_in(&archive.file).unwrap_or("~").to_owned(),
+            stamp: start_in_archive_name(&archive.file)
+                .unwrap_or("~")
+                .to_owned(),
             read: None,
             why: format!("`{}` {IS_MISSING}", archive.file),
         }
@@ -54,34 +56,35 @@ impl UnseenArchive {
         let Some(holder) = holder else {
             return has_read == Some(true);
         };
-        has_read != Some(false) && stamp_in(holder).is_none_or(|it| it < self.stamp.as_str())
+        has_read != Some(false)
+            && start_in_archive_name(holder).is_none_or(|it| it < self.stamp.as_str())
     }
 }
 
-impl Stock {
+impl DestinationContents {
     /// The missing or unreadable archives of the same collection and cluster that are older than the one at index
     /// `place`, newest first.
-    pub(super) fn unseen_before(&self, place: usize) -> Result<Vec<UnseenArchive>> {
+    pub(super) fn unusable_archives_before(&self, place: usize) -> Result<Vec<UnseenArchive>> {
         let entry = self.holdings.entry_of_archive(place);
-        let Some(own) = stamp_of(&entry.file, &entry.collection) else {
+        let Some(own) = start_from_archive_name(&entry.file, &entry.collection) else {
             return Ok(Vec::new());
         };
         let mut lost = self.lost_archives(&entry.collection, &entry.cluster);
-        lost.retain(|file, _| stamp_in(file) < Some(own));
+        lost.retain(|file, _| start_in_archive_name(file) < Some(own));
         self.describe_unseen(lost)
     }
 
     /// The missing or unreadable archives of a history that its `last` archive has not accounted for, newest first.
     /// Those are the later ones, and all if that archive has no record.
-    pub(super) fn unseen_after(
+    pub(super) fn unusable_archives_after(
         &self,
         key: HistoryKey<'_>,
         last: Option<&CatalogArchive>,
     ) -> Result<Vec<UnseenArchive>> {
         let mut lost = self.lost_archives(key.collection, key.cluster);
-        let last_stamp = last.and_then(|it| stamp_in(&it.entry.file));
+        let last_stamp = last.and_then(|it| start_in_archive_name(&it.entry.file));
         if last.is_some_and(|it| it.summary.is_some()) {
-            lost.retain(|file, _| stamp_in(file) > last_stamp);
+            lost.retain(|file, _| start_in_archive_name(file) > last_stamp);
         }
         let runs = self.holdings.runs.iter();
         let runs = runs.filter(|it| it.cluster == key.cluster && !it.is_partial);
@@ -92,7 +95,7 @@ impl Stock {
             let mut present = self.holdings.archives.iter().map(|it| &it.entry);
             if key.selection.is_empty()
                 && last_stamp.is_some()
-                && stamp_of(&saved.file, key.collection) > last_stamp
+                && start_from_archive_name(&saved.file, key.collection) > last_stamp
                 && !present.any(|it| it.seal == saved.seal || it.file == saved.file)
             {
                 lost.entry(&saved.file).or_insert(IS_MISSING);
@@ -120,8 +123,8 @@ impl Stock {
         let all = (missing.map(|file| (file, IS_MISSING)))
             .chain(unreadable.map(|it| (it.0.as_str(), "cannot be opened")));
         let own = all.filter(|(file, _)| {
-            stamp_of(file, collection).is_some()
-                && stamp_in(file).is_some()
+            start_from_archive_name(file, collection).is_some()
+                && start_in_archive_name(file).is_some()
                 && self.may_be_of_cluster(file, cluster)
         });
         own.collect()
@@ -131,7 +134,7 @@ impl Stock {
         let mut found = Vec::new();
         for (file, fate) in lost {
             found.push(UnseenArchive {
-                stamp: stamp_in(file).unwrap_or_default().to_owned(),
+                stamp: start_in_archive_name(file).unwrap_or_default().to_owned(),
                 read: self.read_by_report(file)?,
                 why: format!("`{file}` {fate}"),
             });

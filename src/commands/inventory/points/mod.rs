@@ -13,7 +13,7 @@ mod search;
 
 pub(in crate::commands) use awaited::{AwaitedTenants, note_restored_tenants};
 pub(in crate::commands) use command::{
-    MAX_PRINTED_TENANTS, TenantRestore, restore_of_archive, restore_of_points,
+    MAX_PRINTED_TENANTS, TenantRestore, restore_command_for_archive, restore_command_for_points,
 };
 pub(in crate::commands) use lists::HistoryKey;
 pub(in crate::commands) use marks::is_last_backup;

@@ -15,7 +15,7 @@ use crate::catalog::{
     TenantSearch,
 };
 use crate::commands::inventory::record;
-use crate::commands::inventory::stock::Stock;
+use crate::commands::inventory::stock::DestinationContents;
 use crate::commands::inventory::tenants::{point_record, shows_names, tenants};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
@@ -37,7 +37,7 @@ pub(in crate::commands) enum HolderCheck {
 /// The search for the holders of one archive.
 pub(in crate::commands) struct HolderSearch<'a> {
     pub session: &'a Session,
-    pub stock: &'a Stock,
+    pub stock: &'a DestinationContents,
     /// The archive that has left the tenants out. Without its key, only what the archives show in the clear is judged.
     pub newest: &'a Archive,
     pub check: HolderCheck,
@@ -57,7 +57,7 @@ enum Candidate {
 }
 
 /// What a search has found out so far about the wanted tenants.
-struct Found<'a> {
+struct SearchFindings<'a> {
     wanted: &'a BTreeMap<TenantHash, String>,
     sources: TenantSources,
     parts: Vec<HeldTenants>,
@@ -80,34 +80,38 @@ impl HolderSearch<'_> {
         &self,
         wanted: &BTreeMap<TenantHash, String>,
     ) -> Result<(TenantSources, Vec<HeldTenants>)> {
-        let mut found = Found::new(wanted, self.newest.hash());
+        let mut found = SearchFindings::new(wanted, self.newest.hash());
         let mut unseen = Vec::new();
         match point_record(self.newest) {
             Some(record) => {
                 let candidates = record.candidates.iter();
                 let gone = candidates.filter(|it| self.stock.holdings.find_named(it).is_none());
                 unseen.extend(gone.map(UnseenArchive::named));
-                self.follow_record(record, &mut found)?;
+                self.examine_recorded_holders(record, &mut found)?;
             }
             None => found.unnamed.extend(wanted.keys()),
         }
         if let Some(place) = self.stock.place_of(self.newest) {
-            self.search_earlier(place, &mut found)?;
+            self.search_earlier_archives(place, &mut found)?;
             if !found.unnamed.is_empty() {
-                unseen.extend(self.stock.unseen_before(place)?);
+                unseen.extend(self.stock.unusable_archives_before(place)?);
             }
         }
         Ok(found.finish(self.stock, &unseen))
     }
 
     /// Examines the holders that the `record` names for the wanted tenants, newest first.
-    fn follow_record(&self, record: PointRecord, found: &mut Found<'_>) -> Result<()> {
+    fn examine_recorded_holders(
+        &self,
+        record: PointRecord,
+        found: &mut SearchFindings<'_>,
+    ) -> Result<()> {
         let mut by_holder: BTreeMap<Arc<ArchiveRef>, Vec<TenantHash>> = BTreeMap::new();
         for &tenant in found.wanted.keys() {
             let line = record.tenants.get(&tenant);
             match line.and_then(|it| it.outdated.as_ref()) {
                 Some(Outdated::Restored) => drop(found.changed.insert(tenant)),
-                Some(Outdated::Lost(why)) => found.pass_over(&[tenant], why),
+                Some(Outdated::Lost(why)) => found.record_unusable_holder(&[tenant], why),
                 None => {}
             }
             match line.map(|it| &it.copy) {
@@ -128,11 +132,11 @@ impl HolderSearch<'_> {
                 Some(place) => found.record_candidate(
                     self,
                     place,
-                    self.examine_named(place, &found.names(&held))?,
+                    self.examine_named_holder(place, &found.names(&held))?,
                     &held,
                 ),
                 None => {
-                    found.pass_over(&held, &self.why_gone(&named));
+                    found.record_unusable_holder(&held, &self.explain_missing_holder(&named));
                     false
                 }
             };
@@ -144,7 +148,7 @@ impl HolderSearch<'_> {
     }
 
     /// Says what has become of a named holder that the holdings lack.
-    fn why_gone(&self, named: &ArchiveRef) -> String {
+    fn explain_missing_holder(&self, named: &ArchiveRef) -> String {
         let mut unreadable = self.stock.listing.unreadable.iter();
         match unreadable.any(|it| it.0 == named.file) {
             true => format!("`{}` cannot be opened", named.file),
@@ -153,7 +157,7 @@ impl HolderSearch<'_> {
     }
 
     /// Searches the archives before the one at `place`, newest first, for the tenants that have no usable named holder.
-    fn search_earlier(&self, place: usize, found: &mut Found<'_>) -> Result<()> {
+    fn search_earlier_archives(&self, place: usize, found: &mut SearchFindings<'_>) -> Result<()> {
         let holdings = &self.stock.holdings;
         let mut search = TenantSearch::default();
         search.add_wanted_tenants(found.unnamed.iter().copied());
@@ -189,7 +193,7 @@ impl HolderSearch<'_> {
     }
 
     /// Examines a holder that the record names for these `tenants`.
-    fn examine_named(&self, place: usize, tenants: &BTreeSet<&String>) -> Result<Candidate> {
+    fn examine_named_holder(&self, place: usize, tenants: &BTreeSet<&String>) -> Result<Candidate> {
         let holding = &self.stock.holdings.archives[place];
         if self.check == HolderCheck::Summary && self.fits_by_summary(holding) {
             return self.examine(holding, Ok(None), tenants);
@@ -257,7 +261,7 @@ impl HolderSearch<'_> {
         };
         if self.check != HolderCheck::Contents
             && let Some((_, error)) = (self.stock.listing)
-                .in_cold_storage(&*self.stock.storage, &[file])
+                .archives_in_cold_storage(&*self.stock.storage, &[file])
                 .pop()
         {
             return failed(error);
@@ -301,10 +305,10 @@ impl HolderSearch<'_> {
     }
 }
 
-impl<'a> Found<'a> {
+impl<'a> SearchFindings<'a> {
     /// Starts a search for the `wanted` tenants of the archive with this `seal`.
     fn new(wanted: &'a BTreeMap<TenantHash, String>, seal: &str) -> Self {
-        Found {
+        SearchFindings {
             wanted,
             sources: TenantSources {
                 seal: seal.to_owned(),
@@ -326,7 +330,7 @@ impl<'a> Found<'a> {
             .collect()
     }
 
-    fn pass_over(&mut self, tenants: &[TenantHash], why: &str) {
+    fn record_unusable_holder(&mut self, tenants: &[TenantHash], why: &str) {
         let why = Arc::<str>::from(why);
         for tenant in tenants {
             self.passed_over
@@ -358,11 +362,11 @@ impl<'a> Found<'a> {
                 true
             }
             Candidate::Unusable(why) => {
-                self.pass_over(held, &why);
+                self.record_unusable_holder(held, &why);
                 true
             }
             Candidate::Damaged(why) => {
-                self.pass_over(held, &why);
+                self.record_unusable_holder(held, &why);
                 false
             }
         }
@@ -372,7 +376,7 @@ impl<'a> Found<'a> {
     /// The `unseen` archives matter only for tenants whose holders no record names.
     fn finish(
         mut self,
-        stock: &Stock,
+        stock: &DestinationContents,
         unseen: &[UnseenArchive],
     ) -> (TenantSources, Vec<HeldTenants>) {
         let mut gaps: BTreeMap<GapCause, BTreeSet<&String>> = BTreeMap::new();

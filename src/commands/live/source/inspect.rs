@@ -215,7 +215,7 @@ impl InspectedSource {
         let source = source.counted(self.counts.iter().cloned());
         let policy = session.context().policy;
         let source = source.only(selection.clone());
-        let count = reconcile::count(&policy, &source, 0);
+        let count = reconcile::count_with_examples(&policy, &source, 0);
         let (count, _) = session.stop.cuts_short(count).await?;
         Ok(Some(count))
     }

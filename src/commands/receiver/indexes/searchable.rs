@@ -25,7 +25,7 @@ use crate::commands::receiver::Target;
 use crate::commands::receiver::indexes::findability::SearchCheckResult;
 use crate::commands::receiver::indexes::search_progress::{CountProgress, SearchProgress};
 use crate::commands::receiver::indexes::state::RecentWrites;
-use crate::commands::session::Running;
+use crate::commands::session::OperationFuture;
 use crate::commands::session::notes::SKIPS_INDEX_WAIT;
 use crate::error::{Error, Reaction, Result};
 use crate::event::Event;
@@ -40,7 +40,7 @@ const OBJECTS_PER_REINDEX_GROUP: usize = 4_000;
 pub(in crate::commands) trait IndexStageJob: Sync {
     /// The keys of all objects that the job has written to the target. The stage asks for them only if it checks or
     /// reindexes the objects.
-    fn written_keys(&self) -> Running<'_, &Versions>;
+    fn written_keys(&self) -> OperationFuture<'_, &Versions>;
 
     /// True while only the job uses the target. False once applications may use the collection, even if no alias leads
     /// to it.
@@ -67,18 +67,21 @@ pub(in crate::commands) trait IndexStageJob: Sync {
 
     /// The job's comparison of the target with its source, if that may run during this stage. It must hand each window
     /// of inactive tenants to the visitor.
-    fn compare_with_visitor(&self, _: WindowVisitor) -> Result<Option<Running<'_, Comparison>>> {
+    fn compare_with_visitor(
+        &self,
+        _: WindowVisitor,
+    ) -> Result<Option<OperationFuture<'_, Comparison>>> {
         Ok(None)
     }
 
     /// Tells the job that these objects are about to be indexed again, which gives them new update times. The keys are
     /// sorted.
-    fn before_reindexing<'s>(&'s self, _: &'s [Key]) -> Running<'s, ()> {
+    fn before_reindexing<'s>(&'s self, _: &'s [Key]) -> OperationFuture<'s, ()> {
         Box::pin(async { Ok(()) })
     }
 
     /// Writes the objects with these sorted keys to the target again, from the job's source.
-    fn write_again_from_source<'s>(&'s self, _: &'s [Key]) -> Running<'s, ()> {
+    fn write_again_from_source<'s>(&'s self, _: &'s [Key]) -> OperationFuture<'s, ()> {
         Box::pin(async { Ok(()) })
     }
 }
@@ -90,7 +93,7 @@ impl Target<'_> {
         &'s self,
         writer: &'s dyn IndexStageJob,
         only: Option<BTreeSet<Tenant>>,
-    ) -> Running<'s, ()> {
+    ) -> OperationFuture<'s, ()> {
         Box::pin(async move {
             let recent = self.indexing.recent.lock().clone();
             let (only, keys) = match recent {
@@ -131,7 +134,7 @@ impl Target<'_> {
         &'s self,
         writer: &'s dyn IndexStageJob,
         tenants: &'s BTreeSet<Tenant>,
-    ) -> Running<'s, ()> {
+    ) -> OperationFuture<'s, ()> {
         Box::pin(async move {
             let mut stage = self.prepare_make_searchable_stage(writer, None).await?;
             stage.make_tenants_searchable(tenants, false).await?;

@@ -32,9 +32,9 @@ use crate::commands::receiver::{
     patch_removing_module_settings,
 };
 use crate::commands::request::{DrillOptions, RestoreOptions, Work};
-use crate::commands::restore::{self, ArchivePlan, RestoreOperation, may_continue};
+use crate::commands::restore::{self, ArchivePlan, RestoreOperation, may_have_unfinished_job};
 use crate::commands::session::server::Server;
-use crate::commands::session::{ClaimedJob, Outcome, Running, Session, Unfinished};
+use crate::commands::session::{ClaimedJob, OperationFuture, Outcome, Session, Unfinished};
 use crate::error::{Error, Kind, Restart, Result};
 use crate::event::Plan;
 use crate::job::{Identity, JobKind};
@@ -71,14 +71,14 @@ pub(in crate::commands) fn drill<'a>(
     driver: &'a Driver<'a>,
     server: &'a Server,
     options: &'a DrillOptions,
-) -> Running<'a, Outcome> {
+) -> OperationFuture<'a, Outcome> {
     Box::pin(async move {
         let session = driver.session;
         let requests = options.archives.iter();
         let requests = requests.map(|path| restore_options(session, options, path));
         let mut restore =
             RestoreOperation::open(session, server, requests.collect::<Result<_>>()?)?;
-        let (identity, key) = (&mut restore.group.identity, drill_key(options)?);
+        let (identity, key) = (&mut restore.group.identity, drill_job_key(options)?);
         (identity.source, identity.target) = (key.source, key.target);
         let setting = (Identity::DRILL.to_owned(), "yes".to_owned());
         identity.settings.push(setting);
@@ -86,13 +86,13 @@ pub(in crate::commands) fn drill<'a>(
         let outcome = driver.plan_and_run(&mut operation).await;
         let RestoreOperation { group, in_use, .. } = &mut operation.restore;
         if let Some(in_use) = in_use {
-            in_use.is_kept = outcome.is_err() && may_continue(session, &group.identity);
+            in_use.is_kept = outcome.is_err() && may_have_unfinished_job(session, &group.identity);
         }
         outcome
     })
 }
 
-fn drill_key(options: &DrillOptions) -> Result<Identity> {
+fn drill_job_key(options: &DrillOptions) -> Result<Identity> {
     // Every option is named, so that a new one does not compile until it is decided here.
     let DrillOptions {
         collection,
@@ -129,7 +129,10 @@ fn restore_options(
     }
     let destination = lookup::absolute_path(&options.destination)?;
     Ok(RestoreOptions {
-        name: Some(scratch::name(&destination, &archive.header().collection)?),
+        name: Some(scratch::scratch_name(
+            &destination,
+            &archive.header().collection,
+        )?),
         verify: true,
         is_restore_point: true,
         skip_references: settings.skip_references,
@@ -150,7 +153,7 @@ pub(in crate::commands) fn last_results(
     session: &Session,
     options: &DrillOptions,
 ) -> Result<Vec<DrillResult>> {
-    let (key, mut all) = (drill_key(options)?, Vec::new());
+    let (key, mut all) = (drill_job_key(options)?, Vec::new());
     for listed in session.state.last_jobs_about(&key)? {
         let is_it = |job: &State| job.is_done && job.spec.identity.is_about_the_same(&key);
         if listed.state.as_ref().is_ok_and(is_it) {
@@ -173,7 +176,7 @@ pub(in crate::commands) async fn cancel(
     if !folder.obligations()?.is_empty() {
         let client = server.new_client(Role::Target)?;
         check_server_address_unchanged(session, &folder.state()?, &client)?;
-        scratch::remove(session, &client, &folder).await?;
+        scratch::delete_job_scratches(session, &client, &folder).await?;
     }
     restore::cancel(session, server, folder, archives, false).await
 }
@@ -188,7 +191,7 @@ impl DrillOperation<'_> {
     async fn check_drill(&self, group: &[ArchivePlan], earlier: Option<&Earlier>) -> Result<()> {
         let (session, client) = (self.restore.session, &self.restore.client);
         let scratch: Vec<&str> = group.iter().map(|it| it.target.name.as_str()).collect();
-        let mut plan = Plan::new(format!("drill `{}`", collection_list(group)));
+        let mut plan = Plan::new(format!("drill `{}`", join_collection_names(group)));
         plan.typed("scratch collections", scratch.join(", "), scratch.clone());
         session.show_plan(&plan);
         let is_allowed =
@@ -236,7 +239,7 @@ impl DrillOperation<'_> {
             return Ok(());
         }
         if session.unfinished == Unfinished::Restart {
-            return scratch::delete(session, client, name).await;
+            return scratch::delete_scratch(session, client, name).await;
         }
         let message = format!("the scratch collection `{name}` belongs to another drill");
         Err(Error::new(Kind::Mismatch, message)
@@ -319,7 +322,12 @@ impl Operation for DrillOperation<'_> {
     ) -> Result<Vec<Obligation>> {
         if let Some(earlier) = earlier {
             earlier.folder.update_state(|state| ABANDONED.set(state))?;
-            scratch::remove(self.restore.session, &self.restore.client, &earlier.folder).await?;
+            scratch::delete_job_scratches(
+                self.restore.session,
+                &self.restore.client,
+                &earlier.folder,
+            )
+            .await?;
         }
         for planned in &*group {
             self.free_scratch_name(&planned.target.name).await?;
@@ -348,7 +356,7 @@ impl Operation for DrillOperation<'_> {
         claimed
             .folder
             .update_state(|state| SINCE.set(state, &now))?;
-        let subject = collection_list(&group);
+        let subject = join_collection_names(&group);
         let drill = Drill {
             session,
             client: client.clone(),
@@ -362,7 +370,7 @@ impl Operation for DrillOperation<'_> {
     }
 }
 
-fn collection_list(group: &[ArchivePlan]) -> String {
+fn join_collection_names(group: &[ArchivePlan]) -> String {
     let names = group
         .iter()
         .map(|it| it.archive.header().collection.as_str());

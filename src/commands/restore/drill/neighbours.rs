@@ -24,7 +24,7 @@ pub(super) enum Distance {
 
 impl Distance {
     /// The metric that has this `name` in a schema, or `None` if the name is unknown.
-    pub fn named(name: &str) -> Option<Self> {
+    pub fn from_name(name: &str) -> Option<Self> {
         Some(match name {
             "cosine" => Distance::Cosine,
             "dot" => Distance::Dot,
@@ -35,8 +35,8 @@ impl Distance {
         })
     }
 
-    /// Normalises a stored vector as the server does, which [`Search::offer`] requires. The server takes the rows of a
-    /// multi-vector as they are.
+    /// Normalises a stored vector as the server does, which [`Search::consider_neighbour`] requires. The server takes
+    /// the rows of a multi-vector as they are.
     pub fn normalise_stored(self, vector: &mut Embedding) {
         if vector.row_length.is_none() {
             self.normalise_query(vector);
@@ -98,7 +98,8 @@ pub(super) struct Search {
     pub key: Key,
     vector: Embedding,
     distance: Distance,
-    /// The objects that the server has found, each with its exact distance once [`Search::offer`] has seen its vector.
+    /// The objects that the server has found, each with its exact distance once [`Search::consider_neighbour`] has seen
+    /// its vector.
     found: Vec<(ObjectId, Option<f32>)>,
     /// The distances of the nearest objects seen so far, in ascending order.
     nearest: Vec<f32>,
@@ -127,7 +128,7 @@ impl Search {
     }
 
     /// Compares the normalised `vector` of an object with the query, and keeps its distance if it is among the nearest.
-    pub fn offer(&mut self, key: &Key, vector: &Embedding) {
+    pub fn consider_neighbour(&mut self, key: &Key, vector: &Embedding) {
         if key.tenant != self.key.tenant
             || key.id == self.key.id
             || vector.dimensions() != self.vector.dimensions()
@@ -178,7 +179,7 @@ impl Search {
 
     /// The number of true neighbours that the server has found. An object as near as the last true neighbour counts as
     /// one, too.
-    pub fn hits(&self) -> usize {
+    pub fn count_found_neighbours(&self) -> usize {
         let Some(last) = self.nearest.last() else {
             return 0;
         };

@@ -44,7 +44,7 @@ impl fmt::Display for Recall {
 }
 
 /// The sample and the searches with which the recall of one vector index is measured.
-struct Index {
+struct RecallSample {
     distance: Distance,
     distance_name: String,
     sample: Sample,
@@ -52,13 +52,17 @@ struct Index {
 }
 
 /// The indexes of a collection, by the names of their vectors.
-type IndexesByName = BTreeMap<String, Index>;
+type IndexesByName = BTreeMap<String, RecallSample>;
 
-impl Index {
+impl RecallSample {
     /// The recall of this index, whose name is `vector`, or `None` if no sampled object has a neighbour.
     fn recall(self, vector: String) -> Option<Recall> {
         let expected: usize = self.searches.iter().map(Search::true_neighbour_count).sum();
-        let hits: usize = self.searches.iter().map(Search::hits).sum();
+        let hits: usize = self
+            .searches
+            .iter()
+            .map(Search::count_found_neighbours)
+            .sum();
         (expected > 0).then(|| Recall {
             vector,
             distance: self.distance_name,
@@ -69,21 +73,21 @@ impl Index {
 }
 
 /// The recall of each vector index of the collection that `member` has restored.
-pub(super) async fn measure(
+pub(super) async fn measure_recall(
     member: &CollectionRestore<'_>,
     facts: &MemberFacts,
 ) -> Result<Vec<Recall>> {
-    let source = member.source(facts).await?;
+    let source = member.open_source(facts).await?;
     let mut indexes = BTreeMap::new();
     for index in Indexes::of(&facts.creation_result()?.definition)?.vectors {
         let (vector, distance_name) = (index.name, index.distance);
-        let Some(distance) = Distance::named(&distance_name) else {
+        let Some(distance) = Distance::from_name(&distance_name) else {
             member.session.warn(&format!(
                 "recall is not measured for the unknown distance `{distance_name}`"
             ));
             continue;
         };
-        let index = Index {
+        let index = RecallSample {
             distance,
             distance_name,
             sample: Sample::default(),
@@ -233,7 +237,7 @@ async fn find_true_neighbours(
         for_each_vector(&page, indexes, |index, key, vector| {
             index.distance.normalise_stored(vector);
             for search in &mut index.searches {
-                search.offer(key, vector);
+                search.consider_neighbour(key, vector);
             }
         })?;
         if scan.is_step_due() {
@@ -256,7 +260,7 @@ fn all_searches(indexes: &mut IndexesByName) -> Vec<&mut Search> {
 fn for_each_vector(
     page: &Page,
     indexes: &mut IndexesByName,
-    take: fn(&mut Index, &Key, &mut Embedding),
+    take: fn(&mut RecallSample, &Key, &mut Embedding),
 ) -> Result<()> {
     for Points { key, values, .. } in Points::of(&*page.objects, &[])? {
         for (of, mut vector) in values {

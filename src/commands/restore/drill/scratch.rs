@@ -14,7 +14,7 @@ const KEPT_LETTERS: usize = 128;
 
 /// The name of the scratch collection for the `archived` collection. It is the same for every drill of that collection
 /// at a destination, so that one drill finds what another has left.
-pub(super) fn name(destination: &str, archived: &CollectionName) -> Result<CollectionName> {
+pub(super) fn scratch_name(destination: &str, archived: &CollectionName) -> Result<CollectionName> {
     let hash = blake3::hash(format!("{archived} {destination}").as_bytes()).to_hex();
     let own = without_namespace(archived.as_str());
     CollectionName::parse(&format!("{PREFIX}{}_{own:.KEPT_LETTERS$}", &hash[..8]))
@@ -39,11 +39,15 @@ pub(super) fn record_obligation(
 }
 
 /// Deletes the scratch collections of a job, which ends all its obligations. Safe to repeat.
-pub(super) async fn remove(session: &Session, client: &Client, folder: &JobFolder) -> Result<()> {
+pub(super) async fn delete_job_scratches(
+    session: &Session,
+    client: &Client,
+    folder: &JobFolder,
+) -> Result<()> {
     let owed = folder.obligations()?;
     for owed in &owed {
         if let Obligation::ScratchCollection { name, .. } = owed {
-            delete(session, client, &CollectionName::parse(name)?).await?;
+            delete_scratch(session, client, &CollectionName::parse(name)?).await?;
         }
     }
     owed.iter().rev().try_for_each(|it| folder.discharge(it))
@@ -51,7 +55,7 @@ pub(super) async fn remove(session: &Session, client: &Client, folder: &JobFolde
 
 /// Deletes a scratch collection if it exists, and checks that it is gone, because the server also answers with an empty
 /// 200 when its handler panics.
-pub(super) async fn delete(
+pub(super) async fn delete_scratch(
     session: &Session,
     client: &Client,
     name: &CollectionName,

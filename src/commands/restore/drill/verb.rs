@@ -94,7 +94,7 @@ impl Drill<'_> {
             let name = &member.archive.header().collection;
             let doing = &format!("measure the recall of `{name}`");
             self.session.reporter.event(&Event::Stage { doing });
-            all.push(Box::pin(recall::measure(member, facts)).await?);
+            all.push(Box::pin(recall::measure_recall(member, facts)).await?);
         }
         Ok(all)
     }
@@ -229,7 +229,7 @@ impl Drill<'_> {
     async fn clean_up(&self, error: &Error) -> Result<()> {
         let folder = &self.restore.receiver.folder;
         folder.update_state(|state| ABANDONED.set(state))?;
-        scratch::remove(self.session, &self.client, folder).await?;
+        scratch::delete_job_scratches(self.session, &self.client, folder).await?;
         if matches!(error.kind(), Kind::Interrupted | Kind::Exhausted) {
             return Ok(());
         }
@@ -314,7 +314,12 @@ impl Verb for Drill<'_> {
             }
             Stage::Record => self.record_results(job, &facts)?,
             Stage::Remove => {
-                scratch::remove(self.session, &self.client, &self.restore.receiver.folder).await?;
+                scratch::delete_job_scratches(
+                    self.session,
+                    &self.client,
+                    &self.restore.receiver.folder,
+                )
+                .await?;
             }
         }
         Ok(facts)

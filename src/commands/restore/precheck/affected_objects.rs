@@ -11,12 +11,12 @@ const NAMED: usize = 10;
 
 /// The number of objects that have one problem, and the keys of the first few.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(in crate::commands::restore) struct Affected {
+pub(in crate::commands::restore) struct AffectedObjects {
     pub count: u64,
     first: Vec<Key>,
 }
 
-impl Affected {
+impl AffectedObjects {
     pub fn add(&mut self, key: &Key) {
         self.count += 1;
         if self.first.len() < NAMED {
@@ -25,14 +25,17 @@ impl Affected {
     }
 
     /// Adds the objects with the same problem in a later part of the archive.
-    pub fn add_later(&mut self, later: Affected) {
+    pub fn add_later(&mut self, later: AffectedObjects) {
         self.count += later.count;
         self.first.extend(later.first);
         self.first.truncate(NAMED);
     }
 
-    /// Like [`Affected::add_later`], for each of several named problems.
-    pub fn add_groups(all: &mut BTreeMap<String, Affected>, later: BTreeMap<String, Affected>) {
+    /// Like [`AffectedObjects::add_later`], for each of several named problems.
+    pub fn add_groups(
+        all: &mut BTreeMap<String, AffectedObjects>,
+        later: BTreeMap<String, AffectedObjects>,
+    ) {
         for (name, some) in later {
             all.entry(name).or_default().add_later(some);
         }

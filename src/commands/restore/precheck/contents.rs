@@ -12,10 +12,10 @@ use tokio::sync::OnceCell;
 
 use crate::archive::{Archive, Selection, TenantEntry, Trailer, dimensions};
 use crate::commands::listing::archive_scan::ArchiveScan;
-use crate::commands::restore::precheck::affected_objects::Affected;
-use crate::commands::restore::precheck::dimensions::Lengths;
-use crate::commands::restore::precheck::duplicates::{CopyCheck, Repeated, Repeats};
-use crate::commands::restore::precheck::values::fits_text;
+use crate::commands::restore::precheck::affected_objects::AffectedObjects;
+use crate::commands::restore::precheck::dimensions::DimensionCounts;
+use crate::commands::restore::precheck::duplicates::{CopyCheck, RepeatFinder, RepeatedIds};
+use crate::commands::restore::precheck::values::json_text_fits;
 use crate::count::counted;
 use crate::error::Result;
 use crate::format::{Declared, Shape, undeclared_members};
@@ -35,24 +35,24 @@ pub(in crate::commands::restore) struct Contents {
     #[serde(skip)]
     pub distinct_ids: Option<u64>,
     /// The dimensions of the vectors.
-    pub lengths: Lengths,
+    pub lengths: DimensionCounts,
     /// Objects with vectors that the definition lacks, by vector name.
-    pub strange_vectors: BTreeMap<String, Affected>,
+    pub strange_vectors: BTreeMap<String, AffectedObjects>,
     /// Objects with properties that the definition lacks, by property name.
-    pub strange_properties: BTreeMap<String, Affected>,
+    pub strange_properties: BTreeMap<String, AffectedObjects>,
     /// Objects of an unedited archive with members that its own definition lacks, too, by the path of the member.
-    pub undeclared: BTreeMap<String, Affected>,
+    pub undeclared: BTreeMap<String, AffectedObjects>,
     /// Properties that the definition lacks and that are null in some object.
     pub undeclared_nulls: BTreeSet<String>,
     /// Objects with values of the wrong type, by property name and type.
-    pub unfit_values: BTreeMap<String, Affected>,
+    pub unfit_values: BTreeMap<String, AffectedObjects>,
     /// Objects with values that cannot get their new type, by property name and type, with the first reason.
-    pub misfits: BTreeMap<String, (Affected, String)>,
+    pub misfits: BTreeMap<String, (AffectedObjects, String)>,
     /// The number of objects with at least one value that cannot get its new type.
     pub misfit_objects: u64,
     /// Ids that occur more than once in a document of another program, by tenant.
     #[serde(skip)]
-    pub repeated: BTreeMap<Tenant, Repeated>,
+    pub repeated: BTreeMap<Tenant, RepeatedIds>,
     /// True if the objects of each repeated id are equal, so that nothing is lost by keeping one.
     #[serde(skip)]
     pub are_repeats_equal: bool,
@@ -120,14 +120,14 @@ impl Contents {
             *self.tenants.entry(tenant).or_default() += count;
         }
         self.lengths.add_later(&lengths);
-        Affected::add_groups(&mut self.strange_vectors, strange_vectors);
-        Affected::add_groups(&mut self.strange_properties, strange_properties);
-        Affected::add_groups(&mut self.undeclared, undeclared);
-        Affected::add_groups(&mut self.unfit_values, unfit_values);
+        AffectedObjects::add_groups(&mut self.strange_vectors, strange_vectors);
+        AffectedObjects::add_groups(&mut self.strange_properties, strange_properties);
+        AffectedObjects::add_groups(&mut self.undeclared, undeclared);
+        AffectedObjects::add_groups(&mut self.unfit_values, unfit_values);
         self.undeclared_nulls.extend(undeclared_nulls);
         for (what, (some, reason)) in misfits {
             let all = self.misfits.entry(what);
-            all.or_insert((Affected::default(), reason))
+            all.or_insert((AffectedObjects::default(), reason))
                 .0
                 .add_later(some);
         }
@@ -144,7 +144,7 @@ impl Contents {
 }
 
 /// The schemas and options against which the objects of an archive are checked.
-pub(in crate::commands::restore) struct Measure<'a> {
+pub(in crate::commands::restore) struct CheckCriteria<'a> {
     /// The schema that the objects must match.
     pub definition: &'a Definition,
     /// The schema of the collection to merge into. Its properties need not be in `definition`.
@@ -163,7 +163,7 @@ pub(in crate::commands::restore) struct Measure<'a> {
     pub progress: &'a StageProgress,
 }
 
-impl Measure<'_> {
+impl CheckCriteria<'_> {
     /// The progress of a read of all objects, as far as it was made against the same schemas.
     fn progress_in(&self, archive: &Archive) -> Result<StageProgress> {
         // A file of another program is a single unit, and its repeated ids are known only at its end.
@@ -179,7 +179,7 @@ impl Measure<'_> {
 /// The summary of the objects if the archive vouches for them; `None` if they must be read. No checksum is verified.
 pub(super) fn summary_without_reading(
     archive: &Archive,
-    measure: &Measure<'_>,
+    measure: &CheckCriteria<'_>,
 ) -> Result<Option<Contents>> {
     let is_declared = archive.trailer().is_some_and(Trailer::has_only_declared);
     Ok(summary_from_trailer(archive, measure)?.filter(|_| is_declared))
@@ -188,7 +188,10 @@ pub(super) fn summary_without_reading(
 /// The summary of the objects from the archive's table of contents, or `None` if that is incomplete or something does
 /// not match. The old server has already accepted the objects for the archived schema, so it is enough that the new
 /// schema has the same properties.
-fn summary_from_trailer(archive: &Archive, measure: &Measure<'_>) -> Result<Option<Contents>> {
+fn summary_from_trailer(
+    archive: &Archive,
+    measure: &CheckCriteria<'_>,
+) -> Result<Option<Contents>> {
     let selection = measure.selection;
     let is_whole = !selection.selects_objects() && selection.objects.is_none();
     let is_plain =
@@ -224,13 +227,13 @@ pub(super) fn vectors_from_trailer(archive: &Archive, selection: &Selection) -> 
 /// checksums. `stop` gets the number of checked objects, and may end the check early.
 pub(super) async fn summary_from_objects(
     archive: &Archive,
-    measure: &Measure<'_>,
+    measure: &CheckCriteria<'_>,
     mut stop: impl FnMut(u64) -> Result<()>,
 ) -> Result<Contents> {
     let source = archive.source().only(measure.selection.clone());
     let mut reader = Reader::new(measure, !archive.is_ours())?;
     let mut repeats = (!archive.is_ours())
-        .then(|| Repeats::sized_for(archive.object_count(), measure.state))
+        .then(|| RepeatFinder::sized_for(archive.object_count(), measure.state))
         .transpose()?;
     let (mut all, mut ids, mut new_ids) = (Contents::default(), BTreeSet::new(), Vec::new());
     let add = |(step, of_step): (Contents, Vec<ObjectId>)| {
@@ -263,7 +266,7 @@ pub(super) async fn summary_from_objects(
         all.repeated = repeated;
         if let Some(check) = CopyCheck::of(keys, Shape::of(measure.definition)?) {
             let again = ArchiveScan::unrecorded(measure.policy, &source)?;
-            all.are_repeats_equal = are_copies(again, check, || stop(passed)).await?;
+            all.are_repeats_equal = are_repeats_identical(again, check, || stop(passed)).await?;
         }
     }
     all.distinct_ids = measure.selection.ids.as_ref().map(|_| ids.len() as u64);
@@ -272,7 +275,7 @@ pub(super) async fn summary_from_objects(
 }
 
 /// True if the objects of each repeated id are equal. Reads the archive once more.
-async fn are_copies(
+async fn are_repeats_identical(
     mut scan: ArchiveScan<'_>,
     mut check: CopyCheck,
     mut stop: impl FnMut() -> Result<()>,
@@ -287,7 +290,7 @@ async fn are_copies(
 }
 
 /// The number of selected objects. Reads the archive from where `progress` says.
-pub(super) async fn count(
+pub(super) async fn count_selected_objects(
     policy: &Policy,
     archive: &Archive,
     selection: Selection,
@@ -311,7 +314,7 @@ struct Reader {
     key: Key,
     /// The properties and vectors that the schema of the target declares.
     declared: Declared,
-    /// The properties and vectors that [`Measure::accepted`] declares.
+    /// The properties and vectors that [`CheckCriteria::accepted`] declares.
     accepted: Option<Declared>,
     with_types: bool,
     is_foreign: bool,
@@ -320,7 +323,7 @@ struct Reader {
 }
 
 impl Reader {
-    fn new(measure: &Measure<'_>, is_foreign: bool) -> Result<Self> {
+    fn new(measure: &CheckCriteria<'_>, is_foreign: bool) -> Result<Self> {
         let mut declared = Declared::of(measure.definition)?;
         if let Some(there) = measure.there {
             // If both schemas define a property, the values must match the one of the existing collection.
@@ -400,7 +403,7 @@ impl Visit for Reader {
                 .for_each(|it| self.count_undeclared(it));
             return Ok(());
         }
-        if self.checks_type_of(property) && !fits_text(property, json) {
+        if self.checks_type_of(property) && !json_text_fits(property, json) {
             let what = format!("`{name}` as {}", property.type_name());
             self.found
                 .unfit_values
@@ -414,7 +417,7 @@ impl Visit for Reader {
     fn misfit(&mut self, name: &str, _: &str, reason: &str) -> Result<()> {
         let kind = self.declared.property(name).map(PropertyType::type_name);
         let what = format!("`{name}` as {}", kind.unwrap_or_default());
-        let first = || (Affected::default(), reason.to_owned());
+        let first = || (AffectedObjects::default(), reason.to_owned());
         self.found
             .misfits
             .entry(what)
@@ -485,7 +488,7 @@ mod tests {
     ) -> (
         u64,
         BTreeMap<Tenant, u64>,
-        crate::commands::restore::precheck::dimensions::Known,
+        crate::commands::restore::precheck::dimensions::DimensionsByTenant,
         [u64; 3],
     ) {
         (
@@ -520,7 +523,7 @@ mod tests {
                 ..Selection::default()
             },
         ] {
-            let measure = Measure {
+            let measure = CheckCriteria {
                 definition: &definition,
                 there: None,
                 accepted: None,
@@ -550,7 +553,7 @@ mod tests {
         let without_title = Definition::parse(text).unwrap();
         let selection = Selection::default();
         for (definition, strange) in [(without_z, "z"), (without_title, "title")] {
-            let measure = Measure {
+            let measure = CheckCriteria {
                 definition: &definition,
                 there: None,
                 accepted: None,
@@ -588,7 +591,7 @@ mod tests {
         let recorded = StageProgress::of(&job, "Article", "check");
         // The second schema must not get the findings of the first.
         for definition in [without_title, without_z] {
-            let measure = Measure {
+            let measure = CheckCriteria {
                 definition: &definition,
                 there: None,
                 accepted: None,
@@ -602,7 +605,7 @@ mod tests {
                 .await
                 .unwrap();
             assert!(whole.strange_vectors["z"].count > 10 && !whole.unfit_values.is_empty());
-            let measure = Measure {
+            let measure = CheckCriteria {
                 progress: &recorded,
                 ..measure
             };
@@ -625,7 +628,7 @@ mod tests {
             assert!(attempts > 10);
             assert_eq!(essence(&resumed), essence(&whole));
             let without_lengths = |it| {
-                let lengths = Lengths::default();
+                let lengths = DimensionCounts::default();
                 format!("{:?}", Contents { lengths, ..it })
             };
             assert_eq!(without_lengths(resumed), without_lengths(whole));
@@ -644,7 +647,7 @@ mod tests {
         bytes[middle] ^= 1;
         std::fs::write(&part, bytes).unwrap();
         let (definition, selection) = (with_all_vectors(), Selection::default());
-        let measure = Measure {
+        let measure = CheckCriteria {
             definition: &definition,
             there: None,
             accepted: None,

@@ -13,7 +13,7 @@ use crate::archive::{Archive, Selection, dimensions};
 use crate::commands::listing::archive_scan::ArchiveScan;
 use crate::commands::listing::pages::Pages;
 use crate::commands::live::handle::{CollectionHandle, Fields};
-use crate::commands::restore::precheck::affected_objects::Affected;
+use crate::commands::restore::precheck::affected_objects::AffectedObjects;
 use crate::error::Result;
 use crate::job::Bounds;
 use crate::journal::StageProgress;
@@ -23,7 +23,7 @@ use crate::retry::Policy;
 use crate::weaviate::unindexed_vectors;
 
 /// The dimensions of vectors, by tenant and vector name.
-pub(super) type Known = BTreeMap<Tenant, BTreeMap<String, usize>>;
+pub(super) type DimensionsByTenant = BTreeMap<Tenant, BTreeMap<String, usize>>;
 
 /// The maximum number of objects in a tenant that are read to find every vector.
 const LOOKED_AT: usize = 1_000;
@@ -34,7 +34,7 @@ const LOOK: Budget = Budget::of(50, 1 << 20);
 /// How often each number of dimensions occurs in the archive, by tenant and vector. It is stored compactly, because
 /// there may be very many tenants.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(in crate::commands::restore) struct Lengths {
+pub(in crate::commands::restore) struct DimensionCounts {
     names: Vec<String>,
     tenants: BTreeMap<Tenant, Vec<Length>>,
 }
@@ -47,7 +47,7 @@ struct Length {
     count: u64,
 }
 
-impl Lengths {
+impl DimensionCounts {
     pub fn add(&mut self, tenant: &Tenant, name: &str, numbers: usize) {
         let numbers = u32::try_from(numbers).unwrap_or(u32::MAX);
         self.add_many(tenant, name, numbers, 1);
@@ -74,7 +74,7 @@ impl Lengths {
     }
 
     /// Adds the counts of a later part of the archive.
-    pub fn add_later(&mut self, later: &Lengths) {
+    pub fn add_later(&mut self, later: &DimensionCounts) {
         for (tenant, lengths) in &later.tenants {
             for length in lengths {
                 let name = &later.names[usize::from(length.name)];
@@ -101,8 +101,12 @@ impl Lengths {
 
     /// The dimensions that each vector must have, for only those vectors of which some objects have other dimensions.
     /// `there` has the dimensions in the existing collection. The `unindexed` vectors may have any.
-    pub fn required_dimensions(&self, there: &Known, unindexed: &[String]) -> Known {
-        let mut wanted = Known::new();
+    pub fn required_dimensions(
+        &self,
+        there: &DimensionsByTenant,
+        unindexed: &[String],
+    ) -> DimensionsByTenant {
+        let mut wanted = DimensionsByTenant::new();
         for (tenant, lengths) in &self.tenants {
             for (place, name) in self.names.iter().enumerate() {
                 let of_it = |length: &&Length| usize::from(length.name) == place;
@@ -141,10 +145,10 @@ pub(super) async fn find_mismatched_objects(
     progress: &StageProgress,
     mut stop: impl FnMut() -> Result<()>,
 ) -> Result<(Vec<String>, u64)> {
-    let (mut found, mut step) = (BTreeMap::new(), BTreeMap::<String, Affected>::new());
+    let (mut found, mut step) = (BTreeMap::new(), BTreeMap::<String, AffectedObjects>::new());
     let source = archive.source().only(selection.clone());
     let progress = progress.based_on(&("dimensions", selection))?;
-    let add = |step| Affected::add_groups(&mut found, step);
+    let add = |step| AffectedObjects::add_groups(&mut found, step);
     let mut scan = ArchiveScan::resume(policy, &source, &progress, add)?;
     while let Some(page) = scan.next().await? {
         for unfit in page.unreadable {
@@ -152,7 +156,7 @@ pub(super) async fn find_mismatched_objects(
         }
         if scan.is_step_due() {
             scan.record_step(&step)?;
-            Affected::add_groups(&mut found, std::mem::take(&mut step));
+            AffectedObjects::add_groups(&mut found, std::mem::take(&mut step));
         }
         stop()?;
     }
@@ -163,15 +167,19 @@ pub(super) async fn find_mismatched_objects(
 }
 
 /// An existing collection to merge into, with those of its tenants that can be read.
-pub(in crate::commands::restore) struct There {
+pub(in crate::commands::restore) struct MergeTarget {
     pub live: CollectionHandle,
     /// The active tenants.
     pub tenants: Vec<Tenant>,
 }
 
-impl There {
+impl MergeTarget {
     /// The dimensions of the existing vectors, for tenants and vectors that are also in the archive.
-    pub async fn lengths(&self, policy: &Policy, archived: &Lengths) -> Result<Known> {
+    pub async fn existing_dimensions(
+        &self,
+        policy: &Policy,
+        archived: &DimensionCounts,
+    ) -> Result<DimensionsByTenant> {
         let names = archived.names.len();
         let is_archived = |tenant: &Tenant| archived.tenants.contains_key(tenant);
         let both: Vec<Tenant> = self
@@ -182,13 +190,13 @@ impl There {
             .collect();
         let looks = both
             .into_iter()
-            .map(|tenant| self.lengths_of(policy, tenant, names));
+            .map(|tenant| self.read_tenant_dimensions(policy, tenant, names));
         let found = stream::iter(looks).buffer_unordered(AT_ONCE);
-        let found: Known = found.try_collect().await?;
-        self.with_other_names(found)
+        let found: DimensionsByTenant = found.try_collect().await?;
+        self.add_alternative_vector_names(found)
     }
 
-    async fn lengths_of(
+    async fn read_tenant_dimensions(
         &self,
         policy: &Policy,
         tenant: Tenant,
@@ -198,7 +206,7 @@ impl There {
         let source = self.live.new_object_source(Fields::All, [tenant.clone()]);
         let doing = "read existing vectors";
         let mut pages = Pages::of(policy, doing, &source, vec![Bounds::ALL_KEYS], LOOK);
-        let (mut seen, mut objects) = (Seen::default(), 0);
+        let (mut seen, mut objects) = (FirstDimensions::default(), 0);
         while seen.0.len() < names && objects < LOOKED_AT {
             let Some(page) = pages.next().await? else {
                 break;
@@ -211,7 +219,10 @@ impl There {
 
     /// Adds the dimensions in `found` under the second name of a collection's only vector, because the unnamed vector
     /// and the only named vector may each be written with the name of the other.
-    fn with_other_names(&self, mut found: Known) -> Result<Known> {
+    fn add_alternative_vector_names(
+        &self,
+        mut found: DimensionsByTenant,
+    ) -> Result<DimensionsByTenant> {
         let vectors = self.live.definition.vectors()?;
         let (name, other) = match vectors.named.as_slice() {
             [] => ("", "default"),
@@ -241,9 +252,9 @@ pub(super) fn unindexed_vector_names(definition: &Definition) -> Result<Vec<Stri
 
 /// The dimensions of the first vector with each name.
 #[derive(Default)]
-struct Seen(BTreeMap<String, usize>);
+struct FirstDimensions(BTreeMap<String, usize>);
 
-impl Visit for Seen {
+impl Visit for FirstDimensions {
     fn object(&mut self, _: &Key, _: Times) -> Result<()> {
         Ok(())
     }
@@ -274,8 +285,8 @@ impl Visit for Seen {
 mod tests {
     use super::*;
 
-    fn lengths(list: &[(&str, &str, usize, u32)]) -> Lengths {
-        let mut lengths = Lengths::default();
+    fn lengths(list: &[(&str, &str, usize, u32)]) -> DimensionCounts {
+        let mut lengths = DimensionCounts::default();
         for (tenant, name, numbers, count) in list {
             for _ in 0..*count {
                 lengths.add(&Tenant::named(tenant), name, *numbers);
@@ -284,8 +295,8 @@ mod tests {
         lengths
     }
 
-    fn known(list: &[(&str, &str, usize)]) -> Known {
-        let mut known = Known::new();
+    fn known(list: &[(&str, &str, usize)]) -> DimensionsByTenant {
+        let mut known = DimensionsByTenant::new();
         for (tenant, name, numbers) in list {
             let of_tenant = known.entry(Tenant::named(tenant)).or_default();
             of_tenant.insert((*name).to_owned(), *numbers);
@@ -296,10 +307,14 @@ mod tests {
     #[test]
     fn the_most_frequent_length_counts_for_each_tenant_and_vector() {
         let found = lengths(&[("a", "", 3, 5), ("b", "", 4, 2), ("b", "x", 2, 9)]);
-        assert!(found.required_dimensions(&Known::new(), &[]).is_empty());
+        assert!(
+            found
+                .required_dimensions(&DimensionsByTenant::new(), &[])
+                .is_empty()
+        );
         let found = lengths(&[("a", "", 3, 5), ("b", "", 4, 2), ("b", "", 3, 1)]);
         assert_eq!(
-            found.required_dimensions(&Known::new(), &[]),
+            found.required_dimensions(&DimensionsByTenant::new(), &[]),
             known(&[("b", "", 4)])
         );
         assert_eq!(
@@ -317,7 +332,7 @@ mod tests {
         let unindexed = ["a".to_owned()];
         assert!(
             found
-                .required_dimensions(&Known::new(), &unindexed)
+                .required_dimensions(&DimensionsByTenant::new(), &unindexed)
                 .is_empty()
         );
     }

@@ -23,7 +23,7 @@ const MAX_PARTS: u64 = 200;
 
 /// The repeated ids of a tenant.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(in crate::commands::restore) struct Repeated {
+pub(in crate::commands::restore) struct RepeatedIds {
     /// The number of repeated ids.
     pub ids: u64,
     /// The number of objects that are overwritten: all except the last one of each id.
@@ -33,13 +33,13 @@ pub(in crate::commands::restore) struct Repeated {
 }
 
 /// Finds the keys that occur more than once among those it is shown.
-pub(in crate::commands::restore) struct Repeats {
+pub(in crate::commands::restore) struct RepeatFinder {
     /// The scratch files with the keys of all parts but one, which are examined later.
     waiting: Vec<BufWriter<File>>,
     seen: HashSet<u64>,
     /// How often each key was repeated.
     again: HashMap<u64, u64>,
-    found: BTreeMap<Tenant, Repeated>,
+    found: BTreeMap<Tenant, RepeatedIds>,
     /// The hashes of the repeated keys of all parts, up to one more than [`MAX_COMPARED`].
     repeated_keys: HashSet<u64>,
 }
@@ -99,15 +99,15 @@ fn hash_key(key: &Key) -> u64 {
     BuildHasherDefault::<DefaultHasher>::default().hash_one(key)
 }
 
-impl Repeats {
+impl RepeatFinder {
     /// Starts the search for repeated ids, with as many parts as this number of `objects` needs.
     pub(super) fn sized_for(objects: u64, state: &StateDir) -> Result<Self> {
-        Repeats::with_part_count(objects.div_ceil(AT_ONCE).min(MAX_PARTS), state)
+        RepeatFinder::with_part_count(objects.div_ceil(AT_ONCE).min(MAX_PARTS), state)
     }
 
     fn with_part_count(parts: u64, state: &StateDir) -> Result<Self> {
         let waiting = (1..parts).map(|_| state.scratch_file().map(BufWriter::new));
-        Ok(Repeats {
+        Ok(RepeatFinder {
             waiting: waiting.collect::<Result<_>>()?,
             seen: HashSet::new(),
             again: HashMap::new(),
@@ -140,7 +140,7 @@ impl Repeats {
     pub(super) fn into_repeated_ids(
         mut self,
         mut stop: impl FnMut() -> Result<()>,
-    ) -> Result<(BTreeMap<Tenant, Repeated>, HashSet<u64>)> {
+    ) -> Result<(BTreeMap<Tenant, RepeatedIds>, HashSet<u64>)> {
         for file in std::mem::take(&mut self.waiting) {
             stop()?;
             self.seen.clear();
@@ -202,7 +202,7 @@ mod tests {
         for parts in [1, 2, 7] {
             let folder = tempfile::tempdir().unwrap();
             let mut repeats =
-                Repeats::with_part_count(parts, &StateDir::look(folder.path())).unwrap();
+                RepeatFinder::with_part_count(parts, &StateDir::look(folder.path())).unwrap();
             keys.iter().for_each(|key| repeats.add_key(key).unwrap());
             let (found, _) = repeats.into_repeated_ids(|| Ok(())).unwrap();
             assert_eq!(found.len(), 1, "{parts}");

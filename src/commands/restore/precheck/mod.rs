@@ -26,7 +26,7 @@ use crate::event::{Event, Notice};
 use crate::journal::StageProgress;
 use crate::model::{CollectionName, Definition, Tenant};
 use crate::weaviate::{Client, Collection};
-use contents::{Contents, Measure, summary_from_objects, summary_without_reading};
+use contents::{CheckCriteria, Contents, summary_from_objects, summary_without_reading};
 use selection::selection;
 
 /// The name of the note with the time by which the check tells expired objects.
@@ -114,7 +114,7 @@ impl Precheck<'_> {
             return Ok(0);
         };
         let (policy, stop) = (self.session.context().policy, || self.session.stop.check());
-        contents::count(&policy, self.archive, expired, &progress, stop).await
+        contents::count_selected_objects(&policy, self.archive, expired, &progress, stop).await
     }
 
     /// The server's time when the first attempt began to count the expired objects, in Unix milliseconds.
@@ -128,7 +128,7 @@ impl Precheck<'_> {
             .server_time()
             .await?;
         let now = now.unwrap_or_else(|| Timestamp::now().as_millisecond());
-        self.progress.note(START_TIME, &now)?;
+        self.progress.record_note(START_TIME, &now)?;
         Ok(now)
     }
 
@@ -138,7 +138,7 @@ impl Precheck<'_> {
         let selection = selection(self.request, self.archive, self.definition)?;
         let read = async || {
             let (accepted, policy) = (self.accepted_definition()?, self.session.context().policy);
-            let measure = Measure {
+            let measure = CheckCriteria {
                 accepted: accepted.as_ref(),
                 definition: self.definition,
                 there,

@@ -14,7 +14,7 @@ use crate::pipe::HINT_FOR_TYPES;
 const FEW_COLUMNS: usize = 2;
 
 /// The words by which a message refers to the vector with this `name`, which is empty for the unnamed vector.
-pub(super) fn vector_words(name: &str) -> String {
+pub(super) fn describe_vector(name: &str) -> String {
     match name {
         "" => "the vector without a name".to_owned(),
         name => format!("vector `{name}`"),
@@ -110,7 +110,7 @@ fn describe_mismatches(
     {
         misfits.push(format!(
             "objects have {}, which the schema lacks: {}",
-            vector_words(name),
+            describe_vector(name),
             some.count_and_keys()
         ));
     }

@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 
 use crate::archive::{Archive, Selection};
-use crate::commands::inventory::points::restore_of_archive;
+use crate::commands::inventory::points::restore_command_for_archive;
 use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::lookup;
 use crate::commands::receiver::{empty_blob_hashes_warning, incompatible_error};
 use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::precheck::contents::Contents;
-use crate::commands::restore::precheck::dimensions::{self, Known, There};
-use crate::commands::restore::precheck::duplicates::Repeated;
-use crate::commands::restore::precheck::schema_mismatches::{check_fit, vector_words};
+use crate::commands::restore::precheck::dimensions::{self, DimensionsByTenant, MergeTarget};
+use crate::commands::restore::precheck::duplicates::RepeatedIds;
+use crate::commands::restore::precheck::schema_mismatches::{check_fit, describe_vector};
 use crate::commands::restore::precheck::{Precheck, SelectedPart};
 use crate::commands::restore::retry::check_found;
 use crate::count::{counted, grouped};
@@ -34,7 +34,7 @@ impl Precheck<'_> {
             Some(_) => Vec::new(),
         };
         let (mut expected, mut repeated_objects, mut tenants) = (0, 0, Vec::new());
-        if self.request.moves_objects(self.archive) {
+        if self.request.restores_objects(self.archive) {
             let there = self.existing_schema().await?;
             let contents = self.contents(there.as_ref()).await?;
             self.verify_checksums(contents).await?;
@@ -71,20 +71,22 @@ impl Precheck<'_> {
                 left_out.push(sentence);
             }
             self.choose_tenants(contents, &mut selection)?;
-            let of_target = self.vectors_of_target(contents, there.as_ref())?;
+            let of_target = self.recomputed_and_absent_vectors(contents, there.as_ref())?;
             selection.left_out.extend(of_target);
-            selection.lengths = self.by_archived_names(self.wanted_lengths(contents, there).await?);
+            selection.lengths = self.with_archived_vector_names(
+                self.required_vector_dimensions(contents, there).await?,
+            );
             self.report_wrong_dimensions(contents, &selection).await?;
             for (name, some) in &contents.strange_vectors {
                 selection.left_out.insert(name.clone());
                 left_out.push(format!(
                     "{} is not in the schema: left out of {}",
-                    vector_words(name),
+                    describe_vector(name),
                     counted(some.count, "object")
                 ));
             }
             expected = selected_object_count(contents, &selection);
-            let repeated = repeated_in(contents, &selection);
+            let repeated = repeated_ids_in_selection(contents, &selection);
             match repeated_ids_sentence(&repeated) {
                 Some(words) if contents.are_repeats_equal => {
                     let note =
@@ -112,7 +114,7 @@ impl Precheck<'_> {
 
     /// Returns `lengths` with the names that the vectors have in the archive. A selection needs these, because it is
     /// applied before the conversion, which may rename a vector.
-    fn by_archived_names(&self, mut lengths: Known) -> Known {
+    fn with_archived_vector_names(&self, mut lengths: DimensionsByTenant) -> DimensionsByTenant {
         if let Some(conversion) = self.archive.conversion() {
             for of_tenant in lengths.values_mut() {
                 let archived = |(name, length): (&String, &usize)| {
@@ -125,25 +127,27 @@ impl Precheck<'_> {
     }
 
     /// The required dimensions of the vectors whose dimensions vary in the archive.
-    async fn wanted_lengths(
+    async fn required_vector_dimensions(
         &self,
         contents: &Contents,
         there: Option<Definition>,
-    ) -> Result<Known> {
+    ) -> Result<DimensionsByTenant> {
         let Some(definition) = there else {
             let unindexed = dimensions::unindexed_vector_names(self.definition)?;
             return Ok(contents
                 .lengths
-                .required_dimensions(&Known::new(), &unindexed));
+                .required_dimensions(&DimensionsByTenant::new(), &unindexed));
         };
         let live = CollectionHandle::new(self.session, self.client, self.name, &definition);
         let tenants = live.active_tenants().await?;
         if let Some(tenant) = tenants.first() {
             lookup::check_grpc_is_same_server(self.session, self.client, self.name, tenant).await?;
         }
-        let there = There { live, tenants };
+        let there = MergeTarget { live, tenants };
         let policy = self.session.context().policy;
-        let known = there.lengths(&policy, &contents.lengths).await?;
+        let known = there
+            .existing_dimensions(&policy, &contents.lengths)
+            .await?;
         let unindexed = dimensions::unindexed_vector_names(&definition)?;
         Ok(contents.lengths.required_dimensions(&known, &unindexed))
     }
@@ -201,7 +205,7 @@ impl Precheck<'_> {
         let clear = PrintedCommand::of(Verb::Clear, name)
             .with(tenant.clone())
             .with([Flag::Open("backup-to", "DEST")]);
-        let restore = restore_of_archive(self.archive, &self.request.archive)
+        let restore = restore_command_for_archive(self.archive, &self.request.archive)
             .with([Flag::Name(name.to_string())])
             .with(tenant)
             .with([Flag::Replace]);
@@ -260,8 +264,8 @@ fn ids_by_tenant(contents: &Contents, selection: &Selection) -> Vec<(Tenant, u64
 }
 
 /// The repeated ids in the selected tenants.
-fn repeated_in(contents: &Contents, selection: &Selection) -> Repeated {
-    let mut all = Repeated::default();
+fn repeated_ids_in_selection(contents: &Contents, selection: &Selection) -> RepeatedIds {
+    let mut all = RepeatedIds::default();
     let selected = contents.repeated.iter();
     for (_, some) in selected.filter(|(tenant, _)| selection.has(tenant)) {
         all.ids += some.ids;
@@ -271,7 +275,7 @@ fn repeated_in(contents: &Contents, selection: &Selection) -> Repeated {
     all
 }
 
-fn repeated_ids_sentence(repeated: &Repeated) -> Option<String> {
+fn repeated_ids_sentence(repeated: &RepeatedIds) -> Option<String> {
     let key = repeated.such_as.as_ref()?;
     Some(match (repeated.ids, repeated.objects) {
         (1, more) => {
@@ -302,7 +306,10 @@ pub(in crate::commands::restore) fn listed_object_count(
 }
 
 /// The names of the reference properties in the archived schema and in the schema of `--schema`.
-fn references_of(request: &RestoreOptions, archive: &Archive) -> Result<BTreeSet<String>> {
+fn reference_property_names(
+    request: &RestoreOptions,
+    archive: &Archive,
+) -> Result<BTreeSet<String>> {
     let definitions = [
         Some(archive.last_definition()),
         request.reshape.schema.as_ref(),
@@ -346,7 +353,7 @@ pub(in crate::commands::restore) fn selection(
         false => None,
     };
     let left_out_properties = match request.skip_references {
-        true => references_of(request, archive)?,
+        true => reference_property_names(request, archive)?,
         false => BTreeSet::new(),
     };
     let lacks_definition = archive.foreign().is_some_and(|it| it.lacks_definition);

@@ -151,7 +151,7 @@ pub(in crate::commands::restore) fn foreign_tenants(
     let mut tenants = BTreeMap::new();
     for listed in archive.tenants() {
         if selection.has(&Tenant::named(&listed.name)) {
-            tenants.insert(listed.name.as_str(), status_of(&listed.status)?);
+            tenants.insert(listed.name.as_str(), parse_tenant_status(&listed.status)?);
         }
     }
     let named = selection.tenants.iter().flatten().filter_map(Tenant::name);
@@ -165,7 +165,7 @@ pub(in crate::commands::restore) fn foreign_tenants(
     Ok(tenants.into_iter().map(state).collect())
 }
 
-pub(in crate::commands::restore) fn status_of(word: &str) -> Result<TenantStatus> {
+pub(in crate::commands::restore) fn parse_tenant_status(word: &str) -> Result<TenantStatus> {
     match word {
         "" => Ok(TenantStatus::Hot),
         word => serde_json::from_value(word.into()).map_err(|_| {

@@ -15,9 +15,12 @@ use crate::model::Definition;
 /// In all these methods, `there` is the schema of the existing collection to merge into.
 impl Precheck<'_> {
     /// The restored vectors for which the target has another vectorizer than the archive.
-    pub fn changed_models(&self, there: Option<&Definition>) -> Result<Vec<VectorModelChange>> {
+    pub fn vectors_with_changed_model(
+        &self,
+        there: Option<&Definition>,
+    ) -> Result<Vec<VectorModelChange>> {
         let is_undefined = self.archive.foreign().is_some_and(|it| it.lacks_definition);
-        if is_undefined || !self.request.moves_vectors(self.archive) {
+        if is_undefined || !self.request.restores_vectors(self.archive) {
             return Ok(Vec::new());
         }
         let source = self
@@ -53,14 +56,14 @@ impl Precheck<'_> {
             return Ok(BTreeSet::new());
         }
         Ok(VectorModelChange::outdated_vector_names(
-            &self.changed_models(there)?,
+            &self.vectors_with_changed_model(there)?,
         ))
     }
 
     /// The names of the target's vectors that the objects of the archive may lack. An archive of elysiactl holds all
     /// vectors that its collection had.
     pub fn optional_vectors(&self, there: Option<&Definition>) -> Result<Vec<String>> {
-        match there.filter(|_| self.request.moves_vectors(self.archive)) {
+        match there.filter(|_| self.request.restores_vectors(self.archive)) {
             None => Ok(Vec::new()),
             Some(there) if self.archive.is_ours() => {
                 vectors_missing_in_source(self.archive.last_definition(), there)
@@ -88,7 +91,7 @@ impl Precheck<'_> {
     }
 
     /// The vectors that the server computes again, and those that no object of the archive has.
-    pub fn vectors_of_target(
+    pub fn recomputed_and_absent_vectors(
         &self,
         contents: &Contents,
         there: Option<&Definition>,

@@ -12,7 +12,7 @@ use crate::commands::live::identity::{LastDeletion, MAX_FIRST_WITNESSES, Witness
 use crate::commands::live::obligations::definition::active_tenants_among;
 use crate::commands::live::tenants::presence::none_if_tenant_deleted;
 use crate::commands::receiver::{Target, write_page_with_retries};
-use crate::commands::restore::facts::Deleted;
+use crate::commands::restore::facts::DeletionOutcome;
 use crate::commands::restore::replace::surplus_path;
 use crate::commands::session::progress_counter::ProgressCounter;
 use crate::engine::Amount;
@@ -33,12 +33,12 @@ pub(in crate::commands::restore) async fn delete_surplus(
     target: &Target<'_>,
     made: &Definition,
     member: Member,
-) -> Result<Deleted> {
+) -> Result<DeletionOutcome> {
     let surplus = Versions::open(&surplus_path(&target.folder, member))?;
     let mut deletion = Deletion {
         target,
         live: target.collection_handle(made),
-        done: Deleted::default(),
+        done: DeletionOutcome::default(),
     };
     let (mut all, mut some) = (surplus.between(None, None), BTreeMap::new());
     let mut next = all.next().await?;
@@ -74,7 +74,7 @@ pub(in crate::commands::restore) async fn delete_surplus(
 struct Deletion<'a> {
     target: &'a Target<'a>,
     live: CollectionHandle,
-    done: Deleted,
+    done: DeletionOutcome,
 }
 
 impl Deletion<'_> {

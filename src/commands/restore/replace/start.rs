@@ -22,7 +22,7 @@ use crate::model::Tenant;
 use crate::weaviate::Collection;
 
 /// What a new job must know about a collection that it replaces.
-pub(in crate::commands::restore) struct Start<'a> {
+pub(in crate::commands::restore) struct ReplaceStart<'a> {
     planned: &'a ArchivePlan,
     survey: &'a Survey,
     live: CollectionHandle,
@@ -30,7 +30,7 @@ pub(in crate::commands::restore) struct Start<'a> {
     overwrite_until: i64,
 }
 
-impl<'a> Start<'a> {
+impl<'a> ReplaceStart<'a> {
     /// Makes the backup of `--backup-to` with `driver`, and identifies the collection. Returns `None` if no existing
     /// collection is replaced.
     pub async fn prepare(
@@ -44,7 +44,7 @@ impl<'a> Start<'a> {
         else {
             return Ok(None);
         };
-        let mut start = Start {
+        let mut start = ReplaceStart {
             planned,
             survey,
             live: CollectionHandle::new(
@@ -141,7 +141,7 @@ impl<'a> Start<'a> {
         self.marks.save(folder)
     }
 
-    pub fn note(&self, state: &mut State) {
+    pub fn record_in_state(&self, state: &mut State) {
         OVERWRITE_UNTIL
             .of_member(self.planned.target.member)
             .set(state, &self.overwrite_until);

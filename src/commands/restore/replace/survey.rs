@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde_json::json;
 
 use crate::archive::{Assurance, Selection};
-use crate::commands::compare::diff::{self, Surveyed};
+use crate::commands::compare::diff::{self, SurveyFiles};
 use crate::commands::driver::NewJob;
 use crate::commands::earlier::Earlier;
 use crate::commands::listing::key_merge::KeyStream;
@@ -22,7 +22,7 @@ use crate::commands::receiver::{
 };
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::precheck::selection::archived_tenants;
-use crate::commands::restore::precheck::tenants::status_of;
+use crate::commands::restore::precheck::tenants::parse_tenant_status;
 use crate::commands::restore::replace::activation::Activation;
 use crate::commands::session::Session;
 use crate::count::{grouped, some_of};
@@ -40,7 +40,7 @@ pub(in crate::commands::restore) struct Survey {
     /// The time up to which the comparison has seen every update, in Unix milliseconds by the server's clock.
     pub seen_until: i64,
     /// The lists of objects that the comparison has written; `None` in a dry run.
-    pub files: Option<Surveyed>,
+    pub files: Option<SurveyFiles>,
     /// The shard names that identify the collection that was compared.
     pub shards: Vec<String>,
     /// Objects in inactive tenants that identify the collection that was compared.
@@ -70,10 +70,10 @@ impl Survey {
 pub(super) async fn find_witnesses(
     live: &CollectionHandle,
     tenants: &[Tenant],
-    files: Option<&Surveyed>,
+    files: Option<&SurveyFiles>,
 ) -> Result<Vec<Witness>> {
     let mut found = witnesses_across_tenants(live, tenants).await?;
-    if let Some(Surveyed { surplus, .. }) = files
+    if let Some(SurveyFiles { surplus, .. }) = files
         && let Some((key, _)) = surplus.between(None, None).next().await?
         && tenants.contains(&key.tenant)
     {
@@ -84,11 +84,11 @@ pub(super) async fn find_witnesses(
 }
 
 /// Creates the temporary files in which the comparison lists the objects; `None` in a dry run.
-fn create_key_lists(session: &Session) -> Result<Option<Surveyed>> {
+fn create_key_lists(session: &Session) -> Result<Option<SurveyFiles>> {
     if session.is_dry_run {
         return Ok(None);
     }
-    Ok(Some(Surveyed {
+    Ok(Some(SurveyFiles {
         surplus: Versions::temporary(&session.state)?,
         common: Versions::temporary(&session.state)?,
         equal: Versions::temporary(&session.state)?,
@@ -113,7 +113,7 @@ impl Reporter for WithoutPlan {
 impl ArchivePlan {
     /// Compares the target with the archive and stores the result in `survey`, if the collection exists. What the job
     /// would refuse is refused before the long comparison.
-    pub(in crate::commands::restore) async fn take_survey(
+    pub(in crate::commands::restore) async fn compare_for_replace(
         &mut self,
         session: &Session,
         earlier: Option<&Earlier>,
@@ -225,7 +225,7 @@ impl ArchivePlan {
         &self,
         session: &Session,
         selection: Selection,
-        files: Option<&Surveyed>,
+        files: Option<&SurveyFiles>,
         to_activate: Option<TenantsToActivate>,
     ) -> Result<(diff::Counts, i64)> {
         let began = session
@@ -247,7 +247,7 @@ impl ArchivePlan {
                 began,
             ))
             .await;
-        let (found, last_update) = found.map_err(diff::of_target)?;
+        let (found, last_update) = found.map_err(diff::as_target_error)?;
         Ok((found.counts, last_update.max(began.unwrap_or(0))))
     }
 
@@ -327,7 +327,7 @@ impl ArchivePlan {
         );
         for tenant in self.archive.tenants() {
             if inactive.contains(tenant.name.as_str())
-                && status_of(&tenant.status)? == TenantStatus::Hot
+                && parse_tenant_status(&tenant.status)? == TenantStatus::Hot
             {
                 were_active.push(tenant.name.as_str());
             }

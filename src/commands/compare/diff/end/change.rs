@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use crate::commands::compare::diff::end::{EndContent, Seen};
+use crate::commands::compare::diff::end::{EndContent, InspectedEnd};
 use crate::commands::compare::diff::report::EndTally;
 use crate::commands::session::Session;
 use crate::count::{counted, grouped};
 use crate::error::Result;
 use crate::model::Tenant;
 
-impl Seen {
+impl InspectedEnd {
     /// Counts a live collection again, and returns a note if it has changed during the comparison; `None` for an
     /// archive, or if all counts are equal.
     pub async fn concurrent_change_note(

@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use crate::archive::{Archive, SKIPPED};
-use crate::commands::compare::diff::end::{EndContent, Live, Seen};
+use crate::commands::compare::diff::end::{EndContent, InspectedEnd, Live};
 use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::identity::IdentityMarks;
 use crate::commands::live::identity::witnesses_across_tenants;
@@ -22,12 +22,12 @@ pub(crate) struct Inspected {
     pub count: u64,
 }
 
-impl Seen {
+impl InspectedEnd {
     /// Builds an end from a collection that a job has just inspected, without a request. It has no aliases, so it
     /// serves only to compare objects.
     pub fn of_inspected(source: Inspected) -> Self {
         let (client, name) = (source.handle.client.clone(), source.handle.name.clone());
-        Seen {
+        InspectedEnd {
             title: format!("`{name}` at {}", client.address()),
             definition: source.found.definition,
             version: source.found.version,
@@ -59,7 +59,7 @@ pub(super) async fn inspect_collection(
     session: &Session,
     client: Arc<Client>,
     name: &CollectionName,
-) -> Result<Seen> {
+) -> Result<InspectedEnd> {
     let found = lookup::find_collection_and_connect_grpc(session, &client, name).await?;
     let now = lookup::wait_for_shard_names(session, &client, name, &found.definition).await?;
     let states = match found.definition.has_tenants()? {
@@ -93,7 +93,7 @@ pub(super) async fn inspect_collection(
     if marks.need_witnesses() {
         marks.add_witnesses(witnesses_across_tenants(&handle, &active).await?);
     }
-    Ok(Seen {
+    Ok(InspectedEnd {
         title: format!("`{name}` at {}", client.address()),
         definition: found.definition,
         version: found.version,
@@ -159,7 +159,7 @@ fn status_name(status: TenantStatus) -> String {
         .to_owned()
 }
 
-pub(super) fn inspect_archive(archive: Archive) -> Seen {
+pub(super) fn inspect_archive(archive: Archive) -> InspectedEnd {
     let header = archive.header();
     let state = |tenant: &crate::archive::TenantState| {
         // Versions of the server use different words for the same state, so their meaning is compared.
@@ -170,7 +170,7 @@ pub(super) fn inspect_archive(archive: Archive) -> Seen {
         (tenant.name.clone(), status)
     };
     let is_ours = archive.is_ours();
-    Seen {
+    InspectedEnd {
         title: format!("`{}`", archive.path().display()),
         definition: header.definition.clone(),
         version: header.weaviate_version.clone(),

@@ -27,7 +27,7 @@ use crate::commands::live::identity::{
     IdentityDoubt, IdentityMarks, IsSameCollection, identify_collection,
 };
 use crate::commands::live::lookup;
-use crate::commands::live::progress::Listed;
+use crate::commands::live::progress::ListedObjects;
 use crate::commands::live::server::ServerHandle;
 use crate::commands::live::tenants::activation::{
     ActivatingSource, IfUnreadable, TenantsToActivate,
@@ -68,7 +68,7 @@ pub enum End {
 }
 
 /// One end of a comparison, a collection or an archive, with what is known about it before its objects are read.
-pub(super) struct Seen {
+pub(super) struct InspectedEnd {
     pub title: String,
     pub definition: Definition,
     /// The server's version, if known.
@@ -116,19 +116,19 @@ struct Live {
     known_count: Option<u64>,
 }
 
-impl Seen {
+impl InspectedEnd {
     pub async fn inspect(session: &Session, end: &End, replicas: &Replicas) -> Result<Self> {
         match end {
             End::Collection { connection, name } => {
                 let client = Client::new(connection, Role::Source)?.with_replicas(replicas)?;
-                Seen::of_collection(session, &client, name).await
+                InspectedEnd::of_collection(session, &client, name).await
             }
             End::Archive(path) => {
                 let archive = Archive::open_by(path, &session.context().policy)?;
                 for warning in archive.warnings() {
                     session.warn(&warning);
                 }
-                Ok(Seen::of_archive(archive))
+                Ok(InspectedEnd::of_archive(archive))
             }
         }
     }
@@ -166,7 +166,7 @@ impl Seen {
     }
 
     /// Returns why some replicas of a live collection could not be reached, if that happened.
-    pub fn degraded(&self) -> Option<&str> {
+    pub fn unreachable_replicas_reason(&self) -> Option<&str> {
         match &self.holds {
             EndContent::Live(live) => live.client.degraded(),
             EndContent::Archived(_) => None,
@@ -193,7 +193,7 @@ impl Seen {
 
     /// Notes in the result that the read of a live end is not proven to have seen every replica, and warns if `warns`
     /// is set. With the consistency level `all`, that makes the result incomplete.
-    pub fn note_unproven(
+    pub fn note_unproven_read(
         &self,
         session: &Session,
         assurance: Assurance,
@@ -231,7 +231,11 @@ impl Seen {
 
     /// Makes the comparison read a job's tenants in whatever state they are at each moment, and new ones that are
     /// active. The caller must check the collection's identity afterwards, and report the tenants that were absent.
-    pub fn follow(&mut self, presence: &Arc<TenantStateTracker>, folder: &Arc<JobFolder>) {
+    pub fn follow_tenant_states(
+        &mut self,
+        presence: &Arc<TenantStateTracker>,
+        folder: &Arc<JobFolder>,
+    ) {
         let EndContent::Live(live) = &mut self.holds else {
             return;
         };
@@ -271,7 +275,7 @@ impl Seen {
     }
 
     /// Notes that a live collection holds the converted objects of the other end.
-    pub fn expect_converted(&mut self) {
+    pub fn expect_converted_objects(&mut self) {
         if let EndContent::Live(live) = &mut self.holds {
             live.is_converted = true;
         }
@@ -294,7 +298,7 @@ impl Seen {
 
     /// Returns the ranges of keys in which this end and the `other` are compared in parallel. There are several only
     /// between an archive, which knows where to cut them, and a collection, which can start at any key.
-    pub fn ranges_with(&self, other: &Seen, tuning: &Tuning) -> Vec<Bounds> {
+    pub fn parallel_ranges_with(&self, other: &InspectedEnd, tuning: &Tuning) -> Vec<Bounds> {
         let spans = match (&self.holds, &other.holds) {
             (EndContent::Archived(archive), EndContent::Live(live))
             | (EndContent::Live(live), EndContent::Archived(archive))
@@ -310,13 +314,13 @@ impl Seen {
     /// Opens a feed for each range, which returns its objects in the order of their keys. An archive that is known to
     /// be `unsorted` is sorted first, and has a single range. `listed` is what earlier attempts have read of a live
     /// end.
-    pub async fn feeds(
+    pub async fn open_feeds(
         &self,
         session: &Session,
         scope: &Scope,
         ranges: &[Bounds],
         unsorted: bool,
-        listed: &Listed,
+        listed: &ListedObjects,
     ) -> Result<Vec<Feed>> {
         let policy = session.context().policy;
         let selection = self.selection_within(&scope.selection);
@@ -347,7 +351,7 @@ impl Seen {
                 let Some(spans) = spans_in_order(archive).filter(|_| !unsorted) else {
                     let doing = format!("sort the objects of {}", self.title);
                     session.reporter.event(&Event::Stage { doing: &doing });
-                    let sorted = sort::sorted(pages(source.lanes()), &session.state).await?;
+                    let sorted = sort::sort_by_key(pages(source.lanes()), &session.state).await?;
                     return Ok(vec![Feed::Sorted(sorted)]);
                 };
                 let lane = |span: &Span<'_>| Bounds::Frames {
@@ -408,7 +412,7 @@ impl Live {
         scope: &Scope,
         selection: Selection,
         ranges: &[Bounds],
-        listed: &Listed,
+        listed: &ListedObjects,
         policy: &Policy,
     ) -> Result<Vec<Feed>> {
         let inactive: BTreeSet<Tenant> = match &self.to_activate {

@@ -1,10 +1,10 @@
 //! What an end contributes to the recorded progress of a comparison, and how it continues an earlier attempt's read.
 
-use crate::commands::compare::diff::end::{EndContent, Seen};
-use crate::commands::live::progress::Listed;
+use crate::commands::compare::diff::end::{EndContent, InspectedEnd};
+use crate::commands::live::progress::ListedObjects;
 use crate::model::Tenant;
 
-impl Seen {
+impl InspectedEnd {
     /// Returns texts that identify this end, and are equal in two attempts only if both read the same archives, or the
     /// same shards at the same address. A collection with tenants has no such shards, so the job must identify it.
     pub fn fingerprint(&self) -> Vec<String> {
@@ -25,21 +25,21 @@ impl Seen {
     }
 
     /// Counts in `listed` one object that a live end has returned. `shown` is its tenant as the comparison sees it.
-    pub fn count_listed(&self, listed: &mut Listed, shown: &Tenant) {
+    pub fn count_listed(&self, listed: &mut ListedObjects, shown: &Tenant) {
         if let EndContent::Live(live) = &self.holds {
             listed.count_object(live.moved.as_ref().map_or(shown, |it| &it.from));
         }
     }
 
     /// Adds to `listed` what the pages of a live end have shown about its replicas.
-    pub fn add_evidence_to(&self, listed: &mut Listed) {
+    pub fn add_evidence_to(&self, listed: &mut ListedObjects) {
         if let EndContent::Live(live) = &self.holds {
             listed.add_evidence(&live.client, &live.name);
         }
     }
 
     /// Makes the check of a live end's replicas count what earlier attempts have `listed`.
-    pub fn continue_read(&self, listed: &Listed) {
+    pub fn continue_replica_check(&self, listed: &ListedObjects) {
         if let EndContent::Live(live) = &self.holds {
             listed.continue_read(&live.client, &live.name);
         }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::archive::{Archive, Contents, Selection};
-use crate::commands::compare::diff::end::Seen;
+use crate::commands::compare::diff::end::InspectedEnd;
 use crate::commands::compare::diff::report::EndTally;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
@@ -41,7 +41,12 @@ impl Default for Scope {
 impl Scope {
     /// Returns the part of `selection` that both ends can have. Inactive tenants are left out if `skip_inactive` is
     /// set, and are an error otherwise.
-    pub fn of(one: &Seen, two: &Seen, selection: &Selection, skip_inactive: bool) -> Result<Self> {
+    pub fn of(
+        one: &InspectedEnd,
+        two: &InspectedEnd,
+        selection: &Selection,
+        skip_inactive: bool,
+    ) -> Result<Self> {
         let mut scope = Scope {
             selection: selection.of_both_ends(),
             ..Scope::default()
@@ -67,7 +72,7 @@ impl Scope {
     }
 
     /// The tenants that are compared, among those of the first end that lists its tenants.
-    pub fn tenants_of(&self, ends: [&Seen; 2]) -> BTreeSet<Tenant> {
+    pub fn compared_tenants(&self, ends: [&InspectedEnd; 2]) -> BTreeSet<Tenant> {
         let listed = ends.into_iter().find_map(|it| it.tenants.as_ref());
         let names = listed.into_iter().flat_map(BTreeMap::keys);
         let tenants = names.map(|name| Tenant::named(name));
@@ -75,7 +80,7 @@ impl Scope {
     }
 
     /// Leaves out what an archive was not meant to hold. If both archives leave out the same, that is not reported.
-    fn narrow_to_archived(&mut self, seen: &Seen, other: &Seen) {
+    fn narrow_to_archived(&mut self, seen: &InspectedEnd, other: &InspectedEnd) {
         let Some(archive) = seen.archive() else {
             return;
         };
@@ -142,7 +147,7 @@ impl Scope {
 
     /// Notes that tenants may be hidden from the API key at the end `seen`. Fails if the `other` end has a tenant that
     /// this one does not list, because it may be hidden and not missing.
-    fn check_hidden_tenants(&mut self, seen: &Seen, other: &Seen) -> Result<()> {
+    fn check_hidden_tenants(&mut self, seen: &InspectedEnd, other: &InspectedEnd) -> Result<()> {
         if !seen.hides_tenants {
             return Ok(());
         }
@@ -169,7 +174,7 @@ impl Scope {
     /// Returns a note if no object was read from an archive that holds objects or left tenants out, because then
     /// nothing was compared. Returns `None` if the archive's table of contents says that the selected tenants are
     /// empty.
-    pub fn unread_archive_note(&self, seen: &Seen, read: &EndTally) -> Option<String> {
+    pub fn unread_archive_note(&self, seen: &InspectedEnd, read: &EndTally) -> Option<String> {
         let archive = seen.archive().filter(|_| read.objects == 0)?;
         let skipped = archive.skipped_tenants().into_iter();
         let skipped = skipped.filter(|name| self.selection.has(&Tenant::named(name)));
@@ -201,13 +206,18 @@ impl Scope {
         self.narrowed.push(what);
     }
 
-    fn selected_inactive_tenants(&self, seen: &Seen) -> Vec<String> {
+    fn selected_inactive_tenants(&self, seen: &InspectedEnd) -> Vec<String> {
         let inactive = seen.unreadable_tenants().iter();
         let is_wanted = |name: &&String| self.objects && self.has(&Tenant::named(name));
         inactive.filter(is_wanted).cloned().collect()
     }
 
-    fn leave_inactive_out(&mut self, seen: &Seen, inactive: Vec<String>, skip: bool) -> Result<()> {
+    fn leave_inactive_out(
+        &mut self,
+        seen: &InspectedEnd,
+        inactive: Vec<String>,
+        skip: bool,
+    ) -> Result<()> {
         if inactive.is_empty() {
             return Ok(());
         }
@@ -250,11 +260,11 @@ mod tests {
     fn an_archive_whose_objects_were_not_read_is_reported() {
         let folder = tempfile::tempdir().unwrap();
         let path = make(folder.path(), Format::Json, Codec::None, 30, 9);
-        let seen = Seen::of_archive(Archive::open(&path).unwrap());
-        let none = EndTally::named("none");
+        let seen = InspectedEnd::of_archive(Archive::open(&path).unwrap());
+        let none = EndTally::empty_for_end("none");
         let some = EndTally {
             objects: 1,
-            ..EndTally::named("some")
+            ..EndTally::empty_for_end("some")
         };
         // The table of contents names only the tenant `a`, which holds objects.
         for tenants in [
@@ -274,7 +284,7 @@ mod tests {
             );
         }
         let path = make(folder.path(), Format::Jsonl, Codec::None, 0, 9);
-        let empty = Seen::of_archive(Archive::open(&path).unwrap());
+        let empty = InspectedEnd::of_archive(Archive::open(&path).unwrap());
         assert!(scope_of(None).unread_archive_note(&empty, &none).is_none());
     }
 }

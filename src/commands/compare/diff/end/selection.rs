@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::commands::compare::diff::end::Seen;
+use crate::commands::compare::diff::end::InspectedEnd;
 use crate::commands::listing::reconcile;
 use crate::error::{Kind, Result};
 use crate::model::{Filter, IdSet};
@@ -10,12 +10,12 @@ use crate::pipe::Selection;
 use crate::retry::Policy;
 use crate::weaviate::with_properties;
 
-impl Seen {
+impl InspectedEnd {
     /// Limits this end to the objects and properties that were selected for the archive at the `other` end. `ids` are
     /// those that the backup selected, if they are known; otherwise those in the archive are used.
-    pub async fn select_like(
+    pub async fn adopt_archive_selection(
         &mut self,
-        other: &Seen,
+        other: &InspectedEnd,
         ids: Option<&IdSet>,
         policy: &Policy,
     ) -> Result<()> {
@@ -44,7 +44,7 @@ impl Seen {
             self.only.ids = Some(match ids {
                 Some(ids) => ids.clone(),
                 None => IdSet::of(Vec::from_iter(
-                    reconcile::ids(policy, &archive.source()).await?,
+                    reconcile::distinct_ids(policy, &archive.source()).await?,
                 )),
             });
         }
@@ -59,7 +59,7 @@ impl Seen {
     }
 
     /// Limits this end to the objects that match the ids and filters of `selection`.
-    pub fn select(&mut self, selection: &Selection) {
+    pub fn limit_to_selection(&mut self, selection: &Selection) {
         self.only.ids.clone_from(&selection.ids);
         self.only.filters.clone_from(&selection.filters);
         if selection.selects_objects() {

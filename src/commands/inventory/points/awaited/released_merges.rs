@@ -11,7 +11,7 @@ use serde::Deserialize;
 use super::AwaitedTenants;
 use crate::catalog::TenantHash;
 use crate::commands::inventory::points::record::TenantSources;
-use crate::commands::inventory::stock::Stock;
+use crate::commands::inventory::stock::DestinationContents;
 use crate::commands::session::notes::LOCAL_START_TIME;
 use crate::job::{JobKind, Verdict};
 use crate::journal::{State, StateDir};
@@ -43,7 +43,10 @@ struct RecordedMerge {
 
 /// The tenants that restores of release 0.1.4 have left to printed merges, and that no later job has restored. A job
 /// that cannot be read is ignored.
-pub(super) fn awaited_from_printed_merges(stock: &Stock, jobs: &StateDir) -> Vec<AwaitedTenants> {
+pub(super) fn awaited_from_printed_merges(
+    stock: &DestinationContents,
+    jobs: &StateDir,
+) -> Vec<AwaitedTenants> {
     let codes = [Verdict::Complete, Verdict::Incomplete].map(|it| Some(it.exit_code()));
     let all = jobs.jobs().into_iter().flatten().flat_map(|it| it.state);
     let mut restores = Vec::from_iter(all.filter(|job| {
@@ -71,7 +74,7 @@ pub(super) fn awaited_from_printed_merges(stock: &Stock, jobs: &StateDir) -> Vec
                     continue;
                 };
                 for later in later.clone() {
-                    let is_restored = restored_by(jobs, later, target, path);
+                    let is_restored = restored_tenant_filter(jobs, later, target, path);
                     merge.tenants.retain(|it| !is_restored(it));
                 }
                 let tenants =
@@ -106,7 +109,7 @@ fn requests_of(jobs: &StateDir, job: &State) -> Vec<RecordedRestore> {
 }
 
 /// A predicate that is true for the tenants of `holder` that this job has restored into `target`.
-fn restored_by<'a>(
+fn restored_tenant_filter<'a>(
     jobs: &StateDir,
     job: &'a State,
     target: &str,
