@@ -147,6 +147,7 @@ mod tests {
             address: Some("http://a".to_owned()),
             places: PlaceFlags {
                 jobs: vec![Flag::StateDir("/my `jobs`".to_owned())],
+                new_jobs: Vec::new(),
                 archives: vec![Flag::From("vault".to_owned())],
                 label: Vec::new(),
             },

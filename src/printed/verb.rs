@@ -85,8 +85,18 @@ impl Verb {
             Verb::ListArchives => vec![&places.archives, &server.profile],
             // A drill runs on another server.
             Verb::Drill | Verb::Verify => vec![&server.profile, &server.keys],
-            Verb::Restore => vec![&server.profile, &server.connection, &server.keys],
-            Verb::Copy => vec![&server.profile, &server.connection, &server.target],
+            Verb::Restore => vec![
+                &server.profile,
+                &server.connection,
+                &server.keys,
+                &places.new_jobs,
+            ],
+            Verb::Copy => vec![
+                &server.profile,
+                &server.connection,
+                &server.target,
+                &places.new_jobs,
+            ],
             Verb::Status => vec![
                 &places.archives,
                 &places.label,

@@ -31,6 +31,9 @@ pub(super) fn pass_on_places(line: &CommandLine, environment: &Environment, plac
     let destination = given(if is_backup { "output" } else { "from" }).find(|it| it != "-");
     printed::set_place_flags(PlaceFlags {
         jobs,
+        new_jobs: Vec::from_iter(
+            given("state_dir").map(|it| Flag::StateDir(printed::absolute(it.as_ref()))),
+        ),
         archives: Vec::from_iter(destination.map(Flag::From)),
         label: given("cluster_label").map(Flag::ClusterLabel).collect(),
     });

@@ -27,8 +27,11 @@ pub(in crate::commands) fn access_restore_flags(
     }
     let mut flags = vec![Flag::WithAccess];
     if summary.is_none_or(|it| it.users > 0) {
-        // A restore refuses the file of an earlier recovery, so each run has a name of its own.
-        flags.push(Flag::NewKeysTo(format!("keys-{}.json", run.id)));
+        // A restore refuses the file of an earlier recovery, so the name is one that is still free.
+        let later = (2..100).map(|nth| format!("keys-{}-{nth}.json", run.id));
+        let mut names = [format!("keys-{}.json", run.id)].into_iter().chain(later);
+        let free = names.find(|it| !Path::new(it).exists());
+        flags.push(free.map_or(Flag::Open("new-keys-to", "FILE"), Flag::NewKeysTo));
     }
     flags
 }

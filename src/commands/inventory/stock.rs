@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 
-use crate::archive::encryption::keyring;
+use crate::archive::encryption::{Recipients, keyring};
 use crate::archive::{Archive, short_name};
 use crate::catalog::{
     self, AwaitedTenantsMark, CatalogArchive, Choice, CollectionChoice, Condition, Entry, Holdings,
@@ -166,11 +166,16 @@ impl DestinationContents {
         }
     }
 
+    /// Those who can decrypt an archive; `None` if it is not encrypted.
+    pub fn recipients_of(&self, entry: &Entry) -> Option<&Recipients> {
+        let features = &self.listing.outlines.get(&entry.file)?.features;
+        features.encryption.as_ref().map(|it| &it.recipients)
+    }
+
     /// Opens an archive, or only its envelope if its key was not passed.
     pub fn open(&self, entry: &Entry) -> Result<Archive> {
         let outline = self.listing.outlines.get(&entry.file);
-        let is_encrypted = outline.is_some_and(|it| it.features.encryption.is_some());
-        let is_locked = is_encrypted && !keyring::has_secrets();
+        let is_locked = self.recipients_of(entry).is_some() && !keyring::has_secrets();
         let mut found = self
             .listing
             .origins

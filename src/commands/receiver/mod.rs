@@ -34,7 +34,7 @@ pub(super) use aliases::in_use::{alias_in_use_error, visible_aliases};
 pub(super) use aliases::switch::COPY_SWITCH_ALIAS;
 pub(super) use conflicts::content_hashes::{ContentHasher, Contents, HashedContent};
 pub(super) use conflicts::lookup::TargetObjectReader;
-pub(super) use conflicts::policy::STAYS_DELETED;
+pub(super) use conflicts::policy::{LACKS_REFERENCES, STAYS_DELETED};
 pub(super) use conflicts::{
     ConflictSink, MergeOutcomeCounts, OTHER_WRITERS_PLAN_LINE, conflict_error, seen_keys_path,
     surveyed_times_path,

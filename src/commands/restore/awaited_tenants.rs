@@ -7,14 +7,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::ArchivePlan;
 use super::collection_restore::CollectionRestore;
+use super::facts::MemberFacts;
 use super::precheck::selection::archived_tenants;
 use crate::archive::Archive;
 use crate::catalog::{TenantHash, is_half_or_more_lost};
 use crate::commands::inventory::point_summary;
 use crate::commands::inventory::points::note_restored_tenants;
+use crate::commands::listing::reconcile::parse_reject_reasons;
 use crate::commands::live::tenants::TENANTS_PER_WINDOW;
 use crate::commands::live::tenants::scope::TenantScope;
-use crate::commands::receiver::MergeOutcomeCounts;
+use crate::commands::receiver::{LACKS_REFERENCES, MergeOutcomeCounts};
 use crate::commands::request::RestoreOptions;
 use crate::error::{Kind, Result};
 use crate::job::Job;
@@ -82,12 +84,11 @@ impl ArchivePlan {
 
 impl CollectionRestore<'_> {
     /// Records which tenants this restore has brought back, and which it has left missing. Returns those of the latter
-    /// that exist, but have lost half of their objects or more. The `unfilled` tenants lack too much to count as
-    /// brought back, so those that were awaited stay so.
+    /// that exist, but have lost half of their objects or more.
     pub(super) async fn update_awaited_tenants(
         &self,
         job: &Job,
-        unfilled: &BTreeSet<Tenant>,
+        facts: &MemberFacts,
     ) -> Result<BTreeSet<String>> {
         let (request, archive) = (&self.request, &self.archive);
         if !request.restores_tenants_in_place(archive, &self.target.name) {
@@ -101,7 +102,8 @@ impl CollectionRestore<'_> {
         }
         let missing = tenant_hashes(missing.union(&dwindled).map(String::as_str));
         let restored = archived_tenants(archive, &self.selection)?;
-        let restored = tenant_hashes(restored.difference(unfilled).map(Tenant::as_str));
+        let unfinished = self.unfinished_tenants(facts)?;
+        let restored = tenant_hashes(restored.difference(&unfinished).map(Tenant::as_str));
         if let Err(error) = note_restored_tenants(archive, address, &restored, &missing)
             && !missing.is_empty()
         {
@@ -111,6 +113,17 @@ impl CollectionRestore<'_> {
             ));
         }
         Ok(dwindled)
+    }
+
+    /// The tenants that do not count as brought back, so that those which were awaited stay so. They lack half of their
+    /// objects or more, or references that an interrupted restore has not written.
+    fn unfinished_tenants(&self, facts: &MemberFacts) -> Result<BTreeSet<Tenant>> {
+        let rejects = self.target.folder.rejected()?.unwrap_or_default();
+        let reasons = parse_reject_reasons(&rejects, self.number)?.into_iter();
+        let unlinked = reasons.filter(|it| it.1 == LACKS_REFERENCES);
+        let mut tenants = facts.half_restored_tenants()?;
+        tenants.extend(unlinked.map(|it| it.0.tenant));
+        Ok(tenants)
     }
 
     /// The tenants that the server lacks after this restore, although an archive may hold them.

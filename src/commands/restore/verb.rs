@@ -497,8 +497,7 @@ impl Supplier for CollectionRestore<'_> {
                 }
                 Stage::Settle => {
                     Box::pin(self.mark_after_writing(job, facts)).await;
-                    let unfilled = facts.half_restored_tenants()?;
-                    facts.dwindled = Box::pin(self.update_awaited_tenants(job, &unfilled)).await?;
+                    facts.dwindled = Box::pin(self.update_awaited_tenants(job, facts)).await?;
                     let aliases = request.created_aliases(&self.archive);
                     facts.aliases = Some(target.create_missing_aliases(&aliases).await?);
                 }

@@ -14,7 +14,7 @@ use super::server::ServerState;
 use crate::catalog::{Choice, CollectionChoice, Entry};
 use crate::commands::inventory::{CheckedCollection, Overview};
 use crate::model::CollectionName;
-use crate::printed::{PrintedCommand, Verb};
+use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::weaviate::TenantStatus;
 
 /// Everything that `status` has read about the destination, the server and the local jobs. Its methods compare these
@@ -134,6 +134,26 @@ impl<'a> StatusContext<'a> {
             .with(flags.output.clone())
             .with(offloaded.unwrap_or_default())
             .with(flags.label.clone())
+            .with(self.encryption_flags().unwrap_or_default())
+    }
+
+    /// Without a profile: the flags that encrypt a backup like the newest archive. `None` if that is not encrypted.
+    fn encryption_flags(&self) -> Option<Vec<Flag>> {
+        let newest = self.choice.newest_chosen_archive();
+        let entry =
+            self.catalog_entry_of_archive_at(newest.filter(|_| !self.request.is_of_profile)?);
+        let recipients = self.overview?.stock.recipients_of(entry)?;
+        let mut flags = vec![Flag::Repeated(
+            "format".to_owned(),
+            entry.format.to_string(),
+        )];
+        if recipients.is_passphrase() {
+            flags.push(Flag::Open("passphrase-file", "FILE"));
+        } else {
+            let keys = recipients.names().iter();
+            flags.extend(keys.map(|it| Flag::Repeated("encrypt-to".to_owned(), it.clone())));
+        }
+        Some(flags)
     }
 
     /// True if a counted collection has a tenant that is neither active nor inactive: one that is offloaded, or on its

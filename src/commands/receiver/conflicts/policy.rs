@@ -8,7 +8,7 @@ use crate::job::ConflictPolicy;
 
 /// The reason for rejecting an existing object that lacks only references, when the conflict policy forbids adding
 /// them. Either an interrupted job or an application may have written the object that way.
-pub(super) const LACKS_REFERENCES: &str =
+pub(in crate::commands) const LACKS_REFERENCES: &str =
     "it exists without some of its references, and --on-conflict does not allow adding them";
 
 /// The reason for rejecting an object that an application has changed between the job's two passes, before its
