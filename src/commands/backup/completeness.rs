@@ -92,7 +92,7 @@ impl Backup<'_> {
 
     /// Why the archive may lack objects, one sentence each. Any of them marks it as incomplete and gives exit code 3.
     pub(super) fn incompleteness_reasons(&self, facts: &BackupFacts) -> Result<Vec<String>> {
-        let mut doubts = Vec::from_iter(describe_unlisted_objects(facts.compared()?));
+        let mut doubts = Vec::from_iter(describe_counted_but_unlisted(facts.compared()?));
         doubts.extend(self.missing_proof_reason()?);
         replicas::verdict_on_missing_replicas(&self.folder, &mut doubts)?;
         doubts.extend(facts.tenants.as_ref().and_then(|it| it.doubt.clone()));
@@ -367,7 +367,7 @@ impl Backup<'_> {
 
 /// A sentence about the objects that the server counts and does not list, if there are any. The archive may then be
 /// incomplete.
-fn describe_unlisted_objects(compared: &Compared) -> Option<String> {
+fn describe_counted_but_unlisted(compared: &Compared) -> Option<String> {
     (compared.unlisted > 0).then(|| {
         format!(
             "not in the archive: {} that the server counts but does not list",

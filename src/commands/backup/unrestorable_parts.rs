@@ -29,7 +29,7 @@ const VECTOR: &str = "vector ";
 /// The maximum number of undeclared members that one attempt records.
 const MOST_RECORDED: usize = 100;
 
-/// Records that a new job has read no undeclared member yet.
+/// Starts a new job's empty list of the properties and vectors that objects have, and the schema lacks.
 pub(super) fn start_undeclared_note(state: &mut State) {
     UNDECLARED.set(state, &String::new());
 }

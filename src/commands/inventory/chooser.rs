@@ -56,7 +56,7 @@ pub(crate) struct ChosenArchives {
     /// The archives that are restored as restore points, together with their holders. The user has named the others by
     /// path or id.
     pub points: BTreeSet<PathBuf>,
-    /// The archives without objects that come after a loss.
+    /// The chosen archives that are empty, although an earlier archive of their collection has objects.
     pub emptied: Vec<Shrinkage>,
     /// The archives whose restore is incomplete because a later archive is lost, each with what has happened to the
     /// later one.

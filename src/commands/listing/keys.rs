@@ -105,13 +105,14 @@ impl<S: Source> KeyStream for Keys<'_, S> {
             let Some(page) = self.pages.next().await? else {
                 return Ok(None);
             };
-            self.page.refill(sorted_times(&page)?, page.unselected);
+            self.page
+                .refill(sorted_keys_with_times(&page)?, page.unselected);
         }
     }
 }
 
 /// The selected keys of a page in order, with their times. An object that cannot be read has the time zero.
-fn sorted_times(page: &Page) -> Result<Vec<(Key, Times)>> {
+fn sorted_keys_with_times(page: &Page) -> Result<Vec<(Key, Times)>> {
     let mut objects = page.times()?;
     let unreadable = page.unreadable.iter();
     objects.extend(unreadable.map(|reject| (reject.key.clone(), Times::default())));
@@ -157,7 +158,7 @@ impl<'a, S: Source> KeyScan<'a, S> {
             _ => None,
         };
         self.is_step_due = page.is_last || self.end.is_some() && self.walk.is_step_due();
-        sorted_times(&page).map(Some)
+        sorted_keys_with_times(&page).map(Some)
     }
 
     /// True if [`KeyScan::record_step`] is to be called before the next page. That is always so after the last page.

@@ -19,7 +19,8 @@ use crate::weaviate::{Client, CollectionSource, is_closed};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Unarchived {
     pub count: u64,
-    /// The earliest of their update times, in Unix milliseconds by the server's clock; none without objects.
+    /// The earliest update time of the unarchived objects, in Unix milliseconds by the server's clock; `None` if there
+    /// are none.
     pub earliest: Option<i64>,
 }
 

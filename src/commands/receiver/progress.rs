@@ -60,7 +60,10 @@ impl Target<'_> {
     }
 
     /// Makes every stage work on these tenants again. Call this before the job writes to them after its passes.
-    pub fn forget_progress<'t>(&self, tenants: impl IntoIterator<Item = &'t Tenant>) -> Result<()> {
+    pub fn forget_progress_of_tenants<'t>(
+        &self,
+        tenants: impl IntoIterator<Item = &'t Tenant>,
+    ) -> Result<()> {
         StageProgress::forget_tenants(&self.folder, self.name.as_str(), tenants)
     }
 }

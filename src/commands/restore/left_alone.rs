@@ -104,7 +104,8 @@ impl ExistingTenants {
         Ok(merged)
     }
 
-    /// True if the collection may have been lost and created again.
+    /// True if the merge may be a recovery from a loss: the server lacks half of the tenants, all collections are
+    /// restored, or no backup has read some inactive tenants since a loss.
     pub fn is_recovery(&self) -> bool {
         self.lacks_half || self.is_of_everything || !self.unread.is_empty()
     }

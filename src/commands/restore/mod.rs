@@ -298,7 +298,7 @@ impl ArchivePlan {
 
 /// The plans of the archives that the job reads. With `--retry-rejects`, an archive without rejected objects is
 /// skipped; it is only needed for the new names in references.
-fn plans_with_work(group: &[ArchivePlan]) -> impl Iterator<Item = &ArchivePlan> {
+fn plans_to_carry_out(group: &[ArchivePlan]) -> impl Iterator<Item = &ArchivePlan> {
     group.iter().filter(|planned| planned.request.has_work())
 }
 
@@ -607,7 +607,7 @@ impl Operation for RestoreOperation<'_> {
 
     async fn dry_run(&self, group: &Vec<ArchivePlan>, earlier: Option<&Earlier>) -> Result<()> {
         receiver::refuse_targets_in_use(self.session, &self.client, earlier).await?;
-        for planned in plans_with_work(group) {
+        for planned in plans_to_carry_out(group) {
             let shown = dry_run::dry_run(self.session, self.job_key(), planned, earlier).await;
             shown.map_err(|error| error.of_member(planned.target.member))?;
         }
@@ -656,7 +656,7 @@ impl Operation for RestoreOperation<'_> {
             .insert(ArchivesInUse::of_restore(&self.group.identity, archives)?);
         in_use.warnings.iter().for_each(|why| session.warn(why));
         receiver::refuse_targets_in_use(session, &self.client, earlier).await?;
-        for planned in plans_with_work(group) {
+        for planned in plans_to_carry_out(group) {
             session.show_plan(&plan(planned));
             planned.check(session, earlier).await?;
         }
@@ -669,7 +669,7 @@ impl Operation for RestoreOperation<'_> {
         earlier: &Earlier,
     ) -> Result<Fate> {
         let mut fate = Fate::Continues;
-        for planned in plans_with_work(group) {
+        for planned in plans_to_carry_out(group) {
             if let replaced @ Fate::Replaced(_) =
                 unfinished_job::decide_fate(self.session, planned, earlier).await?
             {
@@ -776,7 +776,7 @@ impl Operation for RestoreOperation<'_> {
 
     async fn run_job(&mut self, group: Vec<ArchivePlan>, claimed: ClaimedJob) -> Result<Outcome> {
         let session = self.session;
-        let names: Vec<&str> = plans_with_work(&group)
+        let names: Vec<&str> = plans_to_carry_out(&group)
             .map(|planned| planned.target.name.as_str())
             .collect();
         let subject = join_collection_names_for_display(&names);

@@ -11,7 +11,7 @@ use crate::commands::live::identity::{
     moved_flag_vouches_for_collection,
 };
 use crate::commands::request::Retry;
-use crate::commands::restore::{ArchivePlan, RestoreOperation, RestoreOptions, plans_with_work};
+use crate::commands::restore::{ArchivePlan, RestoreOperation, RestoreOptions, plans_to_carry_out};
 use crate::commands::session::Session;
 use crate::commands::session::notes::SERVER_START_TIME;
 use crate::count::{counted, grouped};
@@ -223,7 +223,7 @@ impl InheritedRejects {
         let folder = session.state.open_job(&retry.job)?;
         let state = folder.state()?;
         let mut marks = Vec::new();
-        for planned in plans_with_work(group) {
+        for planned in plans_to_carry_out(group) {
             marks.push(identify_retry_target(session, identity, &folder, planned).await?);
         }
         Ok(Some(InheritedRejects {

@@ -59,7 +59,7 @@ impl Hold {
 
     /// The ids of the jobs or runs in the log.
     pub fn ids(&self) -> Vec<crate::job::JobId> {
-        let names = self.log.folder_names();
+        let names = self.log.recorded_folder_paths();
         names
             .iter()
             .filter_map(|name| super::id_of_folder(name))

@@ -130,7 +130,7 @@ impl Log {
         self.lock_cached_record().folders.clone()
     }
 
-    pub fn folder_names(&self) -> Vec<String> {
+    pub fn recorded_folder_paths(&self) -> Vec<String> {
         self.lock_cached_record().folders.keys().cloned().collect()
     }
 

@@ -209,7 +209,7 @@ impl Checkpoint {
 
     /// Updates the map from local folders to their logs. Call it after the folders of `log` may have changed.
     fn update_folder_map(&self, log: &Arc<Log>) {
-        let names = log.folder_names();
+        let names = log.recorded_folder_paths();
         let mut homes = self.homes.lock();
         homes.retain(|_, other| other.name != log.name);
         homes.extend(names.iter().map(|it| (self.path().join(it), log.clone())));
@@ -223,7 +223,7 @@ impl Checkpoint {
             log.fetch()?;
             self.update_folder_map(&log);
             let ids = log
-                .folder_names()
+                .recorded_folder_paths()
                 .into_iter()
                 .filter_map(|it| id_of_folder(&it));
             let jobs = ids.filter_map(|id| read_state(&self.job_folder_path(&id), &id).ok());
@@ -329,7 +329,7 @@ impl Checkpoint {
     pub fn empty_logs(&self) -> Vec<String> {
         let is_empty = |log: &Arc<Log>| {
             let has_records = log.head().number > 0;
-            has_records && log.folder_names().is_empty() && log.active_holder().is_none()
+            has_records && log.recorded_folder_paths().is_empty() && log.active_holder().is_none()
         };
         let logs = self.all_logs().into_iter().filter(is_empty);
         logs.map(|log| log.name.clone()).collect()
@@ -355,7 +355,7 @@ impl Checkpoint {
             is_over.then_some((state.started, name))
         };
         let mut finished: Vec<_> = log
-            .folder_names()
+            .recorded_folder_paths()
             .into_iter()
             .filter_map(finished)
             .collect();

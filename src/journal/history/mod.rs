@@ -318,7 +318,7 @@ impl RunRecord {
         if self.latest_stage() == Some(&doing) {
             return;
         }
-        let name = strip_numbers(&doing);
+        let name = stage_name_without_numbers(&doing);
         if self.spent.iter().all(|it| it.0 != name) {
             // A stage with a new name shows that an outage is over, because a retried stage only repeats its names.
             self.end_outage(now);
@@ -348,7 +348,7 @@ impl RunRecord {
         let passed = (now - self.last).max(0);
         self.last += passed;
         if let Some((_, doing)) = self.stages.last() {
-            add_stage_time(&mut self.spent, &strip_numbers(doing), passed);
+            add_stage_time(&mut self.spent, &stage_name_without_numbers(doing), passed);
         }
     }
 
@@ -436,7 +436,7 @@ impl RunRecord {
 
 /// Removes the numbers from the name of a stage, so that a wait for 900 vectors and one for 800 count as the same
 /// stage.
-fn strip_numbers(stage: &str) -> String {
+fn stage_name_without_numbers(stage: &str) -> String {
     let words = stage
         .split(' ')
         .filter(|it| !it.starts_with(|first: char| first.is_ascii_digit()));

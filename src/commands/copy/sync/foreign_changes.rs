@@ -12,7 +12,7 @@ use crate::weaviate::CollectionSource;
 
 /// A stream of the standby's objects in one window, with their update times there. It fails if another program has
 /// changed one.
-pub(super) struct OwnObjects<'a> {
+pub(super) struct CheckedStandbyKeys<'a> {
     standby: &'a Standby<'a>,
     comparison: &'a Comparison,
     /// The tenants that are listed in the standby, sorted. For the others, the recorded versions are trusted.
@@ -24,7 +24,7 @@ pub(super) struct OwnObjects<'a> {
     suspects: Vec<(Key, Version)>,
 }
 
-impl<'a> OwnObjects<'a> {
+impl<'a> CheckedStandbyKeys<'a> {
     pub fn new(
         standby: &'a Standby<'a>,
         window: &Window,
@@ -37,7 +37,7 @@ impl<'a> OwnObjects<'a> {
             .between(window.after.clone(), window.until.clone());
         let size = comparison.source.keys.keys_at_once();
         let keys = Keys::of(&comparison.policy, &comparison.target.keys).with_page_size(size);
-        OwnObjects {
+        CheckedStandbyKeys {
             standby,
             comparison,
             listed,
@@ -63,7 +63,7 @@ impl<'a> OwnObjects<'a> {
     }
 }
 
-impl KeyStream for OwnObjects<'_> {
+impl KeyStream for CheckedStandbyKeys<'_> {
     type Value = Version;
     type Error = Error;
 
@@ -103,7 +103,7 @@ impl Standby<'_> {
             let outcome = async {
                 self.activate(&[], &inactive, &mut activated).await?;
                 let comparison = self.build_comparison(&window.tenants)?;
-                let mut own = OwnObjects::new(self, &window, &comparison, &window.tenants);
+                let mut own = CheckedStandbyKeys::new(self, &window, &comparison, &window.tenants);
                 while own.next().await?.is_some() {}
                 Ok(())
             };

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use crate::archive::Assurance;
 use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::sync::activation::{ActivatedNames, Window, divide_into_windows};
-use crate::commands::copy::sync::foreign_changes::OwnObjects;
+use crate::commands::copy::sync::foreign_changes::CheckedStandbyKeys;
 use crate::commands::copy::sync::losses::Losses;
 use crate::commands::copy::sync::record::{Appender, StandbyRecord};
 use crate::commands::copy::sync::standby::Standby;
@@ -173,7 +173,7 @@ impl Standby<'_> {
         let mut check = StaleReplicaCheck::new(self.session, &waiting, self.source, name, followed);
         loop {
             check.prepare_for_read().await?;
-            let own = OwnObjects::new(self, window, &standby, &listed);
+            let own = CheckedStandbyKeys::new(self, window, &standby, &listed);
             let (mut counts, to_read) = self.list_window(window, &source, own, scan).await?;
             if let ControlFlow::Break(assurance) = check.accept_or_repeat_read().await? {
                 Box::pin(self.read_contents(&source, &to_read, &scan.deleted, &mut counts)).await?;
@@ -192,7 +192,7 @@ impl Standby<'_> {
         &self,
         window: &Window,
         source: &Comparison,
-        own: OwnObjects<'_>,
+        own: CheckedStandbyKeys<'_>,
         scan: &mut Scan,
     ) -> Result<(Counts, ToRead)> {
         let (record, mut counts) = (&self.record, scan.counts.clone());

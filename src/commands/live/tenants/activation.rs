@@ -71,7 +71,7 @@ pub(crate) trait CollectionBackedSource: Source {
     }
 
     /// Like [`Source::fetch`], with the numbers of objects in the tenants that were just activated.
-    fn fetch_with_tenant_counts(
+    fn fetch_given_tenant_counts(
         &self,
         lane: &Lane,
         cursor: &Cursor,
@@ -91,7 +91,7 @@ impl CollectionBackedSource for CollectionSource {
         CollectionSource::stored_tenant(self, tenant)
     }
 
-    fn fetch_with_tenant_counts(
+    fn fetch_given_tenant_counts(
         &self,
         lane: &Lane,
         cursor: &Cursor,
@@ -615,7 +615,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         let counts = (self.windows.lock().await.get(&lane.id)).map(|it| it.counts.clone());
         let counts = counts.unwrap_or_default();
         let page = (self.source)
-            .fetch_with_tenant_counts(&part.lane, &part.cursor, budget, &counts)
+            .fetch_given_tenant_counts(&part.lane, &part.cursor, budget, &counts)
             .await?;
         if let Some(guard) = self.guard.as_ref().filter(|_| !page.keys.is_empty()) {
             let is_first = |window: &mut TenantWindow| std::mem::take(&mut window.is_unseen);

@@ -11,7 +11,7 @@ use crate::commands::live::tenants::window_size::WindowSize;
 use crate::error::{Error, Kind, Result};
 use crate::model::Tenant;
 
-/// The reader's end of the channel to a stage that visits its windows.
+/// Lets a reader hand each window of activated tenants to a stage, and wait until the stage has checked them.
 #[derive(Clone)]
 pub(crate) struct WindowVisitor {
     visits: mpsc::Sender<Visit>,

@@ -202,6 +202,6 @@ impl Target<'_> {
                 early.counts.remove(tenant);
             }
         }
-        self.forget_progress(tenants)
+        self.forget_progress_of_tenants(tenants)
     }
 }
