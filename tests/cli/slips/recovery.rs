@@ -264,3 +264,92 @@ fn one_command_brings_a_tenant_back_in_all_collections_that_had_it() {
     world.run(&format!("{hint} --force")).with(0);
     assert!(contents() == before);
 }
+
+#[test]
+fn without_a_profile_the_printed_commands_keep_the_encryption_and_the_state_directory() {
+    let world = filled(&["Lamps"]);
+    let key = world.run("key new k").with(0).stdout;
+    let recipient = format!("--encrypt-to {}", key.trim());
+    world
+        .run(&format!("col backup --all -o n --verify {recipient}"))
+        .with(0);
+    world.store().fill("Orders", 1, 4, 1);
+    let status = world.run("status --from n --state-dir jobs").with(13);
+    let recovery = printed(&status.stdout, "col restore");
+    assert!(
+        recovery.contains(&format!("--state-dir {}", world.at("jobs"))),
+        "{recovery}"
+    );
+    world.run(&printed(&status.stdout, "col backup")).with(0);
+    world
+        .run("col restore --from n --latest Orders --name Back")
+        .with(12);
+    world
+        .run("col restore --from n --latest Orders --name Back --decrypt-with k")
+        .with(0);
+}
+
+#[test]
+fn the_printed_file_for_new_keys_does_not_exist_yet() {
+    let old = with_saved_roles();
+    let world = replacement_of(&old);
+    world
+        .run(&printed(
+            &old.run(STATUS).with(0).stdout,
+            "col restore --all",
+        ))
+        .with(0);
+    send(&world, "DELETE", "users/db/shop", &json!({}));
+    send(&world, "DELETE", "authz/roles/reader", &json!({}));
+    let status = world.run(STATUS).with(13);
+    let finding = status.stdout.split_once("have vanished").unwrap().1;
+    world.run(&printed(finding, "col restore")).with(0);
+    assert!(world.store().key_of("shop").is_some());
+}
+
+#[test]
+fn a_tenant_stays_awaited_while_a_merge_leaves_it_without_references() {
+    let world = shop();
+    let by = json!({"name": "by", "dataType": ["Doc"]});
+    let schema =
+        json!({"class": "Doc", "properties": [by], "multiTenancyConfig": {"enabled": true}});
+    let create = |objects: u64, has_references: bool| {
+        send(&world, "POST", "schema", &schema);
+        send(
+            &world,
+            "POST",
+            "schema/Doc/tenants",
+            &json!([{"name": "x"}]),
+        );
+        for nth in 0..objects {
+            let mut object = json!({"class": "Doc", "id": sample_id("Doc", 1, nth), "tenant": "x"});
+            if has_references && nth > 0 {
+                let beacon = format!("weaviate://localhost/Doc/{}", sample_id("Doc", 1, 0));
+                object["properties"] = json!({"by": [{"beacon": beacon}]});
+            }
+            send(&world, "POST", "objects", &object);
+        }
+    };
+    create(4, true);
+    let before = world.store().dump("Doc");
+    world.run("col backup --all -o n --verify").with(0);
+    let inactive = json!([{"name": "x", "activityStatus": "COLD"}]);
+    send(&world, "PUT", "schema/Doc/tenants", &inactive);
+    world
+        .run("col backup --all -o n --verify --skip-inactive")
+        .with(0);
+    world.run("col rm Doc --force").with(0);
+    create(2, false);
+    world
+        .run("col restore --all --from n --merge --force")
+        .with(3);
+    let fix = printed(&world.run("status --from n").with(13).stdout, "col restore") + " --force";
+    let merged = says(world.run(&fix), 3, "without some of its references");
+    world.run("status --from n").with(13);
+    world
+        .run(&printed(&merged.stderr, "col restore --retry-rejects"))
+        .with(0);
+    world.run(&fix).with(0);
+    world.run("status --from n").with(0);
+    assert!(world.store().dump("Doc") == before);
+}
