@@ -313,7 +313,7 @@ fn a_tenant_stays_awaited_while_a_merge_leaves_it_without_references() {
     let by = json!({"name": "by", "dataType": ["Doc"]});
     let schema =
         json!({"class": "Doc", "properties": [by], "multiTenancyConfig": {"enabled": true}});
-    let create = |objects: u64, has_references: bool| {
+    let create = |objects: usize, has_references: bool| {
         send(&world, "POST", "schema", &schema);
         send(
             &world,
