@@ -141,6 +141,7 @@ fn forget_summaries_of_roles(world: &World) {
 }
 
 #[test]
+#[ignore = "thorough"]
 fn roles_that_cannot_be_read_are_kept_when_the_server_has_none() {
     let old = with_saved_roles();
     let key = old.run("key new k").with(0).stdout;
@@ -292,15 +293,13 @@ fn without_a_profile_the_printed_commands_keep_the_encryption_and_the_state_dire
 #[test]
 fn the_printed_file_for_new_keys_does_not_exist_yet() {
     let old = with_saved_roles();
-    let world = replacement_of(&old);
-    world
-        .run(&printed(
-            &old.run(STATUS).with(0).stdout,
-            "col restore --all",
-        ))
-        .with(0);
-    send(&world, "DELETE", "users/db/shop", &json!({}));
-    send(&world, "DELETE", "authz/roles/reader", &json!({}));
+    let recovery = printed(&old.run(STATUS).with(0).stdout, "col restore --all");
+    let (first, world) = (replacement_of(&old), replacement_of(&old));
+    first.run(&recovery).with(0);
+    let mut words = recovery.split(' ');
+    let keys = words.find(|it| it.starts_with("keys-")).unwrap();
+    std::fs::copy(first.at(keys), world.at(keys)).unwrap();
+    world.run("col restore --all --from n").with(0);
     let status = world.run(STATUS).with(13);
     let finding = status.stdout.split_once("have vanished").unwrap().1;
     world.run(&printed(finding, "col restore")).with(0);
