@@ -13,7 +13,7 @@ use jiff::Timestamp;
 
 pub(crate) use super::catalog_archive::{AliasesAndReferences, CatalogArchive, Condition};
 use super::entry::Entry;
-use super::losses::{ArchiveInHistory, Losses};
+use super::losses::{ArchiveInHistory, Losses, OpenLoss};
 use super::point::{ArchiveRef, PointSize};
 use super::runs::RunRecord;
 use super::timeline::{DatedArchive, Timeline};
@@ -111,6 +111,45 @@ impl Holdings {
                 copy.entry.has_given_name(),
             )
         })
+    }
+
+    /// The archive from which a merge brings back what was lost after the archive at index `place`. Encryption can hide
+    /// the sizes of later restore points, so that only an older one proves the loss. The last one that is probably still
+    /// whole has the newer objects.
+    pub fn last_point_before_loss(&self, place: usize) -> usize {
+        let order = |at: usize| self.timeline.chronological_sort_key_of_archive(at);
+        let proven = self.losses.losses_protected_from_prune().into_iter();
+        let Some(proof) = proven
+            .filter(|it| it.before == place)
+            .map(|it| order(it.proof))
+            .min()
+        else {
+            return place;
+        };
+        let own = self.entry_of_archive(place);
+        let estimated = self.estimated_losses().into_iter().map(|it| it.before);
+        let between = estimated.filter(|at| {
+            let entry = self.entry_of_archive(*at);
+            (&entry.collection, &entry.cluster) == (&own.collection, &own.cluster)
+                && entry.selection_by_user() == own.selection_by_user()
+                && order(*at) < proof
+        });
+        between
+            .chain([place])
+            .max_by_key(|at| order(*at))
+            .unwrap_or(place)
+    }
+
+    /// True if the archive at index `place` is the last one before a proven or an estimated loss that nobody has accepted.
+    pub fn precedes_loss(&self, place: usize) -> bool {
+        let all = &self.losses.losses_protected_from_prune() | &self.estimated_losses();
+        all.iter().any(|it| it.before == place)
+    }
+
+    /// The unaccepted losses that only the estimated sizes of encrypted restore points show.
+    fn estimated_losses(&self) -> BTreeSet<OpenLoss> {
+        let [_, estimated] = &self.possible_losses;
+        estimated.losses_protected_from_prune()
     }
 
     /// The size of the restore point of the archive with the index `place`.

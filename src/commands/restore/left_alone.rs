@@ -67,7 +67,6 @@ impl ExistingTenants {
         place: usize,
     ) -> Result<BTreeSet<String>> {
         let holdings = &stock.holdings;
-        let mut losses = holdings.losses.losses_protected_from_prune().into_iter();
         let mut merged = BTreeSet::new();
         if self.adds_to_all && !self.states.is_empty() {
             let mut awaited = stock.awaited_tenants(&session.state)?;
@@ -79,7 +78,7 @@ impl ExistingTenants {
             };
             merged.extend(self.states.extract_if(.., is_awaited).map(|it| it.0));
         }
-        if self.keeps_newer && !self.states.is_empty() && losses.any(|it| it.before == place) {
+        if self.keeps_newer && !self.states.is_empty() && holdings.precedes_loss(place) {
             let entry = holdings.entry_of_archive(place);
             let history =
                 holdings.history_of(&entry.collection, &entry.cluster, entry.selection_by_user());

@@ -3,9 +3,12 @@
 //! Each name or pattern must fit at least one collection, and each request keeps the words that fit its own. A
 //! collection with tenants that none fits is taken out of the restore, because a request without words would restore
 //! all its tenants. If an older archive of a collection has a tenant that the chosen one lacks, the tenant's data may
-//! not be back whole, so the restore fails for it.
+//! not be back whole, so the restore fails for it. The same holds if the chosen archive is much older than that of a
+//! linked collection which has the tenant.
 
 use std::collections::BTreeSet;
+
+use jiff::SignedDuration;
 
 use super::opening::OpenedArchives;
 use crate::archive::Archive;
@@ -24,6 +27,9 @@ use crate::pipe::{Budget, Source as _};
 use crate::printed::{self, Flag};
 
 const PAGE: Budget = Budget::of(1_000, 4 << 20);
+
+/// An archive that was started this much before another one cannot show which tenants existed at that one's time.
+const MUCH_OLDER: SignedDuration = SignedDuration::from_hours(12);
 
 /// A collection with tenants, and the values of `--tenant` that match no tenant in its archive.
 struct UnmatchedPatterns {
@@ -91,9 +97,57 @@ impl OpenedArchives {
                 LeftOut::of(&subject, &it.error(&older))
             };
             self.left_out.extend(older.iter().map(part));
+            for misfit in &misfits {
+                let name = misfit.archive.header().collection.as_str();
+                if older.iter().all(|it| it.restore.collection != name) {
+                    self.left_out.extend(self.too_old_for_tenant(misfit)?);
+                }
+            }
         }
         self.drop_unmatched_patterns(session, &misfits);
         Ok(())
+    }
+
+    /// The failure for a collection whose archive lacks a tenant that a much newer archive of a linked collection has.
+    /// The tenant was probably created in both, and the archive that had this part is gone.
+    fn too_old_for_tenant(&self, misfit: &UnmatchedPatterns) -> Result<Option<LeftOut>> {
+        let own = misfit.archive.header();
+        let refers = |from: &Archive, to: &Archive| {
+            let targets = from.last_definition().referred_collections()?;
+            Ok::<_, Error>(
+                targets
+                    .iter()
+                    .any(|it| it.as_str() == to.header().collection.as_str()),
+            )
+        };
+        for newer in self.requests.iter().filter_map(|it| it.opened.as_ref()) {
+            let theirs = newer.header();
+            let has = |word: &&String| newer.tenants().iter().any(|it| it.name == **word);
+            if misfit.archive.is_ours()
+                && newer.is_ours()
+                && theirs.started.duration_since(own.started) > MUCH_OLDER
+                && let Some(word) = misfit.words.iter().find(has)
+                && (refers(&misfit.archive, newer)? || refers(newer, &misfit.archive)?)
+            {
+                let message = format!(
+                    "the archive of `{}` from {} lacks tenant `{word}`, which that of `{}` from {} has",
+                    own.collection,
+                    minute(own.started),
+                    theirs.collection,
+                    minute(theirs.started)
+                );
+                let hint = format!(
+                    "choose a time at which both were saved; `{}` lists the archives",
+                    printed::backups_ls()
+                );
+                let error = Error::new(Kind::NotFound, message).with_hint(hint);
+                return Ok(Some(LeftOut::of(
+                    &format!("{}/{word}", own.collection),
+                    &error,
+                )));
+            }
+        }
+        Ok(None)
     }
 
     fn drop_unmatched_patterns(&mut self, session: &Session, misfits: &[UnmatchedPatterns]) {

@@ -13,7 +13,9 @@ impl StatusContext<'_> {
     /// The `col restore --merge` command, between backticks, that adds the objects of the archive at index `place` and
     /// of its restore point to the existing collection.
     pub fn suggested_restore_command_with_merge(&self, place: usize) -> String {
-        let places = self.archives_merged_together(place);
+        let last_whole = |at: usize| self.choice.holdings.last_point_before_loss(at);
+        let places = self.archives_merged_together(last_whole(place));
+        let places = Vec::from_iter(places.into_iter().map(last_whole));
         let mut entries = Vec::from_iter(
             places
                 .iter()

@@ -17,8 +17,10 @@ fn commands_in(text: &str) -> Vec<Words> {
     let confirmed = |line: &str| {
         let mut words = words_of(line);
         let has = |word: &str| words.iter().any(|it| it == word);
-        let may_ask =
-            ["restore", "prune", "cancel"].into_iter().any(has) && !has("--retry-rejects");
+        let may_ask = ["restore", "prune", "cancel", "--restart"]
+            .into_iter()
+            .any(has)
+            && !has("--retry-rejects");
         if may_ask && !has("--force") {
             words.push("--force".to_owned());
         }
