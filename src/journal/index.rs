@@ -62,7 +62,7 @@ struct Line {
 }
 
 impl Line {
-    fn to_text(&self, number: u32) -> String {
+    fn to_text(self, number: u32) -> String {
         let (
             Settled {
                 started,

@@ -172,19 +172,24 @@ impl Month {
         )
     }
 
-    /// Like [`Month::check_recovered`], for the recovery that has `ended`. Only `--activate-every` promises the last backup
-    /// even if its archive is lost. Otherwise a recovery may then say that it takes an older one, and must return that whole.
-    pub fn check_latest(&self, ended: &Ended, recovered: &Contents) -> Judged {
-        let names_lost = |name: &String| {
+    /// True if the recovery that has `ended` may take an older backup in place of a lost one, and says that it does. Only
+    /// `--activate-every` promises the last backup even then.
+    fn has_fallen_back(&self, ended: &Ended) -> bool {
+        let is_named = |name: &String| {
             ended
                 .stderr
                 .contains(&format!("the newer `{name}` is missing"))
         };
         let is_promised = matches!(self.site.setup.current_treatment(), Treatment::Every(_));
-        if !is_promised && self.lost_archives.iter().any(names_lost) {
-            return self.check_past(recovered, self.site.now(), &BTreeSet::new());
+        !is_promised && self.lost_archives.iter().any(is_named)
+    }
+
+    /// Like [`Month::check_recovered`], but a recovery that has fallen back must return an older backup whole.
+    pub fn check_latest(&self, ended: &Ended, recovered: &Contents) -> Judged {
+        match self.has_fallen_back(ended) {
+            true => self.check_past(recovered, self.site.now(), &BTreeSet::new()),
+            false => self.check_recovered(recovered, &BTreeSet::new()),
         }
-        self.check_recovered(recovered, &BTreeSet::new())
     }
 
     /// A restore with `--at` returns one whole backup of each collection that was made by then and is still there.
@@ -266,7 +271,10 @@ impl Month {
             return Ok(ended);
         }
         self.check_latest(&ended, &recovered)?;
-        let roles = &self.saved_roles - &self.site.spare.roles();
+        let mut roles = &self.saved_roles - &self.site.spare.roles();
+        if self.has_fallen_back(&ended) {
+            roles = &roles & &self.earlier_roles;
+        }
         require(
             roles.is_empty(),
             "a recovery succeeds without saved roles",

@@ -117,7 +117,7 @@ impl Month {
             return Ok(());
         }
         if self.site.setup.has_roles {
-            self.saved_roles = self.site.home.roles();
+            self.earlier_roles = std::mem::replace(&mut self.saved_roles, self.site.home.roles());
         }
         let mut awake = std::mem::take(&mut self.sleeping);
         awake.retain(|it| attempt.after.get(it) == Some(&Activity::Hot));
