@@ -1,5 +1,5 @@
-//! The commands `col ls` and `col show`, which read collections with single requests and without a job. `create` has
-//! `col create`.
+//! The commands `col ls` and `col show`, which read collections with single requests and without a job. The submodule
+//! `create` has the command `col create`.
 
 mod create;
 
@@ -27,14 +27,15 @@ pub struct CollectionRow {
     pub count: Option<u64>,
     /// The number of tenants; `None` for a collection without tenants.
     pub tenants: Option<usize>,
-    /// The names of its vectors, as text.
+    /// The names of the collection's vectors, separated by commas; the unnamed vector is listed as "unnamed".
     pub vectors: String,
 }
 
 /// A collection in the list, with the figures that [`CollectionRow`] lacks.
 pub(crate) struct CollectionDetails {
     pub row: CollectionRow,
-    /// The number of tenants whose objects are not counted; `None` for a collection without tenants.
+    /// The number of tenants that are not active, and whose objects are therefore not counted; `None` for a collection
+    /// without tenants.
     pub inactive_tenants: Option<usize>,
     pub replicas: usize,
     /// The number of shards, where each tenant is one; `None` if the server does not tell.
@@ -50,7 +51,8 @@ pub async fn list_collections(
     Ok(all.into_iter().map(|details| details.row).collect())
 }
 
-/// Like [`list_collections`], with more figures, for the collections that `patterns` select. Also returns all names.
+/// Lists the collections that `patterns` select (all, if there is no pattern), each with its numbers of objects,
+/// tenants, replicas and shards. Also returns the names of all collections of the server.
 pub(crate) async fn list_details(
     session: &Session,
     connection: &Connection,
@@ -82,7 +84,8 @@ pub async fn definitions(session: &Session, connection: &Connection) -> Result<V
     Ok(all)
 }
 
-/// Adds the collections that `names` refer to, directly or through others, in the order in which they are found.
+/// Appends to `names` the collections that those in `names` refer to, directly or through others, in the order in which
+/// they are found. `all` are the schemas in which the references are looked up.
 pub fn add_referenced(names: &mut Vec<CollectionName>, all: &[Definition]) -> Result<()> {
     let mut references = BTreeMap::new();
     for definition in all {
@@ -156,7 +159,8 @@ async fn read_details(
     })
 }
 
-/// The `count` of a collection, or `None` with a warning if the server has not loaded the collection.
+/// Returns the object `count` of a collection. If counting has failed because the server has not loaded the collection,
+/// warns and returns `None`.
 fn count_unless_unloaded(session: &Session, count: Result<u64>) -> Result<Option<u64>> {
     match count {
         Err(error) if error.unloaded().is_some() => {
@@ -167,7 +171,7 @@ fn count_unless_unloaded(session: &Session, count: Result<u64>) -> Result<Option
     }
 }
 
-/// The main settings of a definition, for people.
+/// Lists the main settings of a schema for display: its description, replicas, shards, vectors and properties.
 pub(crate) fn summarise_schema(definition: &Definition) -> Result<Plan> {
     let value = definition.value()?;
     let mut plan = Plan::new(format!("collection `{}`", definition.name()?));
@@ -216,7 +220,7 @@ fn describe_vector_settings(settings: &Value) -> String {
     known.collect::<Vec<_>>().join(", ")
 }
 
-/// The definition of a collection.
+/// Reads the schema of the collection `name` from the server.
 pub async fn show_collection(
     session: &Session,
     connection: &Connection,

@@ -22,9 +22,9 @@ const BATCH: usize = 500;
 /// the sandbox compares all vectors.
 const WRITE_BATCH: usize = 100;
 
-/// The request that reads a page.
+/// The path of the gRPC request that reads a page of objects.
 const READ: &str = "/weaviate.v1.Weaviate/Search";
-/// The request that writes a batch.
+/// The path of the gRPC request that writes a batch of objects.
 const STORE: &str = "/weaviate.v1.Weaviate/BatchObjects";
 
 /// Runs the demo with `objects` objects below `folder`; reports each step with `say`.
@@ -77,7 +77,8 @@ fn program_path() -> Result<PathBuf> {
     std::env::current_exe().doing(|| "cannot find this program".to_owned())
 }
 
-/// The environment of the child processes.
+/// What the demo needs to run elysiactl as a child process: the program, the sandbox's addresses, the folder for its
+/// files, and the means to kill the child.
 struct ChildEnvironment {
     program: PathBuf,
     url: String,
@@ -126,7 +127,8 @@ struct ChildOutput {
 }
 
 impl ChildEnvironment {
-    /// Runs this program until it exits, or until it is killed at a request.
+    /// Runs elysiactl as a child process with the arguments `words`, and returns its exit code and output. `kill_at` is
+    /// a method, a path and a number: the child is killed when the sandbox has received that many such requests.
     async fn run(
         &self,
         words: &[&str],
@@ -171,7 +173,7 @@ impl ChildEnvironment {
         })?
     }
 
-    /// Runs this program and expects success.
+    /// Runs elysiactl as a child process and returns its output. Fails unless the child exits with 0.
     async fn run_expecting_success(&self, words: &[&str]) -> Result<ChildOutput> {
         let ended = self.run(words, None).await?;
         match ended.code {
@@ -187,7 +189,8 @@ impl ChildEnvironment {
         }
     }
 
-    /// Runs this program and expects that it is killed.
+    /// Runs elysiactl as a child process, and kills it at the request that `at` describes. Fails if the child exits
+    /// before that.
     async fn run_expecting_kill(
         &self,
         words: &[&str],

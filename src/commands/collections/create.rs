@@ -76,7 +76,9 @@ pub async fn create_collection(
     Definition::choose(made, names.last())
 }
 
-/// Refuses definitions of which the server would create only some.
+/// Checks all schemas of a file before the first collection is created, so that the server does not create only some.
+/// Refuses an invalid schema, missing modules or nodes, a reference that the server would refuse, and, if there are
+/// several schemas, a collection that exists.
 async fn check_creatable(
     session: &Session,
     client: &Client,
@@ -104,7 +106,7 @@ async fn check_creatable(
     Ok(())
 }
 
-/// Refuses a definition for which the server lacks a module or nodes.
+/// Refuses a schema if the server lacks one of its modules, or has fewer nodes than its replication factor.
 async fn check_server(
     session: &Session,
     client: &Client,
@@ -189,7 +191,9 @@ async fn refuse_existing(session: &Session, client: &Client, name: &CollectionNa
     }
 }
 
-/// Creates a collection with this definition. The plan names its `file`, if it has one.
+/// Shows the plan, creates a collection with the schema `wanted`, and returns the schema that the server has stored.
+/// Fails if the collection exists, or if the server has changed settings. The plan names the `file` that the schema
+/// comes from, if there is one.
 pub(crate) async fn create_defined(
     session: &Session,
     connection: &Connection,
@@ -248,8 +252,8 @@ pub(crate) async fn create_defined(
     Ok(made)
 }
 
-/// Reads definitions from a definition file, from the `definition.json` of a clear, or from an archive. Those of old
-/// servers are translated, with a warning for each change.
+/// Reads definitions from a definition file, from the `definition.json` of a clear, or from an archive. Definitions
+/// from old servers are translated, with a warning for each change.
 pub fn definitions_in(session: &Session, file: &Path) -> Result<Vec<Definition>> {
     let translated = |definition: Definition| {
         let (definition, notes) = definition.translated()?;

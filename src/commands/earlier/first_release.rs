@@ -1,7 +1,8 @@
-//! Converts an unfinished job of the first release (journal records 2) into a job whose journal is lost.
+//! Converts an unfinished job of elysiactl's first release (version 2 of the journal's records) into a job that is
+//! treated as having lost its journal.
 //!
-//! Its plain files say what it has changed and what identifies its collection, so they are brought into today's form. Its
-//! progress is not kept: every object is moved again. The names here are those that the release wrote.
+//! The job's plain files say what it has changed and what identifies its collection, so they are brought into today's
+//! form. Its progress is not kept: every object is moved again. The names here are those that the release wrote.
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -13,8 +14,8 @@ use crate::job::JobKind;
 use crate::journal::{JobFolder, Note, Obligation, State};
 use crate::weaviate::Incarnation;
 
-/// Converts the job if the first release has left it, and returns its state. Safe to repeat after a crash, because the
-/// journal is set aside last.
+/// Converts an unfinished job of elysiactl's first release to today's format, and returns the job's state. Any other
+/// job stays unchanged. Safe to repeat after a crash, because the journal is set aside last.
 pub(in crate::commands) fn convert_job(folder: &JobFolder) -> Result<State> {
     let state = folder.state()?;
     // That release did not record its connection, so the journals of most other jobs need not be opened.
@@ -42,7 +43,8 @@ pub(in crate::commands) fn convert_job(folder: &JobFolder) -> Result<State> {
     folder.state()
 }
 
-/// The shards of the job's collection. A restore had them in its obligations first, and in a note later.
+/// Reads the shard names that a job of the first release has recorded for its collection. A restore kept the names in
+/// its obligations at first, and in a note of its state later.
 fn recorded_shards(folder: &JobFolder, state: &State) -> Result<Vec<String>> {
     if let Some(noted) = Note::<String>::named("incarnation").of(state)? {
         return Ok(Incarnation::from_text(&noted).shards);
@@ -57,7 +59,8 @@ fn recorded_shards(folder: &JobFolder, state: &State) -> Result<Vec<String>> {
     Ok(created.or(state.incarnation.clone()).unwrap_or_default())
 }
 
-/// A restore had its witnesses only in the journal.
+/// Reads the witnesses (objects that identify the collection) that a backup or a clear of the first release has
+/// recorded. Returns none for a restore or a copy: a restore kept its witnesses only in the journal.
 fn recorded_witnesses(folder: &JobFolder, state: &State) -> Result<Vec<Witness>> {
     #[derive(Default, Deserialize)]
     struct ClearedCollection {

@@ -1,4 +1,5 @@
-//! The unfinished job that a new command meets, and what happens to it.
+//! Finds the unfinished job that has the same source and target as a new command, and decides whether that job is
+//! resumed, restarted or replaced, or makes the command fail.
 
 pub(super) mod first_release;
 
@@ -28,6 +29,7 @@ pub(super) struct Earlier {
 pub(super) enum Fate {
     /// The command is refused, because the user has not said what to do with the job.
     Refused,
+    /// The job is resumed.
     Continues,
     /// The job is undone, as the user has asked, and a new job starts.
     Restarts,
@@ -36,7 +38,8 @@ pub(super) enum Fate {
 }
 
 impl Earlier {
-    /// Finds and locks the unfinished job with this key.
+    /// Finds and locks the unfinished job with the identity `key`; `None` if there is none. The user's `wish` decides
+    /// its fate. A job of the first release is converted, unless the command is refused or is a dry run.
     pub fn find(session: &Session, key: &Identity, wish: Unfinished) -> Result<Option<Self>> {
         let fate = match wish {
             Unfinished::Refuse => Fate::Refused,
@@ -60,7 +63,8 @@ impl Earlier {
         self.fate == Fate::Continues
     }
 
-    /// True for a restore or a copy that continues. Its state may not show its last batches.
+    /// True if the job is a restore or a copy that is being resumed. Such a job may have written to its target even if
+    /// its state shows no batch, because the state may lack the last ones.
     pub fn may_have_written(&self) -> bool {
         self.continues()
             && matches!(
@@ -97,7 +101,8 @@ impl Earlier {
         Ok(activated.flatten().collect())
     }
 
-    /// Refuses to continue the job if the request differs from the job's in more than its limits.
+    /// Refuses to resume the job if the settings that the new command has `asked` for differ from those that the job
+    /// was started with, and reports the differences. Limits, such as the rate, may differ.
     pub fn check_settings(&self, session: &Session, asked: &Identity) -> Result<()> {
         let differences = self.state.spec.identity.differences(asked);
         if differences.is_empty() || !self.continues() {

@@ -12,8 +12,9 @@ use crate::journal::StageProgress;
 use crate::model::Tenant;
 
 impl Target<'_> {
-    /// The progress of the named stage in this target, which has about this many objects and tenants. Nothing is
-    /// recorded if the stage is short, if the job switches an alias, or if a restart of the server could go unnoticed.
+    /// Opens the record of how far the named stage has come in this target, which has about this many objects and
+    /// tenants. Nothing is recorded if the stage is short, if the job switches an alias, or if a restart of the server
+    /// could go unnoticed.
     pub async fn open_progress(
         &self,
         stage: &str,
@@ -30,8 +31,9 @@ impl Target<'_> {
         until_restart(self.session, &self.client, progress).await
     }
 
-    /// Like [`Target::open_progress`], for a stage that reads only the archive. Nothing that happens to the target
-    /// makes its steps void, and a job that replaces an interrupted one takes them over.
+    /// Opens the record of how far the named stage has come, for a stage that reads only the archive. Unlike with
+    /// [`Target::open_progress`], nothing that happens to the target makes the recorded steps void, and a job that
+    /// replaces an interrupted one takes them over.
     pub fn open_archive_progress(
         &self,
         stage: &str,
@@ -54,12 +56,14 @@ impl Target<'_> {
         !self.is_resumed && is_short_stage(&self.session.tuning, objects, tenants)
     }
 
-    /// Makes every stage start again. Call this before a refusal that the user may answer by changing the target.
+    /// Deletes the recorded progress of all stages in this target, so that each stage starts from its beginning. Call
+    /// this before a refusal that the user may answer by changing the target.
     pub fn forget_all_progress(&self) -> Result<()> {
         StageProgress::forget_collection(&self.folder, self.name.as_str())
     }
 
-    /// Makes every stage work on these tenants again. Call this before the job writes to them after its passes.
+    /// Discards the recorded progress of all stages for these tenants, so that each stage works on them again. Call
+    /// this before the job writes to them after its passes.
     pub fn forget_progress_of_tenants<'t>(
         &self,
         tenants: impl IntoIterator<Item = &'t Tenant>,

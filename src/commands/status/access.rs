@@ -11,8 +11,9 @@ use crate::storage::Storage;
 use crate::weaviate::Client;
 
 impl StatusContext<'_> {
-    /// One problem for each run of whose roles and users the server has none, unless that was accepted. A server without
-    /// collections, or with an unfinished restore, has a problem of its own, whose remedy brings them too.
+    /// Returns a problem for each backup run whose saved roles and users have all vanished from the server, unless that
+    /// loss was accepted. Returns nothing for a server without collections or with an unfinished restore: such a server
+    /// has a problem of its own, whose remedy also restores the roles and users.
     pub async fn vanished_access_findings(
         &self,
         session: &Session,
@@ -62,8 +63,9 @@ impl StatusContext<'_> {
     }
 }
 
-/// The commands that bring the roles and users of `run` back, or give them up. Unless these are readable, nothing can see
-/// that they are back, so only the second command ends the problem.
+/// The remedy for the vanished roles and users of the backup `run`: one command that restores them, and one that
+/// accepts their loss. If the saved roles and users are not readable, `status` cannot see that they are back, so only
+/// the second command ends the problem.
 fn remedy_for_loss(run: &RunRecord, storage: &dyn Storage, is_readable: bool) -> String {
     let restore = losses::restore_command(run, storage, losses::access_restore_flags(run, storage));
     let accept = losses::accept_loss_command(run, storage);

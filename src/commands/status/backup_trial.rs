@@ -15,7 +15,8 @@ use crate::error::{Error, Kind, Result};
 use crate::storage::{Writing, open_for_backup};
 use crate::weaviate::{Client, Connection, Role, TenantStatus, Transport};
 
-/// With more inactive tenants than this, activating all of them makes a nightly backup slow.
+/// The number of inactive tenants above which `config init` notes that activating all of them makes a nightly backup
+/// slow.
 const MANY_INACTIVE: u64 = 1_000;
 
 /// The results of the checks with which `config init` tries whether a backup would work: the connection, the
@@ -30,8 +31,8 @@ pub(crate) struct BackupTrial {
 }
 
 impl BackupTrial {
-    /// Records the outcome of one check: a fact with its message, or a problem with its error. `remedy` is shown if the
-    /// error has no hint of its own.
+    /// Adds a finding for the outcome of one check: good news with its message, or a problem with its error. `remedy`
+    /// is shown if the error has no hint of its own.
     pub fn record_check_outcome(
         &mut self,
         topic: &'static str,
@@ -191,7 +192,8 @@ async fn count_inactive_tenants(client: &Client) -> Result<u64> {
     Ok(inactive)
 }
 
-/// The note that names `activate_every` and what it gives up, if the server has many `inactive` tenants.
+/// A note that backups are slow because they activate many `inactive` tenants. It suggests the setting
+/// `activate_every`, and says that a change may then be saved later. `None` if there are few such tenants.
 fn many_inactive_note(inactive: u64) -> Option<Finding> {
     let message = format!(
         "each backup activates all {}, which is slow",

@@ -124,7 +124,8 @@ impl<'a> StatusContext<'a> {
         self.with_backup_flags(PrintedCommand::new(Verb::Backup).operands(names))
     }
 
-    /// Adds the flags for the destination, and those without which offloaded tenants would make the backup exit with 3.
+    /// Completes a suggested `backup` command with the flags for the destination, the cluster label and the encryption.
+    /// If the server has offloaded tenants, also adds the flags without which the backup would exit with 3.
     fn with_backup_flags(&self, backup: PrintedCommand) -> PrintedCommand {
         let flags = &self.request.remedy_flags;
         let offloaded = self
@@ -137,7 +138,8 @@ impl<'a> StatusContext<'a> {
             .with(self.encryption_flags().unwrap_or_default())
     }
 
-    /// Without a profile: the flags that encrypt a backup like the newest archive. `None` if that is not encrypted.
+    /// The flags that make a suggested backup use the same format and encryption as the newest archive. `None` if that
+    /// archive is not encrypted, or if the destination is the one of the user's profile.
     fn encryption_flags(&self) -> Option<Vec<Flag>> {
         let newest = self.choice.newest_chosen_archive();
         let entry =

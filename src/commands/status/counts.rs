@@ -24,12 +24,13 @@ pub(super) struct LiveCount {
     /// The number of objects. With tenants it is `None` if counting stopped early because a loss was ruled out, or if
     /// the archives hide the counts of inactive tenants.
     pub objects: Option<u64>,
-    /// Set if half of the restore point or more is gone.
+    /// The numbers before and after the loss, if the server lacks half of the restore point or more; otherwise `None`.
     pub halving: Option<Halving>,
 }
 
-/// Counts the collection `name`, which has these `tenants` if it is multi-tenant. `place` is the index of its newest
-/// archive in the holdings of `stock`.
+/// Counts the objects of the collection `name` on the server, and compares the count with its newest restore point.
+/// `tenants` are the collection's tenants, if it is multi-tenant. `place` is the index of its newest archive in the
+/// holdings of `stock`.
 pub(super) async fn count_collection(
     client: &Client,
     name: &CollectionName,
@@ -52,8 +53,8 @@ pub(super) async fn count_collection(
     }))
 }
 
-/// The size of the active ones among `tenants`. Returns `None` as soon as they have more than half of the `archived`
-/// objects.
+/// Counts the objects in those of the `tenants` that are active. Stops and returns `None` as soon as the sum exceeds
+/// half of the `archived` number of objects, because that rules out a loss.
 async fn count_active(
     client: &Client,
     name: &CollectionName,
@@ -78,8 +79,8 @@ async fn count_active(
     }))
 }
 
-/// Adds to `size` the objects that the restore point of the archive `place` has in those of `tenants` that are not
-/// active.
+/// Adds an estimate for the `tenants` that are not active to `size`: the number of objects that these tenants have in
+/// the restore point of the archive at index `place`.
 fn add_inactive(
     mut size: PointSize,
     tenants: &TenantStates,

@@ -13,8 +13,8 @@ use crate::count::counted;
 use crate::printed::{Flag, PrintedCommand};
 use crate::weaviate::TenantStatus;
 
-/// The value of `--activate-every` in a fix for a profile without that key. It is long, so that the backup reads only
-/// the tenants that are due for another reason than their age.
+/// The value of `--activate-every` in a suggested backup command, if the profile has no `activate_every`. The interval
+/// is long, so that the backup reads only the tenants that are due for another reason than their age.
 const ONLY_CHANGED: &str = "365d";
 
 impl StatusContext<'_> {
@@ -67,7 +67,8 @@ impl StatusContext<'_> {
         findings
     }
 
-    /// True if the scheduled backups activate no tenant. Without a profile, the `newest` archive shows that.
+    /// True if the scheduled backups skip inactive tenants instead of activating them. The profile decides that, and
+    /// without a profile it is inferred from the `newest` archive.
     fn leaves_inactive_out(&self, newest: &CatalogArchive) -> bool {
         if self.request.is_of_profile {
             return self.request.skips_inactive;
@@ -86,8 +87,9 @@ impl StatusContext<'_> {
             .or(recorded.map(Duration::from_secs))
     }
 
-    /// The problem, if there is one, that a holder of the `newest` archive is older than the activation interval and
-    /// `max_age` together. No backup can read an offloaded tenant, so that is never overdue.
+    /// The problem, if there is one, that no backup has read some inactive tenants of the `newest` archive's collection
+    /// for longer than the `activate_every` interval plus `max_age`. An offloaded tenant is never overdue, because no
+    /// backup can read it.
     fn overdue_problem(&self, newest: &CatalogArchive) -> Option<Finding> {
         let every = self.activation_interval(newest)?;
         let limit = every.saturating_add(self.request.max_age);
@@ -107,8 +109,9 @@ impl StatusContext<'_> {
         })
     }
 
-    /// The findings about the marks that restores have set on the collection of the `newest` archive, for backups that
-    /// activate no tenant. Once such a backup has seen a mark at its own address, the forecast of the restore reports it.
+    /// The findings about tenants that a restore has changed (and marked) in the collection of the `newest` archive,
+    /// and that no backup has read since. They matter for backups that activate no tenant. Once such a backup has seen
+    /// a mark with its own server's address, the forecast of the restore reports that mark.
     fn findings_on_marks(&self, newest: &CatalogArchive) -> Vec<Finding> {
         let name = &newest.entry.collection;
         let all = self.overview.iter().flat_map(|it| &it.marks);
@@ -153,7 +156,8 @@ impl StatusContext<'_> {
         findings
     }
 
-    /// The inactive tenants on the server whose holders the next backup would record as outdated because of the `marks`.
+    /// The names of the inactive tenants on the server that a restore has changed since they were last saved, according
+    /// to the restores' `marks`. The next backup would record the holders of these tenants as outdated.
     fn changed_inactive_tenants(
         &self,
         newest: &CatalogArchive,

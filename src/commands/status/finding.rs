@@ -34,7 +34,8 @@ pub(crate) struct Finding {
     /// What the user should do about the finding, usually a command. Every problem has a remedy, and other findings may
     /// have one.
     pub remedy: Option<String>,
-    /// For a remedy that ends with a backup: its wording for the case that a later finding has that backup command.
+    /// An alternative to a `remedy` that ends with a backup, worded without the backup command. It replaces `remedy` if
+    /// a later finding shows that command.
     #[serde(skip)]
     pub remedy_without_backup: Option<String>,
 }

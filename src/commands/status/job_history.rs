@@ -35,9 +35,9 @@ pub(super) struct JobHistory {
 /// The time at which a restore started.
 #[derive(Clone, Copy)]
 pub(super) struct JobStart {
-    /// The start rounded down to a second, which is also the precision of the times in an archive.
+    /// The start of the restore, rounded down to a second, which is also the precision of the times in an archive.
     pub second: Timestamp,
-    /// The start in Unix milliseconds. Jobs of early releases have not recorded it.
+    /// The start of the restore in Unix milliseconds. Jobs of early releases have not recorded it.
     millisecond: Option<i64>,
 }
 

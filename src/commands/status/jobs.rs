@@ -124,7 +124,7 @@ impl StateDirFindings {
         Ok(())
     }
 
-    /// Adds the finding for an unfinished job or run: a fact if it is running, and otherwise a problem that `jobs
+    /// Adds the finding for an unfinished job or run: good news if it is running, and otherwise a problem that `jobs
     /// resume` solves. `noun` is the kind of work, such as "backup", and `names` are its collections.
     fn add_unfinished_job_finding(
         &mut self,

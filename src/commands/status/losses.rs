@@ -29,7 +29,7 @@ struct ArchivedCollection<'a> {
     chosen: &'a CollectionChoice<'a>,
     /// The index of the collection's newest usable archive in the destination's `Holdings`.
     place: usize,
-    /// The size of the restore point of that archive.
+    /// The size of the restore point of the collection's newest usable archive.
     size: PointSize,
 }
 
@@ -152,8 +152,8 @@ impl<'a> StatusContext<'a> {
         (findings, to_restore)
     }
 
-    /// True if the server looks new or wiped, so that one restore of everything is the remedy. The archived collections
-    /// are either `there` and empty, or they are `lost`.
+    /// True if the server looks new or wiped, so that one restore of everything is the remedy. `there` are the archived
+    /// collections that the server has, all of which must be empty, and `lost` are those that it lacks.
     fn is_server_wiped(
         &self,
         server: &ServerState,
@@ -227,7 +227,8 @@ impl<'a> StatusContext<'a> {
         is_half_or_more_lost(sum(there).saturating_add(sum(lost)), left)
     }
 
-    /// The finding that `build` makes from the words for a backup, with a second remedy that only refers to that backup.
+    /// Builds a finding whose remedy advises a backup. `build` is called twice: with the backup command, which gives
+    /// the finding, and with a phrase that postpones the backup, which gives its `remedy_without_backup`.
     fn advising_backup(&self, build: impl Fn(&str) -> Finding) -> Finding {
         let mut finding = build(&format!("`{}`", self.backup_after_merge()));
         let deferred = build("a backup once the other losses are solved");
@@ -237,8 +238,8 @@ impl<'a> StatusContext<'a> {
         finding
     }
 
-    /// The backup that follows the remedy of a loss. If the profile skips inactive tenants, it also reads those that a
-    /// merge has changed.
+    /// The `col backup` command that the user should run after repairing a loss. If the profile skips inactive tenants,
+    /// the command gets flags to read the inactive tenants that a merge has changed.
     fn backup_after_merge(&self) -> PrintedCommand {
         let has_tenants = self.server.is_none_or(|it| !it.tenants.is_empty());
         match self.suggested_backup_command() {
@@ -249,8 +250,8 @@ impl<'a> StatusContext<'a> {
         }
     }
 
-    /// The number of objects of the last archive before a `loss` that the archive which shows the loss still has, if
-    /// that is known. The growth of one tenant does not make up for the loss in another.
+    /// The number of objects that a collection still had in the archive that shows the `loss`; `None` if that is
+    /// unknown. The growth of one tenant does not make up for the loss in another.
     fn objects_left_after(&self, loss: OpenLoss) -> Option<u64> {
         let (stock, earlier) = (
             &self.overview?.stock,
@@ -282,7 +283,8 @@ impl<'a> StatusContext<'a> {
         losses.iter().map(problem).collect()
     }
 
-    /// The unaccepted losses in the archives of the checked collections, except those that an unfinished job repairs.
+    /// The unaccepted losses in the archives of the checked collections, except in collections that an unfinished job
+    /// writes to.
     fn losses_between_archives(&self) -> Vec<ArchivedLoss> {
         let holdings = self.choice.holdings;
         let restored = self.collections_to_check_for_restore();
@@ -342,8 +344,9 @@ impl<'a> StatusContext<'a> {
         Finding::problem("shrunk", message, remedy).with_collections(&[name])
     }
 
-    /// The problem for one `loss` among `all`. Losses that one merge repairs are accepted together, in the fix for the
-    /// last of them, because the merge treats the tenants of a collection differently once its loss is accepted.
+    /// Builds the problem for one `loss` between two archives of a collection that is still on the server. `all` are
+    /// all such losses. Losses that one merge repairs are accepted together, in the fix for the last of them, because
+    /// the merge treats the tenants of a collection differently once its loss is accepted.
     fn archived_loss_problem(
         &self,
         storage: &dyn Storage,
@@ -520,8 +523,8 @@ impl<'a> StatusContext<'a> {
     }
 }
 
-/// Leaves the backup command only to the last of the `losses` that advises one. An earlier backup would save the
-/// collections that the other remedies have not repaired yet.
+/// Removes the backup command from the remedies of all findings in `losses` that advise a backup, except from the last
+/// one. An earlier backup would save the collections that the other remedies have not repaired yet.
 pub(super) fn defer_repeated_backups(losses: &mut [Finding]) {
     let advising = losses
         .iter_mut()

@@ -44,8 +44,9 @@ impl StatusContext<'_> {
         with_key_reminder(&merge, self.choice, places)
     }
 
-    /// The commands, between backticks, that bring back the collections with these `names`, which the server lacks. One
-    /// that is tied by references to a collection that has shrunk returns with the merge of that collection.
+    /// The commands, between backticks, that bring back the collections with these `names`, which the server lacks. A
+    /// missing collection that is tied by references to a shrunk one is restored by the merge command of the shrunk
+    /// one.
     pub fn commands_to_restore_missing(&self, names: &[&str]) -> String {
         let (mut alone, mut commands) = (names.to_vec(), Vec::new());
         let present = self.server.iter().flat_map(|it| &it.collections);
@@ -67,7 +68,8 @@ impl StatusContext<'_> {
         commands.join(" and ")
     }
 
-    /// The archive `place`, followed by the archives of the collections that must be merged together with it.
+    /// The indexes of the archives that one merge must restore together: `place`, followed by an archive for each
+    /// collection that is tied to its collection by references and has also lost data.
     pub(super) fn archives_merged_together(&self, place: usize) -> Vec<usize> {
         let collection_at = |at: &usize| self.catalog_entry_of_archive_at(*at).collection.as_str();
         let (mut places, mut next) = (vec![place], 0);
@@ -98,8 +100,8 @@ impl StatusContext<'_> {
             || newest.is_some_and(is_archived)
     }
 
-    /// The archive that has what the collection `name` has lost, if the server has half of its objects or fewer, or had
-    /// so in a backup whose loss nobody has accepted.
+    /// The index of the last archive from before the collection `name` lost half of its objects or more. The loss may
+    /// show on the server, or in a later archive if nobody has accepted it. `None` if there is no such loss.
     fn archive_before_halving(&self, name: &str) -> Option<usize> {
         let chosen = self.choice.collections.get(name)?;
         let is_halved = self.server?.halvings.contains_key(name);
@@ -107,8 +109,9 @@ impl StatusContext<'_> {
         before.or(chosen.newest.filter(|_| is_halved))
     }
 
-    /// The archive that has what the collection `name` has lost, if it is gone, has lost half of its objects, or has
-    /// lost tenants that it had at the time of the archive `beside`.
+    /// The index of the archive from which the lost data of the collection `name` can be restored. `None` unless the
+    /// collection is gone, has lost half of its objects, or has lost tenants that it had in the backup run that made
+    /// the archive at index `beside`.
     fn archive_with_lost_objects(&self, name: &str, beside: usize) -> Option<usize> {
         let (chosen, holdings) = (self.choice.collections.get(name)?, self.choice.holdings);
         if let Some(before) = self.archive_before_halving(name) {

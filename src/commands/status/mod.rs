@@ -257,7 +257,8 @@ impl BackupCheck<'_> {
     }
 
     /// Runs the restore's own checks for `recovery`, and on an empty server also for the archives of other servers.
-    /// Returns the problem of such an empty server, and a problem if the checks could not run.
+    /// Returns a problem for each other server from whose archives the empty server could be restored, and a problem if
+    /// the checks could not run.
     async fn forecast_restores(
         &self,
         recovery: &mut RestoreAllForecast<'_>,

@@ -79,7 +79,8 @@ pub(super) struct RestoreAllForecast<'a> {
     pub points: BTreeMap<String, CheckedRestorePoint>,
     /// True if the archives were made from another server than the one that `status` checks.
     is_of_another_server: bool,
-    /// The flags with which the recovery also brings the roles and users of the backup; none if it has none.
+    /// The flags with which the suggested restore also restores the saved roles and users; empty if the backup has
+    /// saved none.
     access_flags: Vec<Flag>,
 }
 
@@ -229,8 +230,8 @@ impl<'a> RestoreAllForecast<'a> {
     }
 }
 
-/// The command `restore` between backticks. A reminder to pass the key follows if one of the archives at the indexes
-/// `places` is encrypted, and no key was passed.
+/// Formats the command `restore` between backticks. A reminder to pass the key follows if one of the archives at the
+/// indexes `places` is encrypted, and no key was passed.
 pub(super) fn with_key_reminder(
     restore: &PrintedCommand,
     choice: &Choice<'_>,

@@ -195,8 +195,9 @@ impl ServerState {
         }
     }
 
-    /// Counts the collection or alias `name`, and returns its tenants too if it has any. `last` is the destination with
-    /// the index of the collection's newest archive.
+    /// Counts the objects of the collection or alias `name`, and compares the count with its newest restore point. Also
+    /// returns the collection's tenants, if it is multi-tenant. `last` is the destination with the index of the
+    /// collection's newest archive.
     async fn read_count(
         &self,
         client: &Client,

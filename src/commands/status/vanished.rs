@@ -13,8 +13,8 @@ use crate::count::counted;
 use crate::printed::{Flag, PrintedCommand, Verb};
 
 impl StatusContext<'_> {
-    /// The tenants of the restore point of the archive `place` that its collection lacks on the server. An archive that
-    /// cannot be read shows none; the forecast of the restore reports that archive.
+    /// The tenants that the restore point of the archive at index `place` holds, and that are missing from its
+    /// collection on the server. Empty if the archive cannot be read; the forecast of the restore reports that archive.
     pub fn tenants_server_lacks(&self, place: usize) -> BTreeSet<TenantHash> {
         let name = &self.catalog_entry_of_archive_at(place).collection;
         let lacking = || {
@@ -28,8 +28,9 @@ impl StatusContext<'_> {
         lacking().unwrap_or_default()
     }
 
-    /// The tenants of one collection that have vanished, each with the last of the two newest archives that lists it.
-    /// Awaited tenants have a problem of their own.
+    /// The tenants that one of a collection's two newest usable archives lists and that the server no longer has,
+    /// grouped by the newest archive that lists them. Awaited tenants are left out, because they are reported as a
+    /// problem of their own.
     fn vanished_tenants_of(&self, chosen: &CollectionChoice<'_>) -> Vec<AwaitedTenants> {
         let archives = &self.choice.holdings.archives;
         let awaited = self.overview.iter().flat_map(|it| &it.awaited);
@@ -53,7 +54,8 @@ impl StatusContext<'_> {
         all
     }
 
-    /// The restore of one of the `vanished` tenants, for archives that hide their names. The operator fills the name in.
+    /// The `col restore` command for one of the `vanished` tenants, with the placeholder `--tenant NAME` for the
+    /// operator to fill in. It is suggested if encrypted archives hide the names of the tenants.
     fn unnamed_tenant_restore_command(
         &self,
         vanished: &[AwaitedTenants],

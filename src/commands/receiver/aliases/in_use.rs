@@ -74,8 +74,8 @@ impl AliasToUnfinishedTarget {
         }
     }
 
-    /// True if the action deletes the target, or those of its objects that the source lacks. A sync looks for the changes
-    /// of others itself.
+    /// True if the action deletes the target, or those of its objects that the source lacks. The resume of a sync does
+    /// not count, because a sync checks by itself whether others have changed its target.
     fn action_deletes(self, action: JobAction) -> bool {
         action != JobAction::Resume || self.mirrors_source && !self.is_sync
     }
@@ -102,7 +102,8 @@ pub(in crate::commands) async fn visible_aliases(
     Ok(list_aliases(policy, client).await?.unwrap_or_default())
 }
 
-/// Like [`visible_aliases`], but `None` if the server forbids or refuses the listing.
+/// Maps each alias that the API key may read to the collection that the alias leads to. `None` if the server forbids or
+/// refuses the listing.
 async fn list_aliases(
     policy: &Policy,
     client: &Client,

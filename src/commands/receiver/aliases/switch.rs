@@ -27,7 +27,8 @@ pub(in crate::commands) const COPY_SWITCH_ALIAS: Note<String> = Note::named("ali
 /// other aliases still lead to the source.
 const NEW_ALIAS_WARNING: Note<String> = Note::named("new alias");
 
-/// How the name of a restore's setting begins that holds the alias of a target. The target's name follows.
+/// The prefix of the name of the restore setting that holds a target's `--switch-alias`. The target's name follows the
+/// prefix.
 const ALIAS_SETTING: &str = "alias of ";
 
 /// What a job has recorded about the alias that `--switch-alias` is to point at one of its targets.

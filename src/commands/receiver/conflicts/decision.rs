@@ -62,8 +62,8 @@ pub(in crate::commands::receiver) struct ConflictResolver {
     ages: Option<OriginalUpdateTimes>,
     /// The start of the job in Unix milliseconds. An object with an earlier update time was not written by this job.
     began: i64,
-    /// The start of the job whose rejects are sent again, in Unix milliseconds. Set only if the target has replicas, in
-    /// whose indexes that job may have left gaps that no check sees.
+    /// The start of the job whose rejects are sent again, in Unix milliseconds. Set only if the target has replicas,
+    /// because that job may have left objects out of a replica's indexes, where no check would see it.
     failed_since: Option<i64>,
     /// If set, existing objects that were updated after this time, in Unix milliseconds, are kept.
     updated_until: Option<i64>,

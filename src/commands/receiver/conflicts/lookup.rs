@@ -46,8 +46,8 @@ fn next_page_budget(expected: usize, read: usize) -> Budget {
 /// compared.
 pub(in crate::commands) struct TargetObjectReader {
     live: CollectionHandle,
-    /// Knows the nudges of the job, which the comparison must ignore. `None` before the job has begun, when no object
-    /// has a nudge.
+    /// The job's record of nudges (temporary changes to one bit of a vector), which the comparison must ignore. `None`
+    /// before the job has begun, when no object has a nudge.
     mender: Option<Arc<Mender>>,
     /// The target's tenants that a lookup has found to be deleted.
     pub(super) deleted: Mutex<BTreeSet<Tenant>>,

@@ -244,7 +244,7 @@ impl Sink for OverwriteSink {
     }
 }
 
-/// How far one of the writes that overwrite a batch has come: that of its objects, or that of their references.
+/// How much work one step of an overwrite has done so far, in the unit in which `Sink::done` reports progress.
 fn progress_of_one_write(step: &OverwriteStep) -> usize {
     match step {
         OverwriteStep::Whole(batch) | OverwriteStep::WithoutReferences(_, batch) => {

@@ -1,4 +1,5 @@
-//! What the check of a target's indexes has found on the way, so that later stages need not activate its tenants again.
+//! Keeps the object counts and the comparison that are made while a target's indexes are checked, so that later stages
+//! need not activate its tenants again.
 
 use std::collections::BTreeMap;
 
@@ -10,6 +11,6 @@ use crate::model::Tenant;
 pub(super) struct EarlyResults {
     /// The number of objects in each inactive tenant that was checked.
     pub counts: BTreeMap<Tenant, u64>,
-    /// The comparison with the source, if it has found no difference.
+    /// The result of comparing the target with its source for `--verify`. It is kept only if no difference was found.
     pub comparison: Option<Comparison>,
 }

@@ -21,9 +21,9 @@ use crate::model::{Key, ObjectId, Tenant};
 struct SearchStep {
     /// For each tenant, the key up to which searches have found all written objects.
     found: Vec<Key>,
-    /// The tenants of the window.
+    /// The tenants of a window whose checks have all passed. Empty if the step only records found objects.
     finished: Vec<Tenant>,
-    /// The number of written objects in the window.
+    /// The number of objects that the job has written to the `finished` tenants.
     objects: u64,
     gaps: CheckGaps,
 }
@@ -31,9 +31,9 @@ struct SearchStep {
 /// How far the search for the written objects has come in one target.
 pub(super) struct SearchProgress<'a> {
     target: &'a Target<'a>,
-    /// `None` if the progress is not recorded.
+    /// The journal's record of the search steps; `None` if the progress is not recorded.
     record: Option<StageProgress>,
-    /// The last found key of each tenant that is not finished.
+    /// For each tenant that is not finished, the key up to which searches have found all written objects.
     found: BTreeMap<Tenant, Key>,
     /// The tenants that earlier attempts have finished, and the number of their written objects.
     finished: (BTreeSet<Tenant>, u64),
@@ -53,7 +53,8 @@ impl<'a> SearchProgress<'a> {
         }
     }
 
-    /// Loads the recorded progress of a search check over this many objects and tenants, and records from now on.
+    /// Loads the search progress that earlier attempts have recorded, and starts to record new progress. The numbers of
+    /// `objects` and `tenants` to check decide whether the check is long enough to be recorded.
     pub async fn open(&mut self, objects: u64, tenants: usize) -> Result<()> {
         let record = self
             .target
@@ -155,11 +156,12 @@ impl<'a> SearchProgress<'a> {
     }
 }
 
-/// The record of the counts of a target's inactive tenants.
+/// The journal's record of the number of objects in each inactive tenant of a target, so that a resumed job need not
+/// count these tenants again.
 pub(super) struct CountProgress(StageProgress);
 
 impl CountProgress {
-    /// The recorded counts that still hold.
+    /// Reads the recorded number of objects of each tenant, for the tenants whose count is still valid.
     pub fn earlier_counts(&self) -> Result<Vec<(Tenant, u64)>> {
         let mut all = Vec::new();
         self.0
@@ -182,7 +184,8 @@ impl CountProgress {
 }
 
 impl Target<'_> {
-    /// Opens the record of the counts of this many inactive tenants.
+    /// Opens the record of the object counts of the target's inactive tenants. `tenants` is the number of these
+    /// tenants.
     pub(super) async fn open_count_progress(&self, tenants: usize) -> Result<CountProgress> {
         self.open_progress("count", 0, tenants)
             .await

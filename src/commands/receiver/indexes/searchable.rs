@@ -60,13 +60,14 @@ pub(in crate::commands) trait IndexStageJob: Sync {
         false
     }
 
-    /// True if the stage also checks the replicas of each tenant that it activates, and counts its objects.
+    /// True if the stage `MakeSearchable` also checks the replicas of each tenant that it activates, and counts its
+    /// objects.
     fn shares_activations(&self) -> bool {
         false
     }
 
-    /// The job's comparison of the target with its source, if that may run during this stage. It must hand each window
-    /// of inactive tenants to the visitor.
+    /// Returns a future that compares the target with its source; `None` if the job has no comparison that may run
+    /// during the stage `MakeSearchable`. The comparison must hand each window of inactive tenants to the visitor.
     fn compare_with_visitor(
         &self,
         _: WindowVisitor,
@@ -196,9 +197,9 @@ pub(super) struct MakeSearchableStage<'a> {
     pub done: u64,
     /// The number of objects to check in all tenants, if they were counted.
     pub total: Option<u64>,
-    /// The record of the counts of inactive tenants, if this run of the stage counts them.
+    /// The record of the number of objects in each inactive tenant, if this run of the stage counts these objects.
     pub counting: Option<CountProgress>,
-    /// How far the quantizers of the source are trained, once the job was asked.
+    /// A cache of how far the quantizers (vector compression) of the source are trained. It is filled on first use.
     source_training: OnceLock<Option<Training>>,
     /// The number of objects that were missing from an index and have been repaired.
     refilled: u64,

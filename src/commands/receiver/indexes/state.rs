@@ -30,7 +30,8 @@ pub(in crate::commands) struct IndexingState {
     /// What the job has written since the stage `MakeSearchable` last ran; `None` until that stage has run in this
     /// attempt.
     pub(super) recent: Mutex<Option<RecentWrites>>,
-    /// What that stage has found for the later ones.
+    /// The object counts and the comparison that the stage `MakeSearchable` has made for the stages `Count` and
+    /// `Verify`.
     pub(super) early: Mutex<EarlyResults>,
     pub(super) no_queue: NoQueueSighting,
 }

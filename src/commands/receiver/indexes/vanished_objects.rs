@@ -79,8 +79,8 @@ impl Target<'_> {
         Ok(())
     }
 
-    /// Lists the objects that are left of `walk` in one tenant of the target, and adds each of its `written` keys that
-    /// the listing lacks to `absent`.
+    /// Lists the objects in one tenant of the target, starting at the position that `walk` has reached. Adds each of
+    /// the tenant's `written` keys that the listing lacks to `absent`, and records the progress in `walk`.
     async fn list_missing_objects(
         &self,
         made: &Definition,

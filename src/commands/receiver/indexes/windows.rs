@@ -23,7 +23,8 @@ use crate::weaviate::{Effect, Quantizers};
 const GROUPS_OF_ACTIVE_TENANTS: usize = 16;
 
 impl Target<'_> {
-    /// Takes the comparison that was made together with the check of the indexes, if it still holds.
+    /// Removes and returns the comparison of target and source that was made during the stage `MakeSearchable`. `None`
+    /// if there is none, or if the server may have restarted.
     pub async fn take_early_comparison(&self) -> Result<Option<Comparison>> {
         let comparison = self.indexing.early.lock().comparison.take();
         if comparison.is_none() || self.server_may_have_restarted().await? {
@@ -60,7 +61,8 @@ impl Target<'_> {
 }
 
 impl MakeSearchableStage<'_> {
-    /// Checks all tenants of the target, or `only` some, apart from those that an earlier attempt has finished.
+    /// Makes the written objects searchable in all tenants of the target, or `only` in some, one window after the
+    /// other. Skips the tenants that an earlier attempt has finished.
     pub(super) async fn check_all_windows(
         &mut self,
         only: Option<&BTreeSet<Tenant>>,
@@ -140,8 +142,9 @@ impl MakeSearchableStage<'_> {
             .map(drop)
     }
 
-    /// Does all checks of these sorted tenants, which are active now. `are_activated` is true if they are active only
-    /// for this window.
+    /// Makes the written objects searchable in one window of sorted tenants, which are active now, and records the
+    /// window as finished if a search has found no fault. `are_activated` is true if the tenants are active only for
+    /// this window; their replicas are then checked and their objects counted too, if the job asks for that.
     async fn check_window(&mut self, window: &[Tenant], are_activated: bool) -> Result<()> {
         let (target, tenants) = (self.target, BTreeSet::from_iter(window.iter().cloned()));
         let does_all_checks = are_activated && self.writer.shares_activations();
@@ -190,8 +193,8 @@ impl MakeSearchableStage<'_> {
         self.target.replicate_objects(keys, Effect::Written).await
     }
 
-    /// Loads how far earlier attempts have come with these tenants, and counts the keys if the job must search for
-    /// them.
+    /// Loads how far earlier attempts have come with searching and counting in these tenants. If the job must search
+    /// for its objects, also counts the written keys for the progress display.
     async fn open_progress(
         &mut self,
         active: &[Tenant],

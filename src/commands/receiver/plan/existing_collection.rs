@@ -204,9 +204,10 @@ impl TargetPlan {
         }
     }
 
-    /// Decides whether the target collection is still the one that an unfinished job has recorded in its `marks`. For a
-    /// merge, except in a dry run, this may activate a few inactive tenants for a moment. If the marks are then still
-    /// not conclusive, the age of the objects decides, and outdated witnesses are removed from the job's `folder`.
+    /// Decides whether the target collection is still the one that an unfinished job has described in its identity
+    /// `marks`. For a merge, except in a dry run, this may activate a few inactive tenants for a moment. If the marks
+    /// are then still not conclusive, the age of the objects decides, and outdated witnesses are removed from the job's
+    /// `folder`.
     async fn identify_target(
         &self,
         session: &Session,

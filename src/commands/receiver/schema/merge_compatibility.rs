@@ -148,8 +148,9 @@ pub(in crate::commands::receiver) fn describe_schema_differences_merge_allows(
     Ok((!differences.is_empty()).then(|| describe_first_few_schema_differences(&differences)))
 }
 
-/// Refuses the collection `name` if its schema has `differences` from the source's schema. With `--force-schema` it
-/// only warns of them, and so it always does of a dropped setting that only tunes the speed of the server.
+/// Refuses the collection `name` if its schema has `differences` from the source's schema. With `--force-schema` the
+/// differences cause only a warning. A dropped setting that only tunes the speed of the server never causes more than a
+/// warning.
 pub(in crate::commands::receiver) fn refuse_schema_differences_unless_forced(
     session: &Session,
     rules: TargetRules,

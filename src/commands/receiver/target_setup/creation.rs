@@ -234,8 +234,8 @@ impl Target<'_> {
         }
     }
 
-    /// Creates the target collection with its complete schema, and returns the schema that the server shows. If that is
-    /// refused after the creation, the collection is deleted again.
+    /// Creates the target collection with its complete schema, and returns the schema that the server shows. If that
+    /// schema is refused after the creation, the collection is deleted again.
     async fn create_collection(&self) -> Result<Definition> {
         let creatable = creatable_as_it_is(&self.definition)?;
         for left_out in &creatable.left_out {

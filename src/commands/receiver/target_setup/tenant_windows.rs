@@ -30,8 +30,8 @@ impl Target<'_> {
         Ok(windows)
     }
 
-    /// The sorted tenants of the target that are active anyway, and the job's inactive tenants, which this call
-    /// deactivates if they are still active.
+    /// Returns two groups of the target's tenants: the sorted ones that are active anyway, and those that the job keeps
+    /// inactive. Tenants of the second group that are still active are deactivated first.
     pub async fn active_and_inactive_tenants(&self) -> Result<(Vec<Tenant>, BTreeSet<Tenant>)> {
         if !self.definition.has_tenants()? {
             return Ok((vec![Tenant::NONE], BTreeSet::new()));

@@ -208,7 +208,8 @@ impl Target<'_> {
         self.forget_obligations_for_collection()
     }
 
-    /// The address of the target's server for a printed command of a copy, whose connection flags lead to its source.
+    /// The address of the target's server if the job is a copy; `None` for a restore. A command that a copy prints
+    /// needs this address, because the copy's connection flags lead to its source.
     fn address_if_copy(&self) -> Option<&str> {
         let is_copy = self.rules.words.verb == RestoreOrCopyWording::COPY.verb;
         is_copy.then(|| self.client.address())

@@ -32,7 +32,8 @@ pub(in crate::commands) struct DanglingReferenceFinder<'a> {
 /// exist.
 type IsTenantComplete<'a> = dyn Fn(&CollectionName, &Tenant) -> bool + Sync + 'a;
 
-/// Where the objects are looked up that one tenant's references point to in another collection.
+/// Says in which tenant of a referenced collection the targets of one tenant's references can be looked up, or why they
+/// cannot.
 enum ReferencedTenant {
     /// The referenced objects are in this active tenant, which is `Tenant::NONE` for a collection without tenants.
     In(Tenant),

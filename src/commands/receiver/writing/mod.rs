@@ -1,4 +1,5 @@
-//! Writes objects to a target: the sinks of the first pass, the references of the second, and the copies on replicas.
+//! Writes objects to a target: the sinks of the first pass, the references of the second pass, and the check that every
+//! replica has the objects.
 //!
 //! What happens to objects that the target has already is decided in `conflicts`.
 

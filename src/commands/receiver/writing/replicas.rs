@@ -27,9 +27,9 @@ impl Target<'_> {
         self.client.checks_replicas(&self.name)
     }
 
-    /// Makes sure that every replica of the target has all `written` objects, from where the `progress` of an earlier
-    /// attempt ends; the keys must be sorted if it is recorded. Inactive tenants are left out unless `with_inactive`.
-    /// Waits for a node that is down.
+    /// Makes sure that every replica of the target has all `written` objects. The check continues where the `progress`
+    /// of an earlier attempt ends; if progress is recorded, the keys must be sorted. Inactive tenants are left out
+    /// unless `with_inactive`. Waits for a node that is down.
     pub async fn check_replicas_of_written(
         &self,
         written: impl KeyStream<Error = Error>,
