@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The longest time for which a batch is gathered.
+/// The longest time for which a lane adds pages to one batch before it writes the batch.
 const BATCH_TIME: Duration = Duration::from_secs(2);
-/// The longest time for which a batch is gathered if each batch becomes a file. It is longer than [`BATCH_TIME`],
-/// because many small files are slow to store and to read.
+/// The longest time for which a lane adds pages to one batch if each batch becomes a file. It is longer than
+/// [`BATCH_TIME`], because many small files are slow to store and to read.
 const FILE_TIME: Duration = Duration::from_secs(10);
-/// A lane that commits early ends a batch when its pages exceed those of the earlier batches divided by this number.
+/// Limits the batches of a lane that starts with short ones: a batch ends when it has more pages than all earlier
+/// batches together, divided by this number.
 const EARLY_FRACTION: u64 = 8;
 
 /// Decides when the current batch of one lane ends, by its age and its number of pages.

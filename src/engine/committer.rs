@@ -25,7 +25,7 @@ use work::CommitterThread;
 
 type Barrier = Arc<dyn Fn() -> Result<()> + Send + Sync>;
 
-/// A handle to the committer's thread; cheap to clone.
+/// A handle to the committer, the thread that writes the job's journal. The handle is cheap to clone.
 #[derive(Clone)]
 pub struct Committer {
     inbox: Sender<Message>,
@@ -64,12 +64,12 @@ enum CommitAction {
     },
 }
 
-/// A step that was submitted to the journal.
+/// A handle with which to wait until a step that was submitted to the journal is durable.
 #[must_use = "a step is durable only after `durable` returns"]
 pub struct Submitted(oneshot::Receiver<Result<()>>);
 
 impl Submitted {
-    /// Waits until the step is durable. After an error, it may or may not be.
+    /// Waits until the submitted step is durable in the journal. After an error, the step may or may not be durable.
     pub async fn wait_until_durable(self) -> Result<()> {
         self.0.await.map_err(|_| journal_closed_error())?
     }
@@ -102,7 +102,8 @@ impl Committer {
         self.shared_job().await.map(Arc::unwrap_or_clone)
     }
 
-    /// Like [`Committer::job`], without a copy of the job's state.
+    /// Returns the state of the job after the last commit, like [`Committer::job`], but shares it instead of copying
+    /// it.
     pub(crate) async fn shared_job(&self) -> Result<Arc<Job>> {
         let (reply, job) = oneshot::channel();
         self.inbox

@@ -29,7 +29,7 @@ pub struct Ends {
 }
 
 impl Ends {
-    /// A pair that moves objects from `source` to `sink`.
+    /// Creates the ends of a pass that moves objects from `source` to `sink`, with default settings.
     pub fn new<S: Source, K: Sink>(source: S, sink: K) -> Self {
         Ends {
             pair: Box::new((Arc::new(source), Arc::new(sink))),

@@ -5,28 +5,29 @@ use std::time::Duration;
 use crate::job::Tuning;
 use crate::pipe::{Budget, Page, Portion};
 
-/// Maximum bytes of all pages in memory together, with the default of --max-memory.
+/// The most bytes that all pages in memory may have together, with the default `--max-memory`.
 const BYTES_IN_FLIGHT: usize = 48 << 20;
 /// The usual upper limit of a page, in bytes. Larger pages are not read faster, and use more memory and CPU cache on
 /// both sides.
 pub(super) const PAGE_BYTES: usize = 4 << 20;
-/// The most workers that write to a distant server. Together their requests are five times what 100 Mbit/s carry in 250
-/// ms, because each also waits for the server's flow control and for its work.
+/// The most workers that write to a distant server. Their requests together have five times the bytes that 100 Mbit/s
+/// carry in 250 ms, because each worker also waits for the server's flow control and for the server's work.
 const FAR_WORKERS: u64 = 8;
 /// The memory that all workers may use together when they write to a distant server. It is half of the lowest
 /// `--max-memory` at which such workers are added.
 const FAR_MEMORY: u64 = 2 * BYTES_IN_FLIGHT as u64;
 /// The intended size of one write request to a distant server, in bytes.
 const FAR_REQUEST_BYTES: usize = 2 << 20;
-/// The largest page, in bytes, that is read to fill one request to a distant server. A page with vectors as decimal
-/// text is this much larger than its request.
+/// The largest page, in bytes, that is read to fill one write request to a distant server. A page that holds vectors as
+/// decimal text needs about this size to yield a request of [`FAR_REQUEST_BYTES`].
 const FAR_PAGE_BYTES: usize = 5 << 20;
 /// A page counts as the remainder of an archive's frame if it has fewer objects than the requested number divided by
 /// this.
 const REST: usize = 8;
 /// The number of pages in memory per lane that a plan assumes.
 const USUAL_PAGES_PER_LANE: usize = 4;
-/// The most memory that a lane needs, as a multiple of its page. Binary vectors that become decimal text need this much.
+/// The most memory that a lane needs, as a multiple of the size of its page. A lane needs so much when it turns binary
+/// vectors into decimal text.
 const MOST_PAGES_PER_LANE: usize = 11;
 /// The maximum number of objects in the first page of a lane. Their ids fit into one journal record.
 const FIRST_PAGE: u32 = 1_000;
@@ -93,13 +94,13 @@ pub(super) struct PageSize {
     /// The number of pages of a lane that are read ahead while others are written.
     pub ahead: usize,
     bytes: usize,
-    /// Upper limit in objects, however small the objects are.
+    /// The most objects that a page may have, however small the objects are.
     max_objects: u32,
     min_objects: u32,
     objects: u32,
     growth: u32,
     bytes_per_object: Option<usize>,
-    /// True if the page after the next will have about the same size.
+    /// True if the page size has stopped changing, so that the page after the next will have about the same size.
     pub is_settled: bool,
     /// The upper limit on the objects in a page that the lane has learned from time-outs.
     portion: Portion,
@@ -195,7 +196,7 @@ impl PageSize {
         }
     }
 
-    /// Makes the next page so small that about `most` of its objects are selected.
+    /// Limits the size of the next page, so that it holds about `most` objects that the user's selection matches.
     pub fn limit_selected_objects(&mut self, most: usize) {
         let (selected, all) = self.selected;
         // A page without a selected object counts as if it had half of one, so that pages grow until they find some.
@@ -216,7 +217,7 @@ impl PageSize {
         self.portion.is_below(self.max_objects as usize)
     }
 
-    /// Records that a page of this many objects timed out repeatedly.
+    /// Records that a page with this many `objects` has timed out repeatedly, and halves the limit for later pages.
     pub fn record_time_out(&mut self, objects: u32, took: Duration) {
         self.portion.halve(objects as usize, took);
         self.is_settled = false;

@@ -21,7 +21,8 @@ use crate::sync::Mutex;
 
 /// The length of the sliding window in which the requests must stay below the rate.
 const WINDOW: Duration = Duration::from_secs(10);
-/// The longest time that one request may cost at the allowed rate. Up to this much of each window stays unused.
+/// The largest size of one request under `--rate`, as the time that its objects and bytes take at the allowed rate. Up
+/// to this much of each window of the rate stays unused.
 const MOST_COST: Duration = Duration::from_millis(500);
 /// How long a request that does not fit into the rate window waits before it checks again.
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
@@ -50,7 +51,8 @@ pub(crate) struct RateLimiter {
     ledger: Mutex<Ledger>,
 }
 
-/// The account of a [`RateLimiter`]. The cost of a request is the time that it may take at the allowed rate.
+/// The record of the running and recent requests of a [`RateLimiter`]. The cost of a request is the time that it may
+/// take at the allowed rate.
 #[derive(Default)]
 struct Ledger {
     /// The time at which the costs of all requests so far have passed, so that the next request may start.

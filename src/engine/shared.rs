@@ -23,14 +23,14 @@ use crate::journal::KeptIds;
 use crate::pipe::{Sink, Source};
 use crate::sync::Mutex;
 
-/// The number of objects from which a pass uses several workers. With fewer, about five pages, one lane is as fast as
-/// several.
+/// The number of objects from which a pass uses several workers. A smaller pass has at most about five pages, and one
+/// lane moves those as fast as several lanes.
 const WORTH_SEVERAL_LANES: u64 = 5_000;
 
 /// The minimum time between two events that report the workers, the batch size and the memory.
 const LOAD_EVERY: Duration = Duration::from_secs(1);
 
-/// The minimum time between two reports of the objects in unfinished batches.
+/// The minimum time between two progress notices that count the objects in batches which are not committed yet.
 const GATHERED_EVERY: Duration = Duration::from_secs(1);
 
 /// The unfinished lanes of a pass, with the counts from which the pass continues.
@@ -69,9 +69,10 @@ pub(super) struct PassState<S: Source, K: Sink> {
     expected: Option<u64>,
     /// The number of objects that are committed or in an unfinished batch, and when that number was last reported.
     gathered: Mutex<(u64, Instant)>,
-    /// The size of the last batch's pages divided by the number of bytes that the sink wrote for them.
+    /// How many times larger the pages of the last batch were than the bytes that the sink wrote for them; `None`
+    /// before the first batch.
     pub page_multiple: Mutex<Option<f64>>,
-    /// Cancelled when no new work may start, because of a signal or because a lane failed.
+    /// A token that is cancelled when no new work may start, because of a signal or because a lane failed.
     pub halt: CancellationToken,
     pub workers: AtomicUsize,
     /// The maximum number of workers, however small the objects are.
@@ -171,7 +172,7 @@ impl<S: Source, K: Sink> PassState<S, K> {
             .map_or(usize::MAX, |it| it.lock().max_objects())
     }
 
-    /// Reports that the references pass has dealt with this many more objects.
+    /// Adds `objects` to the number that the references pass has handled, and reports the sum to the progress display.
     pub fn count_linked(&self, objects: u64) {
         let done = self.linked.fetch_add(objects, Ordering::Relaxed) + objects;
         self.context
@@ -184,7 +185,8 @@ impl<S: Source, K: Sink> PassState<S, K> {
         BatchLimit::new(self.has_file_per_batch(), self.commits_early)
     }
 
-    /// True if the sink makes a file of each batch. Servers take each page as it comes, and a document has one file.
+    /// True if the sink makes a file of each batch, as a folder archive does. It is false for a server, and for an
+    /// archive that is a single file.
     fn has_file_per_batch(&self) -> bool {
         !K::NEEDS_INTENT && self.sink.origin().is_none()
     }
@@ -218,7 +220,8 @@ impl<S: Source, K: Sink> PassState<S, K> {
         self.size.lock().clone()
     }
 
-    /// Records the page size that a lane has learned.
+    /// Stores the page size that a lane has learned, so that new lanes start with it. Also fits the number of workers
+    /// to that size, and reports the load about once a second.
     pub fn share_page_size(&self, size: &PageSize) {
         size.clone_into(&mut self.size.lock());
         self.limit_workers(size);

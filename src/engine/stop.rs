@@ -14,7 +14,8 @@ pub struct Stop {
 }
 
 impl Stop {
-    /// A stop that is not requested yet. Batches in progress get `grace` to finish.
+    /// Creates a stop signal that is not triggered yet. Once it is triggered, batches in progress get `grace` to
+    /// finish.
     pub fn new(grace: Duration) -> Self {
         Stop {
             token: CancellationToken::new(),
@@ -32,7 +33,7 @@ impl Stop {
         self.token.is_cancelled()
     }
 
-    /// Returns when a stop is requested.
+    /// Waits until a stop is requested.
     pub async fn asked(&self) {
         self.token.cancelled().await;
     }

@@ -5,8 +5,8 @@ use tokio::runtime::{Builder, Runtime};
 use crate::error::{IoContext, Result};
 use crate::retry::watch_for_suspends;
 
-/// The niceness of the runtime's threads. It lowers their priority, because a server on the same machine should produce
-/// the next page before this process encodes the last one.
+/// The niceness that the threads of the async runtime get. It lowers their priority, because a server on the same
+/// machine should produce the next page before this process encodes the last one.
 #[cfg(target_os = "linux")]
 const NICE: i32 = 5;
 
@@ -16,8 +16,9 @@ const OTHER_THREADS: usize = 15;
 
 type Work = Box<dyn FnOnce() + Send>;
 
-/// Starts `count` threads and ends them again. Near the thread limit of a user or container this fails at once with a
-/// clear error. Without the check, the runtime would panic later or wait forever for a thread.
+/// Checks that `count` more threads can exist at once, by starting them and ending them again. Near the thread limit of
+/// a user or container this fails at once with a clear error. Without the check, the runtime would panic later or wait
+/// forever for a thread.
 fn check_thread_limit(
     count: usize,
     start: impl Fn(Work) -> std::io::Result<std::thread::JoinHandle<()>>,

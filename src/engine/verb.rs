@@ -58,7 +58,7 @@ pub trait Verb: Send + Sync {
         1
     }
 
-    /// Runs a stage and adds its results to `facts`. Safe to repeat.
+    /// Runs a stage, and returns `facts` with the stage's results added. It must be safe to run a stage again.
     fn run(
         &self,
         stage: Self::Stage,
@@ -74,13 +74,14 @@ pub trait Verb: Send + Sync {
         facts: &Self::Facts,
     ) -> impl Future<Output = Result<Ends>> + Send;
 
-    /// Tries to delete objects after a pass has met the server's limit on their number. Returns true if it has deleted
-    /// some, so that the pass may succeed once the server has counted again.
+    /// Tries to delete objects from the target after a pass has met the server's limit on the number of objects.
+    /// Returns true if it has deleted some, so that the pass may succeed once the server has counted again.
     fn make_room(&self, _: &Job, _: &Self::Facts) -> impl Future<Output = Result<bool>> + Send {
         async { Ok(false) }
     }
 
-    /// The outcome of the job, from its final state; an error if that state does not determine it.
+    /// Returns the verdict, the counts and the notes of the finished job, from its final state; an error if that state
+    /// does not determine them.
     fn summary(&self, job: &Job, facts: &Self::Facts) -> Result<Summary>;
 }
 

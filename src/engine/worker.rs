@@ -25,8 +25,8 @@ use crate::journal::Entry;
 use crate::model::Key;
 use crate::pipe::{Appetite, Nothing, Page, Reject, Sink, Source, server_time};
 
-/// After this many objects that are not selected, a lane commits its cursor even if the batch is empty. A resumed job
-/// then reads at most so many of them again.
+/// The number of objects outside the user's selection after which a lane commits its cursor, even if the batch is
+/// empty. A resumed job then reads at most so many unselected objects again.
 const CHECKPOINT: usize = 100_000;
 
 /// What the journal needs to know about a batch while its pages are gathered: its keys, its size and its last cursor.
@@ -166,8 +166,8 @@ impl BatchInProgress {
         self.end = page.end;
     }
 
-    /// Returns, for each object that the sink received, whether it was written. It was not if it is among the
-    /// `rejects`, or among the objects that the sink has `left` out.
+    /// Returns, for each object that the sink received, whether it was written. An object counts as written unless it
+    /// is among the `rejects`, or among the objects that the sink has `left` out.
     fn written_objects(&self, rejects: &[Reject], left: &[Key]) -> Written {
         if rejects.is_empty() && left.is_empty() {
             let count = self.readable.iter().map(Range::len).sum::<usize>();
@@ -201,8 +201,9 @@ fn hash_keys(keys: &[Key]) -> [u8; 32] {
     *hasher.finalize().as_bytes()
 }
 
-/// True if `read` are the objects of the intended batch. `recorded` are its keys in the journal: a live collection may
-/// return them in another order, because it has deleted some of them.
+/// True if the keys in `read` are those of the batch that `intent` records. `recorded` has the batch's keys from the
+/// journal, and is needed because a live collection may return the keys in another order after it has deleted some of
+/// the objects.
 fn is_intended_batch(read: &[Key], intent: &Intent, recorded: &[Key]) -> bool {
     let is_same_set = || {
         let (read, recorded): (HashSet<&Key>, HashSet<&Key>) =

@@ -9,15 +9,15 @@ use std::time::Duration;
 
 /// The time that one write request should take.
 const AIM: Duration = Duration::from_secs(3);
-/// A write may take this multiple of the server's fixed time per request, even if that is longer than [`AIM`].
+/// A write request may take this multiple of the server's fixed time per request, even if that is longer than [`AIM`].
 const OVERHEADS: u32 = 5;
 /// The longest time that [`OVERHEADS`] may allow for a write, because writes time out after a minute. A write may
 /// always take twice the server's fixed time per request.
 const LONG: Duration = Duration::from_secs(30);
 /// The number of objects in the first writes of a pass.
 const FIRST: usize = 100;
-/// A pass with at most this many objects starts without a limit on its writes, because it ends before their speed could
-/// be learned.
+/// The largest number of objects for which a pass starts without a limit on the size of its writes. So short a pass
+/// ends before the speed of the server could be learned.
 const FEW: u64 = 1_000;
 /// The largest factor by which a write may grow over the previous one. It is small because an empty index is much
 /// faster than it will be a moment later.
@@ -34,11 +34,12 @@ pub(super) struct WriteSize {
     /// write that waits behind large ones would mislead by itself.
     latest: VecDeque<(usize, Duration)>,
     overhead: Duration,
-    /// The number of single objects that are still to be written to measure the overhead.
+    /// The number of writes of a single object that are still to be made, to measure the server's fixed time per
+    /// request.
     probes: usize,
-    /// The number of long writes for which the last measurement still holds.
+    /// The number of further long writes after which the server's fixed time per request may be measured again.
     trusted_for: u32,
-    /// The most objects in any write since the overhead was last measured.
+    /// The most objects in any write since the server's fixed time per request was last measured.
     largest: usize,
 }
 

@@ -19,14 +19,15 @@ pub enum Pass {
     References,
 }
 
-/// Where to continue within a lane. Everything before it is done.
+/// The position at which a lane continues. All objects of the lane before that position are done.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Cursor {
-    /// Nothing of the lane is done.
+    /// The position at the beginning of a lane, where no object is done yet.
     Start,
     /// Every object up to and including this key is done.
     After(Key),
-    /// In an archive: continue at this object of this frame or part. A file of another program counts as one frame.
+    /// A position in an archive: the lane continues at object `ordinal` of the frame or part `frame`. A file of another
+    /// program counts as one frame.
     At {
         /// The position of the frame or part in the archive's manifest.
         frame: u64,
@@ -47,15 +48,15 @@ pub enum Bounds {
     },
     /// Frames or parts `from..to` of an archive.
     Frames {
-        /// The first frame.
+        /// The position of the first frame or part in the range.
         from: u64,
-        /// One past the last frame.
+        /// The position after the last frame or part in the range.
         to: u64,
     },
 }
 
 impl Bounds {
-    /// The whole of a collection.
+    /// The bounds that contain every key of a collection.
     pub const ALL_KEYS: Bounds = Bounds::Keys {
         after: None,
         until: None,
@@ -70,7 +71,7 @@ impl Bounds {
         starts.zip(ends).map(range).collect()
     }
 
-    /// True if the key lies within these bounds.
+    /// True if the key lies within these bounds. Bounds of frames contain every key.
     pub(crate) fn has(&self, key: &Key) -> bool {
         let Bounds::Keys { after, until } = self else {
             return true;
@@ -78,7 +79,7 @@ impl Bounds {
         after.as_ref().is_none_or(|it| it < key) && until.as_ref().is_none_or(|it| key <= it)
     }
 
-    /// False if no key of this tenant can lie within these bounds.
+    /// True if a key of this tenant can lie within these bounds. Bounds of frames may contain every tenant.
     pub(crate) fn may_contain_tenant(&self, tenant: &Tenant) -> bool {
         let Bounds::Keys { after, until } = self else {
             return true;
@@ -87,15 +88,15 @@ impl Bounds {
             && until.as_ref().is_none_or(|it| *tenant <= it.tenant)
     }
 
-    /// Like [`Bounds::may_contain_tenant`], but also false if the bounds begin right after the tenant's last possible
-    /// key.
+    /// True if these bounds can contain a key of the tenant. Unlike [`Bounds::may_contain_tenant`], it is false if the
+    /// bounds begin right after the tenant's last possible key.
     pub(crate) fn reaches(&self, tenant: &Tenant) -> bool {
         let is_passed = |key: &Key| key.tenant == *tenant && key.id == ObjectId::MAX;
         self.may_contain_tenant(tenant)
             && !matches!(self, Bounds::Keys { after: Some(key), .. } if is_passed(key))
     }
 
-    /// The same range of ids in another tenant, for bounds that lie within one tenant.
+    /// Returns bounds with the same range of ids, but in `tenant`. These bounds must lie within one tenant.
     pub(crate) fn in_tenant(&self, tenant: &Tenant) -> Bounds {
         let Bounds::Keys { after, until } = self else {
             return self.clone();
@@ -184,7 +185,8 @@ pub struct Lane {
     pub seq: u64,
     /// The number of objects that the lane's committed batches have handed to the sink.
     pub objects: u64,
-    /// The batch that was intended but not committed; it may or may not have been applied.
+    /// The record of a batch that was about to be written, but has no receipt yet. The sink may or may not have stored
+    /// that batch.
     pub intent: Option<Intent>,
     /// True if the lane is finished.
     pub is_drained: bool,
@@ -234,7 +236,7 @@ pub struct Place {
     pub length: u64,
 }
 
-/// Counts of one tenant within a batch.
+/// The number, the digest and the vector counts of one tenant's objects within a batch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TenantTally {
     /// The tenant; empty in a collection without tenants.
@@ -274,7 +276,7 @@ pub struct Receipt {
     pub bytes: u64,
     /// The first and the last key of the batch, in the order in which the lane has read them.
     pub span: Option<(Key, Key)>,
-    /// blake3 over the stored bytes of the frame or part.
+    /// The BLAKE3 hash of the stored bytes of the batch's frame or part.
     pub hash: [u8; 32],
     /// The number of the batch's objects that are now at the sink.
     pub accepted: u32,
@@ -284,7 +286,7 @@ pub struct Receipt {
     pub rejects_length: u64,
     /// The counts of each tenant in the batch, in the order in which the tenants first appear.
     pub tenants: Vec<TenantTally>,
-    /// Which of the batch's objects this job wrote.
+    /// One bit for each object of the batch, which is set if this job wrote the object.
     pub written: Written,
     /// How many of the batch's objects the target already had, and what became of them.
     pub conflicts: Conflicts,

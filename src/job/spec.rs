@@ -133,7 +133,7 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// The identity of a job that moves everything in one collection.
+    /// Creates the identity of a job that moves one whole collection from `source` to `target`, with default settings.
     pub fn of(kind: JobKind, source: &str, target: &str) -> Self {
         Identity {
             kind,
@@ -158,7 +158,7 @@ impl Identity {
     pub const IDS: &str = "ids";
 
     /// The name of the setting that marks a restore as a drill. The source of a drill is a backup destination. Its
-    /// target names the first archived collection, to which it does not write.
+    /// target names the first archived collection, although a drill does not write to that collection.
     pub(crate) const DRILL: &str = "drill";
 
     pub(crate) fn is_drill(&self) -> bool {
@@ -245,7 +245,7 @@ impl Identity {
         hasher.finalize().to_hex()[..32].to_owned()
     }
 
-    /// Every field with its name and value, for display.
+    /// Returns the name and the value of every field and setting of the identity, for display.
     pub fn fields(&self) -> Vec<(&str, String)> {
         let mut fields = vec![
             ("job", self.kind.to_string()),

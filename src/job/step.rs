@@ -24,19 +24,20 @@ pub enum Phase {
 /// The results of the stages, as the verb encoded them. Only the verb can decode them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Facts {
-    /// No stage has finished.
+    /// There are no results, because no stage has finished yet.
     #[default]
     Nothing,
     /// The encoded results, which are short enough for the journal itself.
     Inline(Vec<u8>),
-    /// The results are in a file in the job folder. Its name is the blake3 hash of its content.
+    /// The results are in a file in the job's folder. The value is the BLAKE3 hash of the file's content, after which
+    /// the file is named.
     File([u8; 32]),
 }
 
 /// One durable change of a job.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Step {
-    /// The job starts.
+    /// The job is planned, and its first stages may start.
     Planned,
     /// A stage of the verb has finished.
     Staged {
@@ -84,7 +85,7 @@ pub enum Step {
     Done(Summary),
 }
 
-/// Counts of the committed batches.
+/// The numbers of objects, bytes and batches that a job has committed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tally {
     /// The number of objects that are at the sink.
@@ -111,7 +112,7 @@ impl Tally {
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub enum Verdict {
-    /// Everything was moved.
+    /// The job has moved every selected object, and no check has found a problem.
     #[default]
     Complete,
     /// Objects were rejected, or completeness could not be confirmed.
@@ -131,18 +132,18 @@ impl Verdict {
     }
 }
 
-/// How a job ended.
+/// The result of a finished job: its verdict, its counts, and the notes for its report.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Summary {
     /// Whether the job is complete, incomplete, or has found differences.
     pub verdict: Verdict,
-    /// Counts of what was committed.
+    /// The numbers of objects, bytes and batches that the job has committed.
     pub tally: Tally,
     /// Findings for the report, one sentence each.
     pub notes: Vec<String>,
 }
 
-/// A step that is not allowed in the current state.
+/// The error for a step that is not allowed in the job's current state.
 #[derive(Debug, PartialEq, Eq)]
 pub struct IllegalStep {
     /// Why the step is not allowed.

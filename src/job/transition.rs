@@ -8,7 +8,7 @@ use crate::job::step::{Facts, IllegalStep, Phase, Step, Summary, Tally, illegal_
 /// The state of a job after all its steps.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Job {
-    /// The current phase.
+    /// The phase that the job is in.
     pub phase: Phase,
     /// The names of the finished stages, in order.
     pub stages: Vec<String>,
@@ -93,7 +93,7 @@ impl Job {
             .filter(move |lane| !self.set_aside.contains_key(&lane.member))
     }
 
-    /// The lane with this number.
+    /// The job's lane with the number `id`; `None` if there is no such lane.
     pub fn lane(&self, id: LaneId) -> Option<&Lane> {
         self.lanes.get(id as usize)
     }
@@ -112,7 +112,8 @@ impl Job {
         tally
     }
 
-    /// The receipts in file order; batches without a position in a file are in lane order.
+    /// Returns the job's receipts in the order of their batches in a single-file archive. Batches without a position in
+    /// a file are ordered by lane and sequence number.
     pub fn receipts_in_order(&self) -> Vec<&Receipt> {
         let mut receipts: Vec<&Receipt> = self.receipts.iter().collect();
         receipts.sort_by_key(|receipt| {

@@ -15,7 +15,8 @@ use crate::event::Event;
 use crate::journal::State;
 use crate::weaviate::{Collection, Role};
 
-/// The name by which the user has asked for the collection of this backup job: its alias, or else its own name.
+/// The name by which the user has asked for the collection of this backup job: the alias if one was given, or else the
+/// collection's own name.
 pub(in crate::commands) fn requested_collection_name(job: &State) -> &str {
     let mut tags = job
         .spec
@@ -27,8 +28,9 @@ pub(in crate::commands) fn requested_collection_name(job: &State) -> &str {
         .unwrap_or(job.collection())
 }
 
-/// If a backup has ended with `refusal` because its name is an alias, returns the options for the collection that the
-/// alias leads to. Otherwise returns the refusal. So a backup of an ordinary name needs no request about aliases.
+/// Returns the backup options for the collection that an alias leads to, if a backup has ended with `refusal` because
+/// its name is that alias. Otherwise returns the refusal. So a backup of an ordinary name needs no request about
+/// aliases.
 pub(in crate::commands) async fn follow_alias(
     driver: &Driver<'_>,
     server: &Server,

@@ -21,34 +21,37 @@ use crate::storage::{Storage, is_cold};
 
 const FILE: &str = "lineage";
 
-/// What the archive of one job builds on, and who can decrypt it. The default is an unencrypted full archive of version
-/// 1.
+/// The base that the archive of one job builds on, and the recipients who can decrypt that archive. The default is an
+/// unencrypted full archive in version 1 of the format.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Lineage {
-    /// The hash that a base and its differentials share; `None` without `--differential`.
+    /// The hash of the backup options that a base and its differentials have in common; `None` without
+    /// `--differential`.
     pub series: Option<String>,
     /// The archive that a differential builds on.
     pub base: Option<Base>,
     /// The reason why a new base is written although a differential was asked for.
     pub why_full: Option<String>,
     pub recipients: Option<Recipients>,
-    /// True if the archive is for an append-only destination. That needs version 2.0, because version 1 writes its
-    /// metadata and its manifest twice.
+    /// True if the archive is for an append-only destination. Such an archive needs version 2.0 of the format, because
+    /// version 1 writes its metadata and its manifest twice.
     pub is_append_only: bool,
 }
 
-/// The local files of a job for an archive of version 2.0. They are deleted with the journal.
+/// Returns the job's workspace: the local files from which it builds an archive of version 2.0. The files are deleted
+/// with the journal.
 pub(super) fn workspace(folder: &JobFolder) -> Workspace {
     Workspace::at(&folder.workspace_path())
 }
 
 /// The facts about the collection that decide whether an earlier archive can be the base of its backup.
 pub(super) struct BaseRequirements<'a> {
-    /// The label or the address of the collection's cluster.
+    /// The label of the collection's cluster, or the server's address if the cluster has no label.
     pub cluster: &'a str,
     pub shards: &'a [String],
-    /// True if the previous job has missed objects, so that this one must read all of them.
+    /// True if the previous job has missed objects, so that the new backup must read all objects and cannot be a
+    /// differential.
     pub reads_again: bool,
 }
 
@@ -128,8 +131,8 @@ impl Lineage {
         }
     }
 
-    /// The index of the objects in `base`. The inner error is the reason why it cannot be used, which makes the backup
-    /// a full one.
+    /// Reads the index of the objects in the `base` archive. The inner error is the reason why the base or its index
+    /// cannot be used, which makes the backup a full one.
     pub fn read_base_index(
         &self,
         session: &Session,
@@ -163,7 +166,7 @@ impl Lineage {
     }
 }
 
-/// Opens the unencrypted envelope of `base`. The inner error is the reason why the base cannot be used.
+/// Opens the `base` archive without decrypting it. The inner error is the reason why the base cannot be used.
 pub(super) fn open_base(
     storage: &Arc<dyn Storage>,
     base: &Base,
@@ -180,7 +183,8 @@ pub(super) fn open_base(
     })
 }
 
-/// The recipients of the new archive. Warns if the last archive had others, because they may be mistyped.
+/// Chooses the recipients for whom the new archive is encrypted. Warns if the last encrypted archive had other
+/// recipients, because the new key or passphrase may be mistyped.
 fn choose_recipients(
     session: &Session,
     wanted: &EncryptTo,

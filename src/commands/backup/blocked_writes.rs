@@ -27,11 +27,11 @@ use crate::model::Tenant;
 use crate::weaviate::{Client, ShardStatus, reports_refused_batches};
 use watch::{BlockWatch, BlockWatchedSource, UNBLOCKED};
 
-/// A note that is set once the blocked collection has been read. It says why some writes may have been accepted all the
-/// same, and is empty if none were.
+/// A note in the job's state that is set once the collection has been read under a write block. Its text says why some
+/// writes may have been accepted despite the block, and is empty if none were.
 const READ: Note<String> = Note::named("read while blocked");
 
-/// The value of `--block-writes-at-most`.
+/// A note in the job's state with the value of `--block-writes-at-most`.
 const LIMIT: Note<humantime::Duration> = Note::named("block writes at most");
 
 /// Records the limit of `--block-writes-at-most` in the job's state, for later attempts that are resumed by the job's
@@ -97,8 +97,9 @@ impl Backup<'_> {
         }
     }
 
-    /// Allows writes again after the collection was read, unless a clear follows. Returns a sentence on why some writes
-    /// may have been accepted, and on what the block has broken; `None` if there is nothing to tell.
+    /// Allows writes again after the collection was read, unless a clear follows. Returns a sentence that says why some
+    /// writes may have been accepted, and which new properties the block has left without an index; `None` if there is
+    /// nothing to tell.
     pub(super) async fn unblock_writes(&self) -> Result<Option<String>> {
         let Some(until) = self.request.block_writes else {
             return Ok(None);
@@ -184,7 +185,8 @@ pub(super) async fn is_still_blocked(
     Ok(ready.is_empty())
 }
 
-/// Adds to the plan how long writes will be refused. Refuses a server that would lose some of them.
+/// With `--block-writes`, adds to the plan how long writes will be refused. Fails if the server would lose refused
+/// writes, if a complete read cannot be proven, or if the estimate exceeds `--block-writes-at-most`.
 pub(super) async fn add_block_to_plan(
     session: &Session,
     request: &BackupOptions,

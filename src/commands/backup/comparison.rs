@@ -27,12 +27,12 @@ use crate::journal::StageProgress;
 /// An undamaged archive, and its comparison with the collection if its objects can be read.
 type ReadBack = (Archive, Option<Result<Comparison>>);
 
-/// The name of the note with the number of the archive's files or frames whose stored bytes were checked.
+/// The name of the progress note that counts the archive's files or frames whose stored bytes were checked so far.
 const CHECKED_PIECES: &str = "checked pieces";
 
 impl Backup<'_> {
-    /// Opens the recorded progress of the named stage. Nothing is recorded for a short stage, or before a clear, where
-    /// the checks permit a deletion.
+    /// Opens the recorded progress of the named stage. No progress is recorded for a short stage, nor in a backup
+    /// before a clear, whose checks permit a deletion.
     pub(super) fn open_progress(&self, stage: &str) -> StageProgress {
         let (seen, tuning) = (&self.seen, &self.session.tuning);
         // Inactive tenants are not counted, so they may be large.
@@ -45,7 +45,8 @@ impl Backup<'_> {
         StageProgress::of(&self.folder, self.request.collection.as_str(), stage)
     }
 
-    /// The recorded progress of `--verify`, as far as it was made with this very archive.
+    /// Opens the recorded progress of `--verify`. Progress that was made with another archive than `archive` does not
+    /// count.
     fn open_verify_progress(&self, archive: &Archive) -> Result<StageProgress> {
         self.open_progress("verify").based_on(&archive.hash())
     }
@@ -183,9 +184,9 @@ impl Backup<'_> {
         }
     }
 
-    /// The description of the collection for the comparison, built from what this attempt has learnt at the end of its
-    /// reading. `None` if the comparison must inspect the collection itself, as after a resume or with tenants or
-    /// replicas.
+    /// Describes the collection for `--verify` from what this attempt has learnt at the end of its reading, which saves
+    /// a second inspection. Returns `None` if the comparison must inspect the collection itself, as after a resume or
+    /// with tenants or replicas.
     async fn reuse_inspection(&self, facts: &BackupFacts) -> Result<Option<Inspected>> {
         let (marks, name) = (
             self.guard.current_identity_marks(),
@@ -262,8 +263,8 @@ impl Backup<'_> {
         Ok(found)
     }
 
-    /// The finding that the archive is damaged. For a differential, a full backup is requested first, because the
-    /// damage may be in its base.
+    /// Returns the verification result for a damaged archive. For a differential, it instead ends the job and requests
+    /// a full backup if the job may be repeated, because the damage may be in the base.
     fn damaged_archive_finding(&self, facts: &BackupFacts, error: &Error) -> Result<Verification> {
         if self.differential_counts()?.is_some() {
             self.request_new_archive(facts, error.to_string())?;

@@ -29,18 +29,19 @@ use crate::journal::StageProgress;
 use crate::model::{Definition, Tenant};
 use crate::weaviate::definitions_match;
 
-/// How often a tenant is listed before a count above its listing is believed. An insertion behind the cursor and a
-/// deletion ahead of it look like an unlisted object, but not this often in a row.
+/// How many times a tenant's ids are listed before the backup believes that the server counts more objects than it
+/// lists. An insertion behind the cursor and a deletion ahead of it look like an unlisted object, but not so many times
+/// in a row.
 const LISTINGS: usize = 3;
 
-/// The name of the note with the counts of the active tenants before their ids are listed.
+/// The name of the progress note that holds the object counts of the active tenants, taken before their ids are listed.
 const COUNTS_BEFORE: &str = "counts before";
 
 /// For each tenant that lists fewer objects than the server counts: that count, and the number of listed objects.
 type Shortfalls = BTreeMap<Tenant, (u64, u64)>;
 
 impl Backup<'_> {
-    /// Inspects the collection again after all objects were read, and ends a write block. Returns the count, the
+    /// Inspects the collection again after all objects were read, and ends a write block. Returns the object count, the
     /// aliases, and the schema if it has changed.
     pub(super) async fn inspect_after_reading(
         &self,
@@ -90,7 +91,8 @@ impl Backup<'_> {
         })
     }
 
-    /// Why the archive may lack objects, one sentence each. Any of them marks it as incomplete and gives exit code 3.
+    /// Returns the reasons why the archive may lack objects, one sentence each. Any reason marks the archive as
+    /// incomplete and gives exit code 3.
     pub(super) fn incompleteness_reasons(&self, facts: &BackupFacts) -> Result<Vec<String>> {
         let mut doubts = Vec::from_iter(describe_counted_but_unlisted(facts.compared()?));
         doubts.extend(self.missing_proof_reason()?);
@@ -117,8 +119,8 @@ impl Backup<'_> {
         self.guard.accept_identity_or_stop(same)
     }
 
-    /// Whether the collection is still the one that was read. Requests another backup if all its witnesses were
-    /// rewritten meanwhile.
+    /// Asks the server whether the collection is still the one that the backup has read. If all its witnesses were
+    /// rewritten meanwhile and the job may be repeated, fails with an error that makes another backup follow.
     pub(super) async fn identify_source(&self) -> Result<IsSameCollection> {
         let look = || Box::pin(self.guard.identify_with_writes_paused());
         let same = self
@@ -144,8 +146,8 @@ impl Backup<'_> {
         self.client.replication(&self.request.collection).is_some()
     }
 
-    /// True if a whole collection without tenants was read, and all counts agree. Every attempt of the job gets the
-    /// same answer.
+    /// True if the backup has read a whole collection without tenants, and the server's counts before and after equal
+    /// the number of objects read. Every attempt of the job gets the same answer.
     pub(super) fn is_counted_whole(&self, job: &Job, facts: &BackupFacts) -> Result<bool> {
         let (read, at_end) = (self.objects_read(job)?, facts.at_end()?);
         Ok(!self.selection.selects_objects()
@@ -231,8 +233,8 @@ impl Backup<'_> {
         )
     }
 
-    /// The server's counts of those `tenants` that are active. `None` if only some objects are selected, or if replicas
-    /// are compared, which has its own check.
+    /// Asks the server for the object count of each active tenant among `tenants`. Returns `None` if only some objects
+    /// are selected, or if the read compares replicas, which has its own check.
     async fn counts_to_compare(&self, tenants: &[Tenant]) -> Result<Option<BTreeMap<Tenant, u64>>> {
         if self.client.checks_replicas(&self.request.collection) || self.selection.selects_objects()
         {
@@ -246,7 +248,8 @@ impl Backup<'_> {
         )))
     }
 
-    /// Lists all chosen tenants, compares the ids with the archive, and their numbers with the server's counts.
+    /// Lists the ids in all chosen tenants and compares them with the archive. Also compares the number of listed ids
+    /// in each tenant with the server's count.
     async fn compare_ids_and_counts(
         &self,
         job: &Job,
@@ -281,8 +284,8 @@ impl Backup<'_> {
         })
     }
 
-    /// The tenants for which a finished listing has fewer objects than the server counts. Only counts that are the same
-    /// as `before` the listing are used, and those of the tenants that it has `activated`.
+    /// Returns the tenants in which fewer objects were `listed` than the server counts. A count is used only if it is
+    /// still the same as `before` the listing, or if it was taken while the listing had `activated` the tenant.
     async fn find_shortfalls(
         &self,
         before: Option<BTreeMap<Tenant, u64>>,
@@ -308,7 +311,8 @@ impl Backup<'_> {
         Ok(counts.into_iter().filter_map(shortfall).collect())
     }
 
-    /// Lists these tenants once more, and returns those that list fewer objects than they count.
+    /// Lists the ids in `tenants` once more, and returns the tenants in which the server lists fewer objects than it
+    /// counts.
     async fn list_and_count(&self, tenants: Vec<Tenant>) -> Result<Shortfalls> {
         if tenants.is_empty() {
             return Ok(Shortfalls::new());
@@ -322,8 +326,8 @@ impl Backup<'_> {
             .await
     }
 
-    /// The number of objects that the server counts but does not list in the `short` tenants. They are listed again,
-    /// and a tenant whose count changes meanwhile is left out.
+    /// Returns the number of objects that the server counts but does not list in the `short` tenants. The tenants are
+    /// listed again to confirm the gap, and a tenant whose count changes meanwhile is left out.
     async fn count_unlisted(&self, mut short: Shortfalls) -> Result<u64> {
         for _ in 1..LISTINGS {
             let again = self.list_and_count(short.keys().cloned().collect()).await?;
@@ -332,7 +336,8 @@ impl Backup<'_> {
         Ok(short.values().map(|(count, listed)| count - listed).sum())
     }
 
-    /// The number of objects in activated tenants, which were counted while they were active.
+    /// The number of objects that the job has archived from the tenants that it had to activate. Those objects were
+    /// counted while their tenants were active.
     fn objects_in_activated_tenants(&self, job: &Job) -> u64 {
         let tallies = job.receipts.iter().flat_map(|receipt| &receipt.tenants);
         tallies
@@ -341,7 +346,8 @@ impl Backup<'_> {
             .sum()
     }
 
-    /// The number of selected ids that were found in any tenant; `None` without ids or tenants.
+    /// Counts how many of the ids that `--ids` selects were found in at least one tenant. Returns `None` if no ids must
+    /// exist, or if the collection has no tenants.
     pub(super) async fn count_found_ids(
         &self,
         job: &Job,

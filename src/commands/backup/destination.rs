@@ -16,11 +16,11 @@ use crate::journal::StateDir;
 use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::storage::{self, Local, Storage as _};
 
-/// The folder with the records of runs. It stays when all archives are deleted.
+/// The folder at a destination that holds the records of runs. The folder stays when all archives are deleted.
 const RUNS: &str = ".runs";
 
-/// Fails with [`Kind::NotFound`] if backups of this state directory have written to the destination of a profile, and it
-/// shows no sign of them. Changes nothing.
+/// Fails with [`Kind::NotFound`] if the local `destination` of a profile shows no sign of backups, although a backup of
+/// this state directory has written there. That happens when a network share is not mounted. Changes nothing.
 pub(crate) fn check_destination_is_there(state: &StateDir, destination: &Path) -> Result<()> {
     if storage::is_remote(destination) || has_signs_of_backups(&Local::at(destination))? {
         return Ok(());
@@ -51,7 +51,8 @@ pub(crate) fn check_destination_is_there(state: &StateDir, destination: &Path) -
         )))
 }
 
-/// Makes [`check_destination_is_there`] accept this folder also when it has no archives.
+/// Creates the folder `.runs` in a local `destination`, so that [`check_destination_is_there`] accepts the destination
+/// even when it has no archives.
 pub(crate) fn mark_destination(destination: &Path, is_group_readable: bool) -> Result<()> {
     let mut folder = Local::at(destination);
     if is_group_readable {

@@ -91,7 +91,8 @@ pub(in crate::commands) async fn cancel(
     })
 }
 
-/// Removes the unfinished backup of a collection that the server says is deleted. Nothing is left to undo there.
+/// Removes the unfinished backup of a collection that the server says is deleted. The job's obligations are dropped,
+/// because a deleted collection has nothing left to undo.
 pub(in crate::commands) async fn discard_orphaned_backup(
     session: &Session,
     server: &Server,
@@ -116,7 +117,8 @@ pub(in crate::commands) async fn discard_orphaned_backup(
     discard_and_report(session, folder, &state)
 }
 
-/// Cancels killed backups of a collection to a pipe. Nobody can resume them, and they may still block writes.
+/// Cancels the killed jobs that were backing up this collection to a pipe. Such jobs cannot be resumed, and may still
+/// block writes.
 pub(super) async fn cancel_killed_pipes(
     session: &Session,
     server: &Server,

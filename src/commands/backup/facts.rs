@@ -9,7 +9,7 @@ use crate::engine;
 use crate::error::Result;
 use crate::model::Definition;
 
-/// The stages before and after the objects are read.
+/// The stages of a backup that run before and after its objects are read.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Stage {
     /// Creates the archive with its header.
@@ -20,7 +20,7 @@ pub(super) enum Stage {
     Seal,
     /// Compares the archived ids with the ids in the collection.
     Compare,
-    /// Writes the trailer again, with the result of the comparison.
+    /// Writes the trailer of the archive again, now with the result of the comparison of the ids.
     SealAgain,
     /// Gives the archive its final name.
     Publish,
@@ -52,7 +52,7 @@ pub(super) struct BackupFacts {
     at_end: Option<FinalInspection>,
     compared: Option<Compared>,
     verification: Option<Verification>,
-    /// With `--ids` and tenants: how many of the ids were found.
+    /// How many of the ids that `--ids` selects were found in at least one tenant; `None` without `--ids` or tenants.
     pub distinct_ids: Option<u64>,
     /// What the archive says about its tenants. `None` until the ids are compared, and for a backup without tenants or
     /// without objects.
@@ -64,7 +64,7 @@ impl engine::Learned for BackupFacts {
     const VERSION: u32 = 1;
 }
 
-/// The result of [`Stage::Create`].
+/// The archive that the stage [`Stage::Create`] has created, and the collection's object count at that time.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Created {
     /// The name of the archive.
@@ -75,12 +75,13 @@ pub(super) struct Created {
     pub counted: u64,
 }
 
-/// The result of [`Stage::LookAgain`].
+/// The state of the collection after all objects were read, as the stage [`Stage::LookAgain`] has found it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct FinalInspection {
     /// The server's count of the objects after all were read.
     pub counted: u64,
-    /// The number of activated tenants whose count differs from the number of objects read, and of changed tenants.
+    /// The number of tenants that keep the server's counts from proving the archive complete: activated tenants whose
+    /// count differs from the number of objects read, and tenants whose state has changed.
     pub uncounted: u64,
     /// The schema at the end of the backup, if it has changed meanwhile.
     pub definition: Option<Definition>,
@@ -88,12 +89,12 @@ pub(super) struct FinalInspection {
     pub aliases: Vec<String>,
     /// Why the aliases could not be listed.
     pub unlisted_aliases: Option<String>,
-    /// Why writes may have been accepted although they were blocked.
+    /// A sentence that says why writes may have been accepted although `--block-writes` had blocked them.
     #[serde(default)]
     pub interrupted: Option<String>,
 }
 
-/// The result of [`Stage::Compare`].
+/// What the stage [`Stage::Compare`] has found when it compared the archived ids with the ids in the collection.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Compared {
     pub census: IdDifferences,
@@ -101,7 +102,7 @@ pub(super) struct Compared {
     pub unlisted: u64,
 }
 
-/// How the ids of archive and collection differ.
+/// The numbers of objects whose ids are only in the archive or only in the collection, by cause.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct IdDifferences {
     /// The number of objects that are missing in the archive, although they were created before the backup started.
@@ -112,7 +113,7 @@ pub(super) struct IdDifferences {
     pub removed: u64,
 }
 
-/// What an archive says about its tenants.
+/// The states of the tenants as a backup records them in its archive, with its remarks on tenants that have changed.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct ArchivedTenants {
     pub states: Vec<TenantState>,

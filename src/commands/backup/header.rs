@@ -28,7 +28,8 @@ use crate::model::{CollectionName, Definition};
 use crate::storage::{Local, Storage as _};
 use crate::{disk, engine};
 
-/// The highest number in the name of an archive. It is far more archives than one collection can get within a second.
+/// The highest sequence number in the names of archives that start in the same second. No collection can get so many
+/// archives within a second.
 const MOST_IN_A_SECOND: u32 = 10_000;
 
 /// The file in the job's workspace that holds the [`Opening`] of an archive of version 2.0.
@@ -47,7 +48,8 @@ pub(super) fn check_passphrase(folder: &JobFolder) -> Result<()> {
 }
 
 impl BackupOptions {
-    /// Adds what the user has selected to the `options` of an archive.
+    /// Copies the user's selection of tenants, objects, properties and vectors into the `options` of an archive's
+    /// header.
     pub(super) fn write_selection(&self, options: &mut Options) {
         options.tenants.clone_from(&self.tenants);
         options.filter.clone_from(&self.subset.filter);
@@ -104,8 +106,8 @@ impl Backup<'_> {
         Err(Error::new(Kind::Mismatch, message).with_hint("choose another folder"))
     }
 
-    /// The header, the features and the keys with which an archive of version 2.0 begins. They are made once for a job,
-    /// and later attempts read them from its workspace.
+    /// Returns the header, the features and the keys with which an archive of version 2.0 begins. The first attempt
+    /// creates and stores them, and later attempts read them from the job's workspace.
     fn load_or_create_opening(&self, header: &Header) -> Result<Opening> {
         let (workspace, lineage) = (workspace(&self.folder), &self.lineage);
         if let Some(opening) = workspace.load(OPENING)? {
@@ -133,7 +135,8 @@ impl Backup<'_> {
         UnfinishedArchive::of_opening(self.storage.clone(), opening, workspace)
     }
 
-    /// The keys, times and hashes of everything that an archive of version 2.0 restores.
+    /// Returns the index of an archive of version 2.0: the key, update time and hash of every object that the archive
+    /// restores, including the unchanged objects of a differential's base.
     pub(super) fn index_entries(&self, job: &Job) -> Result<Entries> {
         let is_differential = self.differential_counts()?.is_some();
         workspace(&self.folder).state(&job.receipts_in_order(), is_differential)
@@ -336,7 +339,8 @@ impl Backup<'_> {
         })
     }
 
-    /// Keeps what the job needs of a sealed archive of version 2.0 after its workspace is gone.
+    /// Saves two things of a sealed archive of version 2.0 before the job's workspace is deleted: its trailer, for the
+    /// report, and the local copy of its index, for later differentials.
     fn keep_from_workspace(&self) -> Result<()> {
         let workspace = workspace(&self.folder);
         let mut state = workspace.sealed_state()?;
@@ -365,8 +369,8 @@ impl Backup<'_> {
         )
     }
 
-    /// Sends the end of the document to the pipe. It also tells of a failed verification, because a pipe has no files
-    /// beside the archive that could.
+    /// Sends the end of the document to the pipe. The end also records a failed verification, because a pipe has no
+    /// files beside the archive in which to record it.
     pub(super) async fn deliver(&self, job: &Job, facts: &BackupFacts) -> Result<()> {
         let mut ending = self.build_ending(job, facts, Some(facts.compared()?.census))?;
         if facts

@@ -31,7 +31,8 @@ use crate::model::Tenant;
 use crate::storage::Storage;
 use crate::weaviate::{Client, CollectionSource};
 
-/// The record of the table of contents of a sealed archive of version 2.0, without its frames. The report needs it.
+/// The job's record of the trailer of its sealed archive of version 2.0, without the list of frames. The report is
+/// built from this record.
 pub(super) const SEALED_STATE: JobRecord<OneFile, Trailer> = JobRecord {
     file: OneFile("contents.json"),
     encoding: Encoding::JSON,
@@ -57,16 +58,17 @@ pub(super) struct Backup<'a> {
     pub(super) folder: Arc<JobFolder>,
     pub(super) state: State,
     pub(super) resumed: u32,
-    /// True if the collection is deleted afterwards, so that every change of it matters.
+    /// True if a clear or a replace deletes the collection's objects after this backup, so that no change of the
+    /// collection may be missed.
     pub(super) is_before_clear: bool,
-    /// Set once the document for a pipe is started.
+    /// The document that the backup sends to a pipe; unset until that document is started, and in a backup to a folder.
     pub(super) stream: OnceLock<Arc<Stream>>,
     /// The version of the server at the start of this attempt.
     pub(super) version: String,
     /// The unfinished archive in an object store, if this attempt has created it.
     pub(super) held: OnceLock<UnfinishedArchive>,
-    /// The archive as it was opened after its publication, so that it need not be opened again. Unset if it needs a key
-    /// or a base.
+    /// The finished archive as it was opened after its publication, kept so that it need not be opened again. Unset for
+    /// an archive of version 2.0, which may need a key or a base.
     pub(super) published: OnceLock<Archive>,
 }
 
@@ -76,7 +78,7 @@ pub(super) struct FinishedBackup<'a> {
     pub(super) storage: &'a Arc<dyn Storage>,
     pub(super) folder: &'a JobFolder,
     pub(super) stream: Option<&'a Arc<Stream>>,
-    /// The archive, if it is open already.
+    /// The finished archive, if the job has opened it already.
     pub(super) opened: Option<&'a Archive>,
     pub(super) new_archives: Option<&'a NewArchives>,
     pub(super) is_catalogued_by_run: bool,
@@ -118,7 +120,8 @@ pub(in crate::commands) fn complete_if_killed(
 }
 
 impl FinishedBackup<'_> {
-    /// Writes the report, the catalogue and the files beside the archive. May be repeated.
+    /// Completes the report of the finished backup, writes the hidden files beside its archive, and adds the archive to
+    /// the catalogue. It is safe to call again.
     pub(super) fn complete(&self, summary: &Summary) -> Result<()> {
         stage::complete_report(self.folder)?;
         let is_different = summary.verdict == Verdict::Different;
@@ -215,8 +218,8 @@ impl Backup<'_> {
         self.with_tenant_activation(source.counted(counts.iter().cloned()), &tenants)
     }
 
-    /// A source that lists the ids in these `tenants`. It uses REST, so that it is an independent check of what was
-    /// read over gRPC.
+    /// A source that lists the ids in these `tenants`. The source uses REST, so that it is an independent check of what
+    /// was read over gRPC.
     pub(super) fn id_source(&self, tenants: Vec<Tenant>) -> ActivatingSource {
         // The count shows whether it is faster to request single ids.
         let is_by_ids = self.selection.ids.is_some() && self.seen.tenants.is_empty();
@@ -263,8 +266,8 @@ impl Backup<'_> {
         })
     }
 
-    /// Undoes the temporary changes of this attempt, such as activated tenants, whether it succeeded or not. What fails
-    /// now stays recorded for the next attempt or for `jobs cancel`.
+    /// Undoes the temporary changes of this attempt, such as activated tenants, whether the attempt succeeded or not. A
+    /// change that cannot be undone now stays recorded for the next attempt or for `jobs cancel`.
     pub(super) async fn undo_temporary_changes(
         &self,
         outcome: &Result<Option<Summary>>,

@@ -36,7 +36,8 @@ const TAGS: &str = "tags";
 const NOTE: &str = "note";
 const CLUSTER: &str = "cluster label";
 
-/// The separator of tags and of keys in a setting. They contain no comma themselves.
+/// The separator between the tags, or between the public keys, in a setting of a job's identity. Neither tags nor keys
+/// contain a comma.
 const COMMA: &str = ",";
 
 pub(in crate::commands) fn backup_identity(request: &BackupOptions) -> Result<Identity> {
@@ -109,8 +110,8 @@ pub(super) fn open_job_destination(identity: &Identity) -> Result<Arc<dyn Storag
     storage::open_for_backup(Path::new(&identity.target), &storage::hurried(), writing)
 }
 
-/// Writes a hidden file beside the finished archive of a backup, as its report, and returns its path. `None` if the job
-/// has no such archive.
+/// Writes `bytes` to the hidden file `.ARCHIVE.WHAT` beside the finished archive of a backup job, where its report also
+/// lies. Returns the path of the file, or `None` if the job has no such archive.
 pub fn put_beside_archive(state: &State, what: &str, bytes: &[u8]) -> Result<Option<PathBuf>> {
     let identity = &state.spec.identity;
     if identity.kind != JobKind::Backup || !state.is_done {
@@ -178,7 +179,7 @@ pub(in crate::commands) fn is_piped(state: &State) -> bool {
 }
 
 impl Labels {
-    /// The settings in a job's identity for those labels that are not empty.
+    /// Returns the tags, the note and the cluster label as settings for a job's identity, without the empty ones.
     fn identity_settings(&self) -> impl Iterator<Item = (String, String)> {
         let all = [
             (TAGS, self.tags.join(COMMA)),

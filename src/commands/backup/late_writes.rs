@@ -20,7 +20,8 @@ use crate::job::Job;
 use crate::journal::{Encoding, JobRecord, OnDamage, OnRestart, OneFile};
 use crate::model::Tenant;
 
-/// The record of the objects that were written shortly before a repeated backup started, as their fingerprints.
+/// The job's record of the objects that were written shortly before a repeated backup started. It holds a hash of each
+/// object's key.
 const RECENT_OBJECTS: JobRecord<OneFile, Vec<u64>> = JobRecord {
     file: OneFile("recent-objects.json"),
     encoding: Encoding::JSON,
@@ -68,8 +69,8 @@ impl Backup<'_> {
         RECENT_OBJECTS.in_folder(&self.folder).save(&recent)
     }
 
-    /// The facts with which one comparison tells changes since the start of the backup from objects that the backup has
-    /// missed.
+    /// Returns the facts that a comparison needs to decide whether a difference is a change since the start of the
+    /// backup, or an object that the backup has missed.
     pub(super) fn late_change_judge(&self) -> Result<SinceBackup> {
         let recent = RECENT_OBJECTS.in_folder(&self.folder).read()?;
         Ok(SinceBackup {
@@ -89,8 +90,9 @@ impl Backup<'_> {
         self.client.replication(name).is_none() || self.client.checks_replicas(name)
     }
 
-    /// True if all older objects that a comparison has found only in the collection were stored late. The `archive` is
-    /// not needed if the job has an index.
+    /// True if the objects that seem to be missed by the backup were all stored late: the server dated them before the
+    /// start of the backup, but stored them only afterwards. `archive` may be `None` if the job has an index of its
+    /// objects.
     pub(super) async fn were_stored_late(
         &self,
         since: &SinceBackup,

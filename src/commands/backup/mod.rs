@@ -80,7 +80,7 @@ use point_start::PointStart;
 use second_attempt::READ_AGAIN;
 use tenants::TenantRoster;
 
-/// The address of the server at the start of the job, which may have moved since then.
+/// A note with the address that the server had at the start of the job. The server may have moved since then.
 const CLUSTER: Note<String> = Note::named("cluster");
 /// The id of the restore or copy that was still writing to the collection when the backup started.
 const FILLER: Note<String> = Note::named("filler");
@@ -97,7 +97,8 @@ const BASE: Note<String> = Note::named("base");
 /// The value of `--keep-last`.
 const KEEP_LAST: Note<NonZeroU32> = Note::named("keep last");
 
-/// The number of archives that are kept after the backup of this job; `None` if none are deleted.
+/// The value of `--keep-last` that a backup job has recorded: how many archives are kept after the backup. `None` if
+/// the job has recorded no such value.
 pub fn kept_after(state: &State) -> Result<Option<NonZeroU32>> {
     KEEP_LAST.of(state)
 }
@@ -114,12 +115,13 @@ impl BackupOptions {
         }
     }
 
-    /// The storage whose root is the destination.
+    /// Opens the destination of the backup as a storage.
     pub(super) fn storage(&self, session: &Session) -> Result<Arc<dyn Storage>> {
         self.open_shared_storage(session, &Places::default())
     }
 
-    /// The storage whose root is the destination. It reuses the connections that earlier jobs have left in `places`.
+    /// Opens the destination of the backup as a storage, and reuses the connections that earlier jobs have left in
+    /// `places`.
     pub(super) fn open_shared_storage(
         &self,
         session: &Session,
@@ -210,13 +212,15 @@ struct BackupOperation<'a> {
     client: Arc<Client>,
     storage: Arc<dyn Storage>,
     identity: Identity,
-    /// The flag that names the destination.
+    /// The command-line flag that names the destination, for hints: `--output` or `--backup-to`.
     destination_flag: &'static str,
-    /// True if a clear follows that was confirmed only for the collection of the earlier job.
+    /// True if the backup is part of a clear or a restore that is resumed by its id. The user has confirmed that
+    /// command only for the collection that the earlier job saw.
     is_confirmed_step: bool,
     is_before_clear: bool,
     follow: FollowUpBackup,
-    /// True for the job after [`RepeatReason::ReadAgain`], however old the first one has become.
+    /// True if this job reads all objects again because of [`RepeatReason::ReadAgain`], however old the job that it
+    /// repeats has become.
     is_repeated: bool,
     sequel: Option<RepeatReason>,
     new_archives: Option<&'a NewArchives>,
@@ -228,7 +232,7 @@ struct BackupPlan {
     found: LiveCollection,
     seen: InspectedSource,
     selection: Selection,
-    /// True if the job replaces one that missed some objects.
+    /// True if the job replaces an earlier backup job that has missed some objects.
     reads_again: bool,
     lineage: Lineage,
     /// What is known at the start about the restore point of the archive; `None` if it records none.
@@ -237,8 +241,8 @@ struct BackupPlan {
 }
 
 impl BackupOperation<'_> {
-    /// The lines of the plan that both a backup and its dry run show. `selected` is the number of objects that match
-    /// the selection, if they were counted.
+    /// Builds the plan that both a backup and its dry run show. `selected` is the number of objects that match the
+    /// selection, if they were counted.
     async fn describe_backup(&self, planned: &BackupPlan, selected: Option<u64>) -> Result<Plan> {
         let (session, request, client) = (self.session, self.request, &self.client);
         let BackupPlan { found, seen, .. } = planned;
@@ -249,7 +253,8 @@ impl BackupOperation<'_> {
         Ok(plan)
     }
 
-    /// True if every unfinished job restores only other tenants than those that the user has selected.
+    /// True if the user has selected tenants, and every unfinished job that writes to the collection is a restore of
+    /// other tenants only.
     async fn is_spared_by_writers(&self, seen: &InspectedSource) -> Result<bool> {
         let Some(selected) = &seen.selected else {
             return Ok(false);
@@ -308,7 +313,8 @@ impl BackupOperation<'_> {
             && server.is_in_read_only_mode().await?)
     }
 
-    /// Decides what a new archive builds on, or reads that from the job that is `continued`.
+    /// Chooses the base and the recipients of a new archive, or reads the earlier choice from the job that is
+    /// `continued`.
     fn decide_lineage(
         &self,
         continued: Option<&Earlier>,
@@ -357,7 +363,7 @@ impl BackupOperation<'_> {
     }
 
     /// Removes the records that a finished job no longer needs, from its folder and from the destination. A failure
-    /// costs only space, or a false alarm that names its fix.
+    /// does not fail the backup: it costs only space, or causes a false alarm whose message says how to clear it.
     fn remove_spent_records(&self, folder: &JobFolder, summary: &Summary, had_marks: bool) {
         let _ = TenantRoster::clear(folder);
         let _ = SEALED_STATE.in_folder(folder).clear();

@@ -14,9 +14,9 @@ use crate::journal::State;
 /// Whether a new backup starts after an earlier job was finished.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::commands) enum FollowUpBackup {
-    /// No backup follows, because the job was everything that the user asked for.
+    /// No backup follows, because finishing the earlier job was all that the user asked for.
     Never,
-    /// A new backup follows unless the archive [is recent](is_recent).
+    /// A new backup follows unless the finished archive is recent, as [`is_recent`] decides.
     IfOld,
     /// A new backup follows if only the verification of the archive was left, because later changes must be archived,
     /// too.
@@ -37,7 +37,8 @@ impl FollowUpBackup {
 /// The greatest age at which the archive of a resumed job can stand for the backup that is asked for now.
 const MAX_AGE: Duration = Duration::from_hours(12);
 
-/// True if work of this age is part of what is asked for now, and not that of an earlier night.
+/// True if a job or run of this `age` is recent enough to count as the backup that is asked for now, and not as that of
+/// an earlier night.
 pub(in crate::commands) fn is_recent(session: &Session, age: Duration) -> bool {
     age <= MAX_AGE.min(session.resume_within / 2)
 }

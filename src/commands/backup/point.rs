@@ -34,7 +34,7 @@ use crate::job::Job;
 use crate::model::{Definition, Tenant};
 use crate::storage::Storage;
 
-/// How far a holder may be dated in the future before its age counts as unknown.
+/// How far in the future an archive that holds a tenant may be dated before its age counts as unknown.
 const CLOCK_TOLERANCE: SignedDuration = SignedDuration::from_mins(1);
 
 impl BackupOptions {
@@ -61,13 +61,13 @@ pub(super) struct EarlierArchives<'a> {
     pub storage: &'a Arc<dyn Storage>,
     /// The address of the server.
     pub address: &'a str,
-    /// What the jobs of the same command have already read from the destination.
+    /// What the jobs of the same command have already read from the destination, so that it is not read again.
     pub shared: Option<&'a NewArchives>,
 }
 
 impl EarlierArchives<'_> {
-    /// Reads the marks of the collection. Call this before the tenants are listed: a tenant that a mark names and that
-    /// is not listed counts as deleted.
+    /// Reads the marks with which restores have recorded the tenants that they changed in the collection. Call this
+    /// before the tenants are listed: a tenant that a mark names and that is not listed counts as deleted.
     pub fn read_marks(&self) -> Result<Vec<RestoreMark>> {
         RestoreMark::read_all(
             &**self.storage,
@@ -118,7 +118,7 @@ impl EarlierArchives<'_> {
         Ok(start)
     }
 
-    /// Removes the marks that the finished backup, or an earlier one, has made unnecessary.
+    /// Removes from the destination the restore marks whose tenants a backup has since read or found deleted.
     pub fn remove_spent_marks(&self) -> Result<()> {
         self.read_stock()?.remove_spent_marks(&self.read_marks()?)
     }
@@ -132,7 +132,8 @@ impl EarlierArchives<'_> {
         DestinationContents::of_collection(self.storage, self.request.collection.as_str(), &runs)
     }
 
-    /// Where each selected tenant was last saved, and what the `marks` say about it.
+    /// Finds the archive in which each selected tenant was last saved, and adds what the `marks` of restores say about
+    /// that tenant.
     fn last_saved(
         &self,
         stock: &DestinationContents,
@@ -153,8 +154,8 @@ impl EarlierArchives<'_> {
         Ok(earlier)
     }
 
-    /// True if the last archive seems to be of another cluster with the same name, because only an older archive shares
-    /// a hash of tenant names with the collection.
+    /// True if the collection's latest archive seems to come from another cluster with the same label or address. The
+    /// sign is that only an older archive shares a hash of a tenant's name with the collection.
     fn follows_other_source(&self, stock: &DestinationContents, seen: &InspectedSource) -> bool {
         let own = traits_of_tenants(self.session, self.address, seen);
         let is_own = |at: &usize| {
@@ -224,8 +225,8 @@ impl Backup<'_> {
         }
     }
 
-    /// The notes with the summary and the record of the archive's restore point. There are none if an earlier release
-    /// has started the job. `definition` is the last schema of the collection.
+    /// Returns the notes for the archive's trailer that hold the summary and the record of its restore point. There are
+    /// none if an earlier release has started the job. `definition` is the last schema of the collection.
     pub(super) fn restore_point_notes(
         &self,
         job: &Job,
@@ -276,8 +277,8 @@ impl Backup<'_> {
         Ok(notes_of_point(&PointSummary::of(&record, context), &record)?.into())
     }
 
-    /// Divides the `tenants` of the archive into those that the job has read, and those that it has left out. Each of
-    /// the latter comes with true if it is offloaded.
+    /// Divides the `tenants` of the archive into two maps: the tenants that the job has read, and the tenants that it
+    /// has left out. In the second map, the value is true for an offloaded tenant.
     fn read_and_left_out(
         &self,
         job: &Job,

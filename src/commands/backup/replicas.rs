@@ -12,7 +12,8 @@ use crate::job::Verdict;
 use crate::journal::Note;
 use crate::weaviate::CollectionSource;
 
-/// A note that is true if every attempt so far has compared its pages with other replicas.
+/// A note in the job's state that is true if every attempt so far has compared the pages that it read with other
+/// replicas.
 const CHECKED: Note<bool> = Note::named("pages checked");
 
 impl Backup<'_> {
@@ -26,8 +27,8 @@ impl Backup<'_> {
         }
     }
 
-    /// Lists the ids until no replica is seen to be stale, before a backup that cannot read twice: the server repairs
-    /// nothing while writes are blocked, and what was sent to a pipe cannot be taken back.
+    /// Lists the collection's ids repeatedly until no replica is seen to be stale. Only a backup that cannot read twice
+    /// does so: the server repairs nothing while writes are blocked, and what was sent to a pipe cannot be taken back.
     pub(super) async fn await_replica_repair(&self) -> Result<()> {
         let (client, name) = (&self.client, &self.request.collection);
         let is_needed = self.request.block_writes.is_some() || self.request.delivery.is_some();
@@ -50,8 +51,9 @@ impl Backup<'_> {
             .new_object_source(Fields::Keys, self.seen.active_tenants().cloned())
     }
 
-    /// True if this attempt has listed as many ids as the job has `read`. A resumed attempt lists them again if its
-    /// write block leaves no other way to a proof, because the count may include deletions that replicas have missed.
+    /// True if this attempt has listed the ids of all objects that the job has `read`, as a first attempt always has. A
+    /// resumed attempt with blocked writes lists the ids again if the server's count, `counted`, differs from `read`,
+    /// because that count may include deletions that replicas have missed. Any other resumed attempt returns false.
     async fn has_listed_all(&self, counted: Option<u64>, read: u64) -> Result<bool> {
         if self.resumed == 0 || self.request.block_writes.is_none() || counted == Some(read) {
             return Ok(self.resumed == 0);
@@ -63,8 +65,8 @@ impl Backup<'_> {
         Ok(listed == read)
     }
 
-    /// Resets the evidence about replicas, and records whether they are compared. It must run before this attempt reads
-    /// its first page. `is_first` is true if nothing that earlier attempts have read counts.
+    /// Forgets what the client has seen of stale replicas, and records whether this attempt compares replicas. Call it
+    /// before the attempt reads its first page. `is_first` is true if nothing that earlier attempts have read counts.
     pub(super) fn reset_replica_evidence(&self, is_first: bool) -> Result<()> {
         self.client.clear_evidence(&self.request.collection);
         self.record_replica_checks(is_first)
@@ -81,11 +83,12 @@ impl Backup<'_> {
         Ok(())
     }
 
-    /// Records the assurance that the pages and the counts prove for the read of a replicated collection. If they prove
-    /// nothing, the ids are listed again later; but a write block ends before that, so a blocked backup starts over.
+    /// Records how certain it is that the read of a replicated collection saw every object, judged by the pages and the
+    /// counts. If these prove nothing, the ids are listed again later; but a write block ends before that, so a blocked
+    /// backup starts over.
     ///
-    /// `counted` and `read` are the numbers of objects in the active tenants, the first only if it is the same before
-    /// and after the read.
+    /// `counted` is the server's count of the objects in the active tenants, if it is the same before and after the
+    /// read. `read` is the number of objects that were read in those tenants.
     pub(super) async fn record_read_assurance(
         &self,
         counted: Option<u64>,
@@ -122,7 +125,8 @@ impl Backup<'_> {
         record.record_and_warn_if_unproven(Some(Assurance::Unproven))
     }
 
-    /// The reason why the archive is incomplete, if it must be proven to have the objects of all replicas and is not.
+    /// Returns a sentence that says that the archive is not proven to have the objects of all replicas. Returns `None`
+    /// if that is proven, or if this backup needs no such proof to be complete.
     pub(super) fn missing_proof_reason(&self) -> Result<Option<String>> {
         let record = self.assurance();
         let is_needed = self.request.block_writes.is_some()

@@ -25,7 +25,8 @@ pub(in crate::commands) struct SafetyBackup {
 }
 
 impl SafetyBackup {
-    /// Makes and verifies the archive in a job of its own. `verb` names the job that follows it, for messages.
+    /// Makes and verifies the archive of `--backup-to` in a job of its own. `verb` names the job that follows the
+    /// backup, for messages.
     pub async fn create_and_verify(
         driver: &Driver<'_>,
         server: &Server,
@@ -88,8 +89,8 @@ impl SafetyBackup {
         Ok(())
     }
 
-    /// The tenants that the archive holds, if it has left others out. A restore that does not select them reports the
-    /// others as missing.
+    /// The names of the tenants that the archive holds, or `None` if it has left no tenant out. A restore that does not
+    /// select exactly these tenants reports the others as missing.
     pub fn tenants_to_select(&self) -> Option<Vec<&str>> {
         let skipped = self.archive.skipped_tenants();
         let names = self.archive.tenants().iter().map(|it| &it.name);
@@ -102,7 +103,8 @@ impl SafetyBackup {
         session.reporter.event(&Event::Note(&note));
     }
 
-    /// For a dry run: refuses a destination that cannot be written.
+    /// Fails if the user has no permission to write to the `destination` of `--backup-to`. It writes nothing, so a dry
+    /// run can call it.
     pub fn check_permitted(
         session: &Session,
         destination: Option<&Path>,

@@ -23,7 +23,8 @@ const LACKING: Note<u64> = Note::named("lacking");
 /// Set in the job that repeats a backup, so that it is not repeated again.
 pub(super) const READ_AGAIN: Flag = Flag::named("read again");
 
-/// Why the job is to be replaced by one that reads all objects again, if it is.
+/// The recorded reason why the backup job must be replaced by one that reads all objects again; `None` if it need not
+/// be.
 pub(super) fn reason_to_repeat(state: &State) -> Result<Option<String>> {
     Ok(REASON
         .of(state)?
@@ -37,14 +38,14 @@ fn missed_objects_reason(lost: u64) -> String {
     )
 }
 
-/// True if another job can repeat this backup. It cannot after a pipe, because what was sent cannot be taken back, nor
-/// after a partitioned job, whose tasks have ended.
+/// True if another job can repeat this backup. A backup to a pipe cannot be repeated, because what was sent cannot be
+/// taken back; nor can a partitioned backup, whose tasks have ended.
 fn can_start_over(request: &BackupOptions, state: &State) -> bool {
     request.delivery.is_none() && !SHARES.is_in(state)
 }
 
-/// The rule for whether the job continues after all its witnesses were rewritten. Before a clear it never does, because
-/// a clear is confirmed for one collection only.
+/// Chooses whether the backup continues after all witnesses of its collection were rewritten. A backup before a clear
+/// never does, because a clear is confirmed for one collection only.
 pub(super) fn witness_renewal_rule(
     request: &BackupOptions,
     state: &State,

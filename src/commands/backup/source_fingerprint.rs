@@ -17,11 +17,12 @@ use crate::journal::{Holder, Note, State};
 /// A note with the short hashes of objects and tenant names that identify the collection, separated by spaces.
 pub(super) const TRAITS: Note<String> = Note::named("traits");
 
-/// The number of hashes that are kept for objects, and for tenants. The lowest ones are kept, which change only if one
-/// of them comes or goes.
+/// How many hashes of objects, and how many hashes of tenant names, are kept to identify a collection. The lowest
+/// hashes are kept, so the set changes only if one of those objects or tenants comes or goes.
 const MOST: usize = 8;
 
-/// Records the traits of a collection with tenants at this address.
+/// Records in the job's state the short hashes of witnesses and tenant names that tell a collection with tenants from
+/// one of the same name in another cluster. Does nothing for a collection without tenants.
 pub(super) fn record_traits(
     state: &mut State,
     session: &Session,
@@ -41,7 +42,8 @@ pub(super) fn record_traits(
     TRAITS.set(state, &traits.concat().join(" "));
 }
 
-/// The traits that come from the names of the tenants, as the writer at this address sees them.
+/// Returns the lowest short hashes of the collection's tenant names, which help to recognise its archives. If `address`
+/// is a loopback address, the hashes also depend on this host and its state directory.
 pub(super) fn traits_of_tenants(
     session: &Session,
     address: &str,

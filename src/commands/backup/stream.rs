@@ -23,7 +23,7 @@ pub(super) struct Stream {
     /// The receipts of the batches in the local copy of the archive. The journal has the receipts of the document that
     /// goes into the pipe.
     pub local_receipts: Mutex<Vec<Receipt>>,
-    /// The table of contents and the seal, once they were sent.
+    /// The trailer and the seal of the document, once they were sent to the pipe.
     pub sealed: OnceLock<(Trailer, String)>,
 }
 
@@ -37,7 +37,7 @@ impl Stream {
         }
     }
 
-    /// Sends the end of the document.
+    /// Seals the document and sends its end to the pipe.
     pub async fn finish(&self, receipts: &[&Receipt], ending: &Ending) -> Result<()> {
         let delivery = self.delivery.lock().await;
         let sealed = self.document.seal(receipts, ending)?;
@@ -47,17 +47,19 @@ impl Stream {
     }
 }
 
-/// Writes each batch to the document and to the local archive.
+/// The sink of a backup to a pipe. It writes each batch to the piped document and to a local archive.
 pub(super) struct StreamSink {
     stream: Arc<Stream>,
     sent: ArchiveSink,
     local: ArchiveSink,
     keeps: ContentsMask,
-    /// The watch over blocked writes, if there are any. A slow reader must not prolong the block beyond its limit.
+    /// The watch that enforces the time limit of `--block-writes`; `None` if writes are not blocked. A slow reader of
+    /// the pipe must not prolong the block beyond that limit.
     watch: Option<Arc<BlockWatch>>,
 }
 
-/// A mask that shows the properties and vectors of objects if it holds true, and otherwise only their ids and times.
+/// Decides what the local archive of a backup to a pipe gets: with true, the properties and vectors of objects; with
+/// false, only their ids and times.
 #[derive(Clone, Copy)]
 struct ContentsMask(bool);
 

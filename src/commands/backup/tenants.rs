@@ -39,7 +39,8 @@ pub(super) struct TenantRoster {
     /// True if inactive tenants are left out of the archive, whatever the request says.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub skips_inactive: bool,
-    /// The start of the record of the restore point; `None` if the archive gets no record.
+    /// What the job has found at its start for the record of the archive's restore point; `None` if the archive gets no
+    /// such record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub point: Option<PointStart>,
 }
@@ -69,7 +70,7 @@ impl TenantRoster {
         ROSTER.in_folder(folder).read()
     }
 
-    /// Empties the record of a finished job, because it grows with the tenants.
+    /// Empties the stored list of tenants of a finished job, because that file grows with the number of tenants.
     pub fn clear(folder: &JobFolder) -> Result<()> {
         ROSTER.in_folder(folder).clear()
     }
@@ -79,8 +80,8 @@ impl TenantRoster {
     }
 }
 
-/// The inactive tenants that a job leaves out, except those that `--activate-every` need not read because they are not
-/// among the `due` ones.
+/// Returns the names of the inactive tenants that the job leaves out. With `--activate-every`, it returns only those
+/// that are `due` to be read.
 fn skipped_although_due<'a>(
     seen: &'a InspectedSource,
     due: Option<&'a BTreeSet<String>>,
@@ -90,8 +91,8 @@ fn skipped_although_due<'a>(
 }
 
 impl Backup<'_> {
-    /// Takes further witnesses from inactive tenants if all present ones are in a single tenant, whose owner may
-    /// rewrite or delete it.
+    /// Activates up to two inactive tenants for a moment, and takes further witnesses from them. It does so only if the
+    /// present witnesses are in at most one tenant, whose owner may rewrite or delete it.
     pub(super) async fn add_witnesses(&self) -> Result<()> {
         let some = Vec::from_iter(self.seen.to_activate.iter().rev().take(2).cloned());
         let is_needed = self.seen.chosen.len() > 1
@@ -119,8 +120,8 @@ impl Backup<'_> {
             .change_and_save_identity_marks(|marks| marks.add_witnesses(witnesses))
     }
 
-    /// Reads the current states of the tenants from the server. It must run between two passes over them, not during
-    /// one.
+    /// Reads the current states of the tenants from the server. Call it between two passes over the tenants, never
+    /// during one.
     pub(super) async fn refresh_tenant_states(&self) -> Result<()> {
         let own = temporary_activation::tenants_to_deactivate(
             &self.folder,
@@ -246,8 +247,9 @@ impl Backup<'_> {
         }))
     }
 
-    /// The state that the archive lists for a tenant that the job has not read. Before a clear or a replace, an
-    /// offloaded tenant keeps that state, because these must know it.
+    /// The state that the archive lists for a tenant that the job has not read. In a backup before a clear or a
+    /// replace, an offloaded tenant is listed as offloaded and never as skipped, because the clear or replace must know
+    /// that.
     fn state_of_unread_tenant(&self, name: &str, status: TenantStatus) -> archive::TenantState {
         let mut state = archived_state(name, status);
         let skips = self.request.skips_offloaded || self.request.inactive == Inactive::Skip;

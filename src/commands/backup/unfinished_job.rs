@@ -122,8 +122,9 @@ impl BackupOperation<'_> {
         })
     }
 
-    /// The file at the destination that says that a backup of this collection which was to activate tenants was
-    /// dropped. `None` for a backup of only a part.
+    /// The file at the destination with which `status` is told that an unfinished backup of this collection, which was
+    /// to activate tenants, was discarded. `None` if this backup saves only a part of the collection, or goes to a
+    /// pipe.
     pub(super) fn dropped_backup_mark(&self) -> Option<DroppedBackup> {
         let request = self.request;
         let cluster = request.labels.label_or_address(self.client.address());
@@ -133,8 +134,8 @@ impl BackupOperation<'_> {
         is_whole.then(|| DroppedBackup::of(&short_name(request.collection.as_str()), cluster))
     }
 
-    /// Records for `status` that the `earlier` job was dropped, if that was to activate tenants and this backup
-    /// activates none.
+    /// Writes a file at the destination that tells `status` that the `earlier` job was discarded. It does so only if
+    /// that job was to activate tenants, and this backup activates none.
     pub(super) fn record_if_dropped(&self, earlier: &Earlier) -> Result<()> {
         let is_dropped = earlier.fate != Fate::Restarts
             && Inactive::is_activating(&earlier.state.spec.identity)

@@ -20,13 +20,14 @@ use crate::pipe::{Convert, Page, Vector, Visit, Walk};
 use crate::sync::Mutex;
 use crate::weaviate::unindexed_vectors;
 
-/// The undeclared members that the job has read, one on each line. Jobs of earlier releases lack this note.
+/// A note that lists the properties and vectors which the job has found in objects although the schema does not declare
+/// them, one on each line. Jobs of earlier releases lack this note.
 const UNDECLARED: Note<String> = Note::named("undeclared members");
 
 /// The prefix of a line in [`UNDECLARED`] that names a vector and not a property.
 const VECTOR: &str = "vector ";
 
-/// The maximum number of undeclared members that one attempt records.
+/// The maximum number of properties and vectors that one attempt records as missing from the schema.
 const MOST_RECORDED: usize = 100;
 
 /// Starts a new job's empty list of the properties and vectors that objects have, and the schema lacks.
@@ -34,7 +35,8 @@ pub(super) fn start_undeclared_note(state: &mut State) {
     UNDECLARED.set(state, &String::new());
 }
 
-/// Passes objects on unchanged, and records their undeclared members in the job before they reach the archive.
+/// Passes objects on unchanged. Before they reach the archive, it records in the job's state which of their properties
+/// and vectors the schema does not declare.
 pub(super) struct MemberWatch {
     definition: Arc<Definition>,
     folder: Arc<JobFolder>,
@@ -138,7 +140,8 @@ impl Backup<'_> {
         })
     }
 
-    /// The note for an archive whose objects this job has all seen, if none has an undeclared member.
+    /// Returns the note for the archive's trailer that says that the schema declares all properties and vectors of the
+    /// objects. Returns `None` if an undeclared one was found, or if this job has not seen all objects of the archive.
     pub(super) fn note_of_declared_members(&self) -> Result<Option<String>> {
         let state = self.folder.state()?;
         let has_seen_all = !self.request.schema_only
@@ -148,7 +151,8 @@ impl Backup<'_> {
         Ok((has_seen_all && has_none).then(|| Trailer::ONLY_DECLARED.to_owned()))
     }
 
-    /// Warns of what a restore will leave out. `definition` is the one at the end, which may have gained properties.
+    /// Warns of the undeclared properties and vectors, and of the vectors with mixed dimensions, that a restore of the
+    /// archive will leave out. `definition` is the schema at the end of the backup, which may have gained properties.
     pub(super) fn warn_of_unrestorable_parts(
         &self,
         job: &Job,
@@ -176,7 +180,7 @@ impl Backup<'_> {
     }
 }
 
-/// The indexed vectors that have several dimensions within one tenant.
+/// The names of the indexed vectors whose number of dimensions differs between archived objects of the same tenant.
 fn vectors_of_mixed_dimensions(job: &Job, definition: &Definition) -> Result<BTreeSet<String>> {
     let mut tallies = Tallies::default();
     for receipt in job.receipts_in_order() {

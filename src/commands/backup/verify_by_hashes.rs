@@ -26,10 +26,11 @@ const NAMED: u64 = 10;
 const UNDECRYPTED: &str = "decryption was not tried: every stored byte was checked, and the \
                            collection was compared with the hashes that were made while writing";
 
-/// What the comparison of the hashes has found, in one step or in all of them.
+/// The findings of comparing the hashes of archived objects with those of the collection, for one range of keys or for
+/// all keys.
 #[derive(Default, Serialize, Deserialize)]
 struct ComparedHashes {
-    /// The sums of the hashes in the archive and in the collection.
+    /// The sum of the objects' hashes in the archive, and the same sum for the collection.
     digests: [[u8; 32]; 2],
     /// The number of objects in the collection.
     objects: u64,
@@ -95,7 +96,8 @@ impl ComparedHashes {
 }
 
 impl Backup<'_> {
-    /// Compares the hashes of all objects, from where an earlier attempt has stopped.
+    /// Compares the hashes of the archived objects with those of the objects in the collection. It continues where an
+    /// earlier attempt has stopped, and returns the findings for all objects.
     async fn compare_remaining_hashes(
         &self,
         job: &Job,

@@ -30,7 +30,8 @@ impl KeyStream for Entries {
     }
 }
 
-/// The times and the hash of an object in the collection. One that cannot be read has the time zero.
+/// The creation time, update time and hash of an object in the collection. An object that cannot be read has zero as
+/// its times.
 #[derive(Clone, Copy, Default)]
 pub(super) struct LiveVersion {
     pub times: Times,
@@ -48,8 +49,9 @@ pub(super) struct LiveVersions<'a> {
 }
 
 impl Backup<'_> {
-    /// A stream of the versions of the objects in the rest of a `walk`, before which earlier attempts have `listed`
-    /// some objects. It reads the contents, too, if there is a `shape` to hash them by.
+    /// Returns a stream of the keys and times of the collection's objects that `walk` has not covered yet. `listed`
+    /// counts the objects that earlier attempts have listed. With a `shape`, the stream also reads and hashes the
+    /// contents of the objects.
     pub(super) fn stream_live_versions(
         &self,
         shape: Option<Arc<Shape>>,
@@ -88,7 +90,8 @@ pub(super) fn hash_objects(page: &Page, shape: &Arc<Shape>) -> Result<Vec<Indexe
 }
 
 impl LiveVersions<'_> {
-    /// The counts of the objects that were listed since the last call, up to the object that was handed out last.
+    /// Returns the number of objects in each tenant that the stream has listed since the last call, up to the object
+    /// that it has handed out last.
     pub fn take_listed(&mut self) -> ListedObjects {
         ListedObjects::of(self.page.take_listed(), &self.live.client, &self.live.name)
     }

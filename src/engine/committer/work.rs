@@ -14,7 +14,7 @@ use crate::job::{Job, Lane, LaneId, Pass, Phase, Place, Step};
 use crate::journal::{Entry, JobFolder, Rejects, State, Stopped, Store};
 use crate::retry::Progress;
 
-/// The maximum age of `state.json` while batches are committed.
+/// The longest time between two updates of `state.json` while batches are committed.
 const MAX_STATE_AGE: Duration = Duration::from_secs(1);
 
 /// The journal and the state of the job, owned by the committer's thread.
@@ -22,7 +22,7 @@ pub(super) struct CommitterThread {
     /// The open journal, or `None` after a failed commit. Its files are then closed at once, so that nothing more is
     /// written to a full disk.
     store: Option<Box<dyn Store>>,
-    /// Shared with the running stage, so that it is copied only if it changes meanwhile.
+    /// The state of the job. The running stage shares it, so it is copied only if a commit changes it meanwhile.
     job: Arc<Job>,
     folder: Arc<JobFolder>,
     state_written: Instant,
@@ -278,7 +278,8 @@ impl CommitterThread {
         }
     }
 
-    /// Writes the summary that `jobs ls` reads. The journal is authoritative, so a failure here is only a warning.
+    /// Writes the job's progress to `state.json`, which `jobs ls` reads. The journal is authoritative, so a failure
+    /// here is only a warning.
     fn write_state(&mut self, stopped: Option<Stopped>) {
         self.state_written = Instant::now();
         let written = self.folder.note_state(|state| {

@@ -17,14 +17,14 @@ use crate::job::{Bounds, Job};
 use crate::journal::{KeyWalk, StageProgress};
 use crate::model::{Key, Tenant, Times};
 
-/// What a comparison of the ids has found, in one step or in all of them.
+/// The findings of comparing the archive's ids with those of the collection, for one range of keys or for all keys.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct ComparedIds {
     pub census: IdDifferences,
     pub listed: ListedObjects,
     /// The server's counts of the tenants that were activated for the listing.
     pub counted: BTreeMap<Tenant, u64>,
-    /// True if an earlier listing was interrupted and has done a part.
+    /// True if the comparison has continued one that an earlier attempt had partly done.
     #[serde(skip)]
     pub is_resumed: bool,
 }
@@ -93,7 +93,8 @@ impl Backup<'_> {
         Ok(found)
     }
 
-    /// Lists the rest of the `walk`, compares it with the `archived` keys, and adds the result to `found`.
+    /// Lists the collection's ids in the keys that `walk` has not covered yet, compares them with the `archived` keys,
+    /// and adds the result to `found`.
     async fn compare_remaining_ids(
         &self,
         archived: impl KeyStream<Error = Error>,
@@ -133,7 +134,8 @@ impl Backup<'_> {
     }
 }
 
-/// The frames of an archive in the order of their keys, without those that end before `cursor`.
+/// Returns the lanes that read an archive's frames in the order of their keys, without the frames that end at or before
+/// `cursor`.
 fn lanes_after(archive: &Archive, cursor: Option<&Key>) -> Vec<Bounds> {
     let is_passed = |frame: u64| {
         let frames = &archive.trailer()?.integrity.frames;

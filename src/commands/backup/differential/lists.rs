@@ -29,7 +29,7 @@ pub(super) struct DifferentialLists<'a> {
     pub outdated: IndexWriter<'a>,
     pub wanted: IndexWriter<'a>,
     pub survey: DifferentialCounts,
-    /// What was added to the lists since the last recorded step.
+    /// The findings of the comparison with the base since the last step that was recorded in the journal.
     pub step: SurveyStep,
 }
 
@@ -51,8 +51,9 @@ impl DifferentialLists<'_> {
         self.wanted.add(Indexed { key, updated, hash })
     }
 
-    /// Fills the lists as far as earlier attempts have come, from their steps and the entries of the `base`.
-    /// `on_unchanged` sees each unchanged object. Returns the walk to continue, and the sums of the steps.
+    /// Rebuilds the lists of unchanged, outdated and wanted objects as far as earlier attempts have come, from their
+    /// recorded steps and the index entries of the `base`. Calls `on_unchanged` for each unchanged object. Returns the
+    /// walk over the keys that is to be continued, and the sums of the recorded steps.
     pub fn refill_from_earlier_steps(
         &mut self,
         progress: &StageProgress,

@@ -35,8 +35,8 @@ use sample::Sample;
 
 const FILE: &str = "survey";
 
-/// The number of objects that are added to the lists together, so that the doubtful ones among them are read in few
-/// requests.
+/// The number of objects that a differential classifies together. Objects whose update times do not show whether they
+/// have changed must be read, and a group needs few requests for that.
 const GROUP: usize = 1_000;
 
 /// The numbers of objects that the comparison of a collection with the base of a differential has found.
@@ -51,7 +51,7 @@ pub(super) struct DifferentialCounts {
 /// The result of the comparison with the base, or the reason why the archive is a full one.
 pub(super) type BaseComparison = Result<DifferentialCounts, String>;
 
-/// How an object compares with the base.
+/// Whether and how an object of the collection has changed since the base of a differential was written.
 enum ChangeSinceBase {
     Unchanged(Indexed),
     /// The object has the same update time as in the base, but may have been written again within that millisecond.
@@ -86,7 +86,8 @@ impl ChangeSinceBase {
 }
 
 impl Backup<'_> {
-    /// The result of [`Backup::compare_with_base`]; `None` without `--differential`.
+    /// Reads the stored result of [`Backup::compare_with_base`], or the reason why there is no base. Returns `None`
+    /// without `--differential`, and before the comparison has finished.
     pub(super) fn stored_base_comparison(&self) -> Result<Option<BaseComparison>> {
         match (&self.lineage.base, &self.lineage.why_full) {
             (Some(_), _) => workspace(&self.folder).load(FILE),
@@ -225,8 +226,8 @@ impl Backup<'_> {
         }))
     }
 
-    /// The recorded progress of the comparison with the base. With blocked writes it starts again in each attempt,
-    /// because the block may have ended in between.
+    /// Opens the recorded progress of the comparison with the base. With blocked writes nothing is recorded, so the
+    /// comparison starts again in each attempt, because the block may have ended in between.
     fn open_base_comparison_progress(
         &self,
         base: &Base,
@@ -240,8 +241,8 @@ impl Backup<'_> {
         Ok(progress)
     }
 
-    /// True if the tenant of `key` is active without this job. One that the job has activated may be inactive again by
-    /// now.
+    /// True if the tenant of `key` is active without the help of this job. A tenant that the job has activated may be
+    /// inactive again by now.
     fn is_tenant_always_active(&self, key: &Key) -> bool {
         self.seen.presence.is_active(&key.tenant)
     }
@@ -288,8 +289,8 @@ impl Backup<'_> {
         }))
     }
 
-    /// Adds each object of `group` to the lists that it belongs in. Doubtful objects are read to see whether they have
-    /// changed.
+    /// Adds each object of `group` to the differential's lists of unchanged, outdated and wanted objects. An object
+    /// whose update time leaves a change open is read and hashed first.
     async fn add_to_lists(
         &self,
         group: Vec<ChangeSinceBase>,

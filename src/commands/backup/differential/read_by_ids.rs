@@ -37,7 +37,8 @@ impl Backup<'_> {
 }
 
 impl WantedObjects {
-    /// The next keys of the lane, and true if they are its last.
+    /// Returns up to `most` keys of the list that follow `cursor` within the lane, and true if the lane has no further
+    /// keys.
     fn next_lane_keys(
         &self,
         lane: &Lane,

@@ -24,10 +24,10 @@ use crate::model::CollectionName;
 use crate::printed::{self, Flag};
 use crate::storage::{Staging, Storage};
 
-/// How often a lease file is read within the lease timeout.
+/// How many times the lease file of another process is read during one lease timeout, to see whether it changes.
 const LOOKS: u32 = 150;
 
-/// Checks whether a backup of one collection may start.
+/// A backup's request to write archives of one collection, which is checked against the leases at the destination.
 pub(in crate::commands::backup) struct LeaseRequest<'a> {
     pub session: &'a Session,
     pub storage: &'a Arc<dyn Storage>,
@@ -36,7 +36,7 @@ pub(in crate::commands::backup) struct LeaseRequest<'a> {
     pub label: &'a str,
 }
 
-/// What the lease of another process means for this backup.
+/// Whether the lease of another process prevents this backup from starting.
 pub(super) enum LeaseVerdict {
     /// The lease does not prevent the backup.
     Free,
@@ -45,7 +45,7 @@ pub(super) enum LeaseVerdict {
     Unsure,
 }
 
-/// What happened to a watched lease.
+/// Whether the lease file of another process was removed, was changed or stayed the same while it was watched.
 enum WatchOutcome {
     Gone,
     Changed(Box<LeaseContent>),
@@ -162,13 +162,13 @@ impl LeaseRequest<'_> {
         }
     }
 
-    /// The job of a lease, if it is in this state directory.
+    /// The job that the lease `note` names, if that job is in this process's state directory.
     pub(super) fn local_job_of_lease(&self, note: &LeaseContent) -> Option<Listed> {
         self.session.state.job(&JobId::parse(&note.job).ok()?)
     }
 
-    /// The sorted names of the hidden files of the collection and of its archives. They include those of collections
-    /// whose names begin with its name.
+    /// Lists the names of the hidden files of the collection and of its archives, sorted. The list also has the files
+    /// of other collections whose names begin with this collection's name.
     fn list_hidden_files(&self) -> Result<Vec<String>> {
         let start = format!(".{}", short_name(self.collection.as_str()));
         Ok(self

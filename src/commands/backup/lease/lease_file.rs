@@ -16,8 +16,8 @@ use crate::storage::small_file::{read_bytes, rfc3339};
 /// The maximum size of a lease file, in bytes.
 const LONGEST: u64 = 4 << 10;
 
-/// How long a job that stopped normally can be resumed on its own host. It is also longer than any clock error, so a
-/// process whose last renewal is older counts as dead.
+/// How long after the last renewal of its lease a job that stopped normally can still be resumed. This time is also
+/// longer than any clock error, so a process whose last renewal is older counts as dead.
 const PAUSE: SignedDuration = SignedDuration::from_hours(24);
 
 /// The content of a lease file.
@@ -33,7 +33,7 @@ pub(super) struct LeaseContent {
     pub archive: Option<String>,
     host: Option<String>,
     pid: u32,
-    /// The folder of the job, as its own host names it. The job can be resumed there.
+    /// The folder of the job on the host that wrote the lease. The job can be resumed there.
     #[serde(default)]
     pub folder: Option<PathBuf>,
     /// The value of `--checkpoint`, with which the job can be resumed on any host.
@@ -46,7 +46,7 @@ pub(super) struct LeaseContent {
     pub heartbeat: Timestamp,
     /// True while the process works on the job. False after it has stopped normally, when the job can be resumed.
     pub is_at_work: bool,
-    /// True while the process checks whether another one has started at the same time.
+    /// True while the process that wrote the lease checks whether another backup has started at the same time.
     #[serde(default)]
     pub is_claiming: bool,
     /// True if nothing but the missing manifest shows that the archive is unfinished.
@@ -79,7 +79,8 @@ impl LeaseContent {
         }
     }
 
-    /// Parses a lease file. Refuses names that lead to another folder.
+    /// Parses a lease file. Returns `None` if it is malformed, has another version, or names an archive in another
+    /// folder.
     pub fn parse(text: &[u8]) -> Option<LeaseContent> {
         let note: LeaseContent = serde_json::from_slice(text).ok()?;
         let is_plain = |name: &String| !name.contains('/') && !name.is_empty();
@@ -94,8 +95,8 @@ impl LeaseContent {
         is_kept && now.duration_since(self.heartbeat) <= PAUSE
     }
 
-    /// True if nobody writes the archive of this lease any more: the job was abandoned, or its process has ended
-    /// without saying so.
+    /// True if nobody writes the archive of this lease any more: the lease was not renewed within [`PAUSE`], or its
+    /// process has ended without marking the lease as inactive.
     pub fn is_dead(&self, now: Timestamp) -> bool {
         now.duration_since(self.heartbeat) > PAUSE || self.is_at_work && self.process().has_ended()
     }
@@ -107,8 +108,8 @@ impl LeaseContent {
         }
     }
 
-    /// True if the process of this lease is running. It must exist and have renewed the lease within `silence`, because
-    /// process ids are reused.
+    /// True if the process that holds this lease is working on this host. The process must exist and must have renewed
+    /// the lease within `silence`, because process ids are reused.
     pub fn is_holder_working(&self, now: Timestamp, silence: SignedDuration) -> bool {
         let is_fresh = now.duration_since(self.heartbeat).abs() <= silence;
         self.is_at_work && is_fresh && self.process().is_running_here()

@@ -37,7 +37,8 @@ const REFRESH: Duration = Duration::from_secs(30);
 pub(super) struct Lease {
     stored: Arc<StoredLease>,
     heart: Option<Heartbeat>,
-    /// The first number to try in the name of the archive. Two clusters may start in the same second.
+    /// The first sequence number to try in the name of the archive. It is random if a backup of another cluster is
+    /// running, because both may start in the same second.
     pub first_number: u32,
 }
 
@@ -46,7 +47,8 @@ struct StoredLease {
     storage: Arc<dyn Storage>,
     key: String,
     note: Mutex<LeaseContent>,
-    /// Set if the destination has an object that names the only writer of the collection, and that writer is this job.
+    /// The object at the destination that names this job as the only writer of the collection; unset if the destination
+    /// has no such object, or if it names another job.
     writer: OnceLock<Writer>,
 }
 
@@ -55,7 +57,7 @@ pub(super) fn key(collection: &str, job: &JobId) -> String {
     lease_file::lease_file_name(collection, job.as_str())
 }
 
-/// Removes the files that mark a job as running.
+/// Removes a job's lease file from the destination, and the object that names the job as the collection's writer.
 pub(super) fn remove(storage: &Arc<dyn Storage>, collection: &str, job: &JobId) -> Result<()> {
     if !storage.can_rename() {
         Writer::new(storage, collection, job.as_str()).resign()?;
@@ -173,8 +175,9 @@ impl StoredLease {
         self.write_file(&mut note)
     }
 
-    /// Records that the check for simultaneous starts is over. If this job is the named writer, the file is only
-    /// updated with the next change, because rivals yield to a writer without reading that.
+    /// Records in the lease that the check for backups that start at the same time is over. If this job is the
+    /// collection's named writer, the file is only updated with the next change, because other backups yield to a
+    /// writer without reading that flag.
     fn end_start_check(&self) -> Result<()> {
         if self.writer.get().is_none() {
             return self.update_file(|note| note.is_claiming = false);

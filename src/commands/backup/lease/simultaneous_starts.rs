@@ -7,11 +7,12 @@ use super::writer::{Writer, WriterClaim};
 use crate::error::Result;
 use crate::storage::Swapped;
 
-/// The divisor of the lease timeout that gives the time after which an object store lists all leases that were written
-/// at the same moment: 5 seconds of 5 minutes.
+/// The lease timeout divided by this number is how long a backup waits until an object store lists all leases that were
+/// written at the same moment: 5 seconds of 5 minutes.
 const SETTLED: u32 = 60;
 
-/// On which terms a backup may write its archive.
+/// How a backup that has passed the check for simultaneous starts may write its archive: as the collection's named
+/// writer, as the only backup, or beside the backup of another cluster.
 pub(super) enum Admission {
     AsWriter(Writer),
     Alone,
@@ -50,7 +51,8 @@ impl LeaseRequest<'_> {
         }
     }
 
-    /// Makes the job of `own` the writer and replaces one that has ended; [`Kind::Locked`] if another one is running.
+    /// Tries to name the job of the lease `own` as the collection's only writer, in the place of a writer that has
+    /// ended. Fails with [`Kind::Locked`] if a rival writer is running.
     ///
     /// [`Kind::Locked`]: crate::error::Kind::Locked
     fn become_writer(&self, own: &LeaseContent) -> Result<WriterClaim> {
@@ -72,8 +74,8 @@ impl LeaseRequest<'_> {
         }
     }
 
-    /// True if the named writer `job` is running for another cluster or in this state directory, and false if it has
-    /// ended. Fails if it is a running rival.
+    /// True if `job`, which the destination names as the collection's writer, is running for another cluster or in this
+    /// state directory; false if it has ended. Fails if it is any other running backup, because that is a rival.
     fn is_no_rival(&self, job: &[u8]) -> Result<bool> {
         let key =
             lease_file::lease_file_name(self.collection.as_str(), &String::from_utf8_lossy(job));

@@ -14,7 +14,7 @@ use crate::error::Result;
 use crate::storage::Staging;
 
 impl LeaseRequest<'_> {
-    /// The names of the collection's archives that may be unfinished, by their names alone.
+    /// Lists the collection's archives that may be unfinished, judged only by their file names.
     pub(super) fn possibly_unfinished_archives(&self) -> Result<Vec<String>> {
         let storage = &**self.storage;
         // At an append-only destination, archives that wait for a prune look like unfinished ones.
@@ -37,7 +37,8 @@ impl LeaseRequest<'_> {
             .collect())
     }
 
-    /// Those of the archives with these `names` that are unfinished. `hidden` has the sorted names of the hidden files.
+    /// Returns the names of the unfinished archives among `names`. `hidden` has the sorted names of the hidden files at
+    /// the destination.
     fn unfinished_archives_among(
         &self,
         mut names: Vec<String>,
@@ -63,8 +64,8 @@ impl LeaseRequest<'_> {
         Ok(unfinished)
     }
 
-    /// Warns about those `archives` that are unfinished and belong to no known job. They must have been listed before
-    /// the `leases` were read.
+    /// Warns about each of `archives` that is unfinished and belongs to no known job. The archives must have been
+    /// listed before the `leases` were read.
     pub(super) fn warn_of_strays(
         &self,
         archives: Vec<String>,
@@ -98,7 +99,8 @@ fn is_archive_of(name: &str, collection: &str) -> bool {
         .is_some_and(|ending| ending.is_empty() || ending.starts_with(".json"))
 }
 
-/// The part after the time and the number in the name of an archive of the collection.
+/// Returns the end of an archive's `name` after its time and its sequence number, such as `.json`; `None` if the name
+/// is not that of an archive of the collection.
 fn ending_after_time<'a>(name: &'a str, collection: &str) -> Option<&'a str> {
     let rest = name.strip_prefix(short_name(collection).as_str())?;
     let rest = rest

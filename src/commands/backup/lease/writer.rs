@@ -12,7 +12,7 @@ use crate::archive::short_name;
 use crate::error::Result;
 use crate::storage::Storage;
 
-/// The object that names the writer, and the job that it is to name.
+/// A job's handle to the object at the destination that names the only job which may write archives of a collection.
 pub(super) struct Writer {
     storage: Arc<dyn Storage>,
     pub(super) key: String,
@@ -22,9 +22,10 @@ pub(super) struct Writer {
 /// The result of a job's try to become the named writer of a collection.
 pub(super) enum WriterClaim {
     Won(Writer),
-    /// The writer is a backup of another cluster, or one of this state directory, whose locks keep its jobs apart.
+    /// Another job is the named writer, but is no rival: it backs up another cluster, or belongs to this state
+    /// directory, whose locks keep its jobs apart.
     Shared,
-    /// The storage has no conditional writes.
+    /// No writer can be named, because the storage has no conditional writes.
     Undecided,
 }
 
