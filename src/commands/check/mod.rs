@@ -34,8 +34,8 @@ pub(crate) fn check_indexes<'a>(
     })
 }
 
-/// Warns if a repair of the collection is unfinished. The check cannot show that, because searches also find an object
-/// whose vector the repair has left changed by one bit.
+/// Warns if the collection has an unfinished repair job. The check itself cannot reveal such a repair, because searches
+/// also find an object whose vector the repair has left changed by one bit.
 fn warn_of_unfinished_repair(session: &Session, plan: &ScanPlan) -> Result<()> {
     for state in session
         .state

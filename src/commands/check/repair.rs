@@ -40,7 +40,8 @@ use crate::weaviate::{Client, CollectionSink, CollectionSource, Role};
 /// The maximum number of tenants and indexes that the summary lists.
 const LISTED: usize = 10;
 
-/// Repairs one collection.
+/// Runs `col check --repair` for one collection as a job, which has the server index again the objects that searches
+/// miss.
 pub(in crate::commands) fn repair<'a>(
     driver: &'a Driver<'a>,
     server: &'a Server,

@@ -1,5 +1,5 @@
-//! The writes of a repair. Each is entered in the record of a standby beforehand, and the indexes are flushed
-//! afterwards.
+//! Makes the writes with which a repair has objects indexed again, and flushes the indexes afterwards. If the
+//! collection is a standby, each write is first entered in the standby's record.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use crate::journal::JobFolder;
 use crate::model::{Key, Tenant};
 use crate::weaviate::Mender;
 
-/// What one attempt of a repair needs to have objects indexed again.
+/// The state with which one attempt of a repair has the server index objects again.
 pub(super) struct Mending<'a> {
     pub folder: Arc<JobFolder>,
     pub mender: Arc<Mender>,

@@ -1,4 +1,4 @@
-//! The result of a scan. Its size depends on the number of tenants, not on that of objects.
+//! The report of `col check` on one collection. Its size depends on the number of tenants, not on that of objects.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,10 +11,10 @@ use crate::job::Verdict;
 use crate::model::Tenant;
 use crate::weaviate::Index;
 
-/// The number of ids that are kept for each tenant and index.
+/// The number of ids of missed objects that the report keeps as examples for each tenant and index.
 const FIRST_IDS: usize = 3;
 
-/// What the searches have shown about one collection.
+/// The result of `col check` for one collection: the objects that searches miss, and the parts that were not checked.
 #[derive(Debug, Default)]
 pub(crate) struct CheckReport {
     pub objects: u64,
@@ -81,7 +81,8 @@ impl CheckReport {
         self.gaps.add(gaps);
     }
 
-    /// False if something that was asked for could not be searched.
+    /// True if the scan could search all that the user asked for: no search was refused or failed, and no inactive
+    /// tenant was left out without `--skip-inactive`.
     pub fn is_complete(&self) -> bool {
         self.gaps.refusals.is_empty()
             && self.gaps.failures.is_empty()
@@ -96,7 +97,8 @@ impl CheckReport {
         }
     }
 
-    /// One line of text for each tenant, index and kind of miss, with the number of objects and their first ids.
+    /// Returns one line of text for each tenant, index and kind of miss, with the number of missed objects and their
+    /// first ids.
     pub fn describe_misses(&self) -> impl Iterator<Item = String> {
         self.holes
             .iter()
@@ -121,7 +123,8 @@ impl CheckReport {
             })
     }
 
-    /// One sentence for each thing that was not checked, and for the cause of unreachable objects.
+    /// Returns one sentence for each part of the collection that was not checked, and one if duplicate vectors make
+    /// objects unreachable.
     pub fn notes(&self) -> Vec<String> {
         let CheckGaps {
             notes,

@@ -87,7 +87,7 @@ impl ScanPlan {
     }
 }
 
-/// One pass over the selected tenants.
+/// One pass over the selected tenants of a collection, which lists every object and searches for it.
 pub(super) struct Scan<'a> {
     session: &'a Session,
     plan: &'a ScanPlan,
@@ -95,7 +95,8 @@ pub(super) struct Scan<'a> {
     on_miss: OnMiss<'a>,
     check: IndexCheck<'a>,
     report: CheckReport,
-    /// The last reported object of the current window, which may be scanned again.
+    /// The key of the last missed object that was reported in the current window of tenants. A repeated scan of the
+    /// window reports only later keys.
     reported: Option<Key>,
     is_grpc_confirmed: bool,
 }

@@ -1,4 +1,4 @@
-//! The archive made before a clear. Only objects that it holds are deleted.
+//! The archive that `--backup-to` makes before a clear. The clear deletes only objects that this archive holds.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -20,7 +20,7 @@ use crate::weaviate::{TenantState, TenantStatus};
 
 /// The note with the path of the archive that was made before the clear.
 const SAVED: Note<String> = Note::named("saved");
-/// The latest update time of the archived objects.
+/// The note with the latest update time that the archive of `--backup-to` covers, in Unix milliseconds.
 const LAST_UPDATE: Note<i64> = Note::named("last update archived");
 
 /// The archive of `--backup-to`, which must hold every object that the clear deletes.
@@ -30,13 +30,14 @@ pub(in crate::commands) struct ArchivedCopy {
     /// The latest update time that the archive covers, in Unix milliseconds by the server's clock. Objects that were
     /// updated later are not in it.
     pub last_update: i64,
-    /// True to activate inactive tenants to compare them with the archive.
+    /// True if inactive tenants are activated, so that their objects can be compared with the archive.
     pub activates: bool,
     pub live: CollectionHandle,
 }
 
 impl ArchivedCopy {
-    /// The archive that an earlier attempt recorded, if any.
+    /// Returns the archive of `--backup-to` that an earlier attempt has recorded in the job's state; `None` if there is
+    /// none.
     pub fn from_state(
         state: &State,
         activates: bool,

@@ -10,18 +10,18 @@ use crate::error::Result;
 /// collection is re-created.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Stage {
-    /// Delete the collection for good.
+    /// Deletes the collection without re-creating it.
     Delete,
-    /// Check with a scratch collection that the server re-creates the schema exactly.
+    /// Checks with a scratch collection that the server re-creates the schema exactly.
     CheckDefinition,
-    /// Count the objects of inactive tenants.
+    /// Counts the objects of inactive tenants for the report, before the collection is re-created.
     CountInactive,
-    /// Delete the collection and create it again.
+    /// Deletes the collection and creates it again.
     Recreate,
-    /// Count the remaining objects.
+    /// Counts the selected objects that remain after the clear.
     CountLeft,
-    /// Deactivate the tenants that the job has activated. It is a stage because no later attempt would do that for a
-    /// finished job.
+    /// Deactivates the tenants that the job has activated. This is a stage of its own because no later attempt would
+    /// deactivate them for a finished job.
     Deactivate,
 }
 
@@ -68,7 +68,8 @@ pub(super) struct ObjectsLeft {
     pub all: u64,
     /// The number of remaining objects that the server does not delete.
     pub stuck: u64,
-    /// Objects that could not be read, so that nobody can tell whether they match the filter. They are kept.
+    /// The number of objects that could not be read, so that nobody can tell whether they match the filter. The clear
+    /// keeps them.
     #[serde(default)]
     pub unread: u64,
     /// The number of deleted witnesses: the objects that identify the collection, which are deleted last.

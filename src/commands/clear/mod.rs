@@ -123,7 +123,8 @@ pub(super) fn clear_identity(request: &ClearOptions, method: ClearMethod) -> Ide
     })
 }
 
-/// Clears one collection. `confirmed` is the plan that the user has seen, if the caller has asked by itself.
+/// Clears one collection as a job. `confirmed` is the plan that the user has already confirmed, if the caller has shown
+/// one and asked.
 pub(super) fn clear<'a>(
     driver: &'a Driver<'a>,
     server: &'a Server,
@@ -308,8 +309,8 @@ impl Operation for ClearOperation<'_> {
         Ok(Vec::new())
     }
 
-    /// Deletes a replaced job, unless it was marked as finished because it has the only copy of a deleted collection's
-    /// schema.
+    /// Deletes an earlier job that a new clear replaces. The job's folder stays if the job was marked as finished
+    /// because it has the only copy of a deleted collection's schema.
     fn delete_earlier_job(&self, folder: JobFolder, state: &State) -> Result<()> {
         if folder.state()?.is_done {
             return Ok(());

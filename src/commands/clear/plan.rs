@@ -31,7 +31,8 @@ use crate::weaviate::{
     TenantStatus,
 };
 
-/// What a clear would do.
+/// The plan for clearing one collection: the chosen method, the tenants and objects to delete, and what identifies the
+/// collection.
 pub struct ClearPlan {
     /// The plan as the user sees it.
     pub plan: Plan,
@@ -55,9 +56,10 @@ pub struct ClearPlan {
     /// The shard names and witnesses that identify the collection.
     pub(super) marks: IdentityMarks,
     pub(super) live: CollectionHandle,
-    /// The server's time before anything was counted, in Unix milliseconds, if it tells it.
+    /// The server's time before anything was counted, in Unix milliseconds; `None` if the server does not report its
+    /// time.
     pub(super) server_time: Option<i64>,
-    /// The objects to delete.
+    /// The selection of the objects to delete, with their number.
     pub(super) selected: CountedSelection,
 }
 
@@ -75,7 +77,7 @@ impl ClearPlan {
         Ok(source.only(self.selected.selection.clone()))
     }
 
-    /// The number of objects that are deleted.
+    /// Returns the number of objects that the clear will delete in the active tenants.
     pub(super) fn object_count(&self) -> u64 {
         self.selected
             .count
@@ -336,7 +338,7 @@ fn build_displayed_plan(
     plan
 }
 
-/// Adds the size of the collection and the estimated time to the plan.
+/// Adds to the plan of a dry run the estimated size of the objects to delete, and the estimated duration of the clear.
 async fn describe_size(
     session: &Session,
     request: &ClearOptions,
@@ -531,7 +533,8 @@ pub(super) fn active_selected_tenants(
     Ok(definition::active_tenants_among(&chosen))
 }
 
-/// True if the user's confirmation of the unfinished job still covers this plan, so that they need not be asked again.
+/// True if the user's confirmation of the unfinished job still covers this plan, so that the user need not be asked
+/// again.
 async fn is_already_confirmed(
     session: &Session,
     request: &ClearOptions,

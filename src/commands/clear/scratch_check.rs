@@ -13,7 +13,8 @@ use crate::weaviate::{
 const SCRATCH: &str = "ELYSIACTL_scratch_";
 
 impl Recreation {
-    /// Creates a scratch collection with the same schema, compares the two, and deletes it.
+    /// Checks that the server re-creates the recorded schema exactly: creates a scratch collection with that schema,
+    /// compares the two schemas, and deletes the scratch collection.
     pub async fn check_with_scratch(&self) -> Result<()> {
         let kept = self.saved_schema()?;
         let name = CollectionName::parse(&format!("{SCRATCH}{}", self.folder.id()))?;
@@ -37,8 +38,8 @@ impl Recreation {
         compared.map_err(|error| self.inexact_schema_error(error))
     }
 
-    /// Deletes the scratch collection. A refusal is ignored if it does not exist, because an API key that may not
-    /// create it may not delete it either.
+    /// Deletes the scratch collection. The server's refusal is ignored if that collection does not exist, because an
+    /// API key that may not create a collection may not delete it either.
     async fn delete_scratch_if_created(&self, name: &CollectionName) -> Result<()> {
         match self.delete_scratch(name).await {
             Err(error) if error.reaction() == Reaction::Forbidden => {

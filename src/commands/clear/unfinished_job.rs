@@ -25,8 +25,8 @@ use crate::journal::{JobFolder, Obligation, State};
 use crate::model::{CollectionName, Tenant};
 use crate::weaviate::{Client, TenantStatus};
 
-/// Undoes the unfinished job. A collection that it has deleted is re-created, because only that job knows it. Tenants
-/// that it has activated are deactivated, if this is still the same collection.
+/// Undoes an unfinished clear. Re-creates a collection that the job has deleted, because only the job has its schema.
+/// Deactivates the tenants that the job has activated, if the server still has the same collection.
 pub(super) async fn undo_unfinished_clear(
     session: &Session,
     request: &ClearOptions,
@@ -224,7 +224,8 @@ pub(super) async fn check_as_planned(
     Ok(())
 }
 
-/// The tenants to clear. A pattern that now matches more tenants does not add them to a resumed job.
+/// Returns the active tenants that the job clears. A resumed job gets only tenants that existed when it was created,
+/// even if a pattern of `--tenant` now matches more.
 pub(super) fn tenants_for_job(
     request: &ClearOptions,
     plan: &ClearPlan,

@@ -44,11 +44,11 @@ pub(super) struct Clear<'a> {
     pub(super) version: String,
     pub(super) method: ClearMethod,
     pub(super) chosen: Vec<Tenant>,
-    /// The objects to delete.
+    /// The selection that decides which objects the clear deletes.
     pub(super) selection: Selection,
     /// Inactive tenants that are activated to delete their objects by id.
     pub(super) to_activate: BTreeSet<Tenant>,
-    /// Filled once this attempt has activated the tenants in `to_activate`.
+    /// A cell that is set once this attempt has activated the tenants in `to_activate`.
     pub(super) activated: OnceCell<()>,
     /// True if some tenants are inactive.
     pub(super) has_inactive: bool,
@@ -121,7 +121,8 @@ impl Clear<'_> {
         source.only(self.selection.clone())
     }
 
-    /// True if the object is still there and matches the selection.
+    /// True if the clear still selects the object with this key. With `--where` or `--ids`, the object is read again
+    /// and must exist and match; otherwise the answer is always true.
     async fn is_still_selected(&self, key: &Key) -> Result<bool> {
         if !self.selection.selects_objects() {
             return Ok(true);
@@ -132,7 +133,8 @@ impl Clear<'_> {
         Ok(!page.keys.is_empty())
     }
 
-    /// Counts the remaining objects: created since the job started, or impossible to delete.
+    /// Counts the objects that remain after the clear, because they were written since the job started or cannot be
+    /// deleted. A clear by id first deletes the witnesses that it has spared.
     async fn count_left(&self, facts: &ClearFacts) -> Result<ObjectsLeft> {
         let name = &self.request.collection;
         if self.request.delete_schema {
@@ -175,7 +177,8 @@ impl Clear<'_> {
         Ok(left)
     }
 
-    /// The progress of the listing of what the clear has left, which is about this many `objects`.
+    /// Opens the recorded progress of the stage that lists the objects remaining after the clear. `objects` is their
+    /// approximate number; a short listing in a first attempt records no progress.
     async fn open_listing_progress(&self, objects: u64) -> Result<StageProgress> {
         let tenants = BTreeSet::from_iter(self.tenants_to_clear());
         let is_resumed = RESUME_COUNT.is_in(&self.folder.state()?);
@@ -188,7 +191,8 @@ impl Clear<'_> {
         progress.based_on(&tenants)
     }
 
-    /// Waits while the replica that answers lacks objects, because those would neither be deleted nor reported.
+    /// Lists the ids to delete until the replicas agree on them. Objects that the answering replica lacks would neither
+    /// be deleted nor reported.
     async fn wait_for_replicas(&self, facts: &ClearFacts) -> Result<()> {
         let source = self.open_source(facts, Fields::KeysOverRest);
         let (name, tenants) = (&self.request.collection, self.tenants_to_clear());
@@ -346,8 +350,8 @@ impl Clear<'_> {
             .change_and_save_identity_marks(|marks| marks.add_witnesses(first))
     }
 
-    /// Deactivates tenants again and allows writes, whether the job succeeded or not. What fails now stays recorded as an
-    /// obligation.
+    /// Deactivates the tenants that the job has activated and lifts its block on writes, whether the job succeeded or
+    /// not. A change that cannot be undone now stays recorded as an obligation.
     pub(super) async fn undo_temporary_changes(&self, outcome: &Result<Summary>) -> Result<()> {
         let is_owed = |owed: &Obligation| {
             matches!(

@@ -67,8 +67,8 @@ pub(super) async fn outcome_if_unchanged(
     )))
 }
 
-/// Fails if the source accepts writes again, as it does after a restart of its server. With `--leave-blocked`, success
-/// means that it refuses them.
+/// Fails if the source of a finished copy with `--leave-blocked` accepts writes again, as it does after a restart of
+/// its server. With that flag, success promises that the source refuses writes.
 async fn check_still_blocked(
     session: &Session,
     planned: &CollectionPlan,

@@ -14,7 +14,8 @@ use crate::model::{Key, ObjectId, Tenant};
 /// A function that builds the comparison of source and target for the given tenants of the source.
 pub(super) type ComparisonOf<'a> = &'a (dyn Fn(&[Tenant]) -> Result<Comparison> + Sync);
 
-/// The differences that a count has found in the keys of one recorded step, and what the source has listed there.
+/// The recorded findings for one finished range of keys: the differences between source and target, and the numbers of
+/// objects that the source has listed in that range.
 #[derive(Serialize, Deserialize)]
 struct CountedStep {
     changes: Changes,
@@ -80,7 +81,7 @@ impl CollectionCopy<'_> {
         Ok(ChangeCount { changes, walk })
     }
 
-    /// True if a count has not finished all of these tenants of the source.
+    /// True if `count` has not yet compared all keys of these tenants of the source.
     pub(super) fn is_left_to_count(&self, count: &ChangeCount, tenants: &[Tenant]) -> bool {
         let is_left = |it| {
             count

@@ -54,18 +54,18 @@ pub(super) struct Changes {
     pub removed: u64,
     /// The number of activated tenants whose object count differs from the number of objects that the copy has read.
     pub uncounted: u64,
-    /// Tenants that were created in the source after the start of the copy.
+    /// The number of tenants that were created in the source after the start of the copy.
     pub new_tenants: u64,
     /// The number of rejected objects that the source has deleted since, so that the target no longer lacks them.
     pub gone: u64,
-    /// Tenants that became inactive during the copy, so that they could not be compared.
+    /// The number of tenants that became inactive during the copy, so that they could not be compared.
     pub closed_tenants: u64,
     /// True if some of the tenants that became inactive were not read to their end, or cannot be verified.
     #[serde(default)]
     pub has_unread_tenants: bool,
-    /// Tenants that were deleted from the source and are still in the target.
+    /// The number of tenants that were deleted from the source and are still in the target.
     pub deleted_tenants: u64,
-    /// Properties that were added to the source and that the target lacks.
+    /// The number of properties that were added to the source and that the target lacks.
     pub new_properties: u64,
     /// The number of objects that a replica did not list at first, and that were copied afterwards. The target no
     /// longer lacks them.
@@ -203,7 +203,7 @@ pub(super) fn computed_vectors(
 /// The reason with which an object is rejected if `--verify` reads it back from the target with other contents.
 pub(super) const ALTERED: &str = "the target has stored other contents than were written";
 
-/// A comparison of source and target.
+/// The readers and rules with which a copy compares the objects of its source with those of its target.
 pub(super) struct Comparison {
     pub policy: Policy,
     pub source: End,
@@ -313,7 +313,7 @@ impl Comparison {
         Ok(changes)
     }
 
-    /// The number of these objects that the target has.
+    /// Reads the objects with these keys from the target, and returns how many of them exist there.
     pub async fn count_in_target(&self, keys: &[Key]) -> Result<u64> {
         let there = self.read_contents(&self.target, keys).await?;
         Ok(there.len() as u64)
@@ -474,8 +474,8 @@ impl Differences<'_> {
         self.next_in_walk(None).await
     }
 
-    /// Returns the next group like [`Differences::next`], and counts its keys in the stage's `walk`. The group ends
-    /// early if the walk should record a step.
+    /// Returns the next group of compared objects like [`Differences::next`], and counts its keys in `walk`, which
+    /// tracks the stage's progress. The group ends early when that progress is due to be recorded.
     pub async fn next_in_walk(
         &mut self,
         mut walk: Option<&mut KeyWalk>,

@@ -115,7 +115,8 @@ impl CollectionCopy<'_> {
         })
     }
 
-    /// Counts what differs between source and target.
+    /// Compares source and target after the copy, and returns the numbers of objects, tenants and properties that still
+    /// differ.
     pub async fn count_remaining_differences(
         &self,
         job: &Job,
@@ -182,8 +183,9 @@ impl CollectionCopy<'_> {
         Ok(changes)
     }
 
-    /// Counts the objects that differ in these tenants. It counts again while a replica of the source is stale. Objects
-    /// that a cluster had left out of its listing are copied first, but only once in a job.
+    /// Counts the objects that differ between source and target in these tenants, and counts again while a replica of
+    /// the source is stale. Objects that a cluster had left out of its listing are copied first, but only once in a
+    /// job.
     async fn count_changes(
         &self,
         facts: &MemberFacts,

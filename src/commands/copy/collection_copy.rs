@@ -1,4 +1,4 @@
-//! One collection of a copy: its source and its target.
+//! The state of one collection in a running copy, and the readers and writers for its source and its target.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -80,7 +80,7 @@ impl Definitions {
     }
 }
 
-/// One collection of a running copy.
+/// The source, the target and the options of one collection in a running copy.
 pub(super) struct CollectionCopy<'a> {
     /// The index of this collection among those of the job.
     pub number: job::Member,
@@ -124,7 +124,7 @@ impl CollectionCopy<'_> {
         })
     }
 
-    /// Reads the schemas of both ends.
+    /// Reads the current schemas of the source and the target from their servers.
     pub async fn read_both_schemas(&self) -> Result<Definitions> {
         let (name, version) = (&self.request.collection, self.source_version.clone());
         let source =
@@ -174,7 +174,8 @@ impl CollectionCopy<'_> {
         }
     }
 
-    /// The objects that the first two passes have rejected, with the reasons.
+    /// Returns the keys of the objects that the objects pass and the references pass have rejected, each with the
+    /// reason.
     pub fn reject_reasons(&self) -> Result<BTreeMap<Key, String>> {
         let lines = self.target.folder.rejected()?.unwrap_or_default();
         reconcile::parse_reject_reasons(&lines, self.number)
@@ -187,7 +188,7 @@ impl CollectionCopy<'_> {
             .of(&self.target.folder.state()?)
     }
 
-    /// Describes what the user asked for and no copy can move, one sentence each: offloaded tenants, blob hashes, and
+    /// Describes the requested parts that no copy can transfer, one sentence each: offloaded tenants, blob hashes, and
     /// selected ids that do not exist.
     pub fn describe_uncopyable_parts(&self, job: &Job, facts: &MemberFacts) -> Result<Vec<String>> {
         let mut left_out = Vec::new();
@@ -212,7 +213,7 @@ impl CollectionCopy<'_> {
         Ok(left_out)
     }
 
-    /// The number of activated tenants whose objects changed while they were read.
+    /// Returns the recorded number of activated source tenants whose objects changed while the copy read them.
     pub fn mismatched_tenant_count(&self) -> Result<u64> {
         let noted = TENANTS_WITH_COUNT_MISMATCH
             .of_member(self.number)
@@ -359,7 +360,8 @@ impl CollectionCopy<'_> {
         Ok(PatternSource(may_go.then(|| self.seen.live.clone())))
     }
 
-    /// Ends the work on a collection whose source was deleted. The target keeps what it has.
+    /// Gives up copying a collection whose source was deleted: undoes the job's temporary changes in the target, and
+    /// marks the collection as finished. The target keeps the objects that were copied so far.
     pub async fn abandon_deleted_source(&self, facts: &mut MemberFacts) -> Result<()> {
         let (target, name) = (&self.target, &self.request.collection);
         for owed in obligations::obligations_in_collection(&target.folder, &self.source, name)? {

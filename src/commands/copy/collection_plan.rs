@@ -35,8 +35,8 @@ pub(super) struct Ends {
 }
 
 impl Ends {
-    /// Connects to both servers, and returns one value for each request, with the schema of its source. Fails if a
-    /// source is missing or is also a target.
+    /// Connects to the source's and the target's server, and returns for each request both clients and the schema of
+    /// its source. Fails if a source is missing or is also a target.
     pub async fn connect(
         session: &Session,
         source: &Server,
@@ -92,7 +92,8 @@ impl Ends {
 /// What an unfinished copy has recorded about the source and the target of one collection.
 #[derive(Default)]
 pub(super) struct RecordedEnds {
-    /// Tenants of the source that the job has activated and that are treated as inactive.
+    /// The tenants of the source that the unfinished job has activated. The new plan treats them as inactive, as they
+    /// were before.
     pub activated: BTreeSet<String>,
     /// True if the job has created the target, or was about to, and has not finished it.
     pub is_claimed: bool,

@@ -117,7 +117,8 @@ impl CollectionPlan {
         Ok(())
     }
 
-    /// Refuses a vector of the source that has no place in the target.
+    /// Fails if the source has a vector for which the target's schema has no counterpart, unless `--skip-vectors` is
+    /// given.
     fn check_vectors(&self, conversion: Option<&Conversion>) -> Result<()> {
         let (source, target) = (&self.ends.found.definition, &self.target.wanted.definition);
         let mut known = Vec::from_iter(conversion.iter().flat_map(|it| it.vectors.keys().cloned()));

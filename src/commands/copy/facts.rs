@@ -26,7 +26,7 @@ impl engine::Learned for CopyFacts {
     const VERSION: u32 = 3;
 }
 
-/// The results of the stages for one collection.
+/// The results of a copy's finished stages for one of its collections.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct MemberFacts {
     pub created: Option<Created>,
@@ -61,7 +61,7 @@ pub(super) struct Synced {
     pub deleted: u64,
     pub tenants_created: u64,
     pub tenants_deleted: u64,
-    /// Inactive tenants that were left as they are, on request.
+    /// The number of inactive tenants that the sync has left unchanged because of `--skip-inactive`.
     pub tenants_skipped: u64,
     /// The number of objects that lack only references to objects that the source does not have either.
     #[serde(default)]
@@ -87,14 +87,14 @@ pub(super) struct Created {
 /// The result of [`Stage::CatchUp`]: what its passes over the source's changes have done, and what is still rejected.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct CaughtUp {
-    /// What each pass over the changes did, in the attempt that finished the stage.
+    /// The result of each pass over the source's changes, in the attempt that finished the stage.
     pub passes: Vec<PassResult>,
     pub tenants: FollowedTenants,
     /// The objects that could not be copied in the end, sorted. Every earlier reject was tried again.
     pub rejects: Vec<Reject>,
 }
 
-/// What one pass over the changes did.
+/// The result of one pass of a catch-up: how many objects it has copied and deleted, and how long it took.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct PassResult {
     pub copied: u64,
@@ -137,7 +137,7 @@ impl FollowedTenants {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct CutOver {
     pub caught_up: CaughtUp,
-    /// What still differed when writes were allowed again.
+    /// The differences between source and target that remained when writes were allowed again.
     pub changes: Changes,
     /// Whether the alias was switched; `None` without `--switch-alias`.
     pub is_switched: Option<bool>,
@@ -153,7 +153,7 @@ pub(super) struct CutOver {
 }
 
 impl CutOver {
-    /// True if the target lacked nothing of the source.
+    /// True if the cut-over has left no difference between source and target, and no rejected object.
     pub fn is_complete(&self) -> bool {
         self.changes.is_empty() && self.caught_up.rejects.is_empty()
     }
@@ -162,7 +162,7 @@ impl CutOver {
 /// The result of [`Stage::Settle`]: the aliases that the target did not get, and the number of expired objects.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Settled {
-    /// The aliases that were not created.
+    /// The aliases of the source that could not be created for the target.
     pub aliases: SkippedAliases,
     /// Why the aliases of the source could not be listed.
     pub unlisted: Option<String>,
@@ -186,7 +186,7 @@ impl MemberFacts {
         done.map(|done| done.tenants.clone()).unwrap_or_default()
     }
 
-    /// What `--catch-up` did; `None` without it.
+    /// Returns the result of `--catch-up`; `None` if no catch-up has finished.
     pub fn catch_up_result(&self) -> Option<&CaughtUp> {
         self.caught_up.as_ref()
     }
@@ -200,7 +200,8 @@ impl MemberFacts {
         self.cut_over = Some(done);
     }
 
-    /// The result of the cut-over; `None` without `--block-writes`.
+    /// Returns the result of the cut-over, in which `--block-writes` copies the last changes; `None` if no cut-over has
+    /// finished.
     pub fn cut_over_done(&self) -> Option<&CutOver> {
         self.cut_over.as_ref()
     }

@@ -22,17 +22,17 @@ const REFERENCES: &str = "references";
 /// The name of the identity's setting that holds the value of `--tenant-for-all`.
 const TENANT_FOR_ALL: &str = "tenant for all";
 
-/// Set if `--force-schema` was given.
+/// The flag in the job's state that is set if any attempt was given `--force-schema`.
 const FORCE_SCHEMA: Flag = Flag::named("force schema");
 /// The flag that is set once a sync has passed its checks and begins to write to its standbys.
 pub(super) const CHANGES_STANDBYS: Flag = Flag::named("changes standbys");
-/// The time limit of `--block-writes`, in milliseconds.
+/// The note with the longest time for which `--block-writes` may block writes, in milliseconds.
 const BLOCK_WRITES: Note<u64> = Note::named("block writes");
-/// The time of `--drain`, in milliseconds.
+/// The note with the value of `--drain`: how long the source stays blocked after an alias is switched, in milliseconds.
 const DRAIN: Note<u64> = Note::named("drain");
-/// Set if `--leave-blocked` was given.
+/// The flag in the job's state that is set if any attempt was given `--leave-blocked`.
 const LEAVE_BLOCKED: Flag = Flag::named("leave blocked");
-/// Set if `--revectorize` was given or confirmed.
+/// The flag in the job's state that is set if `--revectorize` was given, or the user has confirmed its cost.
 const REVECTORIZE: Flag = Flag::named("revectorize");
 /// The names of the vectors that the job does not copy, because the target computes or keeps its own. They are
 /// separated by commas.
@@ -125,7 +125,7 @@ pub(super) fn has_changed_schema(state: &State) -> bool {
     state.spec.identity.setting(DEFINITION).is_some()
 }
 
-/// True if any attempt has named an alias for one of the collections.
+/// True if any attempt of the job has named an alias with `--switch-alias` for one of its collections.
 pub(super) fn switches_aliases(state: &State) -> bool {
     let mut members = (0..).zip(state.spec.identity.targets());
     members.any(|(member, _)| COPY_SWITCH_ALIAS.of_member(member).is_in(state))

@@ -83,7 +83,7 @@ impl CopyOptions {
         self.tenants.is_empty() || patterns.any(|pattern| matches_glob(pattern, name))
     }
 
-    /// True for a collection that is neither the source nor the target.
+    /// True if the named collection is neither the source nor the target of this copy.
     fn is_third_collection(&self, name: &CollectionName) -> bool {
         *name != self.collection && *name != self.name
     }
@@ -115,8 +115,8 @@ pub(super) fn copy<'a>(
     Box::pin(async move { try_copy(driver, source, target, requests).await.0 })
 }
 
-/// Runs a copy like [`copy`]. The second value is true if a job for only some of the collections may follow, because no
-/// unfinished job prevents it.
+/// Runs a copy like [`copy`], and returns its outcome with a flag. The flag is true if the caller may try again with
+/// only some of the collections, because no unfinished job holds the targets.
 async fn try_copy(
     driver: &Driver<'_>,
     source: &Server,
@@ -163,7 +163,8 @@ pub(super) struct CopyOperation<'a> {
 }
 
 impl<'a> CopyOperation<'a> {
-    /// Connects to both servers and finds each source.
+    /// Connects to the source's and the target's server, finds each source collection, and returns the operation that
+    /// copies them.
     pub async fn connect(
         session: &'a Session,
         source: &'a Server,

@@ -107,7 +107,8 @@ impl CollectionCopy<'_> {
         Ok(copied)
     }
 
-    /// Copies what only the source has in the rest of a window, whose last tenant in the target is `last`.
+    /// Copies the objects that only the source has, from the position of `walk` to the end of a window of tenants, and
+    /// returns their number. `last` is the window's last tenant, by its name in the target.
     async fn copy_missing_in_window(
         &self,
         copier: &Copier,

@@ -28,7 +28,8 @@ const PAGE: Budget = Budget::of(1_000, 4 << 20);
 const BY_ID: usize = 100;
 
 impl CollectionCopy<'_> {
-    /// Returns once searches find what was copied so far.
+    /// Waits until searches in the target find the objects that were copied so far, and has missed objects indexed
+    /// again.
     pub(super) async fn make_searchable(&self, job: &Job, facts: &MemberFacts) -> Result<()> {
         let state = self.target.folder.state()?;
         let copied = CopiedObjects {
@@ -86,7 +87,8 @@ impl CopiedObjects<'_> {
         Ok(keys)
     }
 
-    /// Copies those of these objects that the source still has. Returns the rejected ones.
+    /// Copies the objects with these keys once more, if the source still has them. Returns the objects that the target
+    /// has rejected.
     async fn copy(&self, keys: &[Key]) -> Result<Vec<Reject>> {
         let (member, now, mut results) = (
             self.member,

@@ -117,8 +117,8 @@ impl PassSource {
     }
 }
 
-/// Turns a transient error of the target into a plain one, so that the engine does not skip an object of the source as
-/// unreadable.
+/// Replaces a transient error of the target by one that has only its message, so that the engine does not skip an
+/// object of the source as unreadable. Other errors are returned unchanged.
 fn as_target_failure(error: Error) -> Error {
     match error.is_transient() {
         true => Error::transient(error.message()),

@@ -13,7 +13,8 @@ use crate::weaviate::{TenantState, TenantStatus};
 /// The current tenants of the source, compared with those of the target.
 #[derive(Default)]
 pub(super) struct SourceTenants {
-    /// Active tenants that the target has, too; sorted. [`Tenant::NONE`] for a collection without tenants.
+    /// The active tenants of the source that the target has too, sorted; only [`Tenant::NONE`] for a collection without
+    /// tenants.
     pub active: Vec<Tenant>,
     /// Selected tenants that the target lacks.
     pub new: Vec<TenantState>,

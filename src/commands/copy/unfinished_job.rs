@@ -112,7 +112,8 @@ impl CopyOperation<'_> {
     }
 }
 
-/// For a dry run: refuses, like the real run, an unfinished job whose collections were replaced or are in use.
+/// Fails in a dry run, as the real run would, if the collections of the unfinished job were replaced or applications
+/// already use a target.
 pub(super) async fn check_in_dry_run(
     session: &Session,
     group: &[CollectionPlan],
@@ -183,7 +184,8 @@ pub(super) async fn check_resumed_targets(
     Ok(fate)
 }
 
-/// The schemas as a job records them: a single one as it is, several as a JSON array of texts.
+/// Encodes schemas as the text that a job records: a single schema as it is, and several as a JSON array of their
+/// texts.
 pub(super) fn encode_definitions<'a>(all: impl Iterator<Item = &'a Definition>) -> String {
     let texts: Vec<&str> = all.map(Definition::text).collect();
     match texts[..] {
@@ -192,7 +194,7 @@ pub(super) fn encode_definitions<'a>(all: impl Iterator<Item = &'a Definition>) 
     }
 }
 
-/// The texts of the schemas that a job has recorded.
+/// Splits the text in which a job has recorded its schemas into the text of each schema.
 pub(in crate::commands) fn decode_definitions(text: String, job: &Identity) -> Result<Vec<String>> {
     if !job.is_group() {
         return Ok(vec![text]);

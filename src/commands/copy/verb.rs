@@ -30,10 +30,10 @@ use crate::weaviate::TenantState;
 /// A running copy of one or more collections, as the engine's verb.
 pub(super) struct Copy<'a> {
     pub receiver: Receiver<'a, CollectionCopy<'a>>,
-    /// True for a sync, and if applications switch to the targets at the end. No collection is then finished without
-    /// the others.
+    /// True if no collection may be finished without the others. That holds for a sync, and for a copy whose
+    /// applications switch to the targets at the end.
     pub moves_together: bool,
-    /// The results for each collection, for the report.
+    /// The final outcome of each collection, which is kept for the job's report.
     pub judged: OnceLock<Vec<CollectionOutcome>>,
 }
 

@@ -20,7 +20,7 @@ use crate::weaviate::{Client, Collection, Incarnation, TenantState, definitions_
 /// one request at a time would lose the race against auto-schema.
 const CREATORS: usize = 6;
 
-/// How often a collection is deleted that auto-schema has created before this job could.
+/// The most times that a clear deletes the collection and tries to create it before Weaviate's auto-schema does.
 const MAX_RACES: usize = 10;
 
 /// The text that auto-schema writes into the description of each collection that it creates (Weaviate 1.27 to 1.40).
@@ -94,7 +94,8 @@ impl Recreation {
         self.finish_recreation(kept, made).await
     }
 
-    /// The error for a server that accepted the schema during the check and refuses it now.
+    /// Builds the error for a server that accepted the schema for the scratch collection, and now refuses to re-create
+    /// the deleted collection with it.
     fn recreation_refused_error(&self, error: Error) -> Error {
         let path = self.folder.path().join("definition.json");
         error

@@ -21,7 +21,7 @@ use crate::weaviate::{Incarnation, TenantStatus, definitions_match};
 pub(super) enum Creator {
     /// The collection is still the one that the clear was planned for.
     Old,
-    /// Nothing identifies the collection, for this reason.
+    /// The job cannot tell who has created the collection, for the given reason.
     Unknown(IdentityDoubt),
     /// This job has re-created the collection, or somebody else has created an equal one. The job can complete it.
     Ours,

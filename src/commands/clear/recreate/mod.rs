@@ -43,9 +43,9 @@ pub(in crate::commands) struct Recreation {
 pub(in crate::commands) struct ConfirmedDeletion {
     /// The number of objects in each active tenant.
     pub counts: Vec<(Tenant, u64)>,
-    /// All tenants with their states.
+    /// All tenants of the collection, with the states that they had in the confirmed plan.
     pub tenants: Vec<TenantState>,
-    /// The archive that must hold every object.
+    /// The archive of `--backup-to`, which must hold every object before the collection is deleted.
     pub archive: Option<ArchivedCopy>,
     /// True if objects that were written after the plan are deleted, too.
     pub with_new: bool,
@@ -61,11 +61,12 @@ pub(in crate::commands) struct ConfirmedDeletion {
 /// What became of a clear's collection when the job was cancelled or started over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::commands) enum UndoOutcome {
-    /// The collection was not deleted, or it is there again as it was.
+    /// The collection was not deleted, or an equal collection exists again, so the job had nothing to re-create.
     Nothing,
     /// The collection had been deleted, and is now re-created without objects.
     Deletion,
-    /// The user keeps another collection in its place. Only the job folder has the old schema.
+    /// The user keeps another collection in the place of the deleted collection. Only the job folder has the old
+    /// schema.
     Replaced,
 }
 
@@ -96,8 +97,8 @@ impl Recreation {
         IdentityMarks::read(&self.folder, &self.folder.state()?, &self.name)
     }
 
-    /// Deletes the planned collection; any collection found afterwards is a new one. Returns the schema of the new one
-    /// if this job has already created it.
+    /// Deletes the collection after a last check against the confirmed plan; any collection found afterwards is a new
+    /// one. Returns the schema of the new collection if this call has also re-created it, as it may with `--with-new`.
     async fn delete_planned(
         &self,
         kept: &SavedSchema,
@@ -213,7 +214,8 @@ impl Recreation {
         Ok(())
     }
 
-    /// Adds to an error after the deletion what state the collection is in, unless the error says so itself.
+    /// Adds to an error that the collection is deleted and not yet re-created, and how to resume. A transient error, or
+    /// one that already says what was kept, is returned unchanged.
     fn explain_missing_collection(&self, error: Error) -> Error {
         if error.is_transient() || error.kept().is_some() {
             return error;
@@ -255,7 +257,7 @@ impl Recreation {
         Ok((now, is_changed))
     }
 
-    /// Deletes the collection, if it is still the planned one.
+    /// Deletes the collection for good, if it is still the one that the clear was planned for.
     pub async fn delete_without_recreating(&self) -> Result<()> {
         let kept = self.saved_schema()?;
         match self.client.collection(&self.name).await? {
@@ -275,7 +277,8 @@ impl Recreation {
         }
     }
 
-    /// Deletes the collection, if it still has the planned schema and is still not loaded.
+    /// Deletes a collection that the server has not loaded. Fails if its schema has changed since the plan, or if the
+    /// server has loaded it meanwhile.
     pub async fn delete_unloaded(&self) -> Result<()> {
         let Collection::Found(found) = self.client.collection(&self.name).await? else {
             return self.record_deletion();
@@ -399,7 +402,8 @@ impl Recreation {
         ))
     }
 
-    /// The error for a collection that another client created after it was deleted for good.
+    /// Builds the error for a clear that has deleted a collection for good, after which another client has created a
+    /// new one with the same name.
     pub fn reappeared_collection_error(&self) -> Error {
         Error::new(
             Kind::TargetRefused,

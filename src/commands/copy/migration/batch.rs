@@ -12,13 +12,14 @@ use crate::model::Key;
 use crate::pipe::{Nothing, Page, Reject};
 use crate::weaviate::{CollectionEraser, CollectionSink, Effect, ReferenceSink};
 
-/// Reads changed objects and writes them, by the current schemas of both ends.
+/// Copies and deletes given objects in the target outside of the engine's passes, using the current schemas of source
+/// and target.
 pub(in crate::commands::copy) struct Copier {
     pub comparison: Comparison,
     objects: CollectionSink,
     references: Option<ReferenceSink>,
-    /// True to read back each written object at once, for `--verify`. Later, a difference would look like a change by
-    /// an application.
+    /// True if each written object is read back at once, for `--verify`. A later check could not tell a difference from
+    /// a change by an application.
     verifies: bool,
     has_ttl: bool,
 }

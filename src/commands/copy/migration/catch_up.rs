@@ -31,7 +31,7 @@ use crate::model::{CollectionName, Definition, Key, ObjectId, Tenant};
 use crate::pipe::Reject;
 use crate::weaviate::{TenantState, TenantStatus};
 
-/// How often a pass starts again because a tenant was deleted or deactivated while it was read.
+/// The most times that a pass starts again because a tenant was deleted or deactivated while it was read.
 const MAX_RESTARTS: u64 = 100;
 /// The number of parts of the source that are listed in parallel.
 const PARTS: usize = 4;
@@ -59,7 +59,8 @@ pub(super) struct CatchUp<'a> {
     /// True if the last retry could not copy an object itself, and not only its references. Blocking writes would not
     /// help with that.
     pub is_stuck: bool,
-    /// What still differs after a pass with blocked writes, without the rejected objects.
+    /// The differences between source and target that remain after a pass with blocked writes, without the rejected
+    /// objects.
     pub left: Changes,
     current: PassResult,
     done: CaughtUp,
@@ -162,7 +163,8 @@ impl<'a> CatchUp<'a> {
         Ok(())
     }
 
-    /// Records the pass with its retries, and returns the number of objects that it has handled.
+    /// Adds the current pass, including its retries of rejected objects, to the finished passes. Returns the number of
+    /// objects that the pass has copied or deleted.
     pub fn end_pass(&mut self) -> u64 {
         let pass = std::mem::take(&mut self.current);
         self.done.passes.push(pass);
@@ -453,7 +455,7 @@ impl CollectionCopy<'_> {
     }
 }
 
-/// A duration in whole milliseconds.
+/// Converts a duration to whole milliseconds, rounded down.
 pub(super) fn whole_millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }

@@ -34,7 +34,8 @@ pub(in crate::commands::copy) const DAMAGE: Note<String> = Note::named("damage b
 /// The most times that a cut-over blocks writes. It tries again if its last pass is not proven to have seen every
 /// replica.
 const MAX_BLOCKS: u32 = 3;
-/// How many passes of one block may leave differences that a further pass could remove.
+/// The number of passes with blocked writes after which a cut-over stops repeating them, although source and target
+/// still differ.
 const MAX_BLOCKED_PASSES: u32 = 3;
 
 /// Runs the cut-over of `--block-writes` for all collections, and stores its results. It allows writes to the sources
@@ -126,7 +127,8 @@ async fn cut_over_remaining(
     Ok(all.collect())
 }
 
-/// Catches up, blocks writes, copies what is left, and switches the aliases if nothing is missing.
+/// Copies the sources' changes until few are left, blocks writes, copies the rest, and switches the aliases if the
+/// targets lack nothing. Returns the result for each collection.
 async fn copy_last_changes(
     job: &Job,
     mut rounds: Rounds<'_>,
@@ -371,7 +373,8 @@ async fn switch_if_complete(
     Ok(())
 }
 
-/// Without `--block-writes`: points the aliases at the targets, unless something is missing in one of them.
+/// Points the aliases of `--switch-alias` at the targets of a copy without `--block-writes`. No alias is switched if
+/// any target is incomplete.
 pub(in crate::commands::copy) async fn switch_aliases(
     job: &Job,
     group: &mut [Participant<'_>],
@@ -496,8 +499,9 @@ impl CollectionCopy<'_> {
         }
     }
 
-    /// Warns about, and records, what has gone wrong in the source during the block: new properties without an index,
-    /// and tenants that appeared too late. The tenants count only with `is_copied`, when no further pass follows.
+    /// Warns about, and records, what has gone wrong in the source while writes were blocked: new properties without an
+    /// index, and tenants that appeared after the last pass. Tenants are checked only if `is_copied` says that no
+    /// further pass follows.
     async fn record_block_side_effects(&self, is_copied: bool) -> Result<()> {
         if !self.target.folder.obligations()?.iter().any(is_write_block) {
             return Ok(());
@@ -543,7 +547,8 @@ impl CollectionCopy<'_> {
         block.keep_blocked_after_job()
     }
 
-    /// The result of an earlier attempt that has switched an alias.
+    /// Returns the cut-over result of an earlier attempt that has switched an alias. If that attempt did not block
+    /// writes, the result is built from its comparison; `None` if it has made none.
     fn recorded_last_pass(&self, facts: &MemberFacts) -> Result<Option<CutOver>> {
         let state = self.target.folder.state()?;
 
@@ -563,7 +568,8 @@ impl CollectionCopy<'_> {
         Ok(Some(passed))
     }
 
-    /// Records the result of the last pass.
+    /// Saves the result of the last pass with blocked writes in the job's state, for an attempt that resumes after the
+    /// alias was switched.
     fn record_last_pass(&self, done: &CutOver) -> Result<()> {
         let text = serde_json::to_string(done).map_err(|cause| {
             Error::new(Kind::Failed, "cannot record the result of the last pass").with_cause(cause)

@@ -27,7 +27,8 @@ pub(super) fn record_block_start(folder: &JobFolder) -> Result<()> {
     Ok(())
 }
 
-/// Allows the writes that an earlier attempt has left blocked, and adds the time since it blocked them.
+/// Lifts the block on writes that an earlier attempt has left on the source, and adds the duration of that block to the
+/// job's recorded total.
 pub(in crate::commands::copy) async fn release_earlier_block(
     session: &Session,
     folder: &JobFolder,

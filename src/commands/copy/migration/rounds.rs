@@ -9,12 +9,13 @@ use crate::engine::RateLimiter;
 use crate::error::Result;
 use crate::job::Job;
 
-/// A round with at most this many changes ends the catch-up, because the next one would find about as many.
+/// The number of changes in a round at or below which the catch-up ends, because the next round would find about as
+/// many.
 const SMALL: u64 = 50;
 /// The maximum number of rounds, for a source that changes as fast as it is copied.
 const MAX_ROUNDS: u64 = 100;
 
-/// A collection that takes part in a stage, with its results.
+/// A collection of a copy that takes part in a stage, with the results of its earlier stages.
 pub(in crate::commands::copy) type Participant<'a> = (&'a CollectionCopy<'a>, &'a mut MemberFacts);
 
 /// Runs `--catch-up`: copies the sources' changes in rounds until few are left, and stores the result for each
@@ -40,7 +41,7 @@ pub(in crate::commands::copy) async fn catch_up(group: &mut [Participant<'_>]) -
 #[derive(Default)]
 pub(super) struct Rounds<'a> {
     pub members: Vec<CatchUp<'a>>,
-    /// How long the last round took, without its waits for the rate.
+    /// How long the last round took, without the time that it waited because of `--rate`.
     pub took: Duration,
 }
 
@@ -81,7 +82,8 @@ impl Rounds<'_> {
         self.rate_limiters().map(RateLimiter::take_wait_time).sum()
     }
 
-    /// Runs one round and returns the number of handled objects.
+    /// Runs one pass over the changes of each collection, and retries the rejected objects. Returns the number of
+    /// objects that were copied or deleted.
     pub async fn run(&mut self, writes_blocked: bool) -> Result<u64> {
         if writes_blocked {
             self.rate_limiters().for_each(RateLimiter::remove_limits);
@@ -113,7 +115,8 @@ impl Rounds<'_> {
         Ok(self.members.iter_mut().map(CatchUp::end_pass).sum())
     }
 
-    /// Returns once searches find what the rounds have copied.
+    /// Waits until searches in the targets find the objects that the rounds have copied, and has missed objects indexed
+    /// again.
     pub async fn make_searchable(&self, job: &Job) -> Result<()> {
         for CatchUp { member, facts, .. } in &self.members {
             member.make_searchable(job, facts).await?;

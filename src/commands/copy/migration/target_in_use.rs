@@ -112,7 +112,8 @@ pub(in crate::commands::copy) async fn check_targets_unused(
     Ok(())
 }
 
-/// The number of objects in active tenants of the target that were created or changed after this time.
+/// Counts the objects in active tenants of the target that were created or changed after `since`, in Unix milliseconds
+/// by the target's clock.
 async fn count_written(session: &Session, planned: &CollectionPlan, since: i64) -> Result<u64> {
     let Collection::Found(found) = &planned.target.current_collection else {
         return Ok(0);

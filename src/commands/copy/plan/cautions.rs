@@ -94,9 +94,9 @@ impl CollectionPlan {
         })
     }
 
-    /// Calls `ask` with the schemas that decide which vectors the target computes, and returns its result. The second
-    /// argument of `ask` gives, for the names of a vector, words for the number of objects that need it, or `None` if
-    /// the vector is copied.
+    /// Calls `ask` with the schemas that decide which vectors the target's server computes, and returns its result.
+    /// `ask` also gets a function that takes the names of a vector and returns a phrase such as "at least 5 objects"
+    /// for the objects that need it computed, or `None` if the vector is copied.
     pub fn with_vector_computation<T>(
         &self,
         ask: impl FnOnce(&VectorComputation<'_>, &dyn Fn(&[String]) -> Option<String>) -> Result<T>,

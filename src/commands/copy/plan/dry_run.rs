@@ -16,7 +16,8 @@ use crate::model::{Definition, Tenant};
 use crate::pipe::Sink;
 use crate::weaviate::{Collection, CollectionSink};
 
-/// Makes the same decisions as the real run and shows the plan. Changes nothing.
+/// Runs `--dry-run` for one collection of a copy: makes the checks of the real run, and shows the plan with counts and
+/// estimates. It changes nothing.
 pub(in crate::commands::copy) async fn dry_run(
     session: &Session,
     planned: &CollectionPlan,

@@ -64,8 +64,9 @@ impl Standby<'_> {
         window.tenants.iter().filter(is_wanted).cloned().collect()
     }
 
-    /// Activates tenants at both ends. Call [`Standby::deactivate`] afterwards, also after an error. The job records them, so
-    /// that `jobs cancel` deactivates them after a kill.
+    /// Activates the given tenants in the source and in the standby, and stores their names in `done`. Call
+    /// [`Standby::deactivate`] afterwards, also after an error. The job records the tenants, so that `jobs cancel`
+    /// deactivates them after a kill.
     pub async fn activate(
         &self,
         source: &[Tenant],

@@ -34,7 +34,7 @@ use crate::pipe::{Page, Reject, Selection};
 use crate::sync::Mutex;
 use crate::weaviate::{Effect, TenantState, TenantStatus};
 
-/// Brings one standby to the state of its source.
+/// Applies the differences that a scan has found to one standby, so that it equals its source.
 pub(super) struct StandbyUpdater<'a> {
     member: &'a CollectionCopy<'a>,
     standby: Standby<'a>,
@@ -51,8 +51,8 @@ pub(super) struct StandbyUpdater<'a> {
     done: Mutex<&'a mut Synced>,
 }
 
-/// Copies and deletes the objects of all standbys. Those of one tenant are handled together, because they may refer to each
-/// other.
+/// Copies the changed objects to all standbys, and deletes the objects that their sources no longer have. The objects
+/// of one tenant are handled in all standbys together, because they may refer to each other.
 pub(super) async fn sync_objects(group: &mut [StandbyUpdater<'_>]) -> Result<()> {
     let tenants = group.iter().flat_map(|it| &it.scan.tenants).cloned();
     let wakes = |tenant: &Tenant| {
@@ -128,8 +128,8 @@ async fn sync_group_window(group: &[StandbyUpdater<'_>], window: &Window) -> Res
 }
 
 impl<'a> StandbyUpdater<'a> {
-    /// Starts to change a standby: records that, and gives it the properties and the tenants of its source. Returns the
-    /// value that then copies and deletes its objects.
+    /// Records that the sync begins to change a standby, and gives the standby the properties and the tenants of its
+    /// source. Returns the updater that then copies and deletes its objects.
     pub async fn begin(
         member: &'a CollectionCopy<'a>,
         mut standby: Standby<'a>,
@@ -605,14 +605,16 @@ impl<'a> StandbyUpdater<'a> {
     }
 }
 
-/// Builds the sentence that names tenants which could not be synced, with the reason `which`; `None` if there are none.
+/// Builds the sentence that names the tenants which could not be synced; `None` if there are none. `which` is the
+/// reason, such as "cannot be read".
 fn unsynced_tenants_note(tenants: &[Tenant], noun: &str, which: &str) -> Option<String> {
     let names: Vec<&str> = tenants.iter().map(Tenant::as_str).collect();
     let count = counted(names.len() as u64, noun);
     (!names.is_empty()).then(|| format!("not synced: {count}, which {which}: {}", some_of(&names)))
 }
 
-/// Deletes tenants of the standby, and creates others.
+/// Deletes the tenants in `deleted` from the standby, after checking that no other program has written to them, and
+/// creates the tenants in `created`.
 async fn replace_tenants(
     member: &CollectionCopy<'_>,
     standby: &Standby<'_>,

@@ -27,7 +27,8 @@ impl Standby<'_> {
         )
     }
 
-    /// How many of these objects, which are sorted and only in the standby, have expired in the source.
+    /// Counts how many of the objects with these sorted keys have expired in the source. The keys are those of objects
+    /// that only the standby has.
     pub async fn count_expired(&self, comparison: &Comparison, keys: &[Key]) -> Result<u64> {
         let Some(expiry) = self.expiry_rule()? else {
             return Ok(0);

@@ -17,7 +17,8 @@ use crate::weaviate::Client;
 /// The number of objects that are read at once.
 const AT_ONCE: usize = 32;
 
-/// The record of a standby under repair. No sync runs while it is open.
+/// The open record of a standby whose indexes `col check --repair` is repairing. No sync of that standby can run while
+/// the record is open.
 pub(in crate::commands) struct RepairedStandby<'a> {
     session: &'a Session,
     client: Arc<Client>,

@@ -8,7 +8,8 @@ use crate::commands::copy::sync::record::StandbyDescription;
 use crate::error::Result;
 use crate::journal::StateDir;
 
-/// A standby as its record describes it.
+/// The names and addresses of a standby and its source, and the time of its last complete sync, as read from the
+/// standby's record.
 pub(in crate::commands) struct StandbyLag {
     pub name: String,
     pub address: String,

@@ -41,11 +41,12 @@ use apply::StandbyUpdater;
 use record::{Appender, StandbyDescription, StandbyRecord};
 use standby::Standby;
 
-/// How often a sync starts again because tenants of a source were deleted or deactivated while they were read, or
-/// because all witnesses of a source were rewritten.
+/// The most times that a sync starts again because tenants of a source were deleted or deactivated while they were
+/// read, or because all witnesses of a source were rewritten.
 const MAX_RESTARTS: u32 = 3;
 
-/// For a dry run: adds to the plan what a sync would change, and refuses what it would refuse.
+/// Scans a standby for a dry run, and adds to the plan what a sync would change. Fails where the real sync would refuse
+/// to run.
 pub(super) async fn describe_sync(
     session: &Session,
     planned: &CollectionPlan,
@@ -237,7 +238,7 @@ pub(super) async fn sync_referenced_standbys(group: &[CollectionCopy<'_>]) -> Re
     Ok(())
 }
 
-/// How one scan and its writes have left the standbys.
+/// Whether the standbys need another scan after one scan and its writes.
 enum SyncOutcome {
     Settled,
     /// A standby still has a tenant that its source has deleted meanwhile.

@@ -29,7 +29,7 @@ const INTENTS: &str = "intents";
 const LIFETIMES: &str = "lifetimes";
 const REPLACED: &str = "replaced";
 const COMPACTED: &str = "compacted";
-/// The number of versions that are added to a file at once.
+/// The number of versions that an [`Appender`] buffers before it adds them to its file.
 const AT_ONCE: usize = 2_000;
 
 /// The hint that tells the user how to create a new standby when the existing one cannot be used.
@@ -67,7 +67,7 @@ pub(super) struct StandbyDescription {
 }
 
 impl StandbyDescription {
-    /// Describes the standby of a request before anything is known about its tenants and shards.
+    /// Builds the description of a request's standby, without any tenants or shard names yet.
     pub fn new(
         request: &CopyOptions,
         [source, standby]: [&Client; 2],
@@ -195,7 +195,7 @@ fn standby_between(
     }))
 }
 
-/// True if syncs between these servers have written the collection.
+/// True if the named collection is recorded as a standby on the second server of `ends`, with its source on the first.
 pub(super) fn is_standby(
     session: &Session,
     name: &CollectionName,
@@ -382,7 +382,8 @@ impl StandbyRecord {
         Ok(record)
     }
 
-    /// Opens the record of earlier syncs from the target of this request to its source.
+    /// Opens the record of earlier syncs in the opposite direction, from the target of this request to its source;
+    /// `None` if there were none.
     pub fn open_reverse_direction(
         session: &Session,
         request: &CopyOptions,
@@ -427,7 +428,8 @@ impl StandbyRecord {
         })
     }
 
-    /// Makes the whole record durable.
+    /// Writes the standby's versions, intents and description durably to disk. From then on, the record of an adopted
+    /// collection is kept.
     pub fn save(&mut self) -> Result<()> {
         self.make_durable()?;
         self.is_adopted = false;
@@ -444,7 +446,7 @@ impl StandbyRecord {
         about.save(&self.folder)
     }
 
-    /// Deletes the record.
+    /// Deletes the standby's record, with all its files, from the state directory.
     pub fn remove(&self) -> Result<()> {
         self.folder.remove()
     }

@@ -34,9 +34,9 @@ pub(super) struct Scan {
     /// The tenants that have a changed or a deleted object.
     pub tenants: BTreeSet<Tenant>,
     pub counts: Counts,
-    /// The weakest assurance that any read of the source had about its replicas.
+    /// The weakest assurance, among all reads of the source, that the read has missed no object of any replica.
     pub assurance: Option<Assurance>,
-    /// The distance between the unchanged objects whose contents are compared as a sample.
+    /// The interval of the sample: the contents of one in this many unchanged objects are compared.
     stride: u64,
 }
 
@@ -48,7 +48,8 @@ pub(super) struct Counts {
     /// The number of unchanged objects, plus a random offset that makes each sync choose another sample.
     unchanged: u64,
     is_sample_different: bool,
-    /// Whether any object of both ends was created in the source before the last sync; `None` if they share none.
+    /// Whether any object that source and standby share was created in the source before the last sync; `None` if they
+    /// share no object.
     has_old_objects: Option<bool>,
     /// True if an object of which the standby may have the later version has, in the source, contents that the standby
     /// has or has had. That points to a source that was restored.
@@ -63,7 +64,7 @@ struct ToRead {
     sample: Vec<Key>,
     /// The changed objects of which the standby may have the later version.
     contested: Versions,
-    /// The other changed objects in tenants that may have been re-created since the last sync.
+    /// The changed objects that are not in `contested`, in tenants that may have been re-created since the last sync.
     rewritten: Versions,
     /// The tenants in which source and standby share an object from before the last sync, so that they were not
     /// re-created.
@@ -360,8 +361,8 @@ impl Standby<'_> {
         Ok(restored.map(|(count, _)| count).sum())
     }
 
-    /// Returns those of these objects that the sync would overwrite. The second value is true if the source has any of
-    /// the objects with contents that the standby has or has had.
+    /// Returns the keys, among `keys`, of the standby's objects that the sync would overwrite with other contents. The
+    /// second value is true if the source has any of these objects with contents that the standby has or has had.
     async fn find_overwritten(
         &self,
         comparison: &Comparison,
@@ -382,8 +383,8 @@ impl Standby<'_> {
         ))
     }
 
-    /// Returns those of these objects that source and standby both have with different contents, in order, each with
-    /// its contents in the source.
+    /// Reads the objects with these keys from source and standby, and returns in order each key that both have with
+    /// different contents, together with the hashed contents in the source.
     async fn find_differing(
         &self,
         comparison: &Comparison,
@@ -406,7 +407,8 @@ impl Standby<'_> {
         self.tenants_where(|it| it.treatment == Treatment::Follow && it.standby.is_none())
     }
 
-    /// Adds to a plan what the sync would do.
+    /// Adds to a plan the time of the last complete sync, and the objects, tenants and properties that this sync would
+    /// change in the standby.
     pub fn describe(&self, scan: &Scan, plan: &mut Plan) -> Result<()> {
         let synced = self.record.about.synced;
         if let Some(time) = synced.and_then(|time| Timestamp::from_second(time).ok()) {

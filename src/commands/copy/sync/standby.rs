@@ -49,7 +49,8 @@ pub(super) struct Standby<'a> {
     pub is_source_new: bool,
     /// True if objects have changed in the source without a new update time.
     pub has_silent_changes: bool,
-    /// True if the source has deleted a tenant that was being followed. The standby has it as the last sync left it.
+    /// True if the source has deleted a tenant while this sync was reading it. The standby still has that tenant as the
+    /// last sync left it.
     pub has_stale_tenant: bool,
     /// The names of the shards of source and standby.
     shards: [Vec<String>; 2],
@@ -179,7 +180,7 @@ impl<'a> Standby<'a> {
     }
 
     /// Checks after an error whether tenants that are being synced were deleted or deactivated in the source, and
-    /// updates what is done with them. Returns true if there are any.
+    /// decides anew what the sync does with each of them. Returns true if there are any such tenants.
     pub async fn notice_lost_tenants(&mut self, error: &Error) -> Result<bool> {
         if error.kind() != Kind::SourceRefused || !self.now.source.has_tenants()? {
             return Ok(false);
@@ -386,7 +387,8 @@ impl<'a> Standby<'a> {
         Ok(hasher)
     }
 
-    /// The contents of these objects in the standby. The keys must be sorted, and their tenants active or missing.
+    /// Reads the objects with these keys from the standby, and returns their hashed contents. The keys must be sorted,
+    /// and their tenants active or missing.
     pub async fn read(&self, comparison: &Comparison, keys: &[Key]) -> Result<Contents> {
         let exists = |key: &&Key| {
             self.tenants
@@ -505,7 +507,8 @@ async fn list_tenants(
 }
 
 impl LiveEnd {
-    /// Completes the description of this collection as an adopted standby.
+    /// Fills in `about` for an existing collection that `--adopt` turns into a standby: its shard names, its tenants,
+    /// and how its schema relates to that of the source.
     fn describe_adopted(
         &self,
         request: &CopyOptions,
