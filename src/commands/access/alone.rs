@@ -18,11 +18,11 @@ use crate::job::Verdict;
 use crate::model::AccessRules;
 use crate::printed::{self, Flag};
 
-/// The run whose roles and users are restored.
+/// Names the backup run whose roles and users are restored, and its destination.
 pub(crate) struct SavedAccess {
     /// The destination of the backups.
     pub from: String,
-    /// The id of the run, its first characters, or `latest`.
+    /// The id of the run, the first characters of that id, or `latest`.
     pub run: String,
     /// The label or the address of the run's cluster, if the user has named one.
     pub cluster: Option<String>,
@@ -52,7 +52,7 @@ pub(crate) async fn restore_access_alone(
 }
 
 impl SavedAccess {
-    /// Reads the roles and users of the run from the destination. Blocks.
+    /// Reads the roles and users of the run from the destination. Does blocking I/O.
     fn read_rules(&self, session: &Session) -> Result<AccessRules> {
         let storage = inventory::open(Path::new(&self.from), &session.context().policy)?;
         let Runs(runs) = Runs::read(session, &*storage, self.cluster.as_deref())?;

@@ -20,7 +20,8 @@ pub(super) struct KeyFile {
 }
 
 impl KeyFile {
-    /// Reads the file, if it exists, and checks that it can be written. Refuses a file with any other content.
+    /// Reads the key file at `path`, if it exists, and checks that it can be written. Refuses a file that holds
+    /// anything but the keys of users.
     pub fn open(path: &Path) -> Result<Self> {
         let refused = |error: Error| {
             error
@@ -64,14 +65,15 @@ impl KeyFile {
         matches!(self.keys.get(user), Some(None))
     }
 
-    /// Stores the `key` of a user, or, without one, that the user is about to be created. Durable on return.
+    /// Writes the API `key` of a user to the file. With `None`, records that the user is about to be created. The entry
+    /// is durable on return.
     pub fn store_key(&mut self, user: &str, key: Option<&SecretString>) -> Result<()> {
         let key = key.map(|key| key.expose_secret().to_owned());
         self.keys.insert(user.to_owned(), key);
         self.save()
     }
 
-    /// Forgets a user who was not created.
+    /// Removes the entry of a user who was not created, and saves the file.
     pub fn remove(&mut self, user: &str) -> Result<()> {
         self.keys.remove(user);
         self.save()

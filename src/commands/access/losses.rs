@@ -1,7 +1,7 @@
 //! Keeps roles and users from getting lost unnoticed: in a restore that leaves them out, and in the backups after it.
 //!
-//! `catalog` has the marks that keep their last record. This module sets them, and builds the commands that bring the
-//! roles and users back.
+//! `catalog` has the marks that keep the last backup of lost roles and users from being pruned. This module sets those
+//! marks, and builds the commands that bring the roles and users back.
 
 use std::path::Path;
 
@@ -16,7 +16,8 @@ use crate::model::AccessRules;
 use crate::printed::{self, Flag, PrintedCommand, Verb};
 use crate::storage::Storage;
 
-/// The flags with which a restore also brings the roles and users of `run`; none if it has none.
+/// The flags with which a restore also brings back the roles and users of `run`. The list is empty if the run has saved
+/// none.
 pub(in crate::commands) fn access_restore_flags(
     run: &RunRecord,
     storage: &dyn Storage,
@@ -46,7 +47,7 @@ pub(in crate::commands) fn accept_loss_command(
 }
 
 /// The command that adds the roles and users of `run` to the server, and no collection, tenant or alias. `flags` are
-/// `--with-access` and what belongs to it.
+/// `--with-access` and, if needed, `--new-keys-to`.
 pub(in crate::commands) fn restore_command(
     run: &RunRecord,
     storage: &dyn Storage,
@@ -62,7 +63,8 @@ pub(in crate::commands) fn restore_command(
 }
 
 /// The command that adds the roles and users which a restore of these `archives` without `--with-access` leaves out;
-/// `None` if their backup has none. `new_keys_to` is the file for new keys, if the user has named one. Blocks.
+/// `None` if their backup has none. `new_keys_to` is the file for new keys, if the user has named one. Does blocking
+/// I/O.
 pub(crate) fn restore_of_omitted(
     session: &Session,
     archives: &[Archive],
@@ -82,7 +84,7 @@ pub(crate) fn restore_of_omitted(
     Ok(Some(restore_command(&run, storage, flags)))
 }
 
-/// True if a server with the `present` rules has lost what `run` has `saved`.
+/// True if a server that now has the `present` roles and users has lost those that the backup `run` has `saved`.
 ///
 /// `saved` is `None` if the run's roles and users cannot be read. They then count as lost if the server has none at all,
 /// and stay so until somebody accepts that, because nothing can show that they are back.
@@ -97,7 +99,7 @@ pub(in crate::commands) fn has_vanished(
     }
 }
 
-/// The sentence which says that the server has lost what `run` has `saved`.
+/// The sentence which says that the server has lost the roles and users that `run` has `saved`.
 pub(in crate::commands) fn loss_sentence(run: &RunRecord, saved: Option<&AccessSummary>) -> String {
     let run = describe(run);
     match saved {
@@ -119,8 +121,9 @@ pub(in crate::commands) fn unread_sentence(run: &RunRecord) -> String {
     )
 }
 
-/// Compares the `present` rules, which the run `current` is about to save, with those of the earlier runs of its cluster.
-/// Marks the last run if all of its roles and users have vanished, and warns of each such run until its loss is settled.
+/// Compares the `present` roles and users, which the run `current` is about to save, with those of the earlier runs of
+/// its cluster. Marks the last run if all of its roles and users have vanished, and warns of each such run until they
+/// are back or the user accepts the loss.
 pub(in crate::commands) fn watch_earlier_runs(
     session: &Session,
     storage: &dyn Storage,

@@ -52,12 +52,13 @@ fn drop_nameless_permissions(session: &Session, rules: &mut AccessRules) -> bool
     !nameless.is_empty()
 }
 
-/// The roles, users and assignments of a server that is only read.
+/// Reads the roles, users and assignments of `server`, with a client for a source.
 async fn read_source_rules(session: &Session, server: &Server) -> Result<AccessRules> {
     read_rules(session, &*server.new_client(Role::Source)?).await
 }
 
-/// The roles, users and assignments of a server. Refuses a version whose permissions `--with-access` cannot carry.
+/// Reads the roles, users and assignments of a server. Refuses a version of Weaviate whose permissions `--with-access`
+/// cannot carry.
 pub(super) async fn read_rules(session: &Session, client: &Client) -> Result<AccessRules> {
     let version = lookup::connect_and_check_version(session, client).await?;
     if !Capability::CurrentPermissions.is_in(version_numbers(&version)) {
@@ -75,8 +76,8 @@ pub(super) async fn read_rules(session: &Session, client: &Client) -> Result<Acc
 pub(crate) struct AccessDifferences(Vec<String>);
 
 impl AccessDifferences {
-    /// Reads and compares the roles, users and assignments of both ends. Permissions on the collection of A are
-    /// compared with those on the collection of B.
+    /// Reads and compares the roles, users and assignments of the two ends of a diff. Permissions on the collection of
+    /// the first end are compared with those on the collection of the second.
     pub async fn of(session: &Session, request: &DiffRequest) -> Result<Self> {
         let (mut one, old) = read_rules_of_end(session, &request.one).await?;
         let (mut two, new) = read_rules_of_end(session, &request.two).await?;

@@ -25,7 +25,7 @@ struct AccessDocument<T> {
     access: T,
 }
 
-/// Writes the file with the roles and users of `run`. It counts once the record of the run is saved.
+/// Writes the file with the roles and users of `run`. Readers ignore the file until the record of the run is saved.
 pub(in crate::commands) fn write(
     run: &mut RunRecord,
     storage: &dyn Storage,
@@ -58,8 +58,8 @@ pub(in crate::commands) fn write(
     )
 }
 
-/// The roles and users that belong to the newest of these archives: those of its run, or else of the last run before it
-/// that has any.
+/// Reads the roles and users that belong to the newest of the `archives`: those of its run, or else of the last run
+/// before it that has any.
 pub(super) fn read(session: &Session, archives: &[Archive]) -> Result<AccessRules> {
     let newest = newest_archive(archives)?;
     let storage = &**newest.place().0;
@@ -133,7 +133,7 @@ pub(in crate::commands) fn summarise_access(
     run.access.clone().or_else(of_file)
 }
 
-/// The roles and users that `run` has stored.
+/// Reads the roles and users that `run` has stored, and decrypts them if necessary.
 pub(super) fn read_rules_of_run(run: &RunRecord, storage: &dyn Storage) -> Result<AccessRules> {
     let locked = || keyring::locked().within(format_args!("the roles and users of run {}", run.id));
     let bytes = match run.read_attachment(storage, ENCRYPTED)? {

@@ -1,6 +1,7 @@
 //! Brings roles, users and assignments to the target of a restore or a copy.
 //!
-//! It adds what is missing, and changes or removes nothing. What the server refuses is reported and does not stop the rest.
+//! The transfer adds what is missing, and changes or removes nothing. What the server refuses is reported and does not
+//! stop the rest.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -26,6 +27,7 @@ use crate::weaviate::{Client, Role};
 
 const INCOMPLETE: &str = "incomplete: some roles, users or assignments are missing at the target";
 
+/// Adds the wanted roles, users and assignments to the target server of a restore or a copy.
 pub(in crate::commands) struct Transfer<'a> {
     session: &'a Session,
     client: Arc<Client>,
@@ -33,7 +35,7 @@ pub(in crate::commands) struct Transfer<'a> {
     /// The roles, users and assignments that the target is to have, with the new names of the collections.
     wanted: AccessRules,
     is_incomplete: AtomicBool,
-    /// Set once this attempt has gone through everything that was missing.
+    /// Set once this attempt has tried to add every missing role, user and assignment.
     applied: OnceCell<()>,
     has_added: AtomicBool,
 }
@@ -74,7 +76,8 @@ impl<'a> Transfer<'a> {
         transfer.check().await.map(|()| Some(transfer))
     }
 
-    /// Like [`Self::prepare`], for the `wanted` roles and users alone, without any collection.
+    /// Prepares a transfer of only the `wanted` roles and users, without any collection. Like [`Self::prepare`], it
+    /// shows the plan and refuses a target or an API key that cannot take them.
     pub(super) async fn prepare_alone(
         session: &'a Session,
         target: &Server,
@@ -175,7 +178,8 @@ impl<'a> Transfer<'a> {
             .with_hint("grant the key the permissions listed in docs/reference/permissions.md"))
     }
 
-    /// Refuses to create these users where that is not possible, or would overwrite a key.
+    /// Fails if the `users` cannot be created: the server has no database users, or the file `keys` already has a key
+    /// for one of them.
     async fn check_users(&self, users: &[&str], keys: &KeyFile) -> Result<()> {
         let (address, server) = (
             self.client.address(),
@@ -206,7 +210,8 @@ impl<'a> Transfer<'a> {
         })
     }
 
-    /// Adds to the `error` of a job that this attempt has added roles or users, if it has.
+    /// Returns `error` with a remark that roles or users were added. If this attempt has added none, the error is
+    /// unchanged.
     pub fn mention_added_access(&self, error: Error) -> Error {
         if !self.has_added.load(Ordering::Relaxed) {
             return error;
@@ -305,7 +310,8 @@ impl<'a> Transfer<'a> {
         keys.store_key(name, Some(&key))
     }
 
-    /// Says where the wanted roles and users have more rights or another state at the target.
+    /// Warns of each wanted role or user that has more rights at the target, or is active on only one side. `there` has
+    /// the roles and users of the target.
     fn report_differences(&self, there: &AccessRules) {
         let (session, wanted) = (self.session, &self.wanted);
         for item in there.missing_in(wanted) {

@@ -21,7 +21,7 @@ use crate::model::CollectionName;
 pub struct BackupOptions {
     /// The name of the collection.
     pub collection: CollectionName,
-    /// The collections that are backed up by the same command, including itself. Each is a job of its own.
+    /// All collections that the same command backs up, including `collection`. Each has a job of its own.
     #[serde(skip)]
     pub(crate) group: Vec<CollectionName>,
     /// The folder for the archive; created if missing.
@@ -30,7 +30,7 @@ pub struct BackupOptions {
     pub format: Format,
     /// The compression of the archived objects.
     pub codec: Codec,
-    /// True to back up only the definition.
+    /// True to back up only the schema, without objects.
     pub schema_only: bool,
     /// True to check the finished archive for damage and compare it with the collection.
     pub verify: bool,
@@ -43,7 +43,8 @@ pub struct BackupOptions {
     /// True to leave offloaded tenants out although inactive ones are activated.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) skips_offloaded: bool,
-    /// With [`Inactive::Activate`]: read an inactive tenant only if it is due, which it is at the latest after this time.
+    /// The interval of `--activate-every`. If it is set, [`Inactive::Activate`] reads an inactive tenant only when the
+    /// tenant is due, which is at the latest this long after a backup last read it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) activate_every: Option<Duration>,
     /// The selected objects and properties.
@@ -55,12 +56,12 @@ pub struct BackupOptions {
     pub is_append_only: bool,
     /// The tags, the note and the cluster label that are stored in the archive.
     pub labels: Labels,
-    /// Set to block writes while the collection is read.
+    /// If set, writes to the collection are blocked while it is read. The value says until when.
     pub block_writes: Option<BlockedUntil>,
     /// The pipe that gets the archive as a stream. The destination is then only a folder for working files.
     #[serde(skip)]
     pub(crate) delivery: Option<Delivery>,
-    /// After a verified backup, keep the archives of this number of runs and delete older ones.
+    /// The number of runs whose archives are kept. Older archives are deleted after a verified backup.
     pub keep_last: Option<NonZeroU32>,
     /// The tags whose archives `keep_last` never deletes.
     #[serde(default)]
@@ -68,15 +69,16 @@ pub struct BackupOptions {
     /// The calendar rules by which archives are kept in addition to `keep_last`.
     #[serde(default)]
     pub(crate) keep_periods: KeptPeriods,
-    /// Set to store only what differs from the last base. Needs a folder format.
+    /// If set, the archive stores only what differs from its base, the last full archive. Needs a folder format.
     #[serde(default)]
     pub differential: Option<Differential>,
-    /// Set to encrypt the archive. Needs a folder format.
+    /// The keys to which the archive is encrypted; `None` for no encryption. Needs a folder format.
     #[serde(default)]
     pub(crate) encrypt_to: Option<EncryptTo>,
 }
 
-/// The rules of a [`Policy`] that go by the calendar.
+/// The calendar rules of a retention [`Policy`]: how many daily, weekly, monthly and yearly archives are kept, and for
+/// how long before the newest archive all are kept.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct KeptPeriods {
     pub daily: u32,
@@ -86,13 +88,13 @@ pub(crate) struct KeptPeriods {
     pub within: Duration,
 }
 
-/// How a differential backup is made.
+/// The options of a differential backup, which stores only the changes since a full archive, its base.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Differential {
     /// The age at which a base is replaced by a new one.
     pub full_every: Duration,
-    /// True to read every object, and not only those with another update time.
+    /// True to read every object, and not only those whose update time differs from that in the base.
     pub compares_content: bool,
 }
 
@@ -105,7 +107,7 @@ impl Default for Differential {
     }
 }
 
-/// The public keys for new archives.
+/// The public keys to which new archives are encrypted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct EncryptTo {
     /// The public keys of the recipients, sorted. An empty list stands for the passphrase of the keyring.
@@ -164,7 +166,7 @@ impl BackupOptions {
         })
     }
 
-    /// True if less than the whole collection is asked for.
+    /// True if these options leave out a part of the collection: objects, vectors, tenants or properties.
     pub(crate) fn is_partial(&self) -> bool {
         self.schema_only
             || self.skip_vectors
@@ -205,11 +207,11 @@ pub enum BlockedUntil {
     Cleared,
 }
 
-/// The tags, the note and the cluster label of an archive. Its header keeps them, so they are a part of the job's
-/// identity.
+/// The tags, the note and the cluster label of an archive. The archive's header keeps them, so they are a part of the
+/// job's identity.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Labels {
-    /// Words to select archives by.
+    /// The tags of the archive, by which it can be selected later.
     pub tags: Vec<String>,
     /// A free text that describes the archive.
     pub note: String,

@@ -14,13 +14,13 @@ use crate::model::CollectionName;
 pub struct ClearOptions {
     /// The name of the collection.
     pub collection: CollectionName,
-    /// True to delete the collection as well.
+    /// True to delete the collection itself, and not only its objects.
     pub delete_schema: bool,
     /// Whether the collection is re-created or its objects are deleted by id.
     pub method: ClearMethod,
     /// The tenants to clear; empty means all.
     pub tenants: Vec<String>,
-    /// The objects to delete. A selection of properties makes no sense here.
+    /// The objects to delete. A selection of properties does not apply to a clear.
     pub subset: Subset,
     /// Where to back the collection up before anything is deleted.
     pub backup_to: Option<PathBuf>,
@@ -29,14 +29,14 @@ pub struct ClearOptions {
     pub is_append_only: bool,
     /// What happens to inactive tenants.
     pub inactive: ClearInactive,
-    /// True to delete what is written after the plan, too. It is needed where the whole collection is deleted: by id, what
-    /// is written after the plan is kept.
+    /// True to also delete the objects that are written after the plan was made. This consent is needed where the whole
+    /// collection is deleted; a clear by id keeps such objects.
     pub with_new: bool,
     /// True to block writes from the start of the backup until the collection is deleted.
     pub block_writes: bool,
     /// True if the clear is a `col rm`. Its plan then says that the collection is deleted.
     pub(crate) is_removal: bool,
-    /// Set to encrypt the archive in `backup_to`.
+    /// The keys to which the archive in `backup_to` is encrypted; `None` for no encryption.
     #[serde(default)]
     pub(crate) encrypt_to: Option<super::EncryptTo>,
 }
@@ -65,7 +65,7 @@ impl ClearOptions {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ClearMethod {
-    /// Re-create the collection if that is exact on this server, otherwise delete by id.
+    /// Re-create the collection if this server can re-create it exactly as it is; otherwise delete the objects by id.
     #[default]
     Auto,
     /// Delete the collection and create it again.
@@ -96,7 +96,7 @@ impl ClearMethod {
     }
 }
 
-/// What happens to inactive tenants, whose objects cannot be counted.
+/// What a clear does with inactive tenants, whose objects cannot be counted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ClearInactive {

@@ -17,9 +17,9 @@ use crate::pipe::TenantMove;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct CopyOptions {
-    /// The name of the source.
+    /// The name of the source collection.
     pub collection: CollectionName,
-    /// The name of the target.
+    /// The name of the target collection.
     pub name: CollectionName,
     /// The selected tenants, as names or patterns; empty means all.
     pub tenants: Vec<String>,
@@ -37,25 +37,26 @@ pub struct CopyOptions {
     pub merge: bool,
     /// What happens to existing objects that differ.
     pub on_conflict: ConflictPolicy,
-    /// True to continue if the server creates the definition with differences or does not support some settings.
+    /// True to continue if the server creates the schema with differences or does not support some settings.
     pub force_schema: bool,
-    /// The user's changes to the definition.
+    /// The user's changes to the schema.
     pub reshape: Reshape,
-    /// True to compare every object afterwards.
+    /// True to compare every object of the target with the source after the copy.
     pub verify: bool,
-    /// True to copy what was changed in the source in the meantime.
+    /// True to also copy the changes that are made in the source while the copy runs.
     pub catch_up: bool,
-    /// The alias that leads to the target at the end.
+    /// The alias that is moved to the target collection at the end of the copy.
     pub switch_alias: Option<String>,
     /// Set to block writes to the source while the last changes are copied.
     pub block_writes: Option<BlockWrites>,
     /// The tenant that gets the objects of a source without tenants, or those of its only selected tenant.
     #[serde(default)]
     pub tenant_for_all: Option<String>,
-    /// The tenant that is copied into another one, once the definition of the source is known.
+    /// The source tenant that is copied under another name, with that name. It is set once the schema of the source is
+    /// known.
     #[serde(skip)]
     pub(crate) moved: Option<TenantMove>,
-    /// True to add midnight and UTC to a text that becomes a date.
+    /// True to complete a text that is converted to a date: a missing time becomes midnight, and a missing zone UTC.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) coerce_dates: bool,
     /// Set to keep the target as a standby, with the limit on what one sync may delete there.
@@ -64,7 +65,8 @@ pub struct CopyOptions {
     /// True to take an existing collection without a record as the standby.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) adopts: bool,
-    /// True if the user has not named the source, so that its deletion does not stop the others.
+    /// True if the user has not given the name of the source collection itself, so that its deletion does not stop the
+    /// copy of the other collections.
     #[serde(skip)]
     pub(crate) is_matched: bool,
     /// The hash of the user's changes to the schema. It stands for `reshape` in a job that has recorded only the
@@ -109,9 +111,9 @@ pub struct BlockWrites {
     /// The longest time for which writes are blocked. If the last changes are not copied by then, writes are allowed
     /// again and the attempt stops.
     pub at_most: Duration,
-    /// True to leave the source blocked after success.
+    /// True to keep writes to the source blocked after the copy has succeeded.
     pub stays: bool,
-    /// How long the source stays blocked after an alias was switched; `None` to choose by the server.
+    /// How long the source stays blocked after an alias was switched; `None` for a default that depends on the server.
     pub drain: Option<Duration>,
 }
 
@@ -119,11 +121,11 @@ pub struct BlockWrites {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum MaxDeletes {
-    /// A tenth of the standby's objects, or a few objects that are less than half of them.
+    /// A sync may delete a tenth of the standby's objects, or up to five objects if those are less than half of all.
     #[default]
     Default,
     Objects(u64),
-    /// This percentage of the objects in the standby.
+    /// A sync may delete this percentage of the objects in the standby.
     Percent(f64),
 }
 
@@ -131,6 +133,7 @@ impl MaxDeletes {
     pub const TENTH: MaxDeletes = MaxDeletes::Percent(10.0);
     const FEW: u64 = 5;
 
+    /// True if this limit allows a sync to delete `deleted` objects out of a total `of`.
     pub fn allows(self, deleted: u64, of: u64) -> bool {
         match self {
             MaxDeletes::Default => {

@@ -1,4 +1,4 @@
-//! Keeps the hash that recognises a run as release `91d56b5f` computed it.
+//! Keeps the hash of a run's options, by which an unfinished run is recognised, the same as in release `91d56b5f`.
 //!
 //! That release hashed every option. An option that was added later counts only if it differs from its default.
 
@@ -20,7 +20,8 @@ const CLEAR: &str = "collection delete_schema method tenants subset subset.filte
 const DRILL: &str = "collection destination archives settings settings.min_recall settings.same_cluster \
     settings.skip_references settings.force_schema settings.replication_factor";
 
-/// Removes the later options that have their defaults from the `options` of this verb.
+/// Removes from the `options` of this verb each one that was added after release `91d56b5f` and has its default value,
+/// so that it does not change their hash.
 pub(super) fn remove_defaults(verb: &str, options: &mut Value) -> Result<()> {
     let any = CollectionName::parse("Any")?;
     let (released, defaults) = match verb {

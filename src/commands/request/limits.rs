@@ -10,7 +10,7 @@ use crate::job::Tuning;
 use crate::retry::Policy;
 use crate::weaviate::Replicas;
 
-/// How fast and how patiently a job works. A resume uses the recorded limits.
+/// The settings for the speed, the resources and the retries of a job. A resume uses the recorded limits.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
@@ -33,7 +33,7 @@ pub struct Limits {
     pub(crate) replicas: Replicas,
     /// The addresses of the nodes of a copy's target.
     pub(crate) target_node_urls: Vec<String>,
-    /// True to end while the server still has vectors in its queue.
+    /// True to end the job without waiting until the server has indexed the vectors in its queue.
     pub(crate) skips_index_wait: bool,
 }
 

@@ -40,10 +40,10 @@ pub(crate) use restore::RestoreAllRequest;
 pub use restore::{RestoreOptions, Retry};
 
 const VERSION: u32 = 1;
-/// The name of the file in the folder of a job or a run.
+/// The name of the file that holds the request, in the folder of a job or a run.
 pub(super) const FILE: &str = "request.json";
 
-/// The verb, with the options for each of its collections.
+/// The kind of work that a command asks for, such as a backup, with the options for each of its collections.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Work {
@@ -67,7 +67,8 @@ pub struct Request {
     version: u32,
     pub(crate) work: Work,
     pub(crate) limits: Limits,
-    /// How the collections were named. A pattern may match others when the same command runs again.
+    /// The names or patterns by which the user selected the collections. A pattern may match other collections when the
+    /// same command runs again.
     pub(crate) selector: Option<Selector>,
     /// Set if roles and users are backed up, restored or copied, too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -76,12 +77,14 @@ pub struct Request {
     pub(crate) partition: Option<Partition>,
     /// True if the user has confirmed every deletion in advance.
     pub(crate) is_forced: bool,
-    /// The parts that were asked for and cannot be done. Every attempt of the request ends with these errors.
+    /// The parts of the request that failed before the job started, such as an unreadable archive. Every attempt of the
+    /// request ends with these errors.
     pub(crate) left_out: Vec<LeftOut>,
     /// What the calling program needs for a resume, such as its hooks.
     pub(crate) caller: Value,
     has_ids: bool,
-    /// If the collections differ in their `--ids`: the indexes of those that have some, each in a file of its own.
+    /// The indexes of the collections whose `--ids` are stored in a file of their own. It is empty unless the
+    /// collections differ in their ids.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     own_ids: Vec<usize>,
 }
@@ -117,7 +120,7 @@ impl LeftOut {
     }
 }
 
-/// What a job does to a server.
+/// How far a job may change a server: it only reads, it writes, or it may destroy data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Access {
     Read,
@@ -217,8 +220,8 @@ impl Work {
         needs
     }
 
-    /// A hash that is equal for two backups or clears that treat their collections alike, whichever these are. A new
-    /// option at its default does not change it.
+    /// A hash that is equal for two backups or clears that have the same options, whichever collections they name. A
+    /// new option at its default does not change it.
     pub fn hash_of_options(&self) -> Result<String> {
         let (mut work, mut hasher) = (self.clone(), blake3::Hasher::new());
         work.make_paths_absolute()?;
@@ -307,8 +310,8 @@ impl Request {
         }
     }
 
-    /// True if the jobs of this request form a run: there are several, a pattern may match several, or roles and users
-    /// go with them.
+    /// True if the jobs of this request form a run: there are several jobs, a pattern may match several collections, or
+    /// roles and users are included.
     pub(super) fn is_run(&self) -> bool {
         let is_piped =
             matches!(&self.work, Work::Backup(all) if all.iter().any(|it| it.delivery.is_some()));
@@ -316,7 +319,8 @@ impl Request {
         self.work.members().len() > 1 || (has_pattern || self.access.is_some()) && !is_piped
     }
 
-    /// Writes this request with `work` in the place of its own. `save` writes a file durably.
+    /// Stores this request and its ids, with `work` in the place of `self.work`. The callback `save` writes a file
+    /// durably.
     pub(super) fn save(
         &self,
         mut work: Work,

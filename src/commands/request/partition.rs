@@ -21,9 +21,9 @@ pub(crate) struct Partition {
 /// too.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Task {
-    /// The share with this number.
+    /// The process does the share with this number.
     Share(u32),
-    /// Every share that is missing and that nobody works on.
+    /// The process does every share that is not done and that no other process works on.
     #[default]
     Rest,
     /// No share; the process only finishes the job.
@@ -67,7 +67,8 @@ impl Request {
 }
 
 impl Work {
-    /// The options in which another request differs from this one: name, value here, value there.
+    /// The options in which `other` differs from this work, each as its name, its value in `self` and its value in
+    /// `other`.
     pub(in crate::commands) fn differences(
         &self,
         other: &Work,
@@ -84,7 +85,7 @@ impl Work {
         Ok(differing.collect())
     }
 
-    /// Each option with its values for all collections.
+    /// A map from the name of each option to its values for all collections, joined by commas.
     fn options_by_name(&self) -> Result<std::collections::BTreeMap<String, String>> {
         let mut work = self.clone();
         work.make_paths_absolute()?;

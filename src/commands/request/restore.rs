@@ -42,40 +42,41 @@ pub struct RestoreOptions {
     /// True to make an existing collection equal to the archive: a merge that also deletes what the archive lacks.
     #[serde(default)]
     pub replace: bool,
-    /// With `replace`: where to back the collection up before anything is changed.
+    /// The destination to which `replace` backs the collection up before anything is changed.
     #[serde(default)]
     pub backup_to: Option<PathBuf>,
     /// True if the backup to `backup_to` may only create files, and never replace or delete one.
     #[serde(default)]
     pub(crate) is_append_only: bool,
-    /// Set to encrypt the backup to `backup_to`.
+    /// The keys to which the backup in `backup_to` is encrypted; `None` for no encryption.
     #[serde(default)]
     pub(crate) encrypt_to: Option<EncryptTo>,
-    /// The alias that leads to the new collection once that is complete and searchable.
+    /// The alias that is moved to the new collection once that collection is complete and searchable.
     #[serde(default)]
     pub switch_alias: Option<String>,
     /// What happens to existing objects that differ.
     pub on_conflict: ConflictPolicy,
-    /// True to continue if the server creates the definition with differences or does not support some settings.
+    /// True to continue if the server creates the schema with differences or does not support some settings.
     pub force_schema: bool,
-    /// The user's changes to the definition.
+    /// The user's changes to the schema.
     pub reshape: Reshape,
     /// How to read a file that another program wrote.
     #[serde(with = "whole_reading")]
     pub reading: Reading,
-    /// What the user says about the columns of a file that another program wrote.
+    /// The user's options, such as `--column`, for the columns of a file that another program wrote.
     #[serde(default)]
     pub(crate) columns: ColumnOptions,
     /// The archived aliases that belong to another collection by now.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) moved_aliases: Vec<String>,
-    /// Set for `col restore --all`.
+    /// The source and the selection of `col restore --all`; `None` for any other restore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) everything: Option<RestoreAllRequest>,
     /// True to take the tenants that the archive has left out from the older archives beside it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_restore_point: bool,
-    /// Set if a later archive than this one is known to be lost: says what has become of it.
+    /// If a later archive than the restored one is known to be lost, a text that says what has become of that later
+    /// archive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) superseded_by: Option<String>,
     /// The destination of the target server's own backups, which must learn of the tenants that the restore changes.
@@ -84,19 +85,22 @@ pub struct RestoreOptions {
     /// The cluster label of the target server's own backups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) backup_label: Option<String>,
-    /// Where the left-out tenants come from, once the restore has searched for them. The job records that in a file of its own.
+    /// The older archives that supply the tenants which this archive has left out; `None` until the restore has
+    /// searched for them. The job records them in a file of its own.
     #[serde(skip)]
     pub(crate) tenant_sources: Option<Arc<TenantSources>>,
-    /// For the plan: the collections of the same command that `--tenant` does not fit.
+    /// The collections of the same command that are not restored, because `--tenant` matches none of their tenants. The
+    /// plan lists them.
     #[serde(skip)]
     pub(crate) untouched: Vec<String>,
     /// True if the merge goes into a collection that was found empty, so that nobody has to confirm it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) fills: bool,
-    /// Set if a loss has left the archive empty, and the user is to be asked about that.
+    /// The loss of objects that has left the archive empty, if there was one. The user is then asked before the archive
+    /// is restored.
     #[serde(skip)]
     pub(crate) emptied: Option<Shrinkage>,
-    /// Set to send only these rejected objects of an earlier job again.
+    /// If set, the restore only sends these rejected objects of an earlier job again.
     #[serde(skip)]
     pub(crate) retry: Option<Retry>,
     /// The archive, if the caller has opened it with `reading`. Opening reads all of a file of another program.
@@ -158,7 +162,8 @@ impl RestoreOptions {
         }
     }
 
-    /// Everything that says how a file of another program is read.
+    /// Collects all options that decide how a file of another program is read: those for reading and for columns, the
+    /// selected properties, and the patch of the properties.
     pub(crate) fn reading_options(&self) -> Told {
         let patch = self.reshape.patch.as_ref();
         Told {
@@ -173,17 +178,19 @@ impl RestoreOptions {
 /// The rejected objects of an earlier job that are sent again, for one of its archives.
 #[derive(Clone, Debug)]
 pub struct Retry {
-    /// The earlier job.
+    /// The id of the earlier job, whose objects were rejected.
     pub(in crate::commands) job: JobId,
     /// True if the earlier job wrote to an existing collection.
     pub(in crate::commands) is_merge: bool,
-    /// The rejected objects.
+    /// The keys of the rejected objects.
     pub(in crate::commands) objects: BTreeSet<Key>,
-    /// Existing objects that were updated at or after this time are kept, in Unix milliseconds by the server's clock.
+    /// A time in Unix milliseconds by the server's clock. Existing objects that were updated at or after it are not
+    /// overwritten.
     pub(in crate::commands) since: i64,
 }
 
-/// Stores a [`Reading`] with the members that the identity of a job leaves out.
+/// Serialises a [`Reading`] together with its `definitions` and `collections`, which its own serialisation, for the
+/// identity of a job, leaves out.
 mod whole_reading {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 

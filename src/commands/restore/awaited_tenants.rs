@@ -43,9 +43,9 @@ impl RestoreOptions {
             && *target == archive.header().collection
     }
 
-    /// True if the restore to the server at `address` makes a copy, which does not take the place of the collection
-    /// that the backups save. A server that has moved is known by the profile that backs it up, or by the address in
-    /// the archive's summary.
+    /// True if the server at `address` is not the one that was backed up, so that the restore makes a copy and does not
+    /// take the place of the original collection. A server that has moved is recognised by the profile that backs it
+    /// up, or by the address in the archive's summary.
     fn makes_separate_copy(&self, archive: &Archive, address: &str) -> bool {
         let source = archive.header().options.cluster.as_str();
         source.contains("://")
@@ -57,7 +57,8 @@ impl RestoreOptions {
 }
 
 impl ArchivePlan {
-    /// Marks the tenants of a restore point that the job is about to create as awaited, in case it never ends.
+    /// Marks the tenants of a restore point that the job is about to create as awaited, so that they count as missing
+    /// if the job never finishes.
     pub(super) fn mark_tenants_as_awaited(&self) {
         let (request, address) = (&self.request, self.target.client.address());
         let Some(sources) = &request.tenant_sources else {
@@ -83,8 +84,8 @@ impl ArchivePlan {
 }
 
 impl CollectionRestore<'_> {
-    /// Records which tenants this restore has brought back, and which it has left missing. Returns those of the latter
-    /// that exist, but have lost half of their objects or more.
+    /// Records which tenants this restore has brought back, and which it has left missing. Returns the tenants that
+    /// count as missing although they exist, because they have lost half of their objects or more.
     pub(super) async fn update_awaited_tenants(
         &self,
         job: &Job,
@@ -115,8 +116,8 @@ impl CollectionRestore<'_> {
         Ok(dwindled)
     }
 
-    /// The tenants that do not count as brought back, so that those which were awaited stay so. They lack half of their
-    /// objects or more, or references that an interrupted restore has not written.
+    /// The restored tenants that lack half of their objects or more, or lack references that an interrupted restore has
+    /// not written. They do not count as brought back, so a tenant that was awaited remains awaited.
     fn unfinished_tenants(&self, facts: &MemberFacts) -> Result<BTreeSet<Tenant>> {
         let rejects = self.target.folder.rejected()?.unwrap_or_default();
         let reasons = parse_reject_reasons(&rejects, self.number)?.into_iter();

@@ -1,5 +1,5 @@
-//! Finds the cautions for the plan of a restore. They tell what the user may not expect: that it erases vectors, keeps
-//! those of another model, or writes expired objects.
+//! Finds the cautions, which are the warnings in the plan of a restore. They tell what the user may not expect: that
+//! the restore erases vectors, keeps those of another model, or writes expired objects.
 
 use crate::commands::receiver::{Caution, TimeToLiveRule};
 use crate::commands::restore::ArchivePlan;
@@ -9,16 +9,16 @@ use crate::count::counted;
 use crate::error::Result;
 
 impl ArchivePlan {
-    /// Adds the cautions to the plan of the target. Reads the archive if they depend on its objects; the job needs that
-    /// summary of the objects anyway.
+    /// Adds the cautions, which warn of effects that the user may not expect, to the plan of the target. Reads the
+    /// archive if the cautions depend on its objects; the job needs that summary of the objects anyway.
     pub(super) async fn add_cautions(&mut self, session: &Session) -> Result<()> {
         let mut lacking = Vec::new();
         self.target.cautions = self.find_cautions(session, &mut lacking).await?;
         self.target.add_overwrite_cautions(session, lacking).await
     }
 
-    /// The cautions about this restore. Also adds to `lacking` each vector of the target that some archived objects
-    /// lack, with the number of those objects.
+    /// The warnings that the plan shows about this restore. Also adds to `lacking` each vector of the target that some
+    /// archived objects lack, with the number of those objects.
     async fn find_cautions(
         &self,
         session: &Session,

@@ -74,8 +74,9 @@ impl CollectionRestore<'_> {
         precheck.inspect().await
     }
 
-    /// The progress of the named stage, which reads only the archive. It holds while the archive and its holders have
-    /// the same units, and their objects are selected and converted in the same way.
+    /// Opens the recorded progress of the named stage, which reads only the archive. That progress stays valid as long
+    /// as the archive and its holders have the same units, and their objects are selected and converted in the same
+    /// way.
     pub fn open_archive_progress(&self, stage: &str) -> Result<StageProgress> {
         let (archive, request) = (&self.archive, &self.request);
         let (objects, tenants) = (archive.object_count(), archive.tenants().len());
@@ -240,7 +241,8 @@ impl CollectionRestore<'_> {
         made.map_err(|error| error.within(NOT_COMPARED))
     }
 
-    /// Makes the comparison of `--verify` ahead of its stage, and hands each window of tenants to the `visitor`.
+    /// Compares the target with the archive for `--verify`, before the stage `Verify`, and hands each window of tenants
+    /// to the `visitor`.
     pub async fn compare_early(
         &self,
         facts: &MemberFacts,

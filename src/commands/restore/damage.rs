@@ -1,4 +1,5 @@
-//! A damaged archive in a restore: it is marked, and the job continues with an older archive of its collection.
+//! Handles a damaged archive in a restore: marks the archive, and lets the job continue with an older archive of its
+//! collection.
 //!
 //! Every archive is checked before its collection is created. So a job can take another archive for a collection whose
 //! check has failed, and keep what it has done for the others.
@@ -21,7 +22,7 @@ use crate::job::{Identity, JobId, Member};
 use crate::journal::{JobFolder, State, StateDir};
 use crate::printed::{Flag, PrintedCommand, Verb};
 
-/// The text between two archives in the identity of a job.
+/// The separator between the hashes of two archives in the identity of a job.
 const SEPARATOR: &str = ", ";
 
 /// True if the check of this collection's archive has failed, so that nothing of it was written.
@@ -105,7 +106,7 @@ pub(crate) fn use_other_archives(
 }
 
 impl RestoreOperation<'_> {
-    /// The identity of the job for these archives.
+    /// The identity of the job that restores the archives of `all` these requests.
     pub(in crate::commands) fn identity_for_archives(
         session: &Session,
         all: &[RestoreOptions],
@@ -113,7 +114,8 @@ impl RestoreOperation<'_> {
         Ok(Group::of(session, all)?.identity)
     }
 
-    /// Lets a command with `--resume` continue the job that differs from it only in archives that were damaged.
+    /// With `--resume`, looks for an unfinished job that differs from this command only in archives that were damaged,
+    /// and gives that job the archives of this command, so that it can be continued.
     pub(super) fn adopt_waiting_job(&self) -> Result<()> {
         let (session, wanted) = (self.session, &self.group.identity);
         if session.unfinished != Unfinished::Resume || session.is_dry_run {

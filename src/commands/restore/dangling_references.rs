@@ -20,8 +20,8 @@ const PAGE: Budget = Budget::of(1_000, 4 << 20);
 /// The number of rejected objects of `member` that lack only references to objects which the source did not have
 /// either.
 ///
-/// Only a tenant that has got all objects of a complete backup shows what the source lacked. A tenant from a holder
-/// does not, because the source may have got the referred object later.
+/// Only a tenant into which all objects of a complete backup were restored shows what the source lacked. A tenant from
+/// a holder does not, because the source may have got the referred object later.
 pub(super) async fn find_dangling(
     member: &CollectionRestore<'_>,
     job: &Job,

@@ -14,7 +14,8 @@ use crate::error::Result;
 use crate::job::Identity;
 use crate::weaviate::Collection;
 
-/// Makes the same decisions as the real run and shows the plan. Changes nothing.
+/// Carries out the dry run for one archive: makes the same checks and decisions as the real restore, and shows the
+/// plan. Changes nothing.
 pub(super) async fn dry_run(
     session: &Session,
     identity: &Identity,

@@ -14,7 +14,8 @@ use crate::job::{Identity, JobKind};
 use crate::journal::State;
 use crate::weaviate::Role;
 
-/// An earlier job that restores everything from the same source.
+/// An earlier restore job, with the options that it has recorded. `col restore --all` uses it to continue or skip the
+/// work of that job.
 pub(crate) struct EarlierRestore {
     pub job: State,
     pub options: Vec<RestoreOptions>,
@@ -70,8 +71,8 @@ impl EarlierRestore {
         each.map(|(member, (it, name))| (&it.archive, name.as_str(), is_damaged(&self.job, member)))
     }
 
-    /// The job's options for the collection of this plan. `None` if the job had another archive for it, or has failed
-    /// to restore that archive.
+    /// The options with which the earlier job restored the collection of `planned`. `None` if the job had another
+    /// archive for that collection, or has failed to restore that archive.
     pub(super) fn options_for(&self, planned: &ArchivePlan) -> Option<&RestoreOptions> {
         let identity = &self.job.spec.identity;
         let mut pairs = identity.targets().zip(identity.archive_hash.split(", "));

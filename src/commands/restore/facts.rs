@@ -18,7 +18,7 @@ use crate::model::Tenant;
 /// A note for each collection that is true while its archive fails its check, so that nothing of it is written.
 pub(super) const DAMAGED: Note<bool> = Note::named("damaged archive");
 
-/// The results of the stages, for each collection of the group in order.
+/// The results of the stages of a restore, for each collection of the group in order.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct RestoreFacts {
     pub members: Vec<MemberFacts>,
@@ -28,12 +28,12 @@ impl engine::Learned for RestoreFacts {
     const VERSION: u32 = 1;
 }
 
-/// The results of the stages for one collection.
+/// The results of the stages of a restore for one collection.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct MemberFacts {
     pub created: Option<(SelectedPart, PreparedCollection)>,
     counted: Option<u64>,
-    /// The tenants that hold fewer objects than the archive, with the difference.
+    /// The tenants that hold fewer objects than the archive, each with the number of objects that it lacks.
     #[serde(default)]
     pub shortfalls: Vec<(Tenant, u64)>,
     /// The tenants that others have deactivated during the restore, so that they could not be counted.
@@ -51,13 +51,14 @@ pub(super) struct MemberFacts {
     /// The number of objects in the restored tenants beyond those of the archive.
     #[serde(default)]
     pub others: u64,
-    /// In a merge: the tenants that have such objects.
+    /// The tenants that have more objects than the archive after a merge. It is empty for other restores.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub fuller: BTreeSet<Tenant>,
     /// Whether `--switch-alias` has moved the alias; `None` until that is decided.
     #[serde(default)]
     pub is_switched: Option<bool>,
-    /// The tenants that a merge has left alone, and that have half of the objects of their holders or fewer.
+    /// The existing tenants that a merge has not changed, and that have at most half as many objects as their holders
+    /// have for them.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub dwindled: BTreeSet<String>,
 }
@@ -163,7 +164,7 @@ impl MemberFacts {
         require_stage_result(Stage::Count, self.counted.as_ref()).copied()
     }
 
-    /// The aliases that were not created.
+    /// The archived aliases that the restore has not created.
     pub fn skipped_aliases(&self) -> Result<&SkippedAliases> {
         require_stage_result(Stage::Settle, self.aliases.as_ref())
     }

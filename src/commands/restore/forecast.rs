@@ -27,7 +27,7 @@ use crate::weaviate::{Client, Collection};
 pub(in crate::commands) struct Forecast {
     /// The error with which a restore would refuse each collection.
     pub refusals: BTreeMap<String, Error>,
-    /// For each collection, one that it refers to and that has no archive.
+    /// For each collection, the name of a collection that it refers to and that has no archive.
     pub lacking_targets: BTreeMap<String, String>,
     /// For each collection, the vectors that the server may have to compute, which needs `--revectorize`.
     pub costs: BTreeMap<String, String>,

@@ -18,7 +18,7 @@ use crate::weaviate::{with_names, with_tenants, without_references};
 /// The opened archives of one restore job, as they are known before any request to the server.
 pub(super) struct Group {
     pub parts: Vec<Part>,
-    /// The archive of each part as it was opened, before a tenant is moved.
+    /// The archive of each entry of `parts` as it was opened, before any tenant is renamed.
     pub stored: Vec<Archive>,
     pub renames: Renames,
     pub identity: Identity,
@@ -129,8 +129,8 @@ pub(super) fn check_has_tenants(group: &[ArchivePlan]) -> Result<()> {
 
 impl RestoreOperation<'_> {
     /// The archives whose collections refer, directly or through others, to one that is neither restored with them nor
-    /// on the server. Each is returned as its index in the job, with the error. They have to wait if other archives of
-    /// the same command cannot be read.
+    /// on the server. Each is returned as its index in the job, with the error. Such archives are left out if other
+    /// archives of the same command cannot be read.
     pub async fn archives_lacking_reference_targets(&self) -> Result<Vec<(usize, Error)>> {
         let (mut group, mut found) = (self.look_up_targets().await?, Vec::new());
         while let Err(error) =

@@ -65,7 +65,7 @@ impl RestoreOptions {
         }
     }
 
-    /// True while the archive lacks tenants that the search for holders may still add.
+    /// True if `archive` has left out selected tenants, and the search for their holders is still to come.
     pub(super) fn awaits_holders(&self, archive: &Archive) -> bool {
         self.is_restore_point
             && !self.skip_data
@@ -75,7 +75,8 @@ impl RestoreOptions {
 }
 
 impl RestoreOperation<'_> {
-    /// Adds the holders to the archives: those with which the `earlier` job began, or else the best ones of today.
+    /// Adds the holders to the archives: those with which the `earlier` job began, or else those that a new search
+    /// finds.
     pub(super) async fn add_holders(&mut self, earlier: Option<&Earlier>) -> Result<()> {
         let mut found: Vec<(usize, Option<Holders>)> = Vec::new();
         let mut searches = Vec::new();
@@ -227,7 +228,7 @@ fn reopen_holders(archive: &Archive, sources: &TenantSources) -> Result<Vec<Held
 }
 
 /// Runs the searches for holders, reading each destination once. Returns the holders with the number of their archive
-/// in the job. Blocks.
+/// in the job. Does blocking I/O.
 fn search_all_holders(
     session: &Session,
     searches: Vec<PendingSearch>,
@@ -255,7 +256,7 @@ fn search_all_holders(
 
 impl PendingSearch {
     /// Finds the holders of the wanted tenants, and the archived counts of the existing tenants that a merge leaves
-    /// unchanged. Blocks.
+    /// unchanged. Does blocking I/O.
     fn run(mut self, session: &Session, stock: &DestinationContents) -> Result<Holders> {
         let by_hash = |name: &String| (TenantHash::from_name(name), name.clone());
         let mut merged = BTreeSet::new();
@@ -286,7 +287,8 @@ impl PendingSearch {
     }
 }
 
-/// The search for the holders of the `newest` archive, with the rule by which a restore accepts them.
+/// Builds a search for the holders of the `newest` archive. The search accepts only holders whose objects fit the
+/// schema of that archive.
 pub(in crate::commands) fn holder_search<'a>(
     session: &'a Session,
     stock: &'a DestinationContents,
@@ -329,7 +331,8 @@ fn schema_mismatch(holder: &Definition, newest: &Definition) -> Result<Option<St
         .map(|it| format!("{} has another model", words(it))))
 }
 
-/// The first of the `old` properties whose values the `new` ones cannot take. An object may have gained nested properties.
+/// The name of the first of the `old` properties that the `new` ones lack or have with another type. It is no mismatch
+/// if a property of type `object` has gained nested properties.
 fn first_mismatched_property<'a>(old: &'a [PropertyType], new: &[PropertyType]) -> Option<&'a str> {
     let fits = |old: &PropertyType| {
         new.iter().any(|it| {
@@ -348,7 +351,7 @@ impl ArchivePlan {
         sources.map_or(Ok(()), |it| it.save(folder, self.target.name.as_str()))
     }
 
-    /// Names the holders in the state of the job, so that a prune keeps them.
+    /// Stores the paths of the holders as a note in the `state` of the job, so that a prune keeps those archives.
     pub(super) fn name_holders_in_state(&self, state: &mut State) {
         if self.request.tenant_sources.is_some() {
             let folder = self.archive.place().0;

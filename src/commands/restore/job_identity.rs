@@ -15,7 +15,7 @@ use crate::journal::State;
 use crate::model::{CollectionName, Definition, set_member};
 use crate::weaviate::Collection;
 
-/// A setting of the job's identity: the hash of the definition, if it differs from the archived one.
+/// A setting of the job's identity: the hash of the target's schema, if that differs from the archived one.
 const DEFINITION: &str = "definition";
 /// A setting of the identity: how files of other programs are read, as JSON.
 const READING: &str = "reading";
@@ -29,14 +29,15 @@ const REFERENCES: &str = "references";
 #[derive(Clone)]
 pub(super) struct Part {
     pub archive: Archive,
-    /// The name of its target collection.
+    /// The name of the collection into which the archive is restored.
     pub name: CollectionName,
     pub wanted: WantedSchema,
 }
 
 impl Part {
-    /// This part with its final schema and the conversion of its objects. A file without a schema takes that of the
-    /// collection `there`, into which it is merged, and is refused if there is no such collection.
+    /// Returns a copy that has the final schema of the target, and whose archive converts its objects to that schema. A
+    /// file without a schema takes that of the collection `there`, into which it is merged, and is refused if there is
+    /// no such collection.
     pub fn with_final_schema(&self, request: &RestoreOptions, there: &Collection) -> Result<Part> {
         let mut part = self.clone();
         let (archived, reshape) = (self.archive.last_definition(), &request.reshape);
@@ -251,7 +252,8 @@ pub(super) fn restore_identity(requests: &[RestoreOptions], parts: &[Part]) -> R
     }))
 }
 
-/// The setting with a hash of the schemas of all targets, if the user has changed any of them.
+/// The setting for the job's identity that holds a hash of the schemas of all targets. `None` if the user has changed
+/// none of the schemas.
 fn changed_schema_setting(requests: &[RestoreOptions], parts: &[Part]) -> Option<(String, String)> {
     if requests.iter().all(|request| request.reshape.is_empty()) {
         return None;
@@ -261,7 +263,8 @@ fn changed_schema_setting(requests: &[RestoreOptions], parts: &[Part]) -> Option
     Some((DEFINITION.to_owned(), hash))
 }
 
-/// The settings that say how files of other programs are read. Options at their defaults have none.
+/// The settings for the job's identity that say how files of other programs are read. Options at their defaults add no
+/// setting.
 fn reading_settings(reading: &Reading, columns: &ColumnOptions) -> Result<Vec<(String, String)>> {
     let mut settings = Vec::new();
     if !reading.is_plain() {

@@ -17,16 +17,17 @@ use crate::weaviate::TenantStatus;
 /// The greatest number of inactive tenants that a recovery activates to count them, if most tenants still exist.
 const MOST_COUNTED: usize = 1_000;
 
-/// The left-out tenants of an archive that the target has, and that the user has not named.
+/// The tenants that an archive has left out, that exist in the target, and that the user has not named with `--tenant`.
 #[derive(Default)]
 pub(super) struct ExistingTenants {
     pub states: BTreeMap<String, TenantStatus>,
-    /// After a loss: the inactive tenants that no backup has read since. They are only counted, and make the merge
+    /// The inactive tenants that no backup has read since a loss of objects. They are only counted, and make the merge
     /// incomplete only if they turn out to be part of the loss.
     unread: Vec<String>,
     /// The address of the server.
     pub address: String,
-    /// True if whole tenants return to their collection, and no object that is newer than its archive is changed.
+    /// True if the merge restores whole tenants into the collection that they came from, and its conflict policy
+    /// changes no object that is newer than its archive.
     keeps_newer: bool,
     /// True if the merge only adds objects, and is not limited to some tenants.
     adds_to_all: bool,
@@ -38,7 +39,7 @@ pub(super) struct ExistingTenants {
 
 impl ExistingTenants {
     /// Describes the existing tenants with these `states`. Of the `listed` tenants of the restore point, the server has
-    /// `present`. `is_return` says whether whole tenants return to their collection.
+    /// `present`. `is_return` says whether whole tenants are restored into the collection that they came from.
     pub fn new(
         request: &RestoreOptions,
         is_return: bool,

@@ -73,7 +73,8 @@ impl CollectionRestore<'_> {
         }
     }
 
-    /// The tenants that are not restored from a holder, for a cause for which `is_meant` is true.
+    /// The tenants that the archive has left out and that are not restored from a holder either. `is_meant` selects
+    /// them by the cause.
     pub(super) fn tenants_in_gaps(&self, is_meant: fn(&GapCause) -> bool) -> BTreeSet<String> {
         let sources = self.request.tenant_sources.as_ref();
         sources
@@ -159,8 +160,9 @@ impl CollectionRestore<'_> {
         Ok(Verdict::Incomplete)
     }
 
-    /// Names the `dwindled` tenants, which the merge has left alone although they have lost half of their objects or
-    /// more, together with the command that adds the archived ones.
+    /// The verdict on the `dwindled` tenants, which the merge has left unchanged although they have lost half of their
+    /// objects or more. Any such tenant makes the restore incomplete, and is named in `notes` with the command that
+    /// adds its archived objects.
     pub(super) fn verdict_on_shrunken_tenants(
         &self,
         dwindled: &BTreeSet<String>,
@@ -215,9 +217,10 @@ impl CollectionRestore<'_> {
     }
 }
 
-/// For a repeated restore: warns of the inactive tenants that the existing collections of `group` still lack, with the
-/// commands that add them. Returns true if there are any. `is_refused` is true for a collection that no known job has
-/// restored. It may lack more than these tenants, so the merge in the hint of its refusal is the command to run.
+/// Warns, when a restore is repeated, of the inactive tenants that the existing collections of `group` still lack, with
+/// the commands that add them. Returns true if there are any. `is_refused` is true for a collection that no known job
+/// has restored. Such a collection may lack more than these tenants, so the merge in the hint of its refusal is the
+/// command to run.
 pub(super) async fn warn_of_missing_tenants(
     session: &Session,
     group: &[&ArchivePlan],

@@ -98,8 +98,8 @@ impl RestoreOptions {
             .collect()
     }
 
-    /// The archived aliases that the job creates. There are none with a new name, because they belong to the collection
-    /// with the archived name.
+    /// The archived aliases that the job creates. It creates none if the collection gets a new name, because they
+    /// belong to the collection with the archived name.
     fn created_aliases(&self, archive: &Archive) -> Vec<String> {
         let mut all = self.other_aliases(archive);
         all.retain(|_| self.name.is_none() && self.retry.is_none());
@@ -129,7 +129,8 @@ impl RestoreOptions {
         }
     }
 
-    /// False if the rejects of an earlier job are sent again and none of them is in this archive.
+    /// True if this archive has anything to restore. That is always so, unless `--retry-rejects` sends rejects again
+    /// and none of them is in this archive.
     fn has_work(&self) -> bool {
         let retry = self.retry.as_ref();
         retry.is_none_or(|retry| !retry.objects.is_empty())
@@ -144,7 +145,7 @@ impl RestoreOptions {
         client.check_reads_objects(name).await
     }
 
-    /// False if vectors are left out, by this restore or by the backup.
+    /// True if vectors are restored: neither this restore nor the backup has left them out.
     fn restores_vectors(&self, archive: &Archive) -> bool {
         !self.skip_vectors && archive.header().options.vectors
     }
@@ -158,7 +159,7 @@ impl RestoreOptions {
 /// What is known about an archive and its target before anything is written.
 pub(super) struct ArchivePlan {
     request: RestoreOptions,
-    /// The archive as the restore reads it.
+    /// The archive as the restore reads it: with its holders, a moved tenant and the conversion of its objects.
     archive: Archive,
     /// The archive that was named, without its holders and without a moved tenant.
     stored: Archive,
@@ -196,7 +197,7 @@ impl ArchivePlan {
     }
 
     /// Fails if the server or the API key does not allow this restore, or if the user has not confirmed the cost of
-    /// computing vectors.
+    /// computing vectors. Also warns of data that the restore would leave out or erase.
     async fn check(&self, session: &Session, earlier: Option<&Earlier>) -> Result<()> {
         let (request, client, name) = (&self.request, &self.target.client, &self.target.name);
         for warning in foreign_file_gaps::partition_column_warnings(self)

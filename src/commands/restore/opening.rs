@@ -22,7 +22,7 @@ use crate::weaviate::with_names;
 pub(crate) struct CommonRestoreOptions<'a> {
     /// The options that all archives share: everything but the archive, the new name, the schema and the alias.
     pub options: RestoreOptions,
-    /// The values of `--name`: each new name, after the old one if that was given.
+    /// The values of `--name`: pairs of the old name, if the user has given it, and the new name.
     pub names: Vec<(Option<String>, String)>,
     pub name_suffix: Option<&'a str>,
     /// The values of `--switch-alias`, each `ALIAS` or `ALIAS=COLLECTION`.
@@ -79,8 +79,8 @@ impl CommonRestoreOptions<'_> {
         Ok(all)
     }
 
-    /// The record that `file` is left out because of `error`. Returns an error instead if the others among the `count`
-    /// collections cannot be restored without it.
+    /// Builds the record which says that `file` is left out of the restore because of `error`. Fails instead if the
+    /// restore, which has `count` collections in all, cannot go on without that file.
     fn left_out_record(
         &self,
         session: &Session,
@@ -234,7 +234,7 @@ impl CommonRestoreOptions<'_> {
 }
 
 impl OpenedArchives {
-    /// Leaves out the collections that refer to one whose archive cannot be read.
+    /// Leaves out of the restore the collections that refer to a collection whose archive cannot be read.
     pub async fn leave_out_dependents(&mut self, session: &Session, server: &Server) -> Result<()> {
         if self.left_out.is_empty() || self.requests.is_empty() {
             return Ok(());
@@ -250,7 +250,8 @@ impl OpenedArchives {
         Ok(())
     }
 
-    /// When only some tenants are restored: drops the collections without tenants, unless the user has `named` them.
+    /// Drops the collections without tenants from a restore of only some tenants. A collection stays in the restore if
+    /// the user has `named` it, or if it is missing on the server and a restored collection refers to it.
     pub async fn drop_untouched_collections(
         &mut self,
         session: &Session,
@@ -294,7 +295,8 @@ impl OpenedArchives {
         }
     }
 
-    /// Warns about the archives that come after a loss, if the user has named them one by one.
+    /// Warns about each archive that was made after its collection had lost objects. It is meant for archives that the
+    /// user has named one by one.
     pub async fn warn_of_shrunk_archives(&self, session: &Session) -> Result<()> {
         let is_ours = |it: &&RestoreOptions| it.opened.as_ref().is_some_and(Archive::is_ours);
         let ours = self.requests.iter().filter(is_ours);
@@ -362,7 +364,7 @@ fn divide_schema_patch(requests: &mut [RestoreOptions]) -> Result<()> {
     Reshape::divide_patch_among_collections(group.collect())
 }
 
-/// Lets the definitions of `--schema` refer to the new names of the group.
+/// Rewrites the references in the schemas of `--schema`, so that they use the new names of the restored collections.
 fn rename_in_schemas(archived: &[CollectionName], requests: &mut [RestoreOptions]) -> Result<()> {
     if requests.len() == 1 || requests.iter().all(|it| it.reshape.schema.is_none()) {
         return Ok(());

@@ -48,7 +48,8 @@ fn excluded_options(request: &RestoreOptions) -> Vec<(bool, &'static str)> {
     excluded
 }
 
-/// True if this restore refuses an option that a hint advises. It follows the list of [`excluded_options`].
+/// True if this restore, which has `--replace` or `--switch-alias`, refuses an `option` that a hint advises. The
+/// answers follow the list of [`excluded_options`].
 fn refuses_option(request: &RestoreOptions, option: AdvisedOption) -> bool {
     match option {
         AdvisedOption::Property | AdvisedOption::SkipVectors => true,
@@ -63,8 +64,9 @@ fn refuses_option(request: &RestoreOptions, option: AdvisedOption) -> bool {
     }
 }
 
-/// If the hint of `error` advises options that this restore would refuse, adds how to use them all the same. The checks
-/// that write such hints do not know that, because they serve every kind of restore and copy.
+/// If the hint of `error` advises options that this restore would refuse, extends the hint by how to use them all the
+/// same. The checks that write such hints do not know which options are refused, because they serve every kind of
+/// restore and copy.
 pub(super) fn complete_hint(request: &RestoreOptions, error: Error) -> Error {
     let (Some(_), Some(Remedy::UseOptions(advised))) = (replacing_flag(request), error.remedy())
     else {

@@ -265,7 +265,7 @@ impl CollectionRestore<'_> {
         Ok(sentences)
     }
 
-    /// Information for the report that does not mean a loss.
+    /// The notes for the report that only inform, and do not affect the verdict.
     fn informational_notes(&self) -> Result<Vec<String>> {
         if self.request.retry.is_some() {
             // The earlier job has reported everything else.
@@ -295,7 +295,8 @@ impl CollectionRestore<'_> {
         report::add_archive_details_to_report(folder, &account)
     }
 
-    /// What was not restored although the server refused nothing, one sentence each.
+    /// One sentence for each thing that was not restored although the server did not refuse it, such as a skipped
+    /// alias.
     fn omission_sentences(&self, facts: &MemberFacts) -> Result<Vec<String>> {
         let mut left_out = facts.selected_part()?.left_out.clone();
         if self.request.retry.is_some() {
@@ -324,7 +325,7 @@ fn shortfall_note(facts: &MemberFacts, rejected: u64) -> Option<String> {
     })
 }
 
-/// A note if the backup covered only some of the collection's tenants.
+/// A note that says how many tenants of the collection were not selected for the backup; `None` if all were.
 pub(super) fn other_tenants_note(archive: &Archive) -> Option<String> {
     let others = match archive.other_tenants() {
         0 => return None,

@@ -152,7 +152,8 @@ fn read_job_rejects(folder: &JobFolder, state: &State) -> Result<String> {
     rejects.ok_or_else(|| Error::new(Kind::Usage, format!("job {id} has no rejected objects")))
 }
 
-/// Checks that archive and target are those of the earlier job. Returns what identifies the target for the new job.
+/// Checks that the archive and the target are those of the earlier job whose rejects are sent again. Returns the marks
+/// by which the new job identifies the target.
 pub(super) async fn identify_retry_target(
     session: &Session,
     identity: &Identity,
@@ -245,8 +246,8 @@ impl InheritedRejects {
     }
 }
 
-/// Fails if only `found` of the rejected objects are in the archive and others are not, because the job could not send
-/// those and would still succeed.
+/// Fails if the number of rejected objects that were `found` in the archive is less than `retry` lists, because the job
+/// could not send the others and would still succeed.
 pub(super) fn check_found(retry: &Retry, found: u64) -> Result<()> {
     let listed = retry.objects.len() as u64;
     if found >= listed {

@@ -23,7 +23,7 @@ use crate::pipe::{Budget, Sink, Source};
 use crate::weaviate::Quantizers;
 
 const PAGE: Budget = Budget::of(1_000, 4 << 20);
-/// The name of the note with the count of the target when an attempt has last looked for missing objects.
+/// The name of the note that holds how many objects the target had when an attempt last looked for missing objects.
 const LAST_COUNT: &str = "count";
 
 impl CollectionRestore<'_> {
@@ -42,8 +42,8 @@ impl CollectionRestore<'_> {
         Ok(likeness.applicable_training(recorded))
     }
 
-    /// A note that the target is not compressed like the archived collection, if an application and not the restore has
-    /// created it.
+    /// A note which says that the target's vectors are not compressed like those of the archived collection. It applies
+    /// only to a target that an application has created, because a restore trains only the collections that it creates.
     pub(super) fn missing_training_note(&self, facts: &MemberFacts) -> Result<Option<String>> {
         if !self.request.fills || Quantizers::of(&self.target.definition)?.is_none() {
             return Ok(None);
@@ -83,7 +83,8 @@ impl CollectionRestore<'_> {
             .with_expected_objects_per_tenant(totals))
     }
 
-    /// Returns once every replica has the objects, and searches find them.
+    /// Runs the stage `MakeSearchable` for this collection. Returns once every replica has the restored objects, and
+    /// searches find them.
     pub(super) async fn make_searchable(&self, job: &Job, facts: &MemberFacts) -> Result<()> {
         if !self.has_objects() || self.target.has_run_search_stage() {
             return Ok(());

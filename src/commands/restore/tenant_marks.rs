@@ -45,7 +45,7 @@ struct Changes {
 /// The tenants of a restore that may differ from their newest holders at one destination.
 struct Differences {
     storage: Arc<dyn Storage>,
-    /// The tenants that may differ whether they exist or not.
+    /// The tenants that may differ from their holders, whether the restore creates them or they exist already.
     differing: BTreeSet<Tenant>,
     /// For each tenant that comes from an archive of the target collection at this destination, that archive.
     sources: BTreeMap<Tenant, Arc<ArchiveRef>>,
@@ -195,7 +195,7 @@ impl CollectionRestore<'_> {
 
 impl Changes {
     /// The tenants that may differ from their holders, for each destination that has backups of the target collection.
-    /// Blocks.
+    /// Does blocking I/O.
     fn find_differences(&self) -> Result<Vec<Differences>> {
         let mut places = Vec::new();
         if self.archive.is_ours() {
@@ -364,7 +364,8 @@ impl Changes {
         Ok(equal)
     }
 
-    /// Writes the mark for the differing and the `created` tenants, and removes the job's earlier marks. Blocks.
+    /// Writes the mark for the differing and the `created` tenants, and removes the job's earlier marks. Does blocking
+    /// I/O.
     fn write_mark(
         &self,
         found: &Differences,

@@ -28,7 +28,8 @@ use crate::printed::{self, Flag};
 
 const PAGE: Budget = Budget::of(1_000, 4 << 20);
 
-/// An archive that was started this much before another one cannot show which tenants existed at that one's time.
+/// The difference in start times beyond which an archive counts as much older than another. It then cannot show which
+/// tenants existed at the time of the newer archive.
 const MUCH_OLDER: SignedDuration = SignedDuration::from_hours(12);
 
 /// A collection with tenants, and the values of `--tenant` that match no tenant in its archive.
@@ -109,7 +110,8 @@ impl OpenedArchives {
     }
 
     /// The failure for a collection whose archive lacks a tenant that a much newer archive of a linked collection has.
-    /// The tenant was probably created in both, and the archive that had this part is gone.
+    /// The tenant was probably created in both, and the archive that had it for this collection is gone. `None` if
+    /// there is no such tenant.
     fn too_old_for_tenant(&self, misfit: &UnmatchedPatterns) -> Result<Option<LeftOut>> {
         let own = misfit.archive.header();
         let refers = |from: &Archive, to: &Archive| {

@@ -32,12 +32,12 @@ pub(crate) enum Triage {
     Create,
     /// The restore fills the existing collection, which an application has created again and which is empty.
     Fill,
-    /// Nothing is to do, because this earlier job has restored the archive, and its collection is still there.
+    /// The archive is skipped, because this earlier job has restored the archive, and its collection is still there.
     Done(Box<EarlierRestore>),
     Held(Error),
 }
 
-/// What becomes of each archive of a restore of everything.
+/// The decisions of `col restore --all`, one for each archive.
 pub(crate) struct Triaged {
     pub results: Vec<Triage>,
     /// True if a collection that exists lacks inactive tenants. The user has been told which.
@@ -230,8 +230,8 @@ impl RestoreOperation<'_> {
         Ok(None)
     }
 
-    /// The refusal of a target that is not empty; `holds` says what it has. The hint offers the command `merge`, and
-    /// the command that runs `without` this collection.
+    /// The error that refuses a target which is not empty; `holds` says what the target has. The hint offers the
+    /// command `merge`, and the command that runs `without` this collection.
     async fn nonempty_target_error(
         &self,
         planned: &ArchivePlan,
@@ -327,8 +327,8 @@ impl RestoreOperation<'_> {
         Ok((!first.is_empty()).then_some("holds objects"))
     }
 
-    /// False if `--verify` finds that the collection which the finished `job` has restored lacks archived objects. What
-    /// applications have written since is allowed.
+    /// True unless `--verify` was given and finds that the collection which the finished `job` has restored lacks
+    /// archived objects. Objects that applications have written since are no difference.
     async fn passes_comparison(&self, planned: &ArchivePlan, job: &State) -> Result<bool> {
         if !planned.request.verify
             || self.session.is_dry_run
@@ -340,8 +340,8 @@ impl RestoreOperation<'_> {
         Ok(found.verdict_of_job() != Verdict::Different)
     }
 
-    /// The indexes of the collections without tenants that a restore of some tenants has no reason to write to. One
-    /// that the others refer to is needed only if it is missing.
+    /// The indexes of the collections without tenants that a restore of some tenants has no reason to write to. A
+    /// collection that the others refer to must be restored only if it is missing on the server.
     pub async fn collections_needing_no_write(&self) -> Result<BTreeSet<usize>> {
         let (group, mut needed) = (self.look_up_targets().await?, BTreeSet::new());
         let mut waiting = Vec::new();
@@ -389,8 +389,9 @@ pub(super) fn possible_vector_cost(planned: &ArchivePlan) -> Result<Option<Strin
         .describe_vectors_server_will_compute("would compute", objects)
 }
 
-/// The restore of the `planned` archive, together with those of the `group` that references tie to it. A reference can be
-/// written only if its target exists, so such collections return with one command.
+/// The printed command that restores the `planned` archive, together with the archives of the `group` that are linked
+/// to it by references. A reference can be written only if its target exists, so one command must restore all these
+/// collections.
 fn restore_command_with_linked(
     planned: &ArchivePlan,
     group: &[ArchivePlan],
@@ -444,7 +445,8 @@ pub(super) fn needs_user_decision(error: &Error) -> bool {
     kinds.contains(&error.kind()) && !error.is_transient()
 }
 
-/// True if the `earlier` restore has written all that is `wanted` of the same archive.
+/// True if the `earlier` options and the `wanted` ones select the same part of an archive, and change its schema in the
+/// same way.
 fn is_same_part(earlier: &RestoreOptions, wanted: &RestoreOptions) -> bool {
     let part = |it: &RestoreOptions| {
         let flags = [it.skip_data, it.skip_vectors, it.skip_references];

@@ -65,8 +65,8 @@ async fn holds_nothing_of_others(session: &Session, planned: &ArchivePlan) -> Re
     diff::is_part_of(session, planned.part_to_compare(selection)).await
 }
 
-/// True if the archive has one of the first objects of the collection, or if there are none. A share cannot compare all
-/// objects, because other shares are writing them.
+/// True if the archive has at least one of the first objects of the target collection, or if that collection is empty.
+/// A share cannot compare all objects, because other shares are writing them.
 async fn begins_with_archived_objects(
     session: &Session,
     planned: &ArchivePlan,
@@ -100,8 +100,8 @@ async fn begins_with_archived_objects(
 }
 
 impl RestoreOperation<'_> {
-    /// Refuses a new replacement while a job with another archive is unfinished in the same collection. A backup since
-    /// then has made the half restored state the latest archive.
+    /// Refuses a new `--replace` while an unfinished job merges another archive into the same collection. A backup
+    /// since that job began may have made the half-restored state the latest archive.
     pub(super) fn check_no_other_archive(&self) -> Result<()> {
         let (session, wanted) = (self.session, &self.group.identity);
 

@@ -1,4 +1,4 @@
-//! The way back for a restore whose target the server lists and has not loaded.
+//! Handles a restore whose target collection the server lists but has not loaded.
 //!
 //! A merge of several collections first waits for such a target, because the server may still be starting. Then it leaves the
 //! target out, with the collections that refer to it, and merges the others. Its job records what is left out.
@@ -15,7 +15,8 @@ use crate::commands::session::server::Server;
 use crate::error::{Error, Result};
 use crate::printed::{PrintedCommand, Verb};
 
-/// True if a restore may do without some of these collections. Those of `--replace` and `--switch-alias` go back together.
+/// True if a restore may do without some of these collections. The collections of `--replace` and `--switch-alias` must
+/// be restored all together or not at all.
 fn may_omit_collections(requests: &[RestoreOptions]) -> bool {
     let is_plain_merge = |it: &RestoreOptions| {
         it.merge && !it.replace && it.switch_alias.is_none() && it.retry.is_none()
@@ -66,8 +67,8 @@ impl RestoreOperation<'_> {
         }
     }
 
-    /// The collections whose targets are not loaded, after those that refer to them; each with its place. `first` is the error
-    /// of one.
+    /// Finds the collections to leave out, each with its index in the job: first those that refer to a target which is
+    /// not loaded, then the unloaded targets themselves. `first` is the error that one unloaded target has caused.
     async fn find_unloaded(&self, first: &Error) -> Vec<(usize, LeftOut)> {
         let (mut found, parts) = (Vec::new(), &self.group.parts);
         for (place, part) in parts.iter().enumerate() {
@@ -134,7 +135,8 @@ impl RestoreOperation<'_> {
         ))
     }
 
-    /// Adds `col rm` to the hint, if no node has loaded a shard of the target and its archive has all of it.
+    /// Adds to the hint of `error` the advice to delete the target with `col rm` and restore it again. Does so only if
+    /// no node has loaded any shard of the target, and the restore would bring back the whole collection.
     pub(super) fn add_removal_hint(&self, error: Error) -> Error {
         let Some(unloaded) = error.unloaded().filter(|it| it.is_whole) else {
             return error;

@@ -84,7 +84,8 @@ impl Restore<'_> {
         Ok(())
     }
 
-    /// Records whether the check of an archive has found damage: the job may then take another archive.
+    /// Records in the job's state whether the check of the archive of `member` has found damage. If it has, the job may
+    /// continue with another archive.
     fn record_archive_damage(
         &self,
         member: &CollectionRestore<'_>,

@@ -50,7 +50,7 @@ pub(crate) use verb::DrillResult;
 
 /// The seconds that earlier attempts of the drill have worked.
 const SPENT: Note<f64> = Note::named("seconds spent");
-/// The time at which the current attempt began. [`SPENT`] has only the work before it.
+/// The time at which the current attempt began. [`SPENT`] counts only the work before that time.
 const SINCE: Note<Timestamp> = Note::named("working since");
 /// Set once the results of the drill are recorded, so that only the deletion of the scratch collections is left.
 const RECORDED: Flag = Flag::named("results recorded");
@@ -63,7 +63,8 @@ const RESULTS: JobRecord<OneFile, Vec<DrillResult>> = JobRecord {
     on_restart: OnRestart::Dropped,
     on_damage: OnDamage::Ignore,
 };
-/// The number of archived objects by which a collection with tenants is recognised.
+/// The number of archived objects that serve as witnesses, to tell whether a collection with tenants on the server is
+/// the one that was archived.
 const WITNESSES: usize = 16;
 
 /// Runs the drill of one group of collections that refer to each other, and returns its outcome.
@@ -109,8 +110,8 @@ fn drill_job_key(options: &DrillOptions) -> Result<Identity> {
     ))
 }
 
-/// The options that restore the archive at `path` into its scratch collection. Because that has a new name, no alias is
-/// created.
+/// The options that restore the archive at `path` into its scratch collection. Because that collection has a new name,
+/// no alias is created.
 fn restore_options(
     session: &Session,
     options: &DrillOptions,
@@ -187,7 +188,7 @@ struct DrillOperation<'a> {
 }
 
 impl DrillOperation<'_> {
-    /// Shows the plan, and refuses a server or a key that cannot be used for a drill.
+    /// Shows the plan of the drill, and refuses a server or an API key that cannot be used for a drill.
     async fn check_drill(&self, group: &[ArchivePlan], earlier: Option<&Earlier>) -> Result<()> {
         let (session, client) = (self.restore.session, &self.restore.client);
         let scratch: Vec<&str> = group.iter().map(|it| it.target.name.as_str()).collect();
@@ -377,12 +378,13 @@ fn join_collection_names(group: &[ArchivePlan]) -> String {
     join_collection_names_for_display(&names.collect::<Vec<_>>())
 }
 
+/// The decision that the unfinished drill `job` is replaced by a new one, with the message for the user.
 fn restart_fate(job: &State) -> Fate {
     let why = format!("job {} cannot continue; the drill starts over", job.job);
     Fate::Replaced(Some(why))
 }
 
-/// The seconds that the drill has worked in all attempts, if the last one has worked until `until`.
+/// The seconds that the drill has worked in all attempts, if the last attempt has worked until `until`.
 fn seconds_spent(job: &State, until: Option<Timestamp>) -> Result<f64> {
     let last_run = SINCE.of(job)?.zip(until);
     let last_run = last_run.map_or(0.0, |(since, until)| {

@@ -59,7 +59,7 @@ impl Distance {
     }
 
     /// The distance from `query` to `other`. The server compares multi-vectors by the best dot product of each row of
-    /// the query, whatever the metric (1.40).
+    /// the query, whatever the metric (seen with Weaviate 1.40).
     fn between(self, query: &Embedding, other: &Embedding) -> f32 {
         let dot = |one: &[f32], two: &[f32]| sum_of_terms(one, two, |one, two| one * two);
         let (one, two) = (&query.numbers[..], &other.numbers[..]);
@@ -151,12 +151,12 @@ impl Search {
         }
     }
 
-    /// The objects that the server has found.
+    /// The ids of the objects that the server has returned for this search.
     pub fn found_ids(&self) -> Vec<ObjectId> {
         self.found.iter().map(|(id, _)| *id).collect()
     }
 
-    /// All distances that are kept; `None` if they have not changed since the last call.
+    /// Returns all distances that this search has kept, or `None` if they have not changed since the last call.
     pub fn take_change(&mut self) -> Option<Distances> {
         std::mem::take(&mut self.is_changed).then(|| Distances {
             found: self.found.iter().map(|it| it.1.map(f32::to_bits)).collect(),
@@ -164,7 +164,7 @@ impl Search {
         })
     }
 
-    /// Continues with the distances that the same search has kept in an earlier attempt.
+    /// Replaces the distances of this search with those that it had kept in an `earlier` attempt.
     pub fn set_distances(&mut self, earlier: Distances) {
         for ((_, known), bits) in self.found.iter_mut().zip(earlier.found) {
             *known = bits.map(f32::from_bits);
@@ -177,8 +177,8 @@ impl Search {
         self.nearest.len()
     }
 
-    /// The number of true neighbours that the server has found. An object as near as the last true neighbour counts as
-    /// one, too.
+    /// The number of true neighbours that the server has found. An object that is as near as the farthest true
+    /// neighbour counts as a true neighbour, too.
     pub fn count_found_neighbours(&self) -> usize {
         let Some(last) = self.nearest.last() else {
             return 0;

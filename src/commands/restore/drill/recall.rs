@@ -51,7 +51,7 @@ struct RecallSample {
     searches: Vec<Search>,
 }
 
-/// The indexes of a collection, by the names of their vectors.
+/// The sample and the searches for each vector index of a collection, by the name of its vector.
 type IndexesByName = BTreeMap<String, RecallSample>;
 
 impl RecallSample {
@@ -137,7 +137,8 @@ async fn draw_samples(
     Ok(())
 }
 
-/// Reads the sampled vectors that earlier attempts have recorded without their numbers. Only their units are read.
+/// Reads from the archive the sampled vectors of which earlier attempts have recorded only the keys. Only the units of
+/// the archive that hold these vectors are read.
 async fn complete_samples(
     member: &CollectionRestore<'_>,
     facts: &MemberFacts,
@@ -162,7 +163,8 @@ async fn complete_samples(
     Ok(())
 }
 
-/// Turns each sample into searches of the server. Those that earlier attempts have recorded are not sent again.
+/// Searches the server with each sampled vector, and stores the answers in `indexes`. Searches that earlier attempts
+/// have recorded are not sent again.
 async fn send_searches(
     member: &CollectionRestore<'_>,
     facts: &MemberFacts,
@@ -206,8 +208,9 @@ async fn send_searches(
     Ok(())
 }
 
-/// Reads the archive, and offers each vector to the searches of its index. The read starts again if the server has
-/// given other answers, because their distances are computed on the way.
+/// Finds the exact nearest neighbours for all searches, by comparing every vector of the archive with the queries of
+/// its index. The read starts again if the server's answers differ from those of an earlier attempt, because the
+/// distances of the found objects are computed during the same read.
 async fn find_true_neighbours(
     member: &CollectionRestore<'_>,
     source: &ArchiveSource,

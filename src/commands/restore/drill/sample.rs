@@ -9,15 +9,15 @@ use serde::{Deserialize, Serialize};
 use crate::model::Key;
 use crate::weaviate::Embedding;
 
-/// The number of searches for each vector.
+/// The number of searches that a drill makes in each index of plain vectors.
 const SEARCHES: usize = 100;
-/// The number of searches for each multi-vector, whose distances cost hundreds of times as much as those of a plain
-/// vector.
+/// The number of searches that a drill makes in each index of multi-vectors, whose distances cost hundreds of times as
+/// much as those of a plain vector.
 const MULTI_SEARCHES: usize = 20;
 /// A search with a multi-vector uses at most this many of its rows, as the query of a late-interaction model does.
 const MULTI_ROWS: usize = 32;
 
-/// Of the vectors of one index that were offered, those with the smallest hashes of their keys.
+/// A sample of the vectors of one index. It keeps the vectors whose keys have the smallest hashes.
 #[derive(Default)]
 pub(super) struct Sample {
     vectors: BTreeMap<[u8; 32], (Key, Embedding)>,
@@ -30,12 +30,12 @@ pub(super) struct Sample {
 pub(super) struct SampledVector {
     key: Key,
     row_length: Option<usize>,
-    /// The numbers in base64; empty if they must be read from the archive again.
+    /// The components of the vector in base64; empty if they must be read from the archive again.
     numbers: String,
 }
 
 impl Sample {
-    /// Keeps the vector if its key is among those with the smallest hashes.
+    /// Adds `vector` to the sample if its key is among those with the smallest hashes.
     pub fn offer(&mut self, key: &Key, vector: &Embedding) {
         let (most, length) = match vector.row_length {
             None => (SEARCHES, vector.numbers.len()),
@@ -58,7 +58,8 @@ impl Sample {
         }
     }
 
-    /// The vectors that have joined the sample since the last call, with or without their numbers.
+    /// Returns the vectors that have joined the sample since the last call, in the form that a job records. Their
+    /// components are included only if `with_numbers` is true.
     pub fn take_new(&mut self, with_numbers: bool) -> Vec<SampledVector> {
         let new = std::mem::take(&mut self.new);
         let kept = new.iter().filter_map(|hash| self.vectors.get(hash));
@@ -74,7 +75,8 @@ impl Sample {
         recorded.collect()
     }
 
-    /// Offers the vectors that an earlier attempt has recorded.
+    /// Adds the vectors that an earlier attempt has recorded to the sample, as far as their keys have the smallest
+    /// hashes.
     pub fn add_recorded(&mut self, recorded: Vec<SampledVector>) {
         for it in recorded {
             // Numbers that cannot be decoded are read from the archive again.
@@ -89,7 +91,7 @@ impl Sample {
         self.new.clear();
     }
 
-    /// The keys whose vectors were recorded without their numbers, and must be offered again.
+    /// The keys whose vectors were recorded without their components, and so must be read from the archive again.
     pub fn keys_without_numbers(&self) -> impl Iterator<Item = &Key> {
         let lacking = self.vectors.values().filter(|it| it.1.numbers.is_empty());
         lacking.map(|(key, _)| key)

@@ -9,7 +9,8 @@ use crate::weaviate::{Client, Collection};
 
 const PREFIX: &str = "ELYSIACTL_drill_";
 
-/// How much of the archived name is kept, so that the whole name is short enough for the server.
+/// How many characters of the archived collection's name go into the name of its scratch collection, so that the whole
+/// name is short enough for the server.
 const KEPT_LETTERS: usize = 128;
 
 /// The name of the scratch collection for the `archived` collection. It is the same for every drill of that collection

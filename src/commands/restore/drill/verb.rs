@@ -266,9 +266,9 @@ impl Verb for Drill<'_> {
         Ok(stages.into_iter().map(Stage::Restore).collect())
     }
 
-    /// The stages that follow the passes of a drill. The time is taken before the comparison, which a real restore can
-    /// do without. Tenants are searched before they are deactivated. Nothing is released, because the collections never
-    /// belong to the user.
+    /// The stages that follow the passes of a drill. The duration of the restore is measured before the comparison,
+    /// because a real restore need not compare. Tenants are searched before they are deactivated. Nothing is released,
+    /// because the collections never belong to the user.
     fn after(&self, _: &DrillFacts) -> Result<Vec<Stage>> {
         Ok(vec![
             Stage::Restore(receiver::Stage::MakeSearchable),

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::Key;
 
-/// The maximum number of keys in a message.
+/// The maximum number of keys of affected objects that a message lists.
 const NAMED: usize = 10;
 
 /// The number of objects that have one problem, and the keys of the first few.
@@ -31,7 +31,8 @@ impl AffectedObjects {
         self.first.truncate(NAMED);
     }
 
-    /// Like [`AffectedObjects::add_later`], for each of several named problems.
+    /// Adds the affected objects of each problem in `later`, which comes from a later part of the archive, to those of
+    /// the same problem in `all`.
     pub fn add_groups(
         all: &mut BTreeMap<String, AffectedObjects>,
         later: BTreeMap<String, AffectedObjects>,

@@ -7,8 +7,8 @@ use crate::archive::{Archive, Selection};
 use crate::error::Result;
 use crate::journal::StageProgress;
 
-/// Compares the selected units with their checksums, from where `progress` says. `stop` gets the number of objects that
-/// are passed, and may end the check early.
+/// Compares the selected units of the archive with their checksums, continuing from the recorded `progress`. `stop`
+/// gets the number of objects checked so far, and may end the check early.
 pub(super) async fn check_units(
     archive: &Archive,
     selection: &Selection,

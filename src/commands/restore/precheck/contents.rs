@@ -34,15 +34,16 @@ pub(in crate::commands::restore) struct Contents {
     /// With `--ids`, the number of the selected ids that occur in the archive.
     #[serde(skip)]
     pub distinct_ids: Option<u64>,
-    /// The dimensions of the vectors.
+    /// How often each number of dimensions occurs, by tenant and vector.
     pub lengths: DimensionCounts,
-    /// Objects with vectors that the definition lacks, by vector name.
+    /// The objects with vectors that the target's schema lacks, by vector name.
     pub strange_vectors: BTreeMap<String, AffectedObjects>,
-    /// Objects with properties that the definition lacks, by property name.
+    /// The objects with properties that the target's schema lacks, by property name.
     pub strange_properties: BTreeMap<String, AffectedObjects>,
-    /// Objects of an unedited archive with members that its own definition lacks, too, by the path of the member.
+    /// The objects of an unedited archive with properties or nested members that both the target's schema and the
+    /// archived schema lack, by the path of the member.
     pub undeclared: BTreeMap<String, AffectedObjects>,
-    /// Properties that the definition lacks and that are null in some object.
+    /// The properties that the target's schema lacks and that are null in some object.
     pub undeclared_nulls: BTreeSet<String>,
     /// Objects with values of the wrong type, by property name and type.
     pub unfit_values: BTreeMap<String, AffectedObjects>,
@@ -59,7 +60,7 @@ pub(in crate::commands::restore) struct Contents {
     /// The number of objects that have expired by the time to live of the target.
     #[serde(skip)]
     pub expired: u64,
-    /// Set once the checksums of these objects are verified.
+    /// Set once the checksums of the summarised objects are verified.
     #[serde(skip)]
     pub verified: OnceCell<()>,
 }
@@ -76,8 +77,8 @@ impl Contents {
         (count > 0).then(|| counted(count, "object"))
     }
 
-    /// Adds a tenant's entry in the table of contents. Returns the names of its selected vectors, or `None` if the
-    /// entry does not list them.
+    /// Adds the counts from a tenant's `entry` in the archive's table of contents to this summary. Returns the names of
+    /// its selected vectors, or `None` if the entry does not list them.
     fn add_tenant_entry<'e>(
         &mut self,
         entry: &'e TenantEntry,
@@ -149,8 +150,8 @@ pub(in crate::commands::restore) struct CheckCriteria<'a> {
     pub definition: &'a Definition,
     /// The schema of the collection to merge into. Its properties need not be in `definition`.
     pub there: Option<&'a Definition>,
-    /// For an unedited archive of this program: the definition under which a server has accepted the objects, with the new
-    /// names of its properties.
+    /// The archived schema, under which a server has accepted the objects, with the new names of its properties. `None`
+    /// unless the archive is an unedited one of this program.
     pub accepted: Option<&'a Definition>,
     /// The part of the archive that is restored.
     pub selection: &'a Selection,
@@ -164,7 +165,8 @@ pub(in crate::commands::restore) struct CheckCriteria<'a> {
 }
 
 impl CheckCriteria<'_> {
-    /// The progress of a read of all objects, as far as it was made against the same schemas.
+    /// The recorded progress of the scan over all objects of `archive`. Only progress that was made with the same
+    /// schemas and the same selection counts.
     fn progress_in(&self, archive: &Archive) -> Result<StageProgress> {
         // A file of another program is a single unit, and its repeated ids are known only at its end.
         if !archive.is_ours() {
@@ -176,7 +178,8 @@ impl CheckCriteria<'_> {
     }
 }
 
-/// The summary of the objects if the archive vouches for them; `None` if they must be read. No checksum is verified.
+/// The summary of the objects from the archive's table of contents, if the archive states that its schema declares all
+/// their members. `None` if the objects must be read. No checksum is verified.
 pub(super) fn summary_without_reading(
     archive: &Archive,
     measure: &CheckCriteria<'_>,
@@ -212,8 +215,8 @@ fn summary_from_trailer(
     Ok(tells_all.then_some(reader.found))
 }
 
-/// The numbers of objects and vectors in the selected tenants by the table of contents, whichever objects are selected;
-/// `None` if it does not tell.
+/// The numbers of objects and vectors in the selected tenants, taken from the archive's table of contents. A selection
+/// of objects is ignored. `None` if the table does not have these numbers.
 pub(super) fn vectors_from_trailer(archive: &Archive, selection: &Selection) -> Option<Contents> {
     let mut found = Contents::default();
     let entries = archive.trailer()?.integrity.tenants.iter();
@@ -289,7 +292,7 @@ async fn are_repeats_identical(
     Ok(check.are_equal)
 }
 
-/// The number of selected objects. Reads the archive from where `progress` says.
+/// Counts the selected objects by reading the archive, continuing from the recorded `progress`.
 pub(super) async fn count_selected_objects(
     policy: &Policy,
     archive: &Archive,
@@ -309,6 +312,7 @@ pub(super) async fn count_selected_objects(
     Ok(count)
 }
 
+/// A visitor that checks each archived object against the target's schema, and builds the summary of the objects.
 struct Reader {
     found: Contents,
     key: Key,
@@ -340,20 +344,20 @@ impl Reader {
         })
     }
 
-    /// Adds a tenant's entry in the table of contents to the summary. Returns false if the entry is incomplete or has a
-    /// vector that the schema lacks.
+    /// Adds the counts from a tenant's `entry` in the archive's table of contents to the summary. Returns false if the
+    /// entry is incomplete or has a vector that the schema lacks.
     fn add_tenant_entry(&mut self, entry: &TenantEntry, selection: &Selection) -> bool {
         let names = self.found.add_tenant_entry(entry, selection);
         names.is_some_and(|names| names.iter().all(|name| self.declared.has_vector(name)))
     }
 
-    /// True if the definition has the archived property with all its members.
+    /// True if the target's schema declares the `archived` property with all its nested members.
     fn declares_property(&self, archived: &PropertyType) -> bool {
         let known = self.declared.property(&archived.name);
         known.is_some_and(|known| declares_all_members(known, archived))
     }
 
-    /// Counts the current object for a property or nested member that the definition lacks.
+    /// Records that the current object has a property or a nested member, at `path`, that the target's schema lacks.
     fn count_undeclared(&mut self, path: String) {
         let all = match &self.accepted {
             Some(accepted) if !accepted.has_path(&path) => &mut self.found.undeclared,
@@ -444,7 +448,8 @@ impl Visit for Reader {
         Ok(())
     }
 
-    /// Decodes the vectors of foreign documents, so that invalid numbers are found before anything is written.
+    /// True for a file of another program. Its vectors are then decoded, so that invalid numbers are found before
+    /// anything is written.
     fn needs_numbers(&self) -> bool {
         self.is_foreign
     }

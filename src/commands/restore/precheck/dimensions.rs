@@ -92,15 +92,15 @@ impl DimensionCounts {
         place as u16
     }
 
-    /// The number of objects with this vector.
+    /// The number of archived objects, in all tenants, that have the vector called `name`.
     pub fn objects_with_vector(&self, name: &str) -> u64 {
         let all = self.tenants.values().flatten();
         let of_it = all.filter(|length| self.names[usize::from(length.name)] == name);
         of_it.map(|length| length.count).sum()
     }
 
-    /// The dimensions that each vector must have, for only those vectors of which some objects have other dimensions.
-    /// `there` has the dimensions in the existing collection. The `unindexed` vectors may have any.
+    /// The dimensions that each vector must have, by tenant. A vector is listed only if some archived objects have
+    /// other dimensions. `there` has the dimensions in the existing collection. The `unindexed` vectors may have any.
     pub fn required_dimensions(
         &self,
         there: &DimensionsByTenant,
@@ -169,7 +169,7 @@ pub(super) async fn find_mismatched_objects(
 /// An existing collection to merge into, with those of its tenants that can be read.
 pub(in crate::commands::restore) struct MergeTarget {
     pub live: CollectionHandle,
-    /// The active tenants.
+    /// The active tenants of the existing collection.
     pub tenants: Vec<Tenant>,
 }
 
@@ -238,7 +238,7 @@ impl MergeTarget {
     }
 }
 
-/// The names of the vectors that may have any dimensions.
+/// The names of the vectors that have no index, and so may have any dimensions.
 pub(super) fn unindexed_vector_names(definition: &Definition) -> Result<Vec<String>> {
     let mut names = unindexed_vectors(definition)?;
     let vectors = definition.vectors()?;
@@ -250,7 +250,7 @@ pub(super) fn unindexed_vector_names(definition: &Definition) -> Result<Vec<Stri
     Ok(names)
 }
 
-/// The dimensions of the first vector with each name.
+/// A visitor that records, for each vector name, the dimensions of the first vector that it sees.
 #[derive(Default)]
 struct FirstDimensions(BTreeMap<String, usize>);
 

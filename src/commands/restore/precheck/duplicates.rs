@@ -14,7 +14,8 @@ use crate::journal::StateDir;
 use crate::model::{Key, ObjectId, Tenant, Times};
 use crate::pipe::{Vector, Visit};
 
-/// The number of keys in a part, unless there are more than [`MAX_PARTS`] parts.
+/// The number of keys that are held in memory together, as one part. Parts are larger only if there would otherwise be
+/// more than [`MAX_PARTS`].
 const AT_ONCE: u64 = 1 << 20;
 /// The greatest number of repeated ids whose objects are compared. With more, the objects count as different.
 const MAX_COMPARED: usize = 1 << 20;
@@ -55,7 +56,8 @@ pub(super) struct CopyCheck {
 }
 
 impl CopyCheck {
-    /// `None` if no key is repeated, or too many are.
+    /// Creates the check for the objects whose keys have the hashes in `repeated_keys`. Returns `None` if no key is
+    /// repeated, or if too many are to compare their objects.
     pub fn of(repeated_keys: HashSet<u64>, shape: Arc<Shape>) -> Option<Self> {
         (1..=MAX_COMPARED)
             .contains(&repeated_keys.len())
@@ -136,7 +138,8 @@ impl RepeatFinder {
         Ok(())
     }
 
-    /// All repeated ids, after every key was seen, and the keys for a [`CopyCheck`].
+    /// Ends the search after every key was added. Returns the repeated ids of each tenant, and the hashes of the
+    /// repeated keys for a [`CopyCheck`].
     pub(super) fn into_repeated_ids(
         mut self,
         mut stop: impl FnMut() -> Result<()>,
@@ -159,6 +162,7 @@ impl RepeatFinder {
     }
 }
 
+/// The message for an I/O error in the scratch files that hold the keys.
 fn failure_text() -> String {
     "cannot keep the ids in the state directory".to_owned()
 }

@@ -29,7 +29,7 @@ use crate::weaviate::{Client, Collection};
 use contents::{CheckCriteria, Contents, summary_from_objects, summary_without_reading};
 use selection::selection;
 
-/// The name of the note with the time by which the check tells expired objects.
+/// The name of the note that holds the time against which the check decides whether an object has expired.
 const START_TIME: &str = "start time";
 
 /// The check of one archive and its target before a restore writes. It changes nothing.
@@ -39,7 +39,7 @@ pub(super) struct Precheck<'a> {
     pub archive: &'a Archive,
     pub client: &'a Arc<Client>,
     pub name: &'a CollectionName,
-    /// The wanted definition, with the target's name.
+    /// The schema that the target is to have, with the target's name.
     pub definition: &'a Definition,
     /// The summary of the archived objects. It is empty until the archive has been read.
     pub contents: &'a OnceCell<Contents>,
@@ -51,13 +51,13 @@ pub(super) struct Precheck<'a> {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct SelectedPart {
     pub selection: Selection,
-    /// What is not restored, one sentence each.
+    /// One sentence for each thing that is not restored, such as a property that the schema lacks.
     pub left_out: Vec<String>,
     /// The number of objects that are to be restored.
     pub expected: u64,
     /// The number of objects that a later object with the same id overwrites.
     pub repeated: u64,
-    /// With `--ids`: how many of the ids the archive has.
+    /// The number of the ids of `--ids` that occur in the archive; `None` without that flag.
     pub distinct_ids: Option<u64>,
     /// The number of distinct ids in each tenant; empty without tenants, and in jobs of earlier releases.
     #[serde(default)]
@@ -80,7 +80,8 @@ impl Precheck<'_> {
         })
     }
 
-    /// The archived definition with the new names of its properties, if a server has accepted every object under it.
+    /// The archived schema with the new names of its properties. `None` unless the archive is an unedited one of this
+    /// program, because only then has a server accepted every object under that schema.
     fn accepted_definition(&self) -> Result<Option<Definition>> {
         let unedited = self.archive.trailer().filter(|it| !it.is_edited());
         let archived = self.archive.last_definition();
@@ -93,7 +94,8 @@ impl Precheck<'_> {
             .transpose()
     }
 
-    /// The number of restored objects that `target` will delete, by the clock of its server.
+    /// Counts the restored objects that have already expired under the time to live of the schema `target`, by the
+    /// clock of the server, which will delete them.
     async fn count_expired(&self, found: &Contents, target: &Definition) -> Result<u64> {
         if !TimeToLiveRule::counts_from_date_property(target)? {
             return Ok(0);
@@ -117,7 +119,8 @@ impl Precheck<'_> {
         contents::count_selected_objects(&policy, self.archive, expired, &progress, stop).await
     }
 
-    /// The server's time when the first attempt began to count the expired objects, in Unix milliseconds.
+    /// The server's time when the first attempt began to count the expired objects, in Unix milliseconds. The first
+    /// call asks the server and records the answer.
     async fn start_time(&self) -> Result<i64> {
         if let Some(time) = self.progress.last_note(START_TIME)? {
             return Ok(time);
@@ -164,7 +167,7 @@ impl Precheck<'_> {
         found.map_err(|error| self.mark_damage(error))
     }
 
-    /// Verifies the checksums of the selected part, unless that was done for this summary.
+    /// Verifies the checksums of the selected part, unless `contents` says that they are verified already.
     async fn verify_checksums(&self, contents: &Contents) -> Result<()> {
         let check = async || {
             self.announce_check();

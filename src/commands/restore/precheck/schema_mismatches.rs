@@ -21,7 +21,7 @@ pub(super) fn describe_vector(name: &str) -> String {
     }
 }
 
-/// Refuses objects that do not match the definition.
+/// Fails if the archived objects do not match the schema of the target, in their properties, types or vectors.
 pub(super) fn check_fit(
     contents: &Contents,
     request: &RestoreOptions,
@@ -117,8 +117,9 @@ fn describe_mismatches(
     Ok(misfits)
 }
 
-/// The hint for objects that do not match the schema, after the options that it advises. `there` is the schema of the
-/// collection to merge into. `is_only_types` is true if the only mismatches are values that cannot get their new types.
+/// Chooses the hint for objects that do not match the schema. Returns the options that the hint advises, and its text.
+/// `there` is the schema of the collection to merge into. `is_only_types` is true if the only mismatches are values
+/// that cannot get their new types.
 fn choose_hint(
     contents: &Contents,
     request: &RestoreOptions,

@@ -21,11 +21,12 @@ use crate::model::{Definition, Tenant};
 use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::weaviate::{TenantStatus, creatable, dropped_vectors};
 
-/// Up to this number of objects with wrong vector dimensions, a real run gives no warning in advance.
+/// The greatest number of objects with wrong vector dimensions for which a real restore gives no warning in advance.
 const FEW_MISFITS: u64 = 10;
 
 impl Precheck<'_> {
-    /// Selects what is restored and lists what is left out. Refuses objects that the collection would change or lose.
+    /// Checks the archive, selects the part of it that is restored, and lists what is left out. Refuses objects that
+    /// the collection would change or lose.
     pub(in crate::commands::restore) async fn inspect(&self) -> Result<SelectedPart> {
         let mut selection = selection(self.request, self.archive, self.definition)?;
         let retry = self.request.retry.as_ref();
@@ -217,7 +218,8 @@ pub(in crate::commands::restore) fn is_offloaded(status: TenantStatus) -> bool {
     !matches!(status, TenantStatus::Hot | TenantStatus::Cold)
 }
 
-/// The selected tenants whose objects the backup has read; [`Tenant::NONE`] without tenants.
+/// The selected tenants whose objects the backup has read. For a collection without tenants, the set has only
+/// [`Tenant::NONE`].
 pub(in crate::commands::restore) fn archived_tenants(
     archive: &Archive,
     selection: &Selection,

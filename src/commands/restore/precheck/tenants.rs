@@ -12,8 +12,8 @@ use crate::model::Tenant;
 use crate::weaviate::{TenantState, TenantStatus};
 
 impl Precheck<'_> {
-    /// Refuses if no object can be restored. Selects the tenants of a foreign document, which are only named in its
-    /// objects.
+    /// Fails if the objects have tenants and the target has none, or the reverse. For a file of another program, which
+    /// may name its tenants only in its objects, also stores the selected tenants in `selection`.
     pub(super) fn choose_tenants(
         &self,
         contents: &Contents,
@@ -143,7 +143,8 @@ impl Precheck<'_> {
     }
 }
 
-/// The tenants that the file lists, and those that its objects name; an unknown state is refused.
+/// The selected tenants of a file of another program, with their states: those that the file lists, and those that only
+/// its objects name. Fails for an unknown state.
 pub(in crate::commands::restore) fn foreign_tenants(
     archive: &Archive,
     selection: &Selection,

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use crate::model::{DataType, PropertyType};
 
-/// True if the server may accept the value in this JSON text.
+/// True if the server may accept the value in the text `json` for this `property`.
 pub(super) fn json_text_fits(property: &PropertyType, json: &str) -> bool {
     serde_json::from_str(json).is_ok_and(|value| value_fits_property(property, &value))
 }

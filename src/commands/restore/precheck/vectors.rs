@@ -12,7 +12,8 @@ use crate::commands::restore::precheck::selection::selection;
 use crate::error::Result;
 use crate::model::Definition;
 
-/// In all these methods, `there` is the schema of the existing collection to merge into.
+/// The methods that tell which vectors the server computes or the archive lacks. In all of them, `there` is the schema
+/// of the existing collection to merge into.
 impl Precheck<'_> {
     /// The restored vectors for which the target has another vectorizer than the archive.
     pub fn vectors_with_changed_model(
@@ -37,7 +38,7 @@ impl Precheck<'_> {
     }
 
     /// The numbers of all objects and vectors in the selected tenants, if they are known without reading the archive. A
-    /// vector that none of these objects lacks is not lacking in any selection of them.
+    /// selection of objects is ignored: if all objects have a vector, then so do the selected ones.
     pub fn listed_vectors(&self) -> Result<Option<Contents>> {
         if self
             .archive

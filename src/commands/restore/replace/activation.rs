@@ -30,8 +30,8 @@ pub(super) struct Activation<'a> {
     live: &'a CollectionHandle,
     tenants: &'a [Tenant],
     folder: Arc<JobFolder>,
-    /// What identifies the collection for the provisional job. `None` if the folder is that of an earlier job, which
-    /// has its own marks.
+    /// The marks by which the provisional job identifies the collection. `None` if the folder is that of an earlier
+    /// job, which has its own marks.
     marks: Option<IdentityMarks>,
 }
 
@@ -91,7 +91,8 @@ impl<'a> Activation<'a> {
         })
     }
 
-    /// Deactivates the tenants and removes the provisional job. It must be called however the comparison has ended.
+    /// Deactivates the tenants that were activated for the comparison, and removes the provisional job. The caller must
+    /// do this even if the comparison has failed.
     pub async fn end(self, session: &Session) -> Result<()> {
         self.tenant_scope()
             .deactivate_tenants_activated_by_job(&tenant_names(self.tenants))

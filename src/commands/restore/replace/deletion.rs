@@ -174,8 +174,8 @@ impl Deletion<'_> {
         Ok(())
     }
 
-    /// Deletes the objects of `page` and returns the deleted keys. A request that is repeated spares what was updated
-    /// after `last_update`.
+    /// Deletes the objects of `page` and returns the deleted keys. If a request has to be repeated, it spares the
+    /// objects that were updated after `last_update`.
     async fn delete(&mut self, page: &Page, last_update: i64) -> Result<Vec<Key>> {
         let (target, mut keys) = (self.target, page.keys.clone());
         if !keys.is_empty() {

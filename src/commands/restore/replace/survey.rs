@@ -32,7 +32,7 @@ use crate::job::Identity;
 use crate::model::{CollectionName, Definition, Tenant};
 use crate::weaviate::{Collection, TenantStatus};
 
-/// How an existing collection differs from the archive.
+/// The result of the comparison for `--replace`: how an existing collection differs from the archive.
 pub(in crate::commands::restore) struct Survey {
     different: u64,
     missing: u64,
@@ -65,8 +65,8 @@ impl Survey {
     }
 }
 
-/// Finds witnesses in these active `tenants`. One batch may overwrite all first objects of a tenant, so the witnesses
-/// include an object that the archive lacks.
+/// Finds witnesses, the objects that identify the collection, in these active `tenants`. One batch may overwrite all
+/// first objects of a tenant, so the witnesses include an object that the archive lacks.
 pub(super) async fn find_witnesses(
     live: &CollectionHandle,
     tenants: &[Tenant],
