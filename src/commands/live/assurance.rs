@@ -241,8 +241,8 @@ impl<'a> ReadCompletenessCheck<'a> {
     }
 }
 
-/// What a [`StaleReplicaCheck`] knows before a read. A stage records it, so that the check of a read that later attempts
-/// continue still spans the whole read.
+/// What a [`StaleReplicaCheck`] knows before a read of a collection, such as the object counts. A stage records these
+/// values, so that the check still covers the whole read if a later attempt continues that read.
 #[derive(Serialize, Deserialize)]
 struct ReadStart {
     counts: Option<BTreeMap<Tenant, Option<u64>>>,
@@ -252,7 +252,7 @@ struct ReadStart {
 }
 
 impl ReadStart {
-    /// The name of the note in the progress of a stage.
+    /// The name under which a `ReadStart` is stored in the progress of a stage.
     const NOTE: &str = "start of the read";
 }
 
@@ -268,9 +268,10 @@ pub(crate) struct StaleReplicaCheck<'a> {
     began: Option<i64>,
     /// True once the read was repeated because it had listed objects that were created after the count.
     has_repeated: bool,
-    /// Holds the start of the read, if later attempts may continue it.
+    /// The progress of the stage, which stores the counts from the start of the read so that a later attempt can
+    /// continue the read.
     progress: StageProgress,
-    /// True once this attempt has started or continued a read.
+    /// True once this attempt has started a read of the collection, or continued the read of an earlier attempt.
     has_read: bool,
 }
 
@@ -297,8 +298,9 @@ impl<'a> StaleReplicaCheck<'a> {
         }
     }
 
-    /// Makes the first read of this attempt continue the one whose start is in `progress`. The caller must pass on what
-    /// that read has [listed](crate::commands::live::progress::Listed).
+    /// Makes the first read of this attempt continue the interrupted read whose start is recorded in `progress`. The
+    /// caller must tell the client what the interrupted read has
+    /// [listed](crate::commands::live::progress::ListedObjects).
     pub fn with_recorded_start(self, progress: StageProgress) -> Self {
         StaleReplicaCheck { progress, ..self }
     }
@@ -343,7 +345,8 @@ impl<'a> StaleReplicaCheck<'a> {
         self.progress.record_note(ReadStart::NOTE, &start)
     }
 
-    /// Takes over what an earlier attempt knew before its read.
+    /// Takes over the object counts and the server's time that an earlier attempt has recorded before its read, so that
+    /// the check covers the whole read.
     fn continue_from(&mut self, start: ReadStart) {
         let check = &mut self.counts;
         check.client.clear_evidence(check.name);
@@ -415,8 +418,8 @@ impl<'a> StaleReplicaCheck<'a> {
         client.reconnect()
     }
 
-    /// Waits for the part of `time` that has not `passed` yet, if the server repairs the replicas of the collection in
-    /// the background. The retry policy limits `time`. Returns true if there was a wait.
+    /// Sleeps for `time` minus the time that has already `passed`, if the server repairs the replicas of the collection
+    /// in the background. The retry policy limits `time`. Returns true if there was a wait.
     async fn wait_for_remaining_repair_time(
         &self,
         time: Duration,

@@ -1,7 +1,8 @@
-//! Whether a stage that reads a live collection records its progress, and what it must record of the read.
+//! Decides whether a stage that reads a live collection records its progress, and defines what the stage must record of
+//! the read.
 //!
 //! The checks of a read compare the listed objects with the server's counts. A read that several attempts share must
-//! give them the same numbers as one that was never interrupted.
+//! give those checks the same numbers as a read that was never interrupted.
 
 use std::collections::BTreeMap;
 
@@ -15,18 +16,20 @@ use crate::journal::StageProgress;
 use crate::model::{CollectionName, Tenant};
 use crate::weaviate::{Client, Evidence, Uptime};
 
-/// A stage with at most this many objects needs only a few requests.
+/// The most objects with which a stage counts as too short to record its progress, because it needs only a few
+/// requests.
 const FEW_OBJECTS: u64 = 4_000;
 
-/// True if a stage with about this many objects and tenants is too short to be worth a record. That does not hold for a
-/// job that was interrupted before, whatever its size.
+/// True if a stage with about this many objects and tenants, and without a rate limit, is too short for recording its
+/// progress to be worthwhile. The caller must record the progress anyway if the job was interrupted before.
 pub(crate) fn is_short_stage(tuning: &Tuning, objects: u64, tenants: usize) -> bool {
     let rate = tuning.objects_per_second.or(tuning.bytes_per_second);
     rate.is_none() && objects <= FEW_OBJECTS && tenants <= TENANTS_PER_WINDOW
 }
 
-/// Limits `progress` to the time until the server restarts, because a restart may undo the job's last changes. Nothing
-/// is recorded if a restart could go unnoticed.
+/// Returns `progress` tied to the server's current uptime, so that recorded steps become invalid when the server
+/// restarts: a restart may undo the job's last changes. If a restart could go unnoticed, the returned progress records
+/// nothing.
 pub(crate) async fn until_restart(
     session: &Session,
     client: &Client,
@@ -39,17 +42,20 @@ pub(crate) async fn until_restart(
     }
 }
 
-/// The objects that a part of a read has listed, selected or not, and what the read has shown about the replicas.
+/// How many objects one part of a read of a live collection has listed, whether or not the job selects them, and what
+/// the read has shown about the replicas.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct ListedObjects {
-    /// The number of objects in each tenant, by the name that the server knows.
+    /// The number of listed objects in each tenant, by the name that the tenant has on the server.
     pub counts: BTreeMap<Tenant, u64>,
-    /// The evidence of the whole read so far, without its counts; `None` if replicas are not compared.
+    /// What the whole read has shown about the replicas so far, without the object counts; `None` if replicas are not
+    /// compared.
     evidence: Option<Evidence>,
 }
 
 impl ListedObjects {
-    /// These counts of tenants, which may repeat, with what the client's pages of a collection have shown so far.
+    /// Builds the value from the numbers of listed objects per tenant, and from what the client's pages of the
+    /// collection have shown about its replicas so far. The numbers of a tenant that appears several times are summed.
     pub fn of(counts: Vec<(Tenant, u64)>, client: &Client, name: &CollectionName) -> Self {
         let mut listed = ListedObjects::default();
         listed.add_counts(counts);
@@ -63,7 +69,7 @@ impl ListedObjects {
         }
     }
 
-    /// Counts one more object of a tenant.
+    /// Adds one to the number of listed objects of a tenant.
     pub fn count_object(&mut self, tenant: &Tenant) {
         match self.counts.get_mut(tenant) {
             Some(count) => *count += 1,
@@ -76,18 +82,19 @@ impl ListedObjects {
         self.counts.get(tenant).copied().unwrap_or(0)
     }
 
-    /// Adds what the client's pages of a collection have shown about its replicas so far.
+    /// Replaces the stored evidence about the replicas by what the client's pages of the collection have shown so far.
     pub fn add_evidence(&mut self, client: &Client, name: &CollectionName) {
         self.evidence = client.evidence_without_counts(name);
     }
 
-    /// Adds a later part of the same read.
+    /// Adds the object counts of a later part of the same read, and takes over that part's evidence about the replicas.
     pub fn add(&mut self, later: ListedObjects) {
         self.add_counts(later.counts);
         self.evidence = later.evidence;
     }
 
-    /// Tells the client that its next pages of a collection continue this read.
+    /// Gives the client these object counts and this evidence about the replicas, so that its next pages of the
+    /// collection count as a continuation of the same read.
     pub fn continue_read(&self, client: &Client, name: &CollectionName) {
         if self.counts.is_empty() && self.evidence.is_none() {
             return;

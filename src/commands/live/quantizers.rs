@@ -23,13 +23,14 @@ use crate::weaviate::{Quantizers, Role};
 /// of an encrypted backup must name no tenant.
 type TrainedByTenant = BTreeMap<String, bool>;
 
-/// The start of the names of the record's files.
+/// The prefix of the names of the files that record in which tenants the vector compression is trained.
 const TOPIC: &str = "quantizers";
-/// The number of tenants at which a part of the record is full.
+/// The number of tenants at which one file of the record of trained vector compressions is full, so that the next file
+/// is begun.
 const TENANTS_PER_PART: usize = 1_000;
 
-/// One part of the record of the tenants of a source collection in which the vector compression is trained. The first
-/// part has the name of the collection, and the others add a dot and their number.
+/// One file of the job's record that says in which tenants of a source collection the vector compression is trained.
+/// The first file is named after the collection, and the others add a dot and their number.
 const TRAINED_QUANTIZERS: JobRecord<FilePerCollection, TrainedByTenant> = JobRecord {
     file: FilePerCollection::Topic("quantizers"),
     encoding: Encoding::SORTED_JSON,
@@ -145,7 +146,8 @@ pub(crate) fn recorded_training_states(
     Ok(tenants.iter().map(state).collect())
 }
 
-/// The parts of a job's record of the trained tenants of one collection; none if the job keeps no such record.
+/// A job's record of whether the vector compression is trained in each tenant of one collection, with one entry for
+/// each file of the record. The list is empty if the job keeps no such record.
 struct TrainingRecord(Vec<Arc<Option<TrainedByTenant>>>);
 
 impl TrainingRecord {
@@ -166,20 +168,23 @@ impl TrainingRecord {
         self.0.iter().filter_map(|it| Option::as_ref(it))
     }
 
-    /// The first answer that was recorded for a tenant.
+    /// Whether the tenant's vector compression is trained, according to the first answer that was recorded; `None` if
+    /// no answer is recorded.
     fn state_of_tenant(&self, tenant: &Tenant) -> Option<bool> {
         let key = short_hash_of_tenant_name(tenant);
         self.parts().find_map(|it| it.get(&key).copied())
     }
 
-    /// The number of the part that takes further tenants.
+    /// The number of the first file of the record that is not full, to which further tenants are added. That file may
+    /// not exist yet.
     fn open_part(&self) -> usize {
         let full = self.parts().take_while(|it| it.len() >= TENANTS_PER_PART);
         full.count()
     }
 }
 
-/// What follows the topic in the name of a file of the record. No collection has a dot in its name.
+/// The end of the name of the record's file with this `number`: the collection's name, followed by a dot and the number
+/// for every file but the first. The names cannot collide, because no collection has a dot in its name.
 fn file_name_suffix(name: &CollectionName, number: usize) -> String {
     match number {
         0 => name.to_string(),

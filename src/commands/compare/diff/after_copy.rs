@@ -1,4 +1,4 @@
-//! Compares source and target at the end of a copy. Applications may have changed both.
+//! Compares the source and the target at the end of a copy, allowing for changes that applications have made to either.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -28,28 +28,29 @@ pub(crate) struct CopiedPart<'a> {
     pub target_name: &'a CollectionName,
     /// The tenants, objects, properties and vectors that the job has copied.
     pub selection: Selection,
-    /// The names in the target of all collections that the job has copied.
+    /// Maps the source name of each collection that the job has copied to its name in the target.
     pub renames: Renames,
-    /// Set if one tenant was copied into another one.
+    /// The names of the tenant in the source and in the target, if one tenant was copied into a tenant of another name.
     pub moved: Option<TenantMove>,
     pub conversion: Option<Arc<Conversion>>,
-    /// The objects that the server rejected.
+    /// The keys of the objects that the target server has rejected during the copy.
     pub rejected: BTreeSet<Key>,
-    /// True if the target may hold other objects, too.
+    /// True if the copy has merged into an existing collection, so that the target may hold objects that the source
+    /// lacks.
     pub merged: bool,
-    /// True if existing objects that differ may have been kept.
+    /// True if `--on-conflict` may have kept existing objects of the target that differ from those of the source.
     pub keeps: bool,
     /// The start of the copy, in Unix milliseconds by the source's clock.
     pub began: i64,
-    /// The time just before the last pass with blocked writes, in Unix milliseconds by the clocks of target and source.
-    /// Applications may have changed both since; `None` without a cut-over.
+    /// The time just before the copy's last pass with blocked writes (the cut-over), in Unix milliseconds by the clocks
+    /// of the target and the source. Applications may have changed both collections since. `None` without a cut-over.
     pub cut_over: Option<(i64, i64)>,
-    /// Inactive tenants of the source that are activated to read them.
+    /// The inactive tenants of the source that the comparison activates in order to read them.
     pub to_activate: TenantsToActivate,
     /// The tracker of the source's tenant states, if the comparison should follow what applications do to them. The
     /// caller must then check the source's identity afterwards.
     pub presence: Option<&'a Arc<TenantStateTracker>>,
-    /// Inactive tenants of the target that are activated to read them.
+    /// The inactive tenants of the target that the comparison activates in order to read them.
     pub to_activate_in_target: TenantsToActivate,
     pub progress: StageProgress,
 }

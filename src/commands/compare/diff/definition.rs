@@ -1,4 +1,5 @@
-//! Compares the schemas, tenants with their states, and aliases of two ends.
+//! Compares the schemas, the tenants with their states, and the aliases of the two ends (collections or archives) of a
+//! comparison.
 
 use std::collections::BTreeSet;
 
@@ -12,8 +13,8 @@ use crate::weaviate::{
     SettingDifference, creatable, definition_holds, definitions_match, with_names,
 };
 
-/// Compares the schemas, tenants and aliases of two ends, and adds the differences to `found`. It counts all of them,
-/// and lists at most `limit`.
+/// Compares the schemas, tenants and aliases of two ends, and adds the differences to `found`. All differences are
+/// counted, and at most `limit` are listed.
 pub(super) fn compare_definitions(
     (one, two): (&InspectedEnd, &InspectedEnd),
     names: &Renames,
@@ -76,7 +77,8 @@ fn setting_differences(
     Ok(details.into_iter().map(setting).collect())
 }
 
-/// True if `one` may omit settings that `two` has.
+/// True if the schema of `one` may omit settings that the schema of `two` has: `one` is a file of another program and
+/// `two` is not, or `one` comes from an older or unknown server version.
 fn is_less_detailed(one: &InspectedEnd, two: &InspectedEnd) -> bool {
     if one.is_ours() != two.is_ours() {
         return !one.is_ours();
@@ -106,8 +108,8 @@ fn swap_sides(difference: SettingDifference) -> SettingDifference {
     }
 }
 
-/// Returns the differences in `autoTenantCreation` and `autoTenantActivation`. They are compared separately, because a
-/// restore creates a collection without them and sets them at its end.
+/// Returns the differences between two schemas in `autoTenantCreation` and `autoTenantActivation`. These settings are
+/// compared separately, because a restore creates a collection without them and sets them at its end.
 fn tenant_flag_differences(one: &Definition, two: &Definition) -> Result<Vec<SettingDifference>> {
     let (one, two) = (one.value()?, two.value()?);
     let paths = ["autoTenantCreation", "autoTenantActivation"]
@@ -155,8 +157,8 @@ fn tenant_differences(
         .collect()
 }
 
-/// Returns the aliases that only one end has. Ends with different names are not compared, because an alias belongs to
-/// one collection of a server.
+/// Returns the aliases that only one end has. If the two collections have different names, their aliases are not
+/// compared, because an alias belongs to one collection of a server.
 fn alias_differences(
     one: &InspectedEnd,
     two: &InspectedEnd,

@@ -1,4 +1,5 @@
-//! A difference as one line for people. With `{:#}` it has no value of an object, so that it can be recorded.
+//! Formats a difference as one line for the user. With `{:#}`, the line has no value from an object, so that it may be
+//! stored.
 
 use std::fmt;
 
@@ -27,7 +28,8 @@ impl fmt::Display for Difference {
 }
 
 impl Difference {
-    /// The difference as a sentence for the result of a job, with these names for A and B. It has no value of an object.
+    /// Describes the difference in a sentence for the result of a job, with `one` and `two` as the words for the two
+    /// ends. The sentence has no value from an object.
     pub(super) fn sentence(&self, [one, two]: [&str; 2]) -> String {
         let state = |change: &Change| match change {
             Change::Missing => format!("is in {one}, but not in {two}"),
@@ -66,7 +68,8 @@ impl Difference {
     }
 }
 
-/// The listed parts of an object that differ, and the number of all of them. Displayed after the object's id.
+/// The listed properties and vectors in which an object differs, and the total number of differing ones. This text is
+/// displayed after the object's id.
 struct DifferingParts<'a>(&'a [Part], usize);
 
 impl fmt::Display for DifferingParts<'_> {

@@ -1,4 +1,4 @@
-//! The result of a comparison as the member `verification` of a job's report.
+//! Serialises the result of a comparison as the member `verification` of a job's report.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +25,7 @@ pub(crate) struct ReportedComparison<'a> {
     unreadable: u64,
 }
 
-/// What was read of one tenant.
+/// The number and the digest of the objects that the comparison has read in one tenant, as a job's report shows them.
 #[derive(Serialize)]
 struct ReportedTenant<'a> {
     count: u64,
@@ -33,7 +33,7 @@ struct ReportedTenant<'a> {
     tenant: &'a Tenant,
 }
 
-/// Writes the tenants one at a time, because there may be 100,000 of them.
+/// Serialises the counts and digests of the tenants one at a time, because there may be 100,000 tenants.
 fn write_tenants<S: Serializer>(tallies: &[TenantTally], to: S) -> Result<S::Ok, S::Error> {
     to.collect_seq(tallies.iter().map(|it| ReportedTenant {
         count: it.count,

@@ -1,7 +1,7 @@
-//! Collects the objects that an archive lacks although their time is earlier than its backup.
+//! Collects the objects that an archive lacks although their time stamp is earlier than the start of its backup.
 //!
-//! The server gives a batch its time when it arrives, and stores it after the vectorizer has answered. So such an object
-//! was either missed, or stored late.
+//! The server gives a batch its time stamp when it arrives, and stores it after the vectorizer has answered. So such an
+//! object was either missed by the backup, or stored late.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -23,8 +23,8 @@ pub(crate) struct LackingObjects {
     found: Mutex<LackingPart>,
 }
 
-/// What is known about the objects that the archive lacks in one range of keys: whether one was missed, and the tenants
-/// where that is undecided.
+/// What is known about the objects that the archive lacks in one range of keys: whether the backup has certainly missed
+/// one, and the tenants in which such an object may have been either missed or stored late.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct LackingPart {
     has_missed: bool,
@@ -56,7 +56,8 @@ impl LackingObjects {
         }
     }
 
-    /// What was found so far that concerns these tenants, for the record of a stage's progress.
+    /// Returns the findings so far about the objects that the archive lacks, limited to these tenants, for the record
+    /// of a stage's progress.
     pub fn findings_for_tenants<'t>(
         &self,
         tenants: impl Iterator<Item = &'t Tenant>,
@@ -69,7 +70,7 @@ impl LackingObjects {
         }
     }
 
-    /// Adds what an earlier attempt has found.
+    /// Adds the findings of an earlier attempt about the objects that the archive lacks.
     pub fn add_part(&self, part: LackingPart) {
         let mut found = self.found.lock();
         found.has_missed |= part.has_missed;

@@ -50,7 +50,8 @@ pub async fn verify_live(
     verify_cluster(session, &request, &Replicas::default()).await
 }
 
-/// Like [`verify_live`] for a request whose first end is the archive, with the options for the replicas of the second.
+/// Compares an archive, the first end of `request`, with a live collection like [`verify_live`]. `replicas` are the
+/// options for reading the replicas of that collection.
 pub(crate) async fn verify_cluster(
     session: &Session,
     request: &DiffRequest,
@@ -94,9 +95,10 @@ pub(crate) async fn verify_cluster(
     Ok(found)
 }
 
-/// How a backup compares its archive with the collection.
+/// The options with which a backup compares its archive with the collection.
 pub(crate) struct BackupComparison {
-    /// True if the schema, aliases and tenants are compared, too. It is false if applications may have changed them.
+    /// True if the schema, aliases and tenants are compared as well as the objects. False if applications may have
+    /// changed them since the backup began.
     pub must_be_still: bool,
     pub progress: StageProgress,
 }
@@ -140,22 +142,23 @@ pub(crate) async fn verify_backup(
     compare_ends(session, one, two, &wanted, since).await
 }
 
-/// The part of an archive that a restore wrote, and where.
+/// The part of an archive that a restore has written, and the collection to which it was written.
 pub(crate) struct RestoredPart<'a> {
     pub archive: Archive,
-    /// What the job restored from the archive.
+    /// The tenants, objects, properties and vectors that the job has restored from the archive.
     pub selection: Selection,
     /// The schema of the restored collection.
     pub definition: Definition,
     pub client: &'a Client,
     pub name: &'a CollectionName,
-    /// The new names of all collections that were restored together, including this one.
+    /// Maps the archived name of each collection that the job has restored, including this collection, to its new name.
     pub renames: Renames,
     /// The objects that the job has reported as rejected or missing.
     pub rejected: BTreeSet<Key>,
-    /// True if the collection may hold other objects, too.
+    /// True if the restore has merged into an existing collection, which may therefore hold objects that the archive
+    /// lacks.
     pub merged: bool,
-    /// True if existing objects that differ may have been kept.
+    /// True if `--on-conflict` may have kept existing objects that differ from those in the archive.
     pub keeps: bool,
 }
 
@@ -167,7 +170,8 @@ pub(crate) async fn verify_restore(
     verify_restore_activating(session, part, None, StageProgress::unrecorded()).await
 }
 
-/// Like [`verify_restore`]. Activates the tenants in `to_activate` to read them, and continues `progress`.
+/// Compares the restored objects with the archive like [`verify_restore`], but activates the tenants in `to_activate`
+/// in order to read them, and continues from the steps recorded in `progress`.
 pub(crate) async fn verify_restore_activating(
     session: &Session,
     mut part: RestoredPart<'_>,
@@ -232,9 +236,9 @@ pub(crate) async fn is_part_of(session: &Session, part: RestoredPart<'_>) -> Res
     Ok(found.counts.objects() == 0 && found.counts.unreadable == 0)
 }
 
-/// Compares an archive with the collection for `--replace`, and records the collection's surplus, common and equal
-/// objects in `files`. Returns the comparison, and the latest update time of the objects that differ. `began` is the
-/// start by the server's clock.
+/// Compares an archive with the collection for `--replace`, and records in `files` which objects only the collection
+/// has (the surplus), which both have, and which are equal. Returns the comparison, and the latest update time of the
+/// objects that differ. `began` is the start of the comparison by the server's clock.
 pub(crate) async fn find_surplus(
     session: &Session,
     part: RestoredPart<'_>,
@@ -338,7 +342,8 @@ impl Judge for SubsetJudge {
     }
 }
 
-/// Turns errors about a source into errors about a target: the comparison reads a collection that the restore writes.
+/// Changes the kind of an error from `SourceRefused` to `TargetRefused`, and leaves other errors as they are. A
+/// comparison reads every collection as a source, even the target of a restore or a copy.
 pub(crate) fn as_target_error(error: Error) -> Error {
     match error.kind() {
         Kind::SourceRefused => error.with_kind(Kind::TargetRefused),
@@ -356,8 +361,8 @@ pub(super) fn is_new_since(times: Times, since: i64, is_filtered: bool) -> bool 
     times.created >= since || is_filtered && times.updated >= since
 }
 
-/// What is known about a backup, to explain the differences between its archive and the collection by what has happened
-/// since its start.
+/// The facts about a backup, such as its start time, by which a comparison explains the differences between the archive
+/// and the collection that have arisen since.
 #[derive(Default)]
 pub(crate) struct SinceBackup {
     /// The ids that the backup has selected with `--ids`, if any.
@@ -509,7 +514,8 @@ impl Comparison {
         }
     }
 
-    /// The findings as sentence fragments, listed differences first.
+    /// Describes the result of the comparison for the user, in sentence fragments: first the listed differences, then
+    /// the explained ones, and last what was not compared.
     pub(crate) fn describe_findings(&self) -> Vec<String> {
         let counts = &self.counts;
         let mut sentences: Vec<String> = self

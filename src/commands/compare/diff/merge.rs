@@ -1,4 +1,5 @@
-//! Merges two ends by tenant and id. Reads every object of both ends once and holds two pages of each in memory.
+//! Compares the objects of two ends by walking through both in the order of tenant and id. Every object is read once,
+//! and two pages of each end are in memory.
 //!
 //! Objects are compared by the hashes of their canonical forms. Only objects that differ and are shown are parsed to
 //! find the differing parts, one page at a time.
@@ -18,7 +19,7 @@ use crate::event::{Event, Reporter};
 use crate::format::{ContentCollector, ObjectContent, Part, Shape, Tallies};
 use crate::model::{Key, Times};
 
-/// How a difference between two objects counts.
+/// The decision whether a difference in one object counts as a real difference, has a known reason, or is ignored.
 pub(super) enum Judgement {
     Differs,
     /// The difference has this known reason, and is counted under it.
@@ -27,13 +28,15 @@ pub(super) enum Judgement {
     Ignored,
 }
 
-/// Decides how differences between objects count.
+/// Decides for a comparison whether each difference between objects is a real difference, has a known reason, or is
+/// ignored.
 pub(super) trait Judge: Sync {
-    /// Decides how a difference in one object counts. `times` are those of the object at the second end, if it exists
-    /// there.
+    /// Decides whether a difference in one object is real, explained or ignored. `times` are the object's times of
+    /// creation and update at the second end, if it exists there.
     fn classify_difference(&self, change: Change, key: &Key, times: Option<Times>) -> Judgement;
 
-    /// Like [`Judge::classify_difference`], with the times at both ends.
+    /// Decides like [`Judge::classify_difference`] whether a difference is real, explained or ignored, from the
+    /// object's times at both ends.
     fn classify_with_both_times(
         &self,
         change: Change,
@@ -55,13 +58,14 @@ pub(super) trait Judge: Sync {
     /// Tells the judge that a read of both ends starts, so that its judgements from an earlier read no longer count.
     fn start(&self) {}
 
-    /// Returns the judge's collection of objects that the archive lacks, if it keeps one. A resumed comparison adds the
-    /// findings of earlier attempts to it.
+    /// Returns the judge's record of the objects that the archive lacks, if the judge keeps such a record. A resumed
+    /// comparison adds the findings of earlier attempts to that record.
     fn lacking_objects(&self) -> Option<&LackingObjects> {
         None
     }
 
-    /// True if the first end may have the same object several times, and the second end once.
+    /// True if it is no difference that the first end has several equal copies of an object which the second end has
+    /// once.
     fn allows_repeated_objects(&self) -> bool {
         false
     }
@@ -174,12 +178,12 @@ impl KeyStream for Side {
     }
 }
 
-/// The progress of all merges of a comparison.
+/// The numbers of objects that a comparison has read in all its ranges together, for the progress display.
 pub(super) struct Progress<'a> {
     pub reporter: &'a dyn Reporter,
     /// The expected number of objects at the larger end, if known.
     pub total: Option<u64>,
-    /// The objects that were read at each end.
+    /// The number of objects that were read so far at each of the two ends.
     pub read: [AtomicU64; 2],
 }
 
@@ -199,10 +203,11 @@ pub(super) struct Merge<'a> {
     /// The maximum number of differences that are listed.
     pub limit: usize,
     pub selection: Selection,
-    /// The differences since the last recorded step.
+    /// The numbers of differences that were found since the last recorded step.
     pub counts: Counts,
     pub shown: Vec<Difference>,
-    /// Objects on the current pages whose differing parts are not yet known, with their index in `shown`.
+    /// The listed objects on the current pages whose differing properties and vectors are not yet known, each with its
+    /// index in `shown`.
     pending: BTreeMap<Key, usize>,
     /// Objects on the current pages that may differ only in computed vectors, with their times.
     undecided: BTreeMap<Key, [Option<Times>; 2]>,
@@ -223,8 +228,8 @@ impl<'a> Merge<'a> {
         }
     }
 
-    /// Compares both ends to the end of the range. If `steps` is given, the differences are recorded there and do not
-    /// stay in this value.
+    /// Compares the objects of both ends up to the end of the range. If `steps` is given, the differences are moved to
+    /// that recorder, and do not stay in `counts` and `shown`.
     pub async fn run(&mut self, mut steps: Option<&mut StepRecorder<'_>>) -> Result<(), Stop> {
         let mut reported = [0; 2];
         while let Some((key, pair)) = self.sides.next().await? {
@@ -259,7 +264,8 @@ impl<'a> Merge<'a> {
         Ok(steps.map_or(Ok(()), |steps| self.record_step(steps, None))?)
     }
 
-    /// Hands the differences up to the key `last`, or up to the end of the range, to the recorder.
+    /// Moves the differences that were found up to the key `last`, or up to the end of the range, to the recorder
+    /// `steps`, which records them as one step.
     fn record_step(&mut self, steps: &mut StepRecorder<'_>, last: Option<&Key>) -> Result<()> {
         self.limit -= self.shown.len();
         let shown = std::mem::take(&mut self.shown);

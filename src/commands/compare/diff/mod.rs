@@ -55,7 +55,7 @@ use objects::Ends;
 /// The usual size of a page in a comparison. Two pages of each end are in memory.
 const PAGE: Budget = Budget::of(1_000, 4 << 20);
 
-/// What `col diff` was asked for.
+/// The arguments of `col diff`: the two collections or archives to compare, and the options.
 #[derive(Clone, Debug)]
 pub struct DiffRequest {
     /// The first collection or archive, which the output calls A.
@@ -64,16 +64,17 @@ pub struct DiffRequest {
     pub two: End,
     /// The maximum number of differences that are listed; all are counted.
     pub limit: usize,
-    /// True to leave inactive tenants out instead of refusing.
+    /// True if the comparison leaves out inactive tenants. Otherwise an inactive tenant is an error.
     pub skip_inactive: bool,
 }
 
-/// Compares two ends. Returns after every object of both was read; differences are not an error.
+/// Compares two collections or archives, and returns the result after every object of both was read. Differences are
+/// not an error.
 pub async fn diff(session: &Session, request: &DiffRequest) -> Result<Comparison> {
     diff_clusters(session, request, [&Replicas::default(); 2]).await
 }
 
-/// Like [`diff`], with the options for the replicas of each end.
+/// Compares two collections or archives like [`diff`]. `replicas` are the options for reading the replicas of each end.
 pub(crate) async fn diff_clusters(
     session: &Session,
     request: &DiffRequest,
@@ -108,16 +109,18 @@ pub(crate) async fn diff_clusters(
 struct ComparisonOptions {
     limit: usize,
     skip_inactive: bool,
-    /// The part of the archive that the job moved.
+    /// The tenants, objects, properties and vectors that are compared, such as those that a job has restored or copied.
     selection: Selection,
-    /// True if what the archive was not meant to hold is only noted. Otherwise it makes the comparison incomplete.
+    /// True if data that the archive was not meant to hold is only mentioned in a note. Otherwise leaving out that data
+    /// makes the comparison incomplete.
     is_archive_the_measure: bool,
-    /// True if the archive may be empty without making the comparison incomplete. A backup sets it, because it may have
-    /// skipped every tenant with objects.
+    /// True if the archive may be empty without making the comparison incomplete. A backup sets this option, because it
+    /// may have skipped every tenant with objects.
     may_be_empty: bool,
     /// True to compare schema, tenants and aliases as well as objects.
     is_definition_compared: bool,
-    /// The new names of collections if a restore renamed them; otherwise they are derived from the schemas.
+    /// The new names of the collections, if a restore or a copy has renamed them. With `None`, the renames are derived
+    /// from the two schemas.
     renames: Option<Renames>,
     /// True to count live ends again afterwards, to report changes during the comparison.
     is_change_told: bool,
@@ -249,8 +252,8 @@ fn comparison_plan(one: &InspectedEnd, two: &InspectedEnd, scope: &Scope) -> Pla
     plan
 }
 
-/// Fails if all objects were found equal but the digests of the two ends differ. It is an independent check of the
-/// comparison.
+/// Fails if all objects were found equal but the digests of the two ends differ. The digests thus check the comparison
+/// independently.
 fn check_digests(found: &Comparison) -> Result<()> {
     let counts = &found.counts;
     let is_equal = counts.objects() == 0 && counts.unreadable == 0 && counts.explained.is_empty();

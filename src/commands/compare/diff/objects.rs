@@ -19,7 +19,7 @@ use crate::job::Bounds;
 use crate::journal::StageProgress;
 use crate::model::Renames;
 
-/// The two ends of a comparison, and what is compared of them.
+/// The two ends of a comparison, with the scope that says which of their tenants, vectors and objects are compared.
 pub(super) struct Ends {
     pub one: InspectedEnd,
     pub two: InspectedEnd,
@@ -40,8 +40,8 @@ struct Round<'a> {
 }
 
 impl Ends {
-    /// Compares the objects of both ends, and returns `before` with that result added. It starts again while a replica
-    /// of a live end is stale.
+    /// Compares the objects of both ends, and returns a copy of the result `before` with the findings added. The
+    /// comparison starts again for as long as a replica of a live end is stale.
     pub async fn compare_objects(
         &self,
         session: &Session,
@@ -101,7 +101,8 @@ impl Ends {
         of_stage.based_on(&(self.one.fingerprint(), self.two.fingerprint(), parts))
     }
 
-    /// Compares the objects. If an archive turns out to be unsorted, sorts it and starts again.
+    /// Compares the objects of both ends, and adds the findings to `found`. If an archive turns out to be unsorted,
+    /// sorts that archive and starts again.
     async fn merge_in_any_order(
         &self,
         [sorted, unsorted]: &[Round<'_>; 2],
@@ -167,8 +168,8 @@ impl Ends {
         Ok(())
     }
 
-    /// Compares what is left of each range, and adds the objects to the `tallies` of both ends. `listed` is what earlier
-    /// attempts have read there.
+    /// Compares the keys of each range that earlier attempts have not compared, and adds the objects to the `tallies`
+    /// of both ends. `listed` is what those attempts have read at each end.
     async fn compare_remaining_ranges(
         &self,
         round: &Round<'_>,

@@ -21,7 +21,8 @@ use crate::model::{Key, Times};
 use crate::pipe::{Page, Vector, Visit, Walk};
 use crate::weaviate::CollectionSource;
 
-/// Where the sorted pages of one end come from: a collection, an archive, or a sort of an archive.
+/// The source of the pages of one end in key order: a live collection, an archive, or a sorted copy of an archive's
+/// objects.
 pub(super) enum Feed {
     Live(Pages<Arc<CollectionSource>>),
     /// The pages of a collection whose tenants are read several at a time.
@@ -48,8 +49,8 @@ impl Feed {
         }
     }
 
-    /// Returns why reading stops when `key` does not come after the previous key. An archive must then be sorted; for
-    /// any other feed it is an error.
+    /// Returns the reason to stop reading because `key` does not come after the previous key. For an archive, the
+    /// reason asks for a sort; for any other feed it is a failure.
     fn out_of_order_stop(&self, key: &Key) -> Stop {
         match self {
             Feed::Archived(_) => Stop::Disorder,
@@ -60,7 +61,8 @@ impl Feed {
         }
     }
 
-    /// True if the same key may come twice: sorted archives keep repeated objects.
+    /// True if the feed may return the same key twice. That holds for an archive that was sorted for the comparison,
+    /// because the sort keeps repeated objects.
     fn may_repeat_keys(&self) -> bool {
         matches!(self, Feed::Sorted(_) | Feed::SortedTenants(_))
     }
@@ -68,7 +70,8 @@ impl Feed {
 
 /// Why the read of an end stopped before its last page.
 pub(super) enum Stop {
-    /// The archive does not have the order that its table of contents says, because it was edited. It must be sorted.
+    /// The objects of the archive are not in the order that its table of contents says, because the archive was edited.
+    /// The comparison must sort them.
     Disorder,
     Failed(Error),
 }
@@ -79,14 +82,14 @@ impl From<Error> for Stop {
     }
 }
 
-/// The range of keys that one read of an end covers, and how it continues an earlier attempt.
+/// The range of keys that one read of an end covers, and whether the read continues that of an earlier attempt.
 #[derive(Clone)]
 pub(super) struct ReadRange {
     pub range: Bounds,
     /// True if the range starts where an earlier attempt has stopped. The feed may then begin with keys before it.
     pub is_resumed: bool,
     /// True if the read also returns entries for unselected objects and empty pages, so that progress can be recorded
-    /// there.
+    /// at their positions.
     pub has_marks: bool,
 }
 
@@ -104,7 +107,8 @@ pub(super) enum EntryKind {
 pub(super) struct Entry {
     pub key: Key,
     pub kind: EntryKind,
-    /// The hash of the object's canonical form; `None` for a mark, or if the object cannot be read.
+    /// The hash of the object's canonical form; `None` for an entry that only marks a position, or if the object cannot
+    /// be read.
     pub hash: Option<[u8; 32]>,
     pub times: Times,
 }
@@ -126,11 +130,12 @@ pub(super) struct HashedObject {
     /// The hash of the object's contents; `None` if the object cannot be read.
     pub hash: Option<[u8; 32]>,
     pub times: Times,
-    /// True if the object before it has the same key.
+    /// True if the previous object at this end has the same key as this object.
     pub is_repeated: bool,
     /// True if the object before this one has the same key and also the same content.
     pub is_copy: bool,
-    /// True if the object after it has the same key, or may have it because it is on the next page.
+    /// True if the next object at this end has the same key as this object, or may have that key because it is on the
+    /// next page.
     pub is_repeated_next: bool,
     pub is_last_of_page: bool,
 }
@@ -145,7 +150,7 @@ pub(super) struct HashedPage {
 /// A background task that reads and hashes the pages of one end.
 pub(super) struct ReadTask {
     pages: mpsc::Receiver<Result<HashedPage, Stop>>,
-    /// True if a page may begin with the key with which the page before it has ended.
+    /// True if a page may begin with the key with which the previous page has ended.
     pub may_split_repeats: bool,
     _task: AbortOnDropHandle<()>,
 }
@@ -176,7 +181,7 @@ impl ReadTask {
         }
     }
 
-    /// The next page with objects, or `None` at the end.
+    /// Waits for the next hashed page that has entries; `None` once the end was read completely.
     pub async fn next(&mut self) -> Result<Option<HashedPage>, Stop> {
         loop {
             match self.pages.recv().await {
@@ -234,7 +239,8 @@ impl Reader {
         }))
     }
 
-    /// Adds the unselected objects of a page to its sorted entries, or its cursor if it has no objects at all.
+    /// Adds to the sorted `entries` of a page those that only mark a position: one for each unselected object, or one
+    /// for the page's cursor if the page has no objects at all.
     fn add_marks(&self, page: &Page, entries: &mut Vec<Entry>) {
         let is_ahead = |key: &&Key| self.reach.range.has(key) && self.last.as_ref() < Some(*key);
         let objects = entries.len();
@@ -285,7 +291,7 @@ impl DoneKeys {
     }
 }
 
-/// Hashes the objects in the scope.
+/// A visitor that hashes each object within the scope of the comparison, and collects the keys with their hashes.
 struct ObjectHasher {
     digester: Digester,
     scope: Scope,

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use crate::error::Result;
 use crate::model::{CollectionName, Definition, Renames};
 
-/// Derives from two schemas how collections were renamed. It maps the first schema's own name, and the names that it
-/// refers to, to those at the same place in the second. If the places contradict each other, only the collection's own
-/// name is mapped. If the collection kept its name, nothing is mapped, and a reference to another collection is a
-/// difference.
+/// Derives from two schemas how collections were renamed. The result maps the first schema's own name, and the names
+/// that it refers to, to the names at the same places in the second schema. If those places contradict each other, only
+/// the collection's own name is mapped. If the collection has kept its name, nothing is mapped, so that a reference to
+/// another collection is a difference.
 pub(super) fn derive_renames(one: &Definition, two: &Definition) -> Result<Renames> {
     let own = (one.name()?, two.name()?);
     if own.0 == own.1 {

@@ -76,7 +76,7 @@ pub enum Difference {
 /// The maximum number of differing parts that are listed for one object.
 pub const MAX_LISTED_PARTS: usize = 20;
 
-/// The number of differences, listed or not.
+/// The numbers of differences that a comparison has found, by kind, including those that are not listed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     /// The number of schema settings that differ.
@@ -85,17 +85,18 @@ pub struct Counts {
     pub aliases: u64,
     /// The number of tenants that only one end has, or whose state differs.
     pub tenants: u64,
-    /// Objects that the second end lacks.
+    /// The number of objects that only the first end has.
     pub missing: u64,
-    /// Objects that only the second end has.
+    /// The number of objects that only the second end has.
     pub extra: u64,
     /// The number of objects that both ends have with different contents.
     pub different: u64,
-    /// Objects whose key an end has more than once, beyond the first.
+    /// The number of objects that repeat a key at the same end. The first object with each key is not counted.
     pub repeated: u64,
-    /// Objects that could not be read at one of the ends.
+    /// The number of objects that were not compared, because they could not be read at one of the ends.
     pub unreadable: u64,
-    /// Differences with a known reason, by reason. The other counts do not include them.
+    /// The number of differences with a known reason, for each reason. The other counts do not include these
+    /// differences.
     pub explained: BTreeMap<&'static str, u64>,
 }
 
@@ -110,7 +111,8 @@ impl Counts {
         self.missing + self.extra + self.different + self.repeated
     }
 
-    /// Adds the counts of compared objects.
+    /// Adds the numbers of differing, unreadable and explained objects from `objects`. The numbers of settings, aliases
+    /// and tenants stay as they are.
     pub(super) fn add_objects(&mut self, objects: Counts) {
         self.missing += objects.missing;
         self.extra += objects.extra;
@@ -140,14 +142,14 @@ pub struct EndTally {
     pub title: String,
     /// The number of objects that were read.
     pub objects: u64,
-    /// The digest of all objects.
+    /// The digest of all objects that were read at this end.
     pub digest: Digest,
-    /// Count and digest of each tenant, sorted by name.
+    /// The number and the digest of the objects that were read in each tenant, sorted by the tenant's name.
     pub tenants: Vec<TenantTally>,
 }
 
 impl EndTally {
-    /// An end of which nothing was read yet.
+    /// Creates the tally of an end with this title, at which no object has been read yet.
     pub(super) fn empty_for_end(title: &str) -> Self {
         EndTally {
             title: title.to_owned(),
@@ -172,18 +174,18 @@ pub struct Comparison {
     pub(crate) ends: [&'static str; 2],
     /// True if earlier attempts of a job have compared some of the objects.
     pub(crate) is_resumed: bool,
-    /// What was read at the first end.
+    /// The number and the digests of the objects that were read at the first end.
     pub one: EndTally,
-    /// What was read at the second end.
+    /// The number and the digests of the objects that were read at the second end.
     pub two: EndTally,
-    /// The number of differences.
+    /// The numbers of differences by kind, including those that are not listed.
     pub counts: Counts,
-    /// The first differences, up to the requested limit; objects sorted by key.
+    /// The first differences that were found, up to the requested limit. Those of objects are sorted by key.
     pub shown: Vec<Difference>,
-    /// What was not compared, one sentence fragment each. If this is not empty, the ends may differ even if no
-    /// difference was found.
+    /// Descriptions of what was not compared, one sentence fragment each. If this list is not empty, the ends may
+    /// differ even if no difference was found.
     pub left_out: Vec<String>,
-    /// Additional information, one sentence fragment each.
+    /// Remarks for the user that do not affect the verdict, one sentence fragment each.
     pub notes: Vec<String>,
 }
 

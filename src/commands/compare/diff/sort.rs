@@ -46,7 +46,8 @@ struct Sorter {
     run_bytes: usize,
     fan: usize,
     run: SortBuffer,
-    /// The sorted files by the number of times that they were merged; within a level, the oldest first.
+    /// The sorted temporary files, grouped by how often their objects were merged. Within a group, the oldest file
+    /// comes first.
     levels: Vec<Vec<File>>,
 }
 
@@ -235,7 +236,8 @@ impl Merge {
     }
 }
 
-/// Fills `buffer`; returns true at the end of the file.
+/// Fills `buffer` from `reader`, and returns false. Returns true instead if the reader was already at the end of its
+/// file.
 fn read_or_end(reader: &mut impl Read, buffer: &mut [u8]) -> std::io::Result<bool> {
     match reader.read(&mut buffer[..1])? {
         0 => Ok(true),
@@ -252,11 +254,11 @@ fn read_text(reader: &mut impl Read, length: usize) -> Result<String> {
     String::from_utf8(bytes).map_err(|cause| Error::new(Kind::Failed, READING).with_cause(cause))
 }
 
-/// The sorted objects, as pages.
+/// The result of a sort, which returns its objects page by page in the order of their keys.
 pub(super) struct Sorted(Merge);
 
 impl Sorted {
-    /// Objects with these keys and no contents.
+    /// Builds a sorted result of objects that have these keys and no contents, for tests.
     #[cfg(test)]
     pub fn of_keys(state: &StateDir, keys: &[Key]) -> Result<Self> {
         let mut sorter = Sorter::new(state.clone(), RUN_BYTES, MAX_MERGED_RUNS);

@@ -1,7 +1,7 @@
 //! Brings the objects of a restore point into the order of their keys, a few tenants at a time.
 //!
-//! Neighbouring tenants may lie in different archives, so their objects must be sorted. One sort of all objects would need as
-//! much space in the state directory as the whole collection.
+//! Neighbouring tenants may lie in different archives, so their objects must be sorted. One sort of all objects would
+//! need as much space in the state directory as the whole collection.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -16,10 +16,10 @@ use crate::job::Bounds;
 use crate::model::Tenant;
 use crate::pipe::{Page, Selection, Source};
 
-/// The number of objects after which no further tenant joins a sort.
+/// The number of objects at which a group of tenants that are sorted together takes no further tenant.
 const OBJECTS_AT_ONCE: u64 = 50_000;
 
-/// The selected objects of an archive that are still to be compared.
+/// Reads the selected objects of a restore point in key order, by sorting one group of tenants at a time.
 pub(super) struct SortedTenants {
     session: Session,
     archive: Archive,
@@ -68,7 +68,8 @@ impl SortedTenants {
     }
 }
 
-/// Divides sorted tenants with their numbers of objects into consecutive groups.
+/// Divides sorted tenants into consecutive groups that are each sorted together. A group takes no further tenant once
+/// it has [`OBJECTS_AT_ONCE`] objects.
 fn group_tenants<'a>(
     counts: impl Iterator<Item = (&'a Tenant, u64)>,
 ) -> VecDeque<BTreeSet<Tenant>> {

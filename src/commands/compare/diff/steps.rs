@@ -33,7 +33,7 @@ struct Step {
     lacking: LackingPart,
 }
 
-/// The objects of one tenant in a step, and their digest.
+/// The number and the digest of the objects of one tenant in one recorded step of a comparison.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 struct StepTally {
     tenant: Tenant,
@@ -42,7 +42,7 @@ struct StepTally {
     digest: Digest,
 }
 
-/// The members of [`Counts`] that are about objects.
+/// The numbers of differing, unreadable and explained objects from [`Counts`], in the form in which a step stores them.
 #[derive(Serialize, Deserialize)]
 struct ObjectCounts {
     missing: u64,
@@ -53,29 +53,29 @@ struct ObjectCounts {
     explained: BTreeMap<String, u64>,
 }
 
-/// What the finished steps of one range have found.
+/// The differences and object counts that the finished steps of a comparison have found in one range of keys.
 #[derive(Default)]
 pub(super) struct RangeFindings {
     pub counts: Counts,
     pub shown: Vec<Difference>,
-    /// The objects that earlier attempts have read at each end.
+    /// The numbers and digests of the objects that earlier attempts have read at each end.
     pub earlier: [Tallies; 2],
 }
 
-/// Records the steps of one range while its ends are merged.
+/// Records the progress of a comparison in one range of keys step by step, so that a later attempt can continue there.
 pub(super) struct StepRecorder<'a> {
     pub walk: KeyWalk,
     pub found: RangeFindings,
     ends: [&'a InspectedEnd; 2],
     lacking: Option<&'a LackingObjects>,
-    /// The objects of each end since the last step.
+    /// The numbers and digests of the objects that were read at each end since the last recorded step.
     tallies: [Tallies; 2],
     listed: [ListedObjects; 2],
 }
 
 /// Prepares the comparison of these ranges to continue where earlier attempts have stopped. Returns a recorder for each
-/// range, and what those attempts have listed at each end. `lacking` gets their findings about objects that the archive
-/// lacks.
+/// range, and what those attempts have listed at each end. Their findings about objects that the archive lacks are
+/// added to `lacking`.
 pub(super) fn resume_ranges<'a>(
     progress: &StageProgress,
     ranges: &[Bounds],
@@ -113,7 +113,8 @@ pub(super) fn resume_ranges<'a>(
 }
 
 impl StepRecorder<'_> {
-    /// Counts what the ends have at one key for the next step.
+    /// Adds the objects that the two ends have at `key` to the counts and digests that the next step will record. Does
+    /// nothing if the progress is not recorded.
     pub fn count_pair(&mut self, key: &Key, pair: &Pair<HashedObject, HashedObject>) {
         if !self.walk.is_recorded() {
             return;
@@ -132,7 +133,8 @@ impl StepRecorder<'_> {
         }
     }
 
-    /// Records a step with these differences. It ends with the key `last`, or else with the range.
+    /// Records one step of the comparison with the given differences. The step ends at the key `last`, or with `None`
+    /// at the end of the range.
     pub fn record_step(
         &mut self,
         last: Option<&Key>,
@@ -216,7 +218,7 @@ fn intern_reason(why: String) -> &'static str {
     why
 }
 
-/// Writes a digest as text, which is half as long as a list of its bytes.
+/// Serialises a digest as hexadecimal text, which is half as long as a list of its bytes.
 mod hexadecimal {
     use serde::de::Error as _;
     use serde::{Deserialize as _, Deserializer, Serializer};

@@ -1,25 +1,25 @@
-//! Records objects of the collection that `--replace` compares, with their update times.
+//! Records in files the keys and update times of the collection's objects that `--replace` compares with the archive.
 
 use crate::commands::listing::versions::{Version, Versions};
 use crate::error::{Error, Result};
 use crate::journal::StateDir;
 use crate::model::Key;
 
-/// The number of objects that are written together.
+/// The number of keys that a [`KeyWriter`] collects for one range before it writes them to its file.
 const AT_ONCE: usize = 2_000;
 
 /// The files that list a collection's objects by how they compare with an archive, for `--replace`.
 pub(crate) struct SurveyFiles {
-    /// The collection's objects that the archive lacks.
+    /// The file that lists the objects which only the collection has.
     pub surplus: Versions,
-    /// The collection's objects that the archive has, too.
+    /// The file that lists the objects which both the collection and the archive have.
     pub common: Versions,
-    /// The collection's objects that equal the archived ones.
+    /// The file that lists the objects which are equal in the collection and in the archive.
     pub equal: Versions,
 }
 
-/// Writes the keys of several ranges that are compared at the same time into one file of versions. Each range is
-/// written apart from the others, because a reader of the file holds in memory what overlaps.
+/// Writes the keys of several ranges that are compared at the same time into one file of versions. The keys of each
+/// range are written separately, because a reader of the file must hold overlapping groups of keys in memory.
 ///
 /// A comparison may read the collection several times. The first version of an object counts, so that a write between
 /// two reads is a change after the comparison.
@@ -42,7 +42,8 @@ impl<'a> KeyWriter<'a> {
         })
     }
 
-    /// Sets the keys of the previous read aside. Call it before each read of the collection.
+    /// Moves the keys that the previous read has written from the file to a temporary one, from which they are added
+    /// again at the end. Call this before each read of the collection.
     pub fn start(&mut self) {
         let set_aside = |writer: &mut Self| {
             writer.finish()?;

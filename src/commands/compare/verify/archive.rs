@@ -8,9 +8,10 @@ use crate::commands::inventory::{record, runs};
 use crate::error::{Kind, Result};
 use crate::storage::hurried;
 
-/// Reads every byte of an archive and compares it with the checksums. Any damage is [`crate::error::Kind::Difference`].
+/// Reads every byte of an archive and compares it with the checksums. Any damage is an error of the kind
+/// [`crate::error::Kind::Difference`].
 ///
-/// The result is recorded beside the archive. Blocks while it reads: call it from a thread that may block.
+/// The result is recorded beside the archive. The call blocks while it reads, so make it from a thread that may block.
 pub fn verify(path: &Path) -> Result<Verdict> {
     let archive = Archive::open_to_check(path, &hurried()).inspect_err(|error| {
         if error.kind() == Kind::Difference {
@@ -41,12 +42,12 @@ pub fn verify(path: &Path) -> Result<Verdict> {
     Ok(verdict)
 }
 
-/// Writes what is intact of a damaged or unfinished archive into a new one in the folder `into`.
+/// Copies the intact objects of a damaged or unfinished archive into a new archive in the folder `into`.
 pub async fn salvage(path: &Path, into: &Path) -> Result<Salvaged> {
     archive::salvage(path, into).await
 }
 
-/// Writes new checksums into an edited archive, which accepts the edits.
+/// Writes new checksums into an archive that was edited by hand, so that the edits no longer count as damage.
 pub async fn reseal(path: &Path) -> Result<Sealed> {
     archive::reseal(path).await
 }

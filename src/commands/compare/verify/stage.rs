@@ -16,22 +16,24 @@ use crate::event::Notice;
 use crate::job::Verdict;
 use crate::journal::{Flag, JobFolder, VERIFY};
 
-/// The flag that is set once an attempt was given `--verify`. Later attempts then compare, too.
+/// The flag in a job's state that is set once an attempt was given `--verify`, so that later attempts also run the
+/// comparison.
 pub(crate) const WANTED: Flag = VERIFY;
 
 /// The result of the comparison at the end of a job.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Verification {
     pub verdict: Verdict,
-    /// Its findings, one sentence each.
+    /// The findings of the comparison for the user, one sentence each.
     pub findings: Vec<String>,
-    /// The digests of both ends in the order of the comparison, hexadecimal.
+    /// The digests of the objects at the first and the second end of the comparison, as hexadecimal text.
     #[serde(default)]
     pub digests: Option<[String; 2]>,
 }
 
 impl Verification {
-    /// Builds a result with one finding, for a job that has decided it without comparing objects.
+    /// Builds the result of `--verify` from a verdict and a single finding, for a job that has reached that verdict
+    /// without comparing objects.
     pub fn with_one_finding(verdict: Verdict, sentence: String) -> Self {
         Verification {
             verdict,
@@ -41,8 +43,8 @@ impl Verification {
     }
 }
 
-/// Runs the `comparison`, writes its details to `verification.json`, and returns its result. A signal stops it at once,
-/// because it changes nothing.
+/// Runs the `comparison`, writes its details to `verification.json`, and returns its result. A signal stops the
+/// comparison at once, because a comparison changes nothing.
 pub(crate) async fn run_verification(
     session: &Session,
     folder: &JobFolder,

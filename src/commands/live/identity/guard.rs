@@ -152,9 +152,9 @@ impl IdentityGuard {
         self.lock_state().marks.clone()
     }
 
-    /// The tenants that must stay active so that the collection can be identified: those of the first witness of each
-    /// of the first two writes. If the process is killed while it repeats one of these writes, the other witness is
-    /// still valid.
+    /// The tenants that must stay active so that the collection can be identified: the tenant of the first witness from
+    /// each of the job's first two writes. If the process is killed while it repeats one of these writes, the witness
+    /// from the other write is still valid.
     pub fn witness_tenants_to_keep_active(&self) -> Vec<Tenant> {
         let known = self.lock_state();
         let all = known.marks.witnesses.iter().chain(&known.candidates);
@@ -306,8 +306,8 @@ impl IdentityGuard {
             .with_kept("the job stopped when it noticed this")
     }
 
-    /// Records that an identity check has just succeeded. With `takes_gathered`, the objects that were seen since the
-    /// previous check become witnesses and are saved.
+    /// Records that an identity check has just succeeded. If `takes_gathered` is true, the candidates (objects that the
+    /// job has seen since the previous check) become witnesses and are saved.
     fn record_successful_check(&self, takes_gathered: bool) -> Result<()> {
         let mut known = self.lock_state();
         known.checked_at = Some(Instant::now());

@@ -65,7 +65,7 @@ pub(crate) struct IdentityMarks {
     #[serde(skip)]
     pub of: Option<String>,
     /// The schema and tenant names that a clear or `restore --replace` records before it deletes its last witnesses.
-    /// From then on, these identify the collection.
+    /// From then on, that schema and those names identify the collection.
     #[serde(default)]
     pub last_deletion: Option<LastDeletion>,
     /// How often the job has accepted new creation times because all its witnesses were rewritten. What the job had

@@ -25,8 +25,8 @@ const READ_BUDGET: Budget = Budget::of(IDS_PER_SEARCH as u32, 4 << 20);
 const OBJECTS_READ_BY_ID_AT_ONCE: usize = 32;
 /// The number of objects between two updates of the progress, while each object needs a search of its own.
 const OBJECTS_PER_PROGRESS_STEP: usize = 200;
-/// The index check reads at most this many objects of a range of ids for each object that it wants. It reads the
-/// remaining objects by id.
+/// The limit for a scan of a range of ids: the index check reads at most this many objects for each object that it is
+/// looking for, and then reads the remaining ones by id.
 const MAX_SCANNED_PER_WANTED_OBJECT: usize = 8;
 
 /// True if a single search that is filtered to the ids of a page shows which of those objects the index has.
@@ -44,8 +44,8 @@ fn split_into_search_pages(keys: &[Key]) -> Vec<&[Key]> {
         .collect()
 }
 
-/// Groups consecutive pages that together fit into one search, and so are checked at the same time. The pages of a group
-/// belong to different tenants.
+/// Groups consecutive pages of keys that together have no more ids than one search may have. The pages of a group
+/// belong to different tenants, and are checked at the same time.
 fn group_small_pages(pages: Vec<&[Key]>) -> Vec<Vec<&[Key]>> {
     let mut groups: Vec<Vec<&[Key]>> = Vec::new();
     let mut keys = 0;
@@ -88,8 +88,8 @@ fn build_search_misses_for_keys(objects: &[Points], index: &Index, keys: &[Key])
 
 impl IndexCheck<'_> {
     /// Checks the objects with these sorted `keys`, and adds to `found` those that searches miss or that are not
-    /// stored. With `are_suspects`, each object also gets a search of its own in the graphs that must lead to every
-    /// object.
+    /// stored. If `are_suspects` is true, each object is also searched for by its own vector, in the graph indexes that
+    /// must lead to every object.
     ///
     /// In a collection with a time to live, the graphs get no such searches, and objects that are not stored are not
     /// reported.
@@ -158,7 +158,8 @@ impl IndexCheck<'_> {
         Ok(found)
     }
 
-    /// The vector with which an index of a tenant was searched, if that tenant is among those examined last.
+    /// The vector with which the check has last searched this index of the tenant; `None` unless the tenant is among
+    /// those that were examined most recently.
     pub(super) fn last_search_vector(&self, tenant: &Tenant, index: &Index) -> Option<Embedding> {
         let key = (tenant.clone(), index.clone());
         self.probes.lock().get(&key).cloned()

@@ -142,8 +142,8 @@ pub(crate) struct Findings {
     pub around: Vec<Key>,
 }
 
-/// A callback that receives each sorted group of keys whose objects searches have all found. It is called only until
-/// the first group of a portion has a finding.
+/// A callback that receives each sorted group of keys whose objects were all found by searches. Once a group has a
+/// missed or absent object, the callback is not called again until the next portion of findings begins.
 pub(crate) type OnFound<'a> = &'a mut (dyn FnMut(&[Key]) -> Result<()> + Send);
 
 /// What an index check was unable to verify, as sentences for the user.
@@ -180,9 +180,11 @@ pub(crate) struct IndexCheck<'a> {
     /// For each of the tenants that were examined last and each of its small graph indexes, the ids that the graph
     /// leads to.
     reached: Mutex<BTreeMap<Tenant, Vec<HashSet<ObjectId>>>>,
-    /// Several checks of one collection may share this, so that only the first asks the server.
+    /// The cached answer to whether the server has no indexing queue. Several checks of one collection may share the
+    /// cache, so that only the first asks the server.
     pub no_queue: NoQueueSighting,
-    /// True while the check works on a window that has more tenants than usual, because they are known to be small.
+    /// True while the check works on a window (a group of activated tenants) that has more tenants than usual, because
+    /// those tenants are known to be small.
     pub has_small_tenants: bool,
     /// The pairs of server address and index for which searches are refused or keep failing, and are no longer tried.
     given_up: Mutex<BTreeSet<(String, Index)>>,
@@ -286,8 +288,9 @@ impl<'a> IndexCheck<'a> {
         ProgressCounter::start(self.session, doing, total)
     }
 
-    /// Checks the next `keys`, which may come in any order, until it has a full portion of findings or the keys end.
-    /// Returns `None` once the keys have ended and no findings are left.
+    /// Takes keys from the stream `keys`, in any order, and searches for their objects until enough missed or absent
+    /// objects are found to fill one portion, or the stream ends. Returns those findings, or `None` once the stream has
+    /// ended and nothing was found.
     pub async fn check_next_portion_of_keys(
         &self,
         keys: &mut impl KeyStream<Error = Error>,
@@ -439,7 +442,8 @@ impl<'a> IndexCheck<'a> {
         Ok(done)
     }
 
-    /// Repairs the objects with these keys, whose writes were interrupted, so that their doubts are ended.
+    /// Has the server index again the objects with these keys, whose writes were interrupted. Afterwards those writes
+    /// are no longer doubts (writes with an unknown outcome).
     pub async fn repair_interrupted_writes(&self, mender: &Mender, keys: &[Key]) -> Result<()> {
         let mut counter = self.start_progress_counter("repair interrupted writes", keys.len());
         for some in keys.chunks(self.reindex_batch_size()) {
@@ -481,7 +485,8 @@ impl<'a> IndexCheck<'a> {
         Ok(())
     }
 
-    /// The number of tenants that get a request at the same time.
+    /// The number of tenants that the index check flushes or searches at the same time. It is higher if the tenants are
+    /// known to be small.
     fn tenants_at_once(&self) -> usize {
         if self.has_small_tenants {
             SMALL_TENANTS_AT_ONCE

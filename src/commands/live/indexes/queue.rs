@@ -18,8 +18,8 @@ use crate::weaviate::ShardIndexes;
 
 /// The time between two progress messages while the job waits for the server's indexing queue.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
-/// An indexing queue whose length the API key may not see counts as stalled only after the wait has lasted this many
-/// times as long as the attempt before it.
+/// The factor that delays giving up on an indexing queue whose length the API key may not see. Such a queue counts as
+/// stalled only once the wait has lasted this many times as long as the attempt had run before the wait.
 const UNSEEN_QUEUE_PATIENCE_FACTOR: u32 = 100;
 
 /// The delay before the server is polled again, in a wait that started at `began`. It grows with the wait, and is short
@@ -28,8 +28,9 @@ pub(super) fn poll_interval(began: Instant) -> Duration {
     (began.elapsed() / 4).clamp(Duration::from_millis(20), Duration::from_secs(2))
 }
 
-/// Remembers whether a server has ruled out an indexing queue, with the job's number of retries at that time. The answer
-/// holds until the next retry, which may follow a restart with other settings. Clones share the memory.
+/// Caches whether a server has said that it has no indexing queue, together with the job's number of retries at that
+/// time. The answer holds until the next retry, which may follow a restart of the server with other settings. Clones
+/// share the cache.
 #[derive(Clone, Default)]
 pub(crate) struct NoQueueSighting(Arc<Mutex<Option<(bool, u64)>>>);
 
@@ -44,7 +45,8 @@ struct IndexingQueueBacklog(BTreeMap<(String, String), ShardQueue>);
 struct ShardQueue {
     /// The number of vectors in the indexing queue when it was last seen.
     length: u64,
-    /// The most vectors that can still be in the indexing queue of those that it held at the start.
+    /// An upper bound on how many of the vectors that were queued at the start of the wait are still in the indexing
+    /// queue.
     ours: u64,
 }
 
@@ -84,8 +86,9 @@ impl IndexCheck<'_> {
         server.shard_indexes_of(&self.live.name, tenants).await
     }
 
-    /// True if the server has said that it has no indexing queue. It is asked only for a collection with many tenants,
-    /// where it would walk all of them to show the queues of each window.
+    /// True if the server says that it has no indexing queue; the answer is cached. The server is asked only for a
+    /// collection with many tenants, where each request for the queue lengths would make it walk all tenants. For any
+    /// other collection the result is false.
     pub async fn is_queue_ruled_out(&self) -> Result<bool> {
         if !self.live.client.has_many_tenants(&self.live.name) {
             return Ok(false);

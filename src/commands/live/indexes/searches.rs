@@ -43,8 +43,8 @@ impl IndexCheck<'_> {
         }
     }
 
-    /// Returns those of `keys`, all of one tenant, that a search filtered to their ids does not return. Their order is
-    /// kept. Returns none if this node cannot search the index.
+    /// Returns those of `keys`, all of one tenant, that a search filtered to their ids does not return, in their
+    /// original order. The list is empty if this node cannot search the index.
     pub(super) async fn keys_failing_filtered_search(
         &self,
         node: &Client,

@@ -170,8 +170,8 @@ impl CompressionTrainer {
         Ok(outcome)
     }
 
-    /// The active tenants of the collection, or those among `only`. With the `shards` that the nodes have just shown, a
-    /// long list of tenants is not read again.
+    /// Asks the server for the active tenants of the collection, or for the active ones among `only`. If `shards` has
+    /// the shards that the nodes have just reported, a long list of tenants is not read again.
     async fn active_tenants(
         &self,
         only: Option<&BTreeSet<Tenant>>,

@@ -53,7 +53,7 @@ struct WrittenObjects {
     due: BTreeSet<Tenant>,
     /// The sum of the objects that the tenants in `due` had when each became due for training.
     objects_due: u64,
-    /// The tenants that the trainer has dealt with, which do not become due for training again.
+    /// The tenants that were due for training and that the trainer has already handled. They do not become due again.
     settled: BTreeSet<Tenant>,
     /// True until the trainer has counted the objects that earlier attempts have written.
     is_unknown: bool,

@@ -203,8 +203,8 @@ pub(crate) async fn check_identity_and_undo_changes(
     undo_changes_without_identity_check(session, folder, client, name).await
 }
 
-/// The job's state as the checks of address and identity need it for the server of `client`. For the source of a copy,
-/// the source takes the place of the target.
+/// Returns a copy of the job's state for checking the address and identity of the server of `client`. If that server is
+/// the source of a copy, the returned state has the source in the place of the target.
 fn state_for_server(state: &State, client: &Client) -> Result<State> {
     match is_source_of_copy(state, client) {
         true => state_with_source_as_target(state),

@@ -31,7 +31,7 @@ pub enum Inactive {
 /// The name of the setting, in a job's identity, that records what the job does with inactive tenants.
 pub(crate) const INACTIVE_SETTING: &str = "inactive tenants";
 
-/// The start of the value of that setting for a job that activates tenants.
+/// The word with which the value of [`INACTIVE_SETTING`] begins in a job that activates inactive tenants.
 const ACTIVATED: &str = "activated";
 
 impl Inactive {
@@ -46,7 +46,8 @@ impl Inactive {
         Some((INACTIVE_SETTING.to_owned(), word.to_owned()))
     }
 
-    /// True if the job with this identity activates all inactive tenants of its source, or those that are due.
+    /// True if the job with this identity activates inactive tenants of its source: either all of them, or those that
+    /// `--activate-every` must read.
     pub(crate) fn is_activating(identity: &Identity) -> bool {
         identity
             .setting(INACTIVE_SETTING)

@@ -175,7 +175,8 @@ impl InspectedSource {
         })
     }
 
-    /// Leaves out the inactive tenants that are not among the `due` ones, instead of activating them.
+    /// Makes the job activate only the inactive tenants in `due`. All other inactive tenants are moved to the skipped
+    /// ones.
     pub fn activate_only(&mut self, due: &BTreeSet<String>) {
         let resting = self
             .to_activate

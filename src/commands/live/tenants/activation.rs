@@ -24,8 +24,8 @@ use crate::pipe::{Budget, Page, Selection, Source};
 use crate::sync::Mutex;
 use crate::weaviate::CollectionSource;
 
-/// The number of tenants that the server can list at a lower cost than one page of objects. It sets how many pages are
-/// read between two requests for the states of all tenants.
+/// The number of tenants that the server can list at a lower cost than one page of objects. The reader uses this number
+/// to decide how many pages it reads between two requests for the states of all tenants.
 const TENANTS_LISTED_PER_PAGE: u64 = 500;
 /// The size of a page when the ids of a tenant are listed a second time, to explain a count that differs.
 const RELISTING_BUDGET: Budget = Budget::of(1_000, 4 << 20);
@@ -42,7 +42,8 @@ pub(crate) const TENANT_CUT_SHORT: Flag = Flag::named("tenant cut short");
 pub(crate) struct TenantsToActivate {
     pub tenants: BTreeSet<Tenant>,
     pub folder: Arc<JobFolder>,
-    /// The stage that works on each window before it is read, if there is one.
+    /// The link to a stage that works on each window of activated tenants before the window is read; `None` without
+    /// such a stage.
     pub visitor: Option<WindowVisitor>,
 }
 
@@ -60,7 +61,7 @@ pub(crate) enum IfUnreadable {
 /// A source that reads a live collection. Its pages may name objects and tenants differently from the server, so it can
 /// translate those names back.
 pub(crate) trait CollectionBackedSource: Source {
-    /// Returns a page of this source with the keys under which the server stores its objects.
+    /// Returns a page of this source with the keys under which the server stores the objects, undoing any renaming.
     fn with_stored_keys<'p>(&self, page: &'p Page) -> Cow<'p, Page> {
         Cow::Borrowed(page)
     }
@@ -70,7 +71,8 @@ pub(crate) trait CollectionBackedSource: Source {
         tenant
     }
 
-    /// Like [`Source::fetch`], with the numbers of objects in the tenants that were just activated.
+    /// Reads the next page like [`Source::fetch`], and may use the known numbers of objects in the tenants that were
+    /// just activated.
     fn fetch_given_tenant_counts(
         &self,
         lane: &Lane,
@@ -218,7 +220,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         ActivatingSource { guard, ..self }
     }
 
-    /// Makes the source hand each window to `visitor` before it reads the window.
+    /// Makes the source hand each window of activated tenants to `visitor` before it reads those tenants.
     pub fn with_window_visitor(self, visitor: Option<WindowVisitor>) -> Self {
         ActivatingSource { visitor, ..self }
     }
@@ -232,8 +234,8 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         }
     }
 
-    /// Starts the numbers of objects read from the `receipts` of earlier attempts, which have read with the filter
-    /// `selection`.
+    /// Adds the objects in the `receipts` of earlier attempts to the source's numbers of objects read. `selection` is
+    /// the filter with which those attempts have read.
     pub fn with_read_counts_from_receipts(
         mut self,
         receipts: &[&Receipt],
@@ -246,7 +248,8 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         self
     }
 
-    /// Starts the numbers of objects read from the `counts` of earlier attempts.
+    /// Adds the `counts` of objects that earlier attempts have read in each tenant to the source's numbers of objects
+    /// read.
     pub fn with_read_counts(self, counts: &BTreeMap<Tenant, u64>) -> Self {
         for (tenant, count) in counts {
             self.add_read_count(tenant, *count);
@@ -294,7 +297,8 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         &rest[..rest.partition_point(|it| until.is_none_or(|until| *it <= until.tenant))]
     }
 
-    /// True if the source skips a tenant that has this obstacle.
+    /// True if the source skips a tenant that is in this state: always if the tenant is deleted, never if the job may
+    /// activate it, and otherwise as `if_unreadable` says.
     fn skips_tenant_with_obstacle(&self, obstacle: TenantObstacle) -> bool {
         match obstacle {
             TenantObstacle::Inactive => false,
@@ -337,7 +341,8 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         TenantWindow::growing(tenants, size, enough_objects)
     }
 
-    /// Finds the next part of a lane, and activates its tenants. `page` is the number of objects in a page.
+    /// Finds the next stretch of a lane that can be read without activating or skipping a further tenant, and activates
+    /// the inactive tenants in that stretch. `page` is the number of objects in a page.
     async fn activate_next_part(
         &self,
         lane: &Lane,

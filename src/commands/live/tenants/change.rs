@@ -10,7 +10,8 @@ use crate::error::Result;
 use crate::model::CollectionName;
 use crate::weaviate::{Client, TenantState, TenantStatus};
 
-/// The most tenants whose states are set without a look at their present ones, which would save no request.
+/// The most tenants whose states are set without first listing their present states. For so few tenants, the listing
+/// would save no request.
 const STATES_SET_UNSEEN: usize = 200;
 
 /// Sets the states of tenants on the server, and fails if one of the tenants is deleted. Each state must be the
@@ -23,8 +24,9 @@ pub(crate) async fn set_tenant_states(
     client.set_tenants(name, states).await
 }
 
-/// Like [`set_tenant_states`], for tenants of which most may have their states already. If they are many, only the
-/// others are changed, because a request changes at most 100 tenants and the whole cluster must agree on it.
+/// Sets the states of tenants like [`set_tenant_states`], when most tenants may have the wanted state already. If the
+/// list is long, only the tenants whose state differs are changed, because a request changes at most 100 tenants and
+/// the whole cluster must agree on each request.
 pub(crate) async fn ensure_tenant_states(
     client: &Client,
     name: &CollectionName,

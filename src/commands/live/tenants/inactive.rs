@@ -44,11 +44,12 @@ pub(crate) struct InactiveTenants {
     /// True if this process does one share of a partitioned job. Other processes then write to the collection too, and
     /// may be using a tenant that is idle here.
     is_share: bool,
-    /// The rule for the size of a window, with the created tenants that are known to be small.
+    /// The rule for how many tenants may be active together, which knows which of the created tenants are small.
     size: Mutex<Arc<WindowSize>>,
     /// Limits how many tenants that may be large are activated at once: each one in use takes a permit.
     room: Arc<Semaphore>,
-    /// Limits how many tenants of any size are activated at once. A whole window takes all permits.
+    /// Limits how many tenants of any size are activated at once. The tenants of one full window together take all
+    /// permits.
     shares_of_window: Arc<Semaphore>,
     /// The managed tenants that may be active now. `None` until the server was asked which ones an earlier attempt has
     /// left active.
@@ -73,8 +74,8 @@ type ActivatedTenants = BTreeMap<Tenant, ActivatedTenant>;
 /// use.
 #[derive(Default)]
 struct ActivatedTenant {
-    /// True if the job's last request about the tenant has activated it. Otherwise the state of the tenant is
-    /// uncertain.
+    /// True if the job's last request about the tenant has activated it. Otherwise the tenant may be active or
+    /// inactive.
     is_certain: bool,
     /// Counts the users of the tenant: each [`TenantsInUse`] holds a clone, so a single reference means that the tenant
     /// is idle.
@@ -309,8 +310,8 @@ impl InactiveTenants {
         Ok([room, shares.await.map_err(failed)?])
     }
 
-    /// Learns how many objects the job writes to each tenant. That is the whole size of a tenant that the job creates,
-    /// so more of the small ones may be active together.
+    /// Tells the rule for the window size how many objects the job writes to each tenant. For a tenant that the job
+    /// creates, this number is its whole size, so that more tenants may be active together if they are small.
     pub fn expect_objects(&self, counts: &[(Tenant, u64)]) {
         // In a partitioned job and in a merge, the recorded tenants may hold other objects too.
         if self.is_share || self.own_writes.is_some() {
@@ -323,7 +324,7 @@ impl InactiveTenants {
         *self.size.lock() = Arc::new(size);
     }
 
-    /// The rule for how many of these tenants may be active together.
+    /// The rule for how many of the managed tenants may be active together.
     pub fn window_size(&self) -> Arc<WindowSize> {
         self.size.lock().clone()
     }

@@ -131,7 +131,7 @@ struct KnownTenants {
     obstacles: BTreeMap<Tenant, TenantObstacle>,
     /// How many changes of a tenant's state have been seen.
     changes: u64,
-    /// The rule for the size of windows; `None` until the first one is opened.
+    /// The rule for how many inactive tenants may be activated together; `None` until the rule is first needed.
     window_size: Option<WindowSize>,
 }
 
@@ -219,8 +219,8 @@ impl TenantStateTracker {
             .is_some_and(|it| it != TenantObstacle::Inactive)
     }
 
-    /// Lets `visit` read or change the rule for the size of windows. All passes of the job share that rule, so a later
-    /// one knows which tenants an earlier one has found small.
+    /// Calls `visit` with the rule for how many tenants may be activated together, and returns its result. All passes
+    /// of the job share that rule, so a later pass knows which tenants an earlier pass has found to be small.
     pub(super) fn with_window_size<T>(&self, visit: impl FnOnce(&mut WindowSize) -> T) -> T {
         let KnownTenants {
             obstacles,
@@ -244,8 +244,8 @@ impl TenantStateTracker {
             .any(|it| *it == TenantObstacle::Inactive)
     }
 
-    /// Asks the server which tracked tenants were deactivated or deleted, and remembers that. Returns those that the
-    /// server shows as active, except those that already count as absent.
+    /// Asks the server which tracked tenants were deactivated or deleted, and remembers that. Returns the tenants that
+    /// the server shows as active, except those that were earlier found deleted or unreadable.
     pub async fn refresh_deactivations_and_deletions(&self) -> Result<Vec<Tenant>> {
         let CollectionHandle { client, name, .. } = &self.live;
         let mut unlisted = self.tenants();

@@ -41,7 +41,8 @@ impl CreatedTenantsRecord {
         Ok(entries.unwrap_or_default())
     }
 
-    /// Like [`CreatedTenantsRecord::read_all`], but the file is parsed only if it has changed.
+    /// Reads the records of all collections like [`CreatedTenantsRecord::read_all`], but parses the file only if it has
+    /// changed since the last call.
     fn shared_entries(folder: &JobFolder) -> Result<Arc<Entries>> {
         folder.read_cached(INACTIVE_TENANTS.file.0, || Self::read_all(folder))
     }

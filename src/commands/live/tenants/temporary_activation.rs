@@ -44,8 +44,8 @@ pub(crate) async fn record_and_activate_tenants(
         .map(drop)
 }
 
-/// Like [`record_and_activate_tenants`], and returns the number of objects in each of the tenants. The result is empty
-/// if they cannot be counted.
+/// Activates the inactive ones among `tenants` like [`record_and_activate_tenants`], and returns the number of objects
+/// in each of `tenants`. The result is empty if the objects cannot be counted.
 pub(super) async fn activate_and_count(
     folder: &JobFolder,
     client: &Client,
@@ -64,8 +64,9 @@ pub(super) async fn activate_and_count(
         .collect())
 }
 
-/// Records and activates those of `tenants` that are inactive now. Returns their numbers of objects, if the job needs
-/// these to notice the writes of applications.
+/// Records and activates those of `tenants` that are inactive now. A job that only reads also records the time and,
+/// without replicas, the object counts, by which it later notices the writes of applications. Returns those counts, or
+/// an empty map if none were taken.
 async fn activate_and_watch(
     folder: &JobFolder,
     client: &Client,

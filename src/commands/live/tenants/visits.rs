@@ -15,11 +15,13 @@ use crate::model::Tenant;
 #[derive(Clone)]
 pub(crate) struct WindowVisitor {
     visits: mpsc::Sender<Visit>,
-    /// The rule for the size of the windows, with the tenants that the stage knows to be small.
+    /// The rule for how many tenants the reader may activate together, which knows the tenants that the stage has found
+    /// to be small.
     pub(super) size: Arc<WindowSize>,
 }
 
-/// One window that a reader keeps active until [`Visit::end`] is called.
+/// One window of activated tenants that a reader has handed to a stage. The reader keeps the tenants active and waits
+/// until [`Visit::end`] is called.
 pub(crate) struct Visit {
     /// The tenants of the window, sorted.
     pub tenants: Vec<Tenant>,
@@ -27,13 +29,15 @@ pub(crate) struct Visit {
 }
 
 impl WindowVisitor {
-    /// Returns the visitor for a reader, and the visits for the stage. The visits end when the reader is dropped.
+    /// Creates a visitor for the reader, and the channel on which the stage receives each window of tenants. The
+    /// channel closes when the reader is dropped.
     pub fn new(size: Arc<WindowSize>) -> (Self, mpsc::Receiver<Visit>) {
         let (visits, receiver) = mpsc::channel(1);
         (WindowVisitor { visits, size }, receiver)
     }
 
-    /// Hands these active tenants to the stage, and returns when it has finished its work on them.
+    /// Hands these active tenants to the stage, and waits until the stage has finished its work on them. Fails if the
+    /// stage has stopped.
     pub(super) async fn visit(&self, tenants: Vec<Tenant>) -> Result<()> {
         let (ended, end) = oneshot::channel();
         if self.visits.send(Visit { tenants, ended }).await.is_ok() && end.await.is_ok() {
@@ -47,7 +51,8 @@ impl WindowVisitor {
 }
 
 impl Visit {
-    /// Lets the reader continue.
+    /// Tells the waiting reader that the stage has finished with the tenants of this window, so that the reader
+    /// continues.
     pub fn end(self) {
         // A reader that has failed meanwhile reports its own error.
         let _ = self.ended.send(());

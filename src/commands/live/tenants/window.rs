@@ -15,19 +15,22 @@ use crate::error::Result;
 use crate::journal::JobFolder;
 use crate::model::Tenant;
 
-/// A window grows only by at least this many tenants, because each step takes three round trips.
+/// The smallest number of tenants by which a window grows. Smaller steps are not worthwhile, because each step takes
+/// three round trips.
 const MIN_GROWTH: usize = TENANTS_PER_WINDOW / 2;
 
 /// The few inactive tenants that one lane activates together in order to read them.
 pub(super) struct TenantWindow {
     /// The tenants that are activated together, sorted.
     pub tenants: Vec<Tenant>,
-    /// The number of objects in each tenant right after its activation, as far as the server has told it.
+    /// The number of objects in each tenant of the window right after its activation. A tenant that could not be
+    /// counted has no entry.
     pub counts: BTreeMap<Tenant, u64>,
-    /// The following inactive tenants by which the window may grow, sorted.
+    /// The next inactive tenants after those of the window, sorted. The window takes some of them if its own tenants
+    /// turn out to be small.
     candidates: Vec<Tenant>,
     size: WindowSize,
-    /// The number of objects at which the window stops growing.
+    /// The total number of objects in its tenants at which the window takes no further tenants.
     enough_objects: u64,
     /// True if the tenants of the window are known to be active. It is reset after a failed read, because the job or an
     /// application may have deactivated them.
@@ -40,7 +43,7 @@ pub(super) struct TenantWindow {
 }
 
 impl TenantWindow {
-    /// A window of exactly these tenants.
+    /// Creates a window of exactly these tenants, which never grows. The tenants are not activated yet.
     pub fn new(tenants: Vec<Tenant>) -> Self {
         TenantWindow {
             tenants,
@@ -54,8 +57,8 @@ impl TenantWindow {
         }
     }
 
-    /// A window of as many of the first `tenants` as `size` allows. It grows by the others while its tenants turn out
-    /// to be small, until they hold `enough_objects`.
+    /// Creates a window of as many of the first `tenants` as `size` allows. On activation, the window takes more of the
+    /// remaining tenants for as long as its own turn out to be small, until they hold `enough_objects`.
     pub fn growing(mut tenants: Vec<Tenant>, size: WindowSize, enough_objects: u64) -> Self {
         TenantWindow {
             candidates: tenants.split_off(size.count_fitting_tenants(&tenants)),
@@ -65,8 +68,8 @@ impl TenantWindow {
         }
     }
 
-    /// Activates the tenants of the window, unless they are known to be active. Until it has succeeded once, it also
-    /// hands them to the `visitor`, checks their replicas and records whether their vector compression is trained.
+    /// Activates the tenants of the window, unless they are known to be active. The first successful call also hands
+    /// the tenants to the `visitor`, checks their replicas, and records whether their vector compression is trained.
     pub async fn activate_tenants_and_check_replicas(
         &mut self,
         live: &CollectionHandle,
@@ -95,7 +98,8 @@ impl TenantWindow {
         Ok(())
     }
 
-    /// Activates and counts the tenants of the window, and then those candidates for which the counts leave room.
+    /// Activates the tenants of the window and counts their objects. For as long as the counts leave room, adds further
+    /// candidates to the window and activates them too.
     async fn activate_and_grow(
         &mut self,
         live: &CollectionHandle,

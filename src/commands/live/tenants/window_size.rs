@@ -12,11 +12,13 @@ use crate::model::Tenant;
 const SMALL_TENANT_OBJECTS: u64 = 200;
 /// The most tenants in a window, including the small ones.
 pub(super) const MAX_WINDOW_TENANTS: usize = 64;
-/// A window that has more than [`TENANTS_PER_WINDOW`] tenants has at most this fraction of the inactive ones. An
-/// interruption then costs little of the job's work, and a job on few tenants keeps its windows narrow.
+/// The least number of windows into which a job's inactive tenants are divided before a window may have more than
+/// [`TENANTS_PER_WINDOW`] tenants. An interruption then costs little of the job's work, and a job with few tenants
+/// keeps its windows small.
 const MIN_WINDOWS: usize = 16;
 
-/// The rule for the windows of one collection, with the tenants that are known to be small.
+/// Decides how many inactive tenants of one collection may be active together (a window), from the tenants that are
+/// known to be small.
 #[derive(Clone)]
 pub(crate) struct WindowSize {
     /// The most tenants in a window, including the small ones.
@@ -31,7 +33,8 @@ impl Default for WindowSize {
 }
 
 impl WindowSize {
-    /// The rule for a job that activates this many tenants, none of which is known to be small yet.
+    /// Creates the rule for the window size of a job that activates this many tenants, none of which is known to be
+    /// small yet.
     pub fn for_tenant_count(inactive: usize) -> Self {
         let groups = (inactive / MIN_WINDOWS / TENANTS_PER_WINDOW).max(1);
         WindowSize {
@@ -45,7 +48,7 @@ impl WindowSize {
         self.most
     }
 
-    /// Learns from their numbers of objects which tenants are small.
+    /// Marks each of the given tenants as small or not small, according to its number of objects.
     pub fn learn<'t>(&mut self, counts: impl IntoIterator<Item = (&'t Tenant, &'t u64)>) {
         for (tenant, count) in counts {
             if *count <= SMALL_TENANT_OBJECTS {
@@ -56,7 +59,7 @@ impl WindowSize {
         }
     }
 
-    /// The same rule, which knows the sizes of only these tenants.
+    /// Returns a copy of this rule for the window size that remembers only the small tenants among `tenants`.
     pub fn limited_to(&self, tenants: &[Tenant]) -> Self {
         let small = tenants.iter().filter(|it| self.is_small(it));
         WindowSize {

@@ -65,7 +65,8 @@ pub(super) async fn tenants_written_since_activation(
     written
 }
 
-/// The names of those of the `watched` tenants for which the answer is that they were written to.
+/// The names of the `watched` tenants that were written to. `answers` has one result for each tenant, and an error
+/// counts as no write.
 fn names_of_written_tenants(watched: &[WatchedTenant], answers: Vec<Result<bool>>) -> Vec<String> {
     let written = watched
         .iter()

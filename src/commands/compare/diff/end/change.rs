@@ -1,4 +1,5 @@
-//! Detects whether a live collection changed during the comparison, by counts before, during and after it.
+//! Detects whether a live collection has changed during a comparison, from its object counts before, during and after
+//! the read.
 
 use std::collections::BTreeMap;
 
@@ -10,8 +11,9 @@ use crate::error::Result;
 use crate::model::Tenant;
 
 impl InspectedEnd {
-    /// Counts a live collection again, and returns a note if it has changed during the comparison; `None` for an
-    /// archive, or if all counts are equal.
+    /// Counts the objects of a live collection again, and returns a note if the counts have changed during the
+    /// comparison or cannot be taken. Returns `None` for an archive, for an end that selects only some objects, or if
+    /// all counts are equal.
     pub async fn concurrent_change_note(
         &self,
         session: &Session,

@@ -1,4 +1,4 @@
-//! Inspects an end before its objects are read.
+//! Gathers the schema, tenants, aliases and object count of one end of a comparison, before its objects are read.
 
 use std::sync::{Arc, OnceLock};
 

@@ -45,15 +45,16 @@ use crate::retry::Policy;
 use crate::weaviate::{Client, Connection, Consistency, Replicas, Role};
 pub(super) use scope::Scope;
 
-/// The size of a page when several tenants or ranges are read in parallel.
+/// The size of a page of objects when a comparison reads several tenants or ranges of a live collection in parallel.
 const SMALLER_PAGE: Budget = Budget::of(1_000, 2 << 20);
 
-/// The size of a page of an archive. It is small because it costs no request, and then stays in the cache of a core.
+/// The size of a page of objects that a comparison reads from an archive. A small page costs no extra request here, and
+/// stays in the cache of a CPU core.
 const ARCHIVED_PAGE: Budget = Budget::of(1_000, 512 << 10);
 
 const READ: &str = "read a page";
 
-/// One end of a comparison.
+/// One of the two things that are compared: a live collection or an archive.
 #[derive(Clone, Debug)]
 pub enum End {
     /// A collection on a server.
@@ -71,15 +72,15 @@ pub enum End {
 pub(super) struct InspectedEnd {
     pub title: String,
     pub definition: Definition,
-    /// The server's version, if known.
+    /// The Weaviate version of the collection's server, or of the server from which the archive was made, if known.
     pub version: String,
-    /// Tenants with their states; `None` if the end does not record them.
+    /// The name of each tenant with the name of its state; `None` if the end does not record its tenants.
     pub tenants: Option<BTreeMap<String, String>>,
     /// True if the API key may lack the permission to see some tenants.
     pub hides_tenants: bool,
     /// The aliases of the collection; `None` if they could not be read.
     pub aliases: Option<BTreeSet<String>>,
-    /// The number of objects, if it is known without reading them.
+    /// The number of objects at this end of the comparison, if that is known without reading the objects.
     pub total: Option<u64>,
     /// The ids and filters of the objects that are read at this end.
     only: Selection,
@@ -91,28 +92,29 @@ enum EndContent {
     Archived(Archive),
 }
 
-/// A collection on a server.
+/// What a comparison needs to read an end that is a collection on a server.
 struct Live {
     client: Arc<Client>,
     name: CollectionName,
     marks: IdentityMarks,
     tenants: Vec<Tenant>,
     inactive: Vec<String>,
-    /// Inactive tenants that are activated to be read; they are not in `inactive`.
+    /// The inactive tenants that the comparison activates in order to read them. The field `inactive` does not list
+    /// these tenants.
     to_activate: Option<TenantsToActivate>,
-    /// The tracker of tenant states, if the comparison follows what applications do to the `tenants`. They then need
-    /// not be active.
+    /// The tracker of tenant states, if the comparison adapts when applications delete or deactivate tenants. The
+    /// tenants in `tenants` then need not be active.
     presence: Option<Arc<TenantStateTracker>>,
     /// The renaming of the one tenant that is read, if its objects are compared with those of another tenant.
     moved: Option<TenantMove>,
     conversion: Option<Arc<Conversion>>,
     /// True if the collection holds objects that were converted to a changed schema. The selection of properties is
-    /// then not applied, because it has their old names.
+    /// then not applied, because that selection has the old property names.
     is_converted: bool,
     handle: CollectionHandle,
-    /// Active tenants with their number of objects before the comparison.
+    /// The active tenants, each with the number of objects that it had before the comparison.
     counted: OnceLock<Vec<(Tenant, u64)>>,
-    /// The number of objects, if a job has just counted them.
+    /// The number of objects in the collection, if a job has just counted them, so that no new count is needed.
     known_count: Option<u64>,
 }
 
@@ -165,7 +167,8 @@ impl InspectedEnd {
         }
     }
 
-    /// Returns why some replicas of a live collection could not be reached, if that happened.
+    /// The reason why some replicas of a live collection could not be reached; `None` if all were reached, or for an
+    /// archive.
     pub fn unreachable_replicas_reason(&self) -> Option<&str> {
         match &self.holds {
             EndContent::Live(live) => live.client.degraded(),
@@ -215,7 +218,8 @@ impl InspectedEnd {
         }
     }
 
-    /// Allows the comparison to activate these tenants, if they are inactive.
+    /// Allows the comparison to activate those tenants in `to_activate` that are inactive, so that they are read
+    /// instead of being left out. Does nothing for an archive.
     pub fn allow_activation(&mut self, mut to_activate: TenantsToActivate) {
         if let EndContent::Live(live) = &mut self.holds {
             let is_allowed = |name: &String| to_activate.tenants.contains(&Tenant::named(name));
@@ -229,8 +233,9 @@ impl InspectedEnd {
         }
     }
 
-    /// Makes the comparison read a job's tenants in whatever state they are at each moment, and new ones that are
-    /// active. The caller must check the collection's identity afterwards, and report the tenants that were absent.
+    /// Makes a live end read the tenants that `presence` tracks in whatever state they are at each moment, and also new
+    /// tenants that are active. The caller must check the collection's identity afterwards, and report the tenants that
+    /// could not be read.
     pub fn follow_tenant_states(
         &mut self,
         presence: &Arc<TenantStateTracker>,
@@ -274,7 +279,8 @@ impl InspectedEnd {
         }
     }
 
-    /// Notes that a live collection holds the converted objects of the other end.
+    /// Notes that this live collection holds the objects of the other end after their conversion to a changed schema,
+    /// so that the selection of properties by their old names is not applied here.
     pub fn expect_converted_objects(&mut self) {
         if let EndContent::Live(live) = &mut self.holds {
             live.is_converted = true;
@@ -288,7 +294,7 @@ impl InspectedEnd {
         }
     }
 
-    /// Inactive tenants that may not be activated and so cannot be read.
+    /// The names of the inactive tenants that the comparison may not activate, and so cannot read. An archive has none.
     pub fn unreadable_tenants(&self) -> &[String] {
         match &self.holds {
             EndContent::Live(live) => &live.inactive,
@@ -296,8 +302,9 @@ impl InspectedEnd {
         }
     }
 
-    /// Returns the ranges of keys in which this end and the `other` are compared in parallel. There are several only
-    /// between an archive, which knows where to cut them, and a collection, which can start at any key.
+    /// Returns the ranges of keys in which this end and the `other` are compared in parallel. There are several ranges
+    /// only if one end is an archive, whose table of contents shows where to cut, and the other is a collection, which
+    /// can be read from any key.
     pub fn parallel_ranges_with(&self, other: &InspectedEnd, tuning: &Tuning) -> Vec<Bounds> {
         let spans = match (&self.holds, &other.holds) {
             (EndContent::Archived(archive), EndContent::Live(live))
@@ -311,9 +318,9 @@ impl InspectedEnd {
         even_ranges(&spans.unwrap_or_default(), tuning)
     }
 
-    /// Opens a feed for each range, which returns its objects in the order of their keys. An archive that is known to
-    /// be `unsorted` is sorted first, and has a single range. `listed` is what earlier attempts have read of a live
-    /// end.
+    /// Opens for each range a feed, which returns the range's pages of objects in the order of their keys. An archive
+    /// that is known to be `unsorted` is sorted first, and has a single range. `listed` is what earlier attempts have
+    /// read of a live end.
     pub async fn open_feeds(
         &self,
         session: &Session,
@@ -369,7 +376,8 @@ impl InspectedEnd {
         }
     }
 
-    /// Checks that the collection was not deleted or re-created while it was read. Returns a note if that is uncertain.
+    /// Checks that a live collection was not deleted or re-created while it was read, and fails if it was. Returns a
+    /// note for the user if the identity of the collection is uncertain.
     pub async fn check_identity(&self, session: &Session) -> Result<Option<String>> {
         let EndContent::Live(live) = &self.holds else {
             return Ok(None);
@@ -458,8 +466,8 @@ impl Live {
         Ok(self.open_range_feeds(source, ranges, of_tenants, Feed::Activated))
     }
 
-    /// Opens one feed of the collection's pages for each range. If there is only one range, its parts `of_tenants` are
-    /// read in parallel.
+    /// Opens one feed of the collection's pages for each range of keys. If there is only one range, its feed reads the
+    /// smaller ranges `of_tenants` in parallel.
     fn open_range_feeds<S: Source>(
         &self,
         source: S,
@@ -489,8 +497,9 @@ impl Live {
         ranges.iter().zip(0..).map(of_range).collect()
     }
 
-    /// Returns the number of objects in each of the `active` tenants. One request counts a hundred tenants, and a known
-    /// count saves a request when a tenant is read.
+    /// Returns the number of objects in each of the `active` tenants, and asks the server unless a job has just counted
+    /// them. Counting in advance pays off: one request counts a hundred tenants, and each known count saves a request
+    /// when the tenant is read.
     async fn count(&self, policy: &Policy, active: &[Tenant]) -> Result<Vec<(Tenant, u64)>> {
         if let Some(presence) = &self.presence {
             return policy

@@ -4,9 +4,9 @@ use crate::archive::Archive;
 use crate::job::{Bounds, Tuning};
 use crate::model::{Key, ObjectId, Tenant};
 
-/// A range of tenants ends once it has this many objects, so that little is read ahead.
+/// The number of objects at which a range of tenants takes no further tenant, so that little is read ahead.
 const OBJECTS: u64 = 128;
-/// The most tenants in one range, because even an empty tenant takes a request.
+/// The most tenants in one range of keys. The number is limited because even an empty tenant takes a request.
 const TENANTS: usize = 16;
 
 /// Divides all keys into consecutive ranges of a few whole tenants each, by the tenants' object counts.
@@ -33,8 +33,8 @@ pub(super) fn tenant_ranges(counts: &[(Tenant, u64)]) -> Vec<Bounds> {
     ranges
 }
 
-/// Moves the start of the first lane and the end of the last one to those of `range`, which must touch the tenants of
-/// each lane.
+/// Makes the first lane start where `range` starts, and the last lane end where `range` ends. `range` must overlap the
+/// tenants of every lane.
 pub(super) fn limit_to_range(lanes: &mut [Bounds], range: &Bounds) {
     let Bounds::Keys { after, until } = range else {
         return;
@@ -47,7 +47,7 @@ pub(super) fn limit_to_range(lanes: &mut [Bounds], range: &Bounds) {
     }
 }
 
-/// The most ranges that are compared at the same time, like the lanes of a job.
+/// The most ranges of keys that a comparison works on at the same time.
 const MOST_RANGES: u32 = 4;
 /// The least average number of objects in a range. Smaller ranges save no time, because the last page of a range
 /// reaches into the next one.

@@ -1,4 +1,5 @@
-//! What an end contributes to the recorded progress of a comparison, and how it continues an earlier attempt's read.
+//! Provides what one end adds to the recorded progress of a comparison, and lets the end continue the read of an
+//! earlier attempt.
 
 use crate::commands::compare::diff::end::{EndContent, InspectedEnd};
 use crate::commands::live::progress::ListedObjects;
@@ -19,12 +20,14 @@ impl InspectedEnd {
         }
     }
 
-    /// True if the cursor of each page is a key of the comparison, so that a page without objects shows progress too.
+    /// True if the cursor after each page of this end is a key as the comparison sees it, so that even a page without
+    /// objects shows how far the read has got. That holds for a live collection whose tenant is not renamed.
     pub fn can_mark_positions(&self) -> bool {
         matches!(&self.holds, EndContent::Live(live) if live.moved.is_none())
     }
 
-    /// Counts in `listed` one object that a live end has returned. `shown` is its tenant as the comparison sees it.
+    /// Adds one object that a live end has returned to the counts in `listed`. `shown` is the object's tenant as the
+    /// comparison sees it, after any renaming. Does nothing for an archive.
     pub fn count_listed(&self, listed: &mut ListedObjects, shown: &Tenant) {
         if let EndContent::Live(live) = &self.holds {
             listed.count_object(live.moved.as_ref().map_or(shown, |it| &it.from));
@@ -38,7 +41,8 @@ impl InspectedEnd {
         }
     }
 
-    /// Makes the check of a live end's replicas count what earlier attempts have `listed`.
+    /// Passes the objects that earlier attempts have `listed` to the client of a live end, so that the check of the
+    /// replicas covers the whole read. Does nothing for an archive.
     pub fn continue_replica_check(&self, listed: &ListedObjects) {
         if let EndContent::Live(live) = &self.holds {
             listed.continue_read(&live.client, &live.name);

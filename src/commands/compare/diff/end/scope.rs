@@ -1,4 +1,4 @@
-//! What is compared: the tenants, vectors and objects that both ends can have.
+//! Decides what a comparison covers: the tenants, vectors and objects that both ends can have.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::model::{Filter, Tenant};
 
-/// What is compared: the tenants, vectors and objects that both ends can have.
+/// The tenants, vectors and objects that a comparison covers, which are those that both ends can have.
 #[derive(Clone, Debug)]
 pub(in crate::commands::compare::diff) struct Scope {
     /// The tenants and vectors that are read at both ends.
@@ -19,14 +19,16 @@ pub(in crate::commands::compare::diff) struct Scope {
     /// Each reader has a copy of the scope, so the names are shared.
     without: Arc<BTreeSet<String>>,
     pub objects: bool,
-    /// What an archive was not meant to hold, one sentence fragment each.
+    /// Descriptions of what is not compared, because an archive was not meant to hold it or the API key may not see it.
+    /// Each is a sentence fragment for the user.
     pub narrowed: Vec<String>,
-    /// Inactive tenants that are left out, one sentence fragment per end.
+    /// Descriptions of the inactive tenants that the comparison leaves out, with one sentence fragment for each end
+    /// that has some.
     pub inactive: Vec<String>,
 }
 
 impl Default for Scope {
-    /// Compares everything.
+    /// Returns the scope that covers all tenants, vectors and objects.
     fn default() -> Self {
         Scope {
             selection: Selection::default(),
@@ -71,7 +73,7 @@ impl Scope {
         self.selection.has(tenant) && !self.without.contains(tenant.as_str())
     }
 
-    /// The tenants that are compared, among those of the first end that lists its tenants.
+    /// The tenants that the comparison covers. They are taken from the first of the two ends that lists its tenants.
     pub fn compared_tenants(&self, ends: [&InspectedEnd; 2]) -> BTreeSet<Tenant> {
         let listed = ends.into_iter().find_map(|it| it.tenants.as_ref());
         let names = listed.into_iter().flat_map(BTreeMap::keys);
@@ -79,7 +81,9 @@ impl Scope {
         tenants.filter(|it| self.has(it)).collect()
     }
 
-    /// Leaves out what an archive was not meant to hold. If both archives leave out the same, that is not reported.
+    /// Removes from the scope the tenants, properties, vectors and objects that the archive at the end `seen` was not
+    /// meant to hold, and notes them for the user. No note is made of a selection that an archive at the `other` end
+    /// shares.
     fn narrow_to_archived(&mut self, seen: &InspectedEnd, other: &InspectedEnd) {
         let Some(archive) = seen.archive() else {
             return;
@@ -145,8 +149,8 @@ impl Scope {
         }
     }
 
-    /// Notes that tenants may be hidden from the API key at the end `seen`. Fails if the `other` end has a tenant that
-    /// this one does not list, because it may be hidden and not missing.
+    /// If the API key may not see all tenants at the end `seen`, notes that for the user. Fails if the `other` end then
+    /// has a tenant that `seen` does not list, because that tenant may be hidden and not missing.
     fn check_hidden_tenants(&mut self, seen: &InspectedEnd, other: &InspectedEnd) -> Result<()> {
         if !seen.hides_tenants {
             return Ok(());

@@ -1,4 +1,4 @@
-//! An archive of a part of a collection is compared with the same part of the other end.
+//! Limits one end of a comparison to the objects and properties that were selected for the archive at the other end.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use crate::weaviate::with_properties;
 
 impl InspectedEnd {
     /// Limits this end to the objects and properties that were selected for the archive at the `other` end. `ids` are
-    /// those that the backup selected, if they are known; otherwise those in the archive are used.
+    /// the ids that the backup has selected, if they are known; otherwise the ids in the archive are used.
     pub async fn adopt_archive_selection(
         &mut self,
         other: &InspectedEnd,
