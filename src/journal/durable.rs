@@ -13,7 +13,8 @@ use crate::sync::RwLock;
 /// its deletion would make the deletion fail.
 static DELETIONS: RwLock<()> = RwLock::new(());
 
-/// The four steps that replace a file. A trait, so that a test can check their order.
+/// The four file system calls by which a file is replaced durably. They form a trait so that a test can check their
+/// order.
 trait Disk {
     fn write_bytes(&mut self, path: &Path, bytes: &[u8]) -> Result<()>;
     fn sync_data(&mut self) -> Result<()>;
@@ -121,7 +122,7 @@ pub(super) fn create_folder(path: &Path) -> Result<()> {
     disk::make_folders(path).doing(|| format!("cannot create `{}`", path.display()))
 }
 
-/// Like [`create_folder`], for a caller that syncs the parent later.
+/// Creates a folder like [`create_folder`], but does not sync its parent folder. The caller syncs the parent later.
 pub(super) fn create_unsynced_folder(path: &Path) -> Result<()> {
     disk::make_unsynced_folder(path).doing(|| format!("cannot create `{}`", path.display()))
 }
@@ -131,7 +132,7 @@ pub(super) fn delete_folder(path: &Path) -> Result<()> {
     delete_unsynced_folder(path).and_then(|()| sync_parent(path))
 }
 
-/// Like [`delete_folder`], for a caller that syncs the parent later.
+/// Deletes a folder like [`delete_folder`], but does not sync its parent folder. The caller syncs the parent later.
 pub(super) fn delete_unsynced_folder(path: &Path) -> Result<()> {
     let _no_new_file = DELETIONS.read();
     match fs::remove_dir_all(path) {

@@ -158,13 +158,13 @@ impl JobFolder {
         self.shared_state().map(Arc::unwrap_or_clone)
     }
 
-    /// Like [`JobFolder::state`], without a copy. The state grows with the collections of a job, so use this in a step
-    /// for one of them.
+    /// Returns the job's state like [`JobFolder::state`], but shared from a cache instead of copied. The state grows
+    /// with the collections of a job, so use this in a step for a single collection.
     pub(crate) fn shared_state(&self) -> Result<Arc<State>> {
         self.read_cached("state.json", || read_state(&self.path, &self.id))
     }
 
-    /// The content of the file `name` of the job, as `parse` reads it. The result is kept until the file changes.
+    /// Returns the content of the job's file `name`, as `parse` reads it. The result is cached until the file changes.
     /// `parse` must not call this function.
     pub(crate) fn read_cached<T: Send + Sync + 'static>(
         &self,
@@ -174,7 +174,8 @@ impl JobFolder {
         self.parsed.get(&self.file_path(name), parse)
     }
 
-    /// Replaces `state.json` and sets its time of writing. `commit_number` may only name a commit that has returned.
+    /// Replaces the job's `state.json` and sets its time of writing. The state's `commit_number` may only name a
+    /// journal commit that is already durable.
     pub fn write_state(&self, state: &State) -> Result<()> {
         self.update_state(|now| *now = state.clone()).map(drop)
     }
@@ -213,7 +214,8 @@ impl JobFolder {
         Ok(rejects)
     }
 
-    /// The content of `rejects.jsonl`, if it was written.
+    /// Reads the job's `rejects.jsonl`, which lists the objects that the server has refused; `None` if the file does
+    /// not exist.
     pub fn rejected(&self) -> Result<Option<String>> {
         self.read_text("rejects.jsonl")
     }
@@ -223,17 +225,19 @@ impl JobFolder {
         self.save("retried.jsonl", text.as_bytes())
     }
 
-    /// The content of `retried.jsonl`, if it was written.
+    /// Reads `retried.jsonl`, the rejects of an earlier job that this job sends again; `None` if the file does not
+    /// exist.
     pub fn retried(&self) -> Result<Option<String>> {
         self.read_text("retried.jsonl")
     }
 
-    /// The obligations that are not discharged yet, in the order in which they were saved.
+    /// Reads the obligations that the job has not fulfilled yet, in the order in which they were saved.
     pub fn obligations(&self) -> Result<Vec<Obligation>> {
         self.shared_obligations().map(Arc::unwrap_or_clone)
     }
 
-    /// Like [`JobFolder::obligations`], without a copy. A job has one for each collection that it creates.
+    /// Returns the job's obligations like [`JobFolder::obligations`], but shared from a cache instead of copied. A job
+    /// has one obligation for each collection that it creates.
     pub(crate) fn shared_obligations(&self) -> Result<Arc<Vec<Obligation>>> {
         Ok(self.obligation_files()?.all.clone())
     }
@@ -248,13 +252,13 @@ impl JobFolder {
         self.exchange_obligations(&[], Some(obligation.clone()))
     }
 
-    /// Removes an obligation from the job's files after it was fulfilled. An unknown one is ignored.
+    /// Removes a fulfilled obligation from the job's files. An obligation that the job does not have is ignored.
     pub fn discharge(&self, obligation: &Obligation) -> Result<()> {
         self.exchange_obligations(std::slice::from_ref(obligation), None)
     }
 
-    /// Removes the `fulfilled` obligations and records those that are `left` of them. That is one step unless they lie
-    /// in different files; `left` is then recorded first.
+    /// Removes the `fulfilled` obligations from the job's files, and records `left`, the part of them that is still to
+    /// do. That is one atomic write unless the obligations lie in different files; `left` is then recorded first.
     pub(crate) fn exchange_obligations(
         &self,
         fulfilled: &[Obligation],
@@ -302,12 +306,12 @@ impl JobFolder {
             .tell_checkpoint(|it| it.record_folder_change(&self.path))
     }
 
-    /// Writes `definition.json`. Call this before the collection is deleted.
+    /// Writes the schema of the job's collection to `definition.json`. Call this before the collection is deleted.
     pub fn save_definition(&self, text: &str) -> Result<()> {
         self.save("definition.json", text.as_bytes())
     }
 
-    /// The content of `definition.json`, if it was written.
+    /// Reads the collection schema that the job has saved in `definition.json`; `None` if the file does not exist.
     pub fn definition(&self) -> Result<Option<String>> {
         self.read_text("definition.json")
     }
@@ -322,7 +326,8 @@ impl JobFolder {
         self.save(&identity_file(collection), text.as_bytes())
     }
 
-    /// The text written by [`JobFolder::save_identity`], if any.
+    /// Reads what identifies the live collection of the job, as [`JobFolder::save_identity`] has written it; `None` if
+    /// nothing was saved.
     pub fn identity(&self, collection: Option<&str>) -> Result<Option<String>> {
         self.read_text(&identity_file(collection))
     }

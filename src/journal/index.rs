@@ -18,11 +18,11 @@ use crate::error::{IoContext as _, Result};
 use crate::job::JobId;
 use crate::sync::Mutex;
 
-/// The number of settled folders from which the index file is written.
+/// The minimum number of finished job or run folders for which the index file is written.
 const FEWEST: usize = 16;
 
-/// The start time and the two search terms by which the index finds a finished job or run. A year may have 400,000 of
-/// them, so the terms are kept as hashes.
+/// The index's entry for a finished job or run: its start time, and two search terms by which it is found. A year may
+/// have 400,000 entries, so the terms are kept as hashes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Settled {
     /// When the job or the run started, in Unix microseconds.
@@ -89,7 +89,8 @@ impl Line {
     }
 }
 
-/// An index of the folders in `jobs/` or `runs/`, which knows those that are finished and have nothing to undo.
+/// An index of the folders in `jobs/` or `runs/`. It remembers which jobs or runs are finished and have nothing to
+/// undo, so that their folders need not be opened.
 #[derive(Debug)]
 pub(crate) struct Index {
     folder: PathBuf,

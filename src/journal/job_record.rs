@@ -26,9 +26,11 @@ pub(crate) struct OneFile(pub &'static str);
 
 /// How the files of a record are named, if each collection of the job has its own: `TOPIC-COLLECTION`.
 pub(crate) enum FilePerCollection {
-    /// A long collection name is replaced by its hash, so that the file name is never too long.
+    /// The file is named after the topic and the collection. A long collection name is replaced by its hash, so that
+    /// the file name is never too long.
     Topic(&'static str),
-    /// The collection name is always written in full, because released jobs have such files.
+    /// The file is named after the topic and the full collection name, however long, because released jobs have such
+    /// files.
     TopicAndFullName(&'static str),
 }
 
@@ -45,14 +47,15 @@ pub(crate) enum OnRestart {
 /// What a reader does if the file of a record cannot be decoded.
 #[derive(Clone, Copy)]
 pub(crate) enum OnDamage {
-    /// The record counts as missing, because its loss costs only time or a detail of a report.
+    /// A damaged record counts as missing, because its loss costs only time or a detail of a report.
     Ignore,
-    /// The job stops, and the user is told to start it over.
+    /// A damaged record stops the job, and the user is told to start the job over.
     StartOver,
-    /// The job stops, and the user is told to delete the file and then to start over. The new job would otherwise
-    /// inherit the damage.
+    /// A damaged record stops the job, and the user is told to delete the file and then to start over. The new job
+    /// would otherwise inherit the damage.
     DeleteAndStartOver,
-    /// The job stops, and the user is told to delete the file, with the `consequence` of that if it has one.
+    /// A damaged record stops the job, and the user is told to delete the file. The hint names the `consequence` of
+    /// that deletion, if there is one.
     Delete { consequence: Option<&'static str> },
 }
 
@@ -66,19 +69,19 @@ pub(crate) struct Encoding<T> {
 }
 
 impl<T: Serialize + DeserializeOwned> Encoding<T> {
-    /// One line of JSON, with the members of a struct in the order of their declaration.
+    /// The encoding of a record as one line of JSON, with the members of a struct in the order of their declaration.
     pub const JSON: Self = Encoding {
         decode: |bytes| Ok(serde_json::from_slice(bytes)?),
         encode: |content| Ok(serde_json::to_vec(content)?),
     };
 
-    /// One line of JSON, with the members of a struct sorted by name.
+    /// The encoding of a record as one line of JSON, with the members of a struct sorted by name.
     pub const SORTED_JSON: Self = Encoding {
         decode: Self::JSON.decode,
         encode: |content| Ok(serde_json::to_value(content)?.to_string().into_bytes()),
     };
 
-    /// Indented JSON with sorted members, for a file that people read too.
+    /// The encoding of a record as indented JSON with sorted members, for a file that people read too.
     pub const INDENTED_JSON: Self = Encoding {
         decode: Self::JSON.decode,
         encode: |content| Ok(format!("{:#}\n", serde_json::to_value(content)?).into_bytes()),
@@ -86,7 +89,7 @@ impl<T: Serialize + DeserializeOwned> Encoding<T> {
 }
 
 impl Encoding<Vec<String>> {
-    /// One name in each line.
+    /// The encoding of a list of names as text, with one name in each line.
     pub const LINES: Self = Encoding {
         decode: |bytes| Ok(str::from_utf8(bytes)?.lines().map(str::to_owned).collect()),
         encode: |names| Ok(names.join("\n").into_bytes()),
@@ -197,7 +200,7 @@ impl<T> RecordFile<'_, T> {
             .apply_to_decoded(decoded, &format!("`{}`", self.name))
     }
 
-    /// Replaces the record.
+    /// Writes `content` to the record's file, replacing what the file held. The write is durable on return.
     pub fn save(&self, content: &T) -> Result<()> {
         let bytes = (self.encoding.encode)(content).map_err(|cause| {
             Error::new(Kind::Failed, format!("cannot write `{}`", self.name)).with_cause(cause)
@@ -228,8 +231,8 @@ impl<T> RecordFile<'_, T> {
         }
     }
 
-    /// The copy of this file that a job gets when it replaces this one; `None` if the record is not inherited, or was
-    /// never saved.
+    /// Reads the copy of this record's file that a new job inherits when it replaces this job; `None` if the record is
+    /// not inherited, or was never saved.
     pub fn inherited_copy(&self) -> Result<Option<InheritedFile>> {
         if self.on_restart == OnRestart::Dropped {
             return Ok(None);
@@ -242,7 +245,8 @@ impl<T> RecordFile<'_, T> {
     }
 }
 
-/// The file of a record on its way from a replaced job to the job that starts over.
+/// The name and the bytes of a record's file, read from a replaced job so that the job that starts over can inherit
+/// them.
 pub(crate) struct InheritedFile {
     pub(super) name: String,
     pub(super) bytes: Vec<u8>,

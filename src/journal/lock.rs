@@ -13,7 +13,7 @@ use crate::disk;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::journal::stamp;
 
-/// How often a process tries to take a lock. One try is not enough, because listing jobs takes each lock for a moment.
+/// The number of tries to take a lock. One try is not enough, because listing jobs takes each lock for a moment.
 const TRIES: u32 = 5;
 const PAUSE: Duration = Duration::from_millis(10);
 
@@ -82,7 +82,8 @@ impl Lock {
     }
 }
 
-/// Returns whether any process holds the lock at `path`, and that process if it has written its name already.
+/// Returns whether any process holds the lock at `path`, together with that process if it has already written its name
+/// into the lock file.
 pub(super) fn lock_holder(path: &Path) -> Result<(bool, Option<Holder>)> {
     let mut file = match File::open(path) {
         Ok(file) => file,
@@ -151,7 +152,7 @@ fn write_holder(file: &mut File) -> std::io::Result<()> {
     file.write_all(&text)
 }
 
-/// The holder named in the lock file; `None` if it has not been written yet.
+/// Reads the process that the lock file names as its holder; `None` if no holder has been written yet.
 fn read_holder(file: &mut File) -> Option<Holder> {
     let mut text = String::new();
     file.read_to_string(&mut text).ok()?;

@@ -68,7 +68,7 @@ pub use state::{State, Stopped};
 pub use state_dir::{Listed, StateDir};
 pub use store::retained_ids::{KeptBatch, KeptIds};
 
-/// A step and the keys of its batch.
+/// One entry of a journal: a step of the job, and the keys of that step's batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
     /// The change of the job that the entry records.
@@ -101,19 +101,20 @@ pub trait Store: Send {
     fn last_number(&self) -> u64;
 }
 
-/// What a state directory adds to its jobs: a checkpoint, and the hooks of tests. Nothing by default.
+/// The optional additions that a state directory passes on to its jobs: a checkpoint, and the hooks of tests. The
+/// default has none.
 #[derive(Clone, Default)]
 struct Hooks {
     checkpoint: Option<Arc<Checkpoint>>,
     wrap: Option<Arc<Wrap>>,
-    /// Replaces the free space that the file system reports.
+    /// A test hook whose result is used instead of the free space that the file system reports.
     free_bytes: Option<Arc<dyn Fn() -> u64 + Send + Sync>>,
 }
 
 type Wrap = dyn Fn(Box<dyn Store>) -> Box<dyn Store> + Send + Sync;
 
 impl Hooks {
-    /// Calls `news` with the checkpoint to report a change to it. It does nothing without a checkpoint.
+    /// Calls `news` with the checkpoint, to report a change to that checkpoint. Does nothing if there is no checkpoint.
     fn tell_checkpoint(&self, news: impl FnOnce(&Checkpoint) -> Result<()>) -> Result<()> {
         self.checkpoint.as_deref().map_or(Ok(()), news)
     }
@@ -143,7 +144,7 @@ impl fmt::Debug for Hooks {
     }
 }
 
-/// A journal that was opened and read.
+/// A journal that was opened and read: the store for further commits, and the job's progress as recovered from it.
 pub struct Opened {
     /// The store to append to.
     pub store: Box<dyn Store>,
@@ -151,12 +152,12 @@ pub struct Opened {
     pub job: Job,
     /// The keys of pending intents and of the last batches of each lane.
     pub ids: KeptIds,
-    /// Set if the journal has fewer commits than `state.json` says. Warn the user, and compare the job with its
-    /// source and sink.
+    /// The loss of commits, if the journal has fewer than `state.json` says. The caller must then warn the user, and
+    /// compare the job with its source and sink.
     pub rollback: Option<Rollback>,
 }
 
-/// Acknowledged commits that the journal has lost.
+/// Describes a journal that has lost acknowledged commits: how many it should have, and how many it has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rollback {
     /// The number of the last commit according to `state.json`.
@@ -179,15 +180,15 @@ impl fmt::Display for Rollback {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum StoreKind {
-    /// A sled database.
+    /// The journal is stored in a sled database.
     #[default]
     Sled,
-    /// An append-only file.
+    /// The journal is stored in one append-only file.
     File,
 }
 
 impl StoreKind {
-    /// Parses the name that a user typed.
+    /// Parses the name of a journal format, `sled` or `file`, as the user has typed it.
     pub fn parse(text: &str) -> Result<Self> {
         match text {
             "sled" => Ok(StoreKind::Sled),

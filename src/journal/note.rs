@@ -33,7 +33,7 @@ impl<T> Note<T> {
         }
     }
 
-    /// Returns the note of the same name for one collection of a job with several.
+    /// Returns the variant of this note that belongs to one collection (`member`) of a job with several collections.
     pub const fn of_member(self, member: Member) -> Self {
         Note { member, ..self }
     }
@@ -103,7 +103,7 @@ impl Flag {
         self.0.is_in(state)
     }
 
-    /// Removes the flag from the job's state, for the rare case that it no longer describes this job.
+    /// Removes the flag from the job's state, for the rare case that the flag no longer describes the job.
     pub(crate) fn remove(&self, state: &mut State) {
         self.0.remove(state);
     }

@@ -49,7 +49,8 @@ pub enum Obligation {
         url: String,
         /// The name of the collection.
         name: String,
-        /// The names of its shards. A collection with the same name but other shards is not ours.
+        /// The names of the temporary collection's shards. A collection with the same name but other shards was not
+        /// created by this job.
         shards: Vec<String>,
     },
     /// A collection that this job created. A restart may delete only such a collection.
@@ -58,7 +59,8 @@ pub enum Obligation {
         url: String,
         /// The name of the collection.
         name: String,
-        /// The names of its shards. A collection with the same name but other shards is not ours.
+        /// The names of the created collection's shards. A collection with the same name but other shards was not
+        /// created by this job.
         shards: Vec<String>,
     },
     /// A collection that was deleted and must be re-created from `definition.json`.
@@ -67,7 +69,8 @@ pub enum Obligation {
         url: String,
         /// The name of the collection.
         name: String,
-        /// The names of the shards that it had. They distinguish it from another collection with the same name.
+        /// The names of the shards that the deleted collection had. They distinguish it from another collection with
+        /// the same name.
         shards: Vec<String>,
     },
     /// An incomplete file that must be completed or deleted.
@@ -78,7 +81,8 @@ pub enum Obligation {
 }
 
 impl Obligation {
-    /// The address of the server and the name of the collection, for changes on a server.
+    /// Returns the address of the server and the name of the collection that the obligation is about; `None` for an
+    /// obligation about a file.
     pub fn place(&self) -> Option<(&str, &str)> {
         match self {
             Obligation::WokenTenants {
@@ -97,7 +101,8 @@ impl Obligation {
         }
     }
 
-    /// True if the change may stay after the end of the job.
+    /// True if the obligation's change may remain after the end of the job. That holds only for blocked writes that the
+    /// user has asked to keep.
     pub fn may_stay(&self) -> bool {
         matches!(self, Obligation::BlockedWrites { stays: true, .. })
     }

@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Process {
     pub pid: u32,
-    /// The boot and the process namespace in which `pid` is valid. Containers may share a host name but not processes.
+    /// The ids of the machine's boot and of the process namespace in which `pid` is valid. Containers may share a host
+    /// name but not processes.
     pub among: Option<String>,
 }
 
@@ -28,8 +29,8 @@ impl Process {
         self.is_in_own_namespace() && Path::new("/proc").join(self.pid.to_string()).exists()
     }
 
-    /// True if the process is known to have ended, which only its own machine can tell. Call it only for another
-    /// process: if the id is that of this process, an earlier one had it.
+    /// True if the process is known to have ended, which only its own machine can tell. Call this only for another
+    /// process: a `pid` equal to that of the current process is taken to be that of an earlier, ended one.
     pub fn has_ended(&self) -> bool {
         self.is_in_own_namespace() && (self.pid == std::process::id() || !self.is_running_here())
     }

@@ -24,7 +24,7 @@ pub struct Reached {
     pub profile: Option<String>,
     /// The source of the API key.
     pub key: KeyFrom,
-    /// Headers in addition to those of the profile.
+    /// The HTTP headers that were sent in addition to those of the profile.
     pub headers: Vec<HeaderFrom>,
     /// The file of `--ca-cert`, with the certificates that the client trusts.
     pub ca_cert: Option<PathBuf>,
@@ -45,11 +45,11 @@ pub enum KeyFrom {
     KeyFile(PathBuf),
     /// A file with a token.
     TokenFile(PathBuf),
-    /// The environment variable with this name.
+    /// The key comes from the environment variable with this name.
     Variable(String),
-    /// The profile, which names a command or a file.
+    /// The key comes from the profile, which names a command or a file.
     Profile,
-    /// The configuration of weaviate-cli.
+    /// The key comes from the configuration of weaviate-cli.
     WeaviateCli,
 }
 
@@ -81,7 +81,8 @@ impl Reached {
     }
 }
 
-/// Refuses settings of another version before their fields are parsed.
+/// Fails if stored connection settings have another `version` than this release reads. Call this before their fields
+/// are parsed.
 pub(super) fn check_version(version: u64) -> Result<()> {
     match version == u64::from(VERSION) {
         true => Ok(()),

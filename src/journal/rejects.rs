@@ -59,7 +59,7 @@ impl Rejects {
         Ok(self.length)
     }
 
-    /// Makes everything appended durable.
+    /// Syncs `rejects.jsonl`, so that all appended lines are durable.
     pub fn sync(&self) -> Result<()> {
         self.file
             .sync_contents()

@@ -14,7 +14,7 @@ pub(super) fn free_bytes(path: &Path) -> Result<u64> {
     Ok(found.f_bavail.saturating_mul(found.f_frsize))
 }
 
-/// Fails with [`Kind::Exhausted`] if fewer than 64 MB are free.
+/// Fails with [`Kind::Exhausted`] if `free`, the number of free bytes for the journal at `path`, is less than 64 MB.
 pub(super) fn check(free: u64, path: &Path) -> Result<()> {
     if free >= MIN_FREE_BYTES {
         return Ok(());

@@ -21,7 +21,7 @@ pub(crate) struct StandbyFolder {
 }
 
 impl StateDir {
-    /// The folder for the standby that a job creates.
+    /// Returns the folder for the record of a standby that `job` creates. The folder is not created yet.
     pub(crate) fn new_standby(&self, collection: &CollectionName, job: &JobId) -> StandbyFolder {
         self.standby_folder(format!("{collection}.{job}"))
     }
@@ -68,7 +68,7 @@ impl JobFolder {
 }
 
 impl StandbyFolder {
-    /// The name of the standby.
+    /// The name of the standby's collection.
     pub fn collection(&self) -> &str {
         self.name.rsplit_once('.').map_or("", |(name, _)| name)
     }

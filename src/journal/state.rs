@@ -14,7 +14,7 @@ use crate::journal::store::record::other_version_error;
 
 const VERSION: u8 = 1;
 
-/// The summary of a job.
+/// The content of a job's `state.json`: a summary of the job that can be read without opening its journal.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct State {
     version: u8,
@@ -24,13 +24,13 @@ pub struct State {
     pub spec: Spec,
     /// The storage format of the job's journal.
     pub store: StoreKind,
-    /// The current phase, as text.
+    /// The job's current phase, as text for the user.
     pub stage: String,
     /// True if the job is finished; otherwise it can be resumed.
     pub is_done: bool,
     /// The exit code of a finished job.
     pub exit_code: Option<u8>,
-    /// Counts of what was committed.
+    /// The counts of the objects, bytes and batches that the job has committed.
     pub tally: Tally,
     /// The number of the last durable commit when this file was written.
     pub commit_number: u64,

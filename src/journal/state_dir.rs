@@ -23,11 +23,11 @@ use crate::printed;
 /// The age from which the hidden folder of a job that was being created counts as left by a crash.
 const ABANDONED_AFTER: Duration = Duration::from_secs(3600);
 
-/// How many of the newest finished jobs with one source and target are read. It exceeds the number that can start
-/// within a second, because start times are only that exact.
+/// The number of the newest finished jobs with one source and target that are read. It exceeds the number that can
+/// start within a second, because start times are exact only to the second.
 const NEWEST: usize = 32;
 
-/// The directory with all jobs of a user.
+/// The state directory, which holds all jobs of a user.
 #[derive(Clone, Debug)]
 pub struct StateDir {
     jobs: PathBuf,
@@ -37,7 +37,7 @@ pub struct StateDir {
     warning: Option<String>,
 }
 
-/// A job in a listing.
+/// One job in a listing of the state directory: its id, its state, and whether a process works on it.
 #[derive(Debug)]
 pub struct Listed {
     /// The id of the job.
@@ -137,8 +137,8 @@ impl StateDir {
         }
     }
 
-    /// Makes every change of a job go to the `checkpoint`, too. Use it only for the scratch state directory of that
-    /// checkpoint.
+    /// Returns the state directory with a `checkpoint` to which every change of a job is copied. Use this only for the
+    /// scratch state directory of that checkpoint.
     pub(crate) fn with_checkpoint(mut self, checkpoint: Option<Arc<Checkpoint>>) -> Self {
         self.hooks.checkpoint = checkpoint;
         self
@@ -215,12 +215,12 @@ impl StateDir {
         })
     }
 
-    /// Replaces the progress of a running job. It is for information only and may be lost in a crash.
+    /// Replaces the `progress.json` of a running job. The file is for information only and may be lost in a crash.
     pub fn write_progress(&self, id: &JobId, bytes: &[u8]) -> Result<()> {
         durable::write_fast(&self.folder(id).join("progress.json"), bytes)
     }
 
-    /// What [`StateDir::write_progress`] wrote last, if anything.
+    /// Reads the job's `progress.json`, as [`StateDir::write_progress`] wrote it last; `None` if there is none.
     pub fn progress(&self, id: &JobId) -> Result<Option<Vec<u8>>> {
         durable::read(&self.folder(id).join("progress.json"))
     }
@@ -235,7 +235,7 @@ impl StateDir {
     }
 
     /// Lists jobs like [`StateDir::jobs`], but without those that are finished and have nothing to undo. The index
-    /// skips those, so their number does not slow it down.
+    /// skips such jobs, so their number does not slow the listing down.
     pub(crate) fn unsettled_jobs(&self) -> Result<Vec<Listed>> {
         let mut jobs = Vec::new();
         self.job_index.visit_unsettled(|id| {
@@ -385,7 +385,7 @@ impl StateDir {
         ))
     }
 
-    /// Like [`JobFolder::identity`], without taking the lock of the job.
+    /// Reads what identifies a job's live collection, like [`JobFolder::identity`], without taking the lock of the job.
     pub fn identity_of(&self, id: &JobId, collection: Option<&str>) -> Result<Option<String>> {
         let path = self.folder(id).join(identity_file(collection));
         let text = durable::read(&path)?.map(String::from_utf8).transpose();
@@ -417,7 +417,8 @@ impl StateDir {
         read_obligations(&self.folder(id))
     }
 
-    /// The ids written by [`JobFolder::save_ids`], if any.
+    /// Reads the object ids that the user has selected for a job, as [`JobFolder::save_ids`] has written them; `None`
+    /// if there are none.
     pub fn ids_of(&self, id: &JobId) -> Result<Option<Vec<u8>>> {
         durable::read(&self.folder(id).join("ids"))
     }

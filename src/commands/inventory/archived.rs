@@ -11,7 +11,7 @@ use crate::commands::inventory::tenants::left_out;
 use crate::error::{Error, Kind, Result};
 use crate::storage::Storage;
 
-/// An archive and what is known about its state.
+/// An archive at a destination, with its catalogue entry and the result of its last verification.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Archived {
     /// What the archive's header and table of contents say.
@@ -20,7 +20,7 @@ pub struct Archived {
     pub verification: Option<Verification>,
 }
 
-/// The state of an archive.
+/// Whether an archive is verified, complete, incomplete or damaged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Status {
     /// The archive holds every object and was verified.
@@ -44,7 +44,7 @@ impl Status {
         }
     }
 
-    /// True if the archive can be relied on.
+    /// True if the archive is complete or verified, so that a restore can rely on it.
     pub fn is_good(self) -> bool {
         matches!(self, Status::Verified | Status::Complete)
     }
@@ -74,7 +74,7 @@ impl Archived {
     }
 }
 
-/// The entry of the archive with this path, which is in the root of `storage`.
+/// Opens the archive at `path`, which lies in the root of `storage`, and returns its catalogue entry.
 pub(in crate::commands) fn entry_at(storage: &Arc<dyn Storage>, path: &Path) -> Result<Entry> {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let found = match Archived::open(storage, &name) {
@@ -87,8 +87,8 @@ pub(in crate::commands) fn entry_at(storage: &Arc<dyn Storage>, path: &Path) -> 
     })
 }
 
-/// The start and the number in the name that a backup of this collection has given to its archive, such as
-/// `20260201_103000_2`; `None` for other names.
+/// Returns the start time, with any sequence number, in the name that a backup of this collection has given to its
+/// archive, such as `20260201_103000_2`; `None` for other names.
 pub(super) fn start_from_archive_name<'a>(file: &'a str, collection: &str) -> Option<&'a str> {
     let rest = file
         .strip_prefix(&short_name(collection))?
@@ -157,7 +157,8 @@ pub(super) fn links(archive: &Archive) -> Option<AliasesAndReferences> {
     })
 }
 
-/// What the user has limited a backup with these `options` to, one phrase for each limit.
+/// Returns one phrase for each limit that the user has put on a backup with these `options`, such as its tenants or its
+/// filter.
 fn describe_user_selection(options: &Options) -> Vec<String> {
     let mut parts = Vec::new();
     if !options.tenants.is_empty() {
@@ -178,7 +179,8 @@ fn describe_user_selection(options: &Options) -> Vec<String> {
     parts
 }
 
-/// The selection by which the entry of an archive with these options will belong to a history.
+/// Returns the user's limits on a backup with these `options` as one text. Archives belong to the same group only if
+/// that text is equal.
 pub(in crate::commands) fn selection_by_user(options: &Options) -> String {
     describe_user_selection(options).join("; ")
 }

@@ -83,7 +83,7 @@ impl<'a> Chooser<'a> {
         ))
     }
 
-    /// The first name or pattern of the user that matches no collection of the run.
+    /// Returns the first of the user's collection names or patterns that matches no collection of the run.
     fn first_unmatched_name(&self, run: &RunRecord) -> Option<&String> {
         let saved = || {
             run.collections
@@ -94,7 +94,8 @@ impl<'a> Chooser<'a> {
         names.find(|name| !saved().any(|it| is_meant(name, it)))
     }
 
-    /// The last ended run with the wanted collections. A later run that has saved fewer of them does not hide it.
+    /// Chooses the last ended run that has the wanted collections. A later run that has saved fewer of those
+    /// collections is passed over with a note.
     fn last_run(&self) -> Result<Option<&'a RunRecord>> {
         let fits = |run: &&RunRecord| {
             !run.is_partial
@@ -152,7 +153,7 @@ impl<'a> Chooser<'a> {
         Ok(Some(chosen))
     }
 
-    /// True if only one collection is wanted, and it was backed up alone after the run.
+    /// True if only one collection is wanted, and that collection was backed up on its own after the run.
     fn has_later_backup(&self, run: &RunRecord) -> bool {
         let ([_], false) = (&self.selector.names[..], self.selector.has_pattern()) else {
             return false;
@@ -247,7 +248,8 @@ impl<'a> Chooser<'a> {
         ));
     }
 
-    /// The error for a run that lacks archives, with the command that takes the nearest others.
+    /// The error for a run that lacks usable archives of some collections. Its hint has the command that restores them
+    /// from the archives nearest in time.
     fn refuse_gaps(
         &self,
         run: &RunRecord,
@@ -299,7 +301,8 @@ impl<'a> Chooser<'a> {
     }
 }
 
-/// The last good archive of a collection up to the end of the run, or else the first one after it.
+/// Returns the index of the last good archive of a collection up to the end of the run, or else of the first one after
+/// the run.
 fn nearest_archive(choice: &Choice<'_>, run: &RunRecord, name: &str) -> Option<usize> {
     let holdings = choice.holdings;
     let next = holdings

@@ -172,7 +172,8 @@ impl Chooser<'_> {
         }
     }
 
-    /// The last complete archive of each selected collection, even of a deleted one.
+    /// Returns the path of the last complete archive of each selected collection, even of a collection that was deleted
+    /// since.
     fn last_archives(&self) -> Result<Paths> {
         let (mut names, mut unsaved) = (BTreeSet::new(), Vec::new());
         for choice in &self.choices {

@@ -23,38 +23,42 @@ pub(crate) enum WantedState {
     /// The last complete archive of each collection.
     #[default]
     Latest,
-    /// The run whose id starts like this, or `latest`.
+    /// The state that one run has saved. The text is the start of the run's id, or `latest`.
     Run(String),
-    /// The last run that has ended by this time.
+    /// The state that was saved by the last run that had ended by this time.
     At(Timestamp),
-    /// The last known state of one server, at this time if there is one.
+    /// The last known state of all collections of one server, as of the given time if there is one.
     Everything(Option<Timestamp>),
 }
 
-/// Which archives at a destination are wanted.
+/// The user's description of the archives to restore from a destination: the point in time, the collections, and any
+/// replacements.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ArchiveChoice {
     pub point: WantedState,
     pub scope: Scope,
-    /// The server that is meant if `scope` names none and this one has archives.
+    /// The cluster whose archives are used if `scope` names no cluster, provided that the destination has archives of
+    /// it.
     pub own_server: Option<String>,
     /// Names or patterns of collections that are left out.
     pub exclude: Vec<String>,
-    /// Archives that take the place of the chosen ones of their collections.
+    /// The archives of `--use-archive`, each of which is restored instead of the archive that would be chosen for its
+    /// collection.
     pub replacements: Vec<PathBuf>,
 }
 
-/// The result of an [`ArchiveChoice`].
+/// The archives that were chosen for an [`ArchiveChoice`], with the warnings and errors about collections that are left
+/// out.
 #[derive(Debug, Default)]
 pub(crate) struct ChosenArchives {
-    /// One archive for each collection.
+    /// The path of the chosen archive of each collection.
     pub paths: Vec<PathBuf>,
     /// The collection of each archive in `paths`, in the same order.
     pub collections: Vec<String>,
     /// The aliases of each archive that belong to another collection by now.
     pub moved_aliases: BTreeMap<PathBuf, Vec<String>>,
-    /// The archives that are restored as restore points, together with their holders. The user has named the others by
-    /// path or id.
+    /// The chosen archives that are restored as restore points, together with their holders. The user has named all
+    /// other archives by path or id.
     pub points: BTreeSet<PathBuf>,
     /// The chosen archives that are empty, although an earlier archive of their collection has objects.
     pub emptied: Vec<Shrinkage>,
@@ -73,12 +77,13 @@ pub(super) type Paths = BTreeMap<String, PathBuf>;
 pub(super) struct Chooser<'a> {
     pub session: &'a Session,
     pub stock: &'a DestinationContents,
-    /// What the destination held at the time `until`.
+    /// The archives and runs that the destination held at the time `until`, or that it holds now if there is no such
+    /// time.
     pub holdings: &'a Holdings,
     pub until: Option<Timestamp>,
     /// The catalogue's choice for each server that may be meant.
     pub choices: Vec<Choice<'a>>,
-    /// The server that the user has named.
+    /// The cluster whose archives are wanted; `None` if the archives of any cluster may be meant.
     pub server: Option<&'a str>,
     pub selector: Selector,
     pub replacements: Vec<Replacement>,
@@ -95,7 +100,7 @@ impl Chooser<'_> {
             .path(&self.holdings.entry_of_archive(place).file)
     }
 
-    /// The archive of `--use-archive` for a collection with one of these names.
+    /// Returns the path that `--use-archive` gives for a collection with one of these `names`, if it gives any.
     pub fn replacement<'n>(&self, mut names: impl Iterator<Item = &'n str>) -> Option<PathBuf> {
         let found = names.find_map(|name| self.replacements.iter().rfind(|it| it.is_of(name)));
         found.map(|it| it.path.clone())

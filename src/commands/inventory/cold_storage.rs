@@ -5,8 +5,8 @@ use crate::error::Error;
 use crate::storage::{Storage, is_cold, is_remote};
 
 impl Listing {
-    /// Those of the archives `files` that are in cold storage, or whose bases are, each with the refusal of the store.
-    /// It reads one byte of each. Other failures prove nothing, and are ignored.
+    /// Returns those of the archives `files` that are in cold storage, or whose bases are, each with the store's error.
+    /// One byte of each archive is read to find out. Other failures prove nothing, and are ignored.
     pub(in crate::commands) fn archives_in_cold_storage<'a>(
         &self,
         storage: &dyn Storage,

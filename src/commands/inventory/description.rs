@@ -22,7 +22,8 @@ use crate::error::{Kind, Result};
 use crate::storage::small_file::{read_bytes, to_bytes};
 use crate::storage::{MANIFEST, Storage};
 
-/// An archive that lists more tenants than this is large. A smaller one is always opened, which also checks its seal.
+/// The number of tenants above which an archive counts as large and gets a summary file. A smaller archive is always
+/// opened, which also checks its seal.
 const MANY_TENANTS: u64 = 1_000;
 
 /// The largest size, in bytes, of a summary file that is read.
@@ -45,22 +46,23 @@ pub(super) struct Origin {
     pub traits: Vec<String>,
     pub largest_part: Option<String>,
     pub finished: Option<Timestamp>,
-    /// The tenants of an archive without a summary. Of other archives, only `lacks_offloaded` is set.
+    /// The tenants of the archive, if it has no summary of its restore point. For an archive with a summary, only
+    /// `lacks_offloaded` is set.
     pub tenants: Arc<TenantsOfArchive>,
     pub summary: Option<Arc<PointSummary>>,
-    /// True if the archive is large, because it lists many tenants. Only one such archive should be open at a time.
+    /// True if the archive lists so many tenants that only one such archive should be open at a time.
     pub is_large: bool,
     /// True if the archive was made together with those of other collections.
     pub is_of_run: bool,
     pub links: Option<AliasesAndReferences>,
-    /// The archive, if it is kept open. The last one of each collection in an object store is, because that saves
-    /// several requests.
+    /// The open archive, if the listing keeps it open. That is done for the last archive of each collection in an
+    /// object store, because it saves several requests.
     pub opened: Option<Archive>,
 }
 
 impl Description {
-    /// Describes the archive `name`, or returns `None` if that is no finished archive of ours. `has_summary_file` says
-    /// whether the listing of the destination shows that file.
+    /// Reads the description of the archive `name`; `None` if that is no finished archive of elysiactl.
+    /// `has_summary_file` says whether the listing of the destination shows a summary file for that archive.
     pub fn read(
         storage: &Arc<dyn Storage>,
         name: &str,

@@ -8,7 +8,7 @@ use crate::storage::{self, hurried};
 
 const PARTS: &str = "objects.parquet";
 
-/// What an archive of version 2.0 shows without a key.
+/// The details of an archive of version 2.0 that can be read without its encryption key.
 #[derive(Default)]
 pub(crate) struct Details {
     pub outline: Outline,
@@ -24,12 +24,13 @@ fn open(path: &Path) -> Result<Option<Archive>> {
     )
 }
 
-/// The outline of the archive at `path`.
+/// Opens the archive at `path` and returns its outline: the features and files that it shows without a key.
 pub(crate) fn read_archive_outline(path: &Path) -> Result<Outline> {
     Ok(open(path)?.map(|it| it.outline()).unwrap_or_default())
 }
 
-/// The details of the archive at `path`. A differential without its base has no query.
+/// Opens the archive at `path` and returns its outline and its DuckDB query. A differential without its base has no
+/// query.
 pub(crate) fn read_archive_details(path: &Path) -> Result<Details> {
     let Some(archive) = open(path)?.filter(|it| it.envelope().is_some()) else {
         return Ok(Details::default());

@@ -21,7 +21,7 @@ use crate::job::JobId;
 use crate::model::Selector;
 use crate::printed;
 
-/// The last good archive of a collection.
+/// The last good archive of one collection, and whether that archive is recent enough.
 #[derive(Clone, Debug)]
 pub struct Freshness {
     /// The name of the collection.
@@ -34,10 +34,10 @@ pub struct Freshness {
     pub is_fresh: bool,
 }
 
-/// A collection as `backups check` judges it.
+/// The result of `backups check` for one collection.
 pub(crate) struct CheckedCollection {
     pub freshness: Freshness,
-    /// The collections in its archives, which differ from its name if that is an alias.
+    /// The names of the collections in the checked archives. They differ from the checked name if that is an alias.
     pub archived: BTreeSet<String>,
     /// The id of the last run that was to save the collection, if there is no good archive from that run or from a
     /// later time.
@@ -50,7 +50,8 @@ pub(crate) struct CheckedCollection {
 #[derive(Default)]
 pub(crate) struct CheckedScope {
     pub scope: Scope,
-    /// The server that is meant if `scope` names none and this one has archives.
+    /// The cluster whose archives are checked if `scope` names no cluster, provided that the destination has archives
+    /// of it.
     pub own_server: Option<String>,
     pub exclude: Vec<String>,
 }
@@ -242,8 +243,9 @@ pub(super) fn judge_collection_freshness(
     Ok(selected.iter().filter(is_expected).map(judge).collect())
 }
 
-/// The indexes of the runs that will save nothing more unless they are resumed. A run without an end may still work on
-/// another machine, until the next one starts or it is too old.
+/// Returns the indexes of the runs that will save nothing more unless they are resumed. A run without a recorded end
+/// may still work on another machine, so it counts only once the next run has started, it is too old, or it was killed
+/// on this machine.
 fn runs_that_are_over(
     session: &Session,
     choice: &Choice<'_>,

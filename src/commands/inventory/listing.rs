@@ -33,13 +33,13 @@ pub struct Listing {
     pub unreadable: Vec<(String, Error)>,
     /// The names of all files and folders at the destination, with their lengths.
     pub(super) names: BTreeMap<String, u64>,
-    /// The drills, oldest first. Only [`list_archives`] reads them.
+    /// The records of the drills at the destination, oldest first. Only [`list_archives`] reads them.
     pub(crate) drills: Vec<DrillMark>,
     /// The outlines of the archives of version 2.0, also of those that were removed from `archives` afterwards.
     pub(super) outlines: Outlines,
     /// A warning for each differential whose base is missing or damaged.
     orphans: Vec<String>,
-    /// The further facts about each archive that was opened, by its name.
+    /// What is known about each opened archive beyond its catalogue entry, by the archive's name.
     pub(super) origins: BTreeMap<String, Origin>,
 }
 
@@ -52,7 +52,8 @@ impl Listing {
         Listing::read_matching(storage, &[], |_| true)
     }
 
-    /// Lists the archives that have the names which backups of this collection give. Opens all except the `known` ones.
+    /// Lists the archives of one collection, which are recognised by the names that backups give them. Opens all except
+    /// those with a `known` catalogue entry.
     pub(super) fn of_collection_except_known(
         storage: &Arc<dyn Storage>,
         collection: &str,
@@ -72,7 +73,7 @@ impl Listing {
         Ok(listing)
     }
 
-    /// Lists the archives whose names are wanted. Opens all except the `known` ones.
+    /// Lists the archives whose names satisfy `is_wanted`. Opens all except those with a `known` catalogue entry.
     pub(super) fn read_matching(
         storage: &Arc<dyn Storage>,
         known: &[Entry],
@@ -149,9 +150,9 @@ impl Listing {
         self.origins.get(&entry.file).map_or(&[], |it| &it.traits)
     }
 
-    /// Gives the entries of the archives of `col backup ALIAS` the alias as their collection, so that they form one
-    /// group, whichever collections it has led to. An entry is left as it is if the user's `names` mean only the
-    /// collection itself. The changed entries must not be stored.
+    /// Renames the collection in the entries of the archives of `col backup ALIAS` to that alias, so that those
+    /// archives form one group, whichever collections the alias has pointed to. An entry stays unchanged if the user's
+    /// `names` mean only the collection itself. The changed entries must not be stored.
     pub(super) fn file_under_aliases(&mut self, names: &[String]) {
         let is_named = |name: &str| names.iter().any(|it| is_meant(it, name));
         for entry in self.archives.iter_mut().map(|it| &mut it.entry) {
@@ -195,7 +196,7 @@ impl Listing {
         Ok(())
     }
 
-    /// Refuses a label or an address that no archive has.
+    /// Fails if the listing has archives, but none of the cluster with this label or address.
     pub(super) fn check_cluster(&self, cluster: Option<&str>) -> Result<()> {
         let all = self.archives.iter().map(|it| it.entry.cluster.as_str());
         let all: BTreeSet<&str> = all.collect();
@@ -233,7 +234,7 @@ impl Listing {
         self.orphans.iter().for_each(|it| session.warn(it));
     }
 
-    /// Warns if the destination has no archives, because it may be the wrong one.
+    /// Warns if the destination has no archives, because the user may have named the wrong destination.
     pub(super) fn warn_if_empty(&self, session: &Session, storage: &dyn Storage) {
         if self.archives.is_empty() {
             session.warn(no_archives_error(storage).message());
@@ -406,8 +407,8 @@ pub(in crate::commands) fn map_on_threads<T: Copy + Sync, R: Send>(
     found
 }
 
-/// `backups ls`: the archives at a destination. Reads the catalogue file, opens the folders and the documents that it
-/// lacks, and corrects it.
+/// Carries out `backups ls`: lists the archives at a destination. Reads the catalogue file, opens all folder archives
+/// and the single-file archives that the catalogue lacks, and then updates the catalogue file.
 pub fn list_archives(session: &Session, from: &Path, scope: &Scope) -> Result<Listing> {
     let storage = open(from, &session.context().policy)?;
     let mut known = catalog::cached(&*storage)?;

@@ -1,4 +1,5 @@
-//! Tells of the losses that the catalogue finds, and records that one is accepted.
+//! Warns of losses, where a collection's archive has half of the objects of an earlier one or fewer, and records that
+//! the user has accepted a loss.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -21,13 +22,13 @@ use crate::event::Event;
 use crate::printed::Flag;
 use crate::storage::{self, Storage};
 
-/// An archive whose restore point has at most half the size of an earlier one. The entries count the objects of their
-/// restore points, as far as those are known.
+/// A loss of objects: an archive whose restore point has at most half the size of an earlier archive's. The two entries
+/// count the objects of their restore points, as far as those are known.
 #[derive(Clone, Debug)]
 pub(crate) struct Shrinkage {
     pub later: Entry,
     pub earlier: Entry,
-    /// The numbers that show the loss.
+    /// The counts before and after the loss, with the name of what is counted.
     pub halving: Halving,
 }
 
@@ -45,8 +46,8 @@ impl Shrinkage {
         }
     }
 
-    /// The `loss` as the archive at index `taken` shows it. If the collection has grown again by then, it is shown by
-    /// the archive that first proved it.
+    /// Describes the `loss` by comparing the archive before it with the archive at index `taken`. If the collection has
+    /// grown again by then, the archive that first showed the loss is compared instead.
     pub(super) fn before(holdings: &Holdings, mut loss: OpenLoss, taken: usize) -> Self {
         let before = holdings.point_size(loss.before);
         if before.halving(&holdings.point_size(taken)).is_some() {
@@ -91,8 +92,8 @@ pub(super) fn warn_of_earlier_losses(
     }
 }
 
-/// Warns of the losses that nobody has accepted and that come before the `archives` with these paths. What cannot be
-/// read is no reason for a warning.
+/// Warns of the losses that nobody has accepted and that come before the `archives` with these paths. A destination
+/// that cannot be read is skipped without a warning.
 pub(crate) fn warn_of_losses_before(session: &Session, archives: &[PathBuf]) {
     let mut folders: BTreeMap<&Path, BTreeSet<&str>> = BTreeMap::new();
     for path in archives {
@@ -136,7 +137,8 @@ pub(crate) fn warn_of_losses_before(session: &Session, archives: &[PathBuf]) {
     }
 }
 
-/// Accepts that the roles and users of the run `id` are gone. False if no run with roles and users has this id.
+/// Records that the user accepts the loss of the roles and users that the run `id` has saved, so that prunes may delete
+/// that run. Returns false if no run with roles and users has this id.
 fn accept_vanished_access(
     session: &Session,
     stock: &DestinationContents,

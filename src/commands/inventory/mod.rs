@@ -67,16 +67,17 @@ pub(super) use tenants::{
     left_out, note_of_left_out, notes_of_point, point_summary, shows_names, unread_tenants,
 };
 
-/// Which archives at a destination are meant.
+/// Selects archives at a destination by their collections and their cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Scope {
     /// Names or patterns of collections; empty means all.
     pub collections: Vec<String>,
-    /// Only archives of this cluster: its label or address.
+    /// The label or the address of the cluster whose archives are selected; `None` selects all clusters.
     pub cluster: Option<String>,
 }
 
-/// Opens a destination that must exist: a misspelled one looks like one without archives.
+/// Opens the storage of a destination. Fails if a local folder does not exist, because a misspelled path would
+/// otherwise look like a destination without archives.
 pub(super) fn open(from: &Path, policy: &Policy) -> Result<Arc<dyn Storage>> {
     let storage = storage::open(from, policy)?;
     if !storage::is_remote(from) && !storage.is_folder("")? {
@@ -90,7 +91,7 @@ pub(super) fn open(from: &Path, policy: &Policy) -> Result<Arc<dyn Storage>> {
     Ok(storage)
 }
 
-/// The command that accepts the loss of what only these archives hold.
+/// Returns the `backups prune --accept-loss` command with which the user allows these archives to be deleted.
 pub(super) fn accept_command<'a>(
     storage: &dyn Storage,
     entries: impl IntoIterator<Item = &'a Entry>,
@@ -106,7 +107,7 @@ pub(super) fn describe(run: &RunRecord) -> String {
     format!("run {} of {}", run.id, minute(run.started))
 }
 
-/// The time without seconds, such as 2026-02-01 10:30 UTC.
+/// Formats a time in UTC without seconds, such as "2026-02-01 10:30 UTC".
 pub(crate) fn minute(time: Timestamp) -> String {
     time.strftime("%Y-%m-%d %H:%M UTC").to_string()
 }

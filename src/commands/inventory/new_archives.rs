@@ -53,8 +53,8 @@ impl NewArchives {
         Ok(runs)
     }
 
-    /// Lists the archives that have the names which backups of this collection give. Opens only those that the
-    /// catalogue has lacked when the command first read it.
+    /// Lists the archives of one collection, which are recognised by the names that backups give them. Opens only those
+    /// that were not in the catalogue when the command first read it.
     pub(in crate::commands) fn list_collection(
         &self,
         storage: &Arc<dyn Storage>,

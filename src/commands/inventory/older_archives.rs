@@ -25,7 +25,7 @@ use crate::storage::{self, Staging, Storage};
 /// The maximum number of older archives that are opened to decide on a warning.
 const MOST_OPENED: usize = 60;
 
-/// The folder or the bucket of some archives.
+/// The file names in a folder or a bucket with archives, from which single archives are opened on demand.
 struct Folder {
     storage: Arc<dyn Storage>,
     names: BTreeSet<String>,
@@ -75,7 +75,8 @@ impl Folder {
         })
     }
 
-    /// The good archives of a collection whose names have an earlier stamp, newest first. Opens at most `most`.
+    /// Returns the good archives of a collection whose names have an earlier time than `stamp`, newest first. At most
+    /// `most` archives are examined.
     fn good_archives_before(
         &self,
         collection: &str,
@@ -136,8 +137,8 @@ impl Folder {
     }
 }
 
-/// Warns about each archive of a backup that has lost half of the objects of the one before it, or that is no longer
-/// encrypted. What cannot be read is no reason for a warning.
+/// Warns about each of the new `archives` that has lost half of the objects of the archive before it, or that is not
+/// encrypted although that one is. Archives that cannot be read are skipped without a warning.
 pub(in crate::commands) fn compare_with_previous(
     session: &Session,
     archives: &[PathBuf],

@@ -1,4 +1,5 @@
-//! What `status` reads from a destination.
+//! Reads what the `status` command needs from a destination: its archives, drills and marks, and the age of its
+//! backups.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -22,7 +23,8 @@ pub(in crate::commands) struct Overview {
     pub drills: Vec<DrillMark>,
     pub awaited: Vec<AwaitedTenants>,
     pub marks: Vec<RestoreMark>,
-    /// The names of the files that say that a backup which was to activate tenants was dropped.
+    /// The names of the marker files at the destination that each record a dropped backup which was to activate
+    /// tenants.
     pub dropped: BTreeSet<String>,
 }
 

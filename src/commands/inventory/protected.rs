@@ -11,9 +11,9 @@ use crate::error::Error;
 /// Indexes into a list of archives, each with the reason to keep that archive.
 pub(super) type Reasons = Vec<(usize, String)>;
 
-/// The archives of `group` that are kept because a recipient may be mistyped, or its key lost: the last one that
-/// somebody has decrypted or that is not encrypted, and the last one for each earlier set of recipients. `group` has
-/// the oldest archive first.
+/// Returns the archives of `group` that are kept because an encryption recipient may be mistyped, or its key lost.
+/// Those are the last archive that somebody has decrypted or that is not encrypted, and the last archive for each
+/// earlier set of recipients. `group` has the oldest archive first.
 pub(super) fn archives_kept_for_keys(
     archives: &[Archived],
     group: &[usize],
@@ -48,8 +48,8 @@ pub(super) fn archives_kept_for_keys(
     kept
 }
 
-/// The bases of all differentials except the `deleted` ones, each with its last differential. A differential that
-/// cannot be opened is assumed to need the last base before it.
+/// Returns the base of every differential except the `deleted` ones, each with the last differential that needs it. A
+/// differential that cannot be opened is assumed to need the last base before it.
 pub(super) fn needed_bases<'a>(
     outlines: &'a Outlines,
     unreadable: &'a [(String, Error)],

@@ -27,8 +27,8 @@ pub struct PruneRequest {
     pub from: PathBuf,
     /// The archives that are judged; all others are kept.
     pub scope: Scope,
-    /// The names of archives to whose groups the prune is limited; empty means all groups. These archives themselves
-    /// are kept.
+    /// The names of archives whose groups are pruned; empty means all groups. The named archives themselves are always
+    /// kept.
     pub groups_of: Vec<String>,
     /// The policy that says which archives of each group are kept.
     pub policy: Policy,
@@ -56,12 +56,12 @@ pub struct Verdict {
     pub fate: Fate,
 }
 
-/// What a prune would do.
+/// The plan of a prune: which archives it would keep and which it would delete.
 #[derive(Debug)]
 pub struct PrunePlan {
     /// The decision for each archive, sorted by collection and time.
     pub verdicts: Vec<Verdict>,
-    /// The names of the archives whose remaining files earlier prunes have left.
+    /// The names of the archives that earlier prunes have begun to delete, and of which some files are left.
     pub leftovers: Vec<String>,
 }
 
@@ -78,7 +78,7 @@ impl PrunePlan {
 pub struct PrunedArchives {
     /// The deleted archives.
     pub deleted: Vec<Archived>,
-    /// The number of deleted archives whose remaining files a later prune deletes.
+    /// The number of deleted archives of which some files are left, for a later prune to delete.
     pub later: usize,
     /// The number of archives that another process has deleted at the same time.
     pub by_others: usize,
@@ -89,7 +89,8 @@ pub fn plan_prune(session: &Session, request: &PruneRequest, now: Timestamp) -> 
     plan(session, request, Some(&request.policy), now)
 }
 
-/// Like [`plan_prune`], for collections that no longer exist: only what is renamed or in use is kept.
+/// Plans a prune like [`plan_prune`], for collections that no longer exist. No policy applies, so only archives that
+/// are renamed or in use are kept.
 pub(crate) fn plan_prune_of_retired(
     session: &Session,
     request: &PruneRequest,
@@ -219,7 +220,7 @@ fn plan(
     })
 }
 
-/// The archives that a restore of collections, or of roles and users, needs; each with the reason.
+/// Returns the names of the archives that a restore of collections, or of roles and users, needs, each with the reason.
 fn needed_archives(
     session: &Session,
     stock: &DestinationContents,
@@ -230,8 +231,8 @@ fn needed_archives(
     Ok(needed)
 }
 
-/// Warns of tags to keep that no judged archive has. Fails if the policy has nothing else, because a misspelled tag would
-/// then delete every archive but the last.
+/// Warns of each `--keep-tag` that no judged archive has. Fails if no tag matches and the policy has no other rule,
+/// because a misspelled tag would then delete every archive but the last.
 fn check_kept_tags(session: &Session, request: &PruneRequest, listing: &Listing) -> Result<()> {
     let tags = &request.policy.tags;
     let existing = BTreeSet::from_iter(listing.archives.iter().flat_map(|it| &it.entry.tags));
@@ -260,7 +261,8 @@ fn check_kept_tags(session: &Session, request: &PruneRequest, listing: &Listing)
     Ok(())
 }
 
-/// The fate of each archive by the policy and by the history of its group. `needed` has those that a restore needs.
+/// Decides for each archive of the listing whether the retention policy and the history of its group keep it. `needed`
+/// has the archives that a restore needs, which are kept too.
 fn fates_by_policy(
     session: &Session,
     storage: &dyn Storage,
@@ -389,7 +391,8 @@ fn decide_final_fates(
         .collect())
 }
 
-/// Applies the policy to the archives at `places`, which can replace each other.
+/// Marks in `fates` those of the archives at the indexes `places` that the retention policy keeps. These archives must
+/// be able to replace each other.
 fn keep_by_policy(listing: &Listing, places: &[usize], policy: &Policy, fates: &mut [Fate]) {
     let is_repeat = |it: &Archived| {
         let mark = format!(".{}.{}", it.entry.file, catalog::REPEATED_SUFFIX);
@@ -441,7 +444,8 @@ fn keep_locked_archives(
     Ok(())
 }
 
-/// The number of archives that the last `runs` runs have made. `are_repeats` has the newest archive first.
+/// Returns the number of archives that the last `runs` runs have made. `are_repeats` says for each archive, newest
+/// first, whether it only repeats an earlier archive of its run or restart loop.
 fn archives_of_last_runs(runs: u32, are_repeats: impl Iterator<Item = bool>) -> u32 {
     let mut count = runs;
     for (is_repeat, place) in are_repeats.zip(0..) {
@@ -500,8 +504,9 @@ impl Jobs {
     }
 }
 
-/// Deletes what `plan` says, and what earlier prunes have left. The user may have thought about the plan for hours: what
-/// is needed by now is kept, and so is a group of which another prune has deleted archives that this one keeps.
+/// Deletes the archives that `plan` does not keep, and the files that earlier prunes have left. The plan may be hours
+/// old, so an archive that is needed by now is kept. A whole group is kept if another prune has deleted archives of it
+/// that this plan keeps.
 pub fn prune(
     session: &Session,
     request: &PruneRequest,

@@ -1,4 +1,5 @@
-//! Writes what `backups` reads later: the result of a verification, and the entry of a new archive.
+//! Writes the files at a destination that the `backups` commands read later: the result of an archive's verification,
+//! and the catalogue entry of a new archive.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
@@ -53,7 +54,8 @@ pub(in crate::commands) fn mark_failed_verification(archive: &Archive) -> Result
     save(archive, &new_verification(archive, true, true))
 }
 
-/// Removes the mark of an intact archive that once differed from its collection, and now equals it.
+/// Clears the recorded difference of an intact archive that once differed from its collection, and is now found equal
+/// to it.
 pub(in crate::commands) fn clear_difference_mark(archive: &Archive) -> Result<()> {
     match last_verification(archive)?.filter(|it| it.is_intact) {
         Some(earlier) => save(
@@ -79,8 +81,8 @@ fn save(archive: &Archive, found: &Verification) -> Result<()> {
     found.save(&*storage_with_mode(archive)?, archive.place().1)
 }
 
-/// The storage of an archive's destination, opened so that the Unix group may read new files if it may read that
-/// archive.
+/// Returns the storage of an archive's destination. If the Unix group may read the archive, the storage lets that group
+/// read new files, too.
 pub(in crate::commands) fn storage_with_mode(archive: &Archive) -> Result<Arc<dyn Storage>> {
     let (storage, _) = archive.place();
     match std::fs::metadata(archive.path()) {
@@ -97,7 +99,7 @@ fn is_damaged(archive: &Archive) -> bool {
         .is_err_and(|it| it.kind() == Kind::Difference)
 }
 
-/// Removes the mark of a base that was damaged and has been repaired.
+/// If the base of this differential is recorded as damaged but now passes verification, records the base as good.
 fn unmark_repaired_base(archive: &Archive) -> Result<()> {
     match archive.base()? {
         Some(base)
@@ -109,7 +111,8 @@ fn unmark_repaired_base(archive: &Archive) -> Result<()> {
     }
 }
 
-/// The base of a damaged differential, if the damage is there. No other differential of it would help.
+/// Verifies the base of a damaged differential, and returns the base if it is damaged itself. No other differential of
+/// that base could then be restored either.
 pub(in crate::commands) fn damaged_base(archive: &Archive) -> Option<Archive> {
     archive.base().ok().flatten().filter(is_damaged)
 }
@@ -118,7 +121,8 @@ fn mark_damaged_base(archive: &Archive) -> Result<()> {
     damaged_base(archive).map_or(Ok(()), |base| save_verification(&base, false))
 }
 
-/// Adds a new archive to the catalogue file at its destination, unless it has features, which an entry cannot express.
+/// Adds a new archive to the catalogue file at its destination. An archive of version 2.0 is not added, because an
+/// entry cannot express its features.
 pub(in crate::commands) fn add(archive: &Archive) -> Result<()> {
     if archive.envelope().is_some() {
         return Ok(());

@@ -12,7 +12,8 @@ use crate::commands::inventory::{Scope, open, record};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 
-/// An encrypted archive, and whether it has got a key file. It gets none if it has an intact one for the recipients.
+/// The path of an encrypted archive, and whether `backups rekey` has added a key file to it. An archive gets no key
+/// file if it already has an intact one for the recipients.
 pub(crate) type Rekeyed = (PathBuf, Result<bool>);
 
 /// Adds a key file for `recipients` to the encrypted archives in the scope. A dry run only opens their keys.

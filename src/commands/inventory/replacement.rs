@@ -30,7 +30,8 @@ impl Replacement {
         Ok(all)
     }
 
-    /// Like [`Replacement::all`]. An archive of this destination gets its path there, however it was typed.
+    /// Opens the archives of `--use-archive` like [`Replacement::all`]. An archive that lies at this destination gets
+    /// the destination's spelling of its path, however the user has typed it.
     pub fn at(
         session: &Session,
         stock: &DestinationContents,
@@ -63,7 +64,8 @@ fn read_catalog_entry(session: &Session, path: &Path) -> Result<Entry> {
     entry_at(&storage, path)
 }
 
-/// Puts each of the `replacements` in the place of the archive of its collection.
+/// Replaces each of the `archives` by the archive of the same collection among the `replacements` of `--use-archive`.
+/// Fails for a replacement whose collection has no archive in the list.
 pub(crate) fn replace_archives(
     session: &Session,
     mut archives: Vec<&mut PathBuf>,

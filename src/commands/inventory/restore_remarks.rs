@@ -13,13 +13,14 @@ use crate::commands::inventory::stock::passed_over_warnings;
 use crate::count::{counted, grouped, some_of};
 use crate::printed::{self, Flag, PrintedCommand, Verb};
 
-/// The number of collections whose newer archives get a warning each.
+/// The maximum number of separate warnings about newer archives that a restore passes over. Any further ones are only
+/// counted.
 const MOST_NAMED: usize = 10;
 
 impl Chooser<'_> {
-    /// Warns about the chosen archives, and adds their losses and moved aliases to `result`. An alias that has moved is
-    /// withheld if its new collection is restored, too; with `is_everything` and from a deleted collection, in any
-    /// case.
+    /// Warns about the chosen archives, and adds their losses and moved aliases to `result`. An alias that has moved to
+    /// another collection is not restored if that collection is restored, too. With `is_everything`, and for a deleted
+    /// collection, a moved alias is never restored, unless the user has named the archive.
     pub(super) fn add_remarks(&self, result: &mut ChosenArchives, is_everything: bool) {
         let (holdings, paths) = (self.holdings, BTreeSet::from_iter(&result.paths));
         let files = BTreeSet::from_iter(paths.iter().filter_map(|it| it.file_name()?.to_str()));

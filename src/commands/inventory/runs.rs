@@ -88,7 +88,7 @@ pub(in crate::commands) fn check_roles(archive: &Archive) -> Result<()> {
     own.map_or(Ok(()), |run| run.check_attachments(storage))
 }
 
-/// What has become of one collection of a run.
+/// The state of the archive that a run was to make of one collection: present, unreadable, deleted or never saved.
 #[derive(Clone, Debug)]
 pub(crate) enum ArchiveFate {
     /// The collection's archive is at the destination.
@@ -156,10 +156,10 @@ impl<'a> BySeal<'a> {
     }
 }
 
-/// A run with what is left of each of its collections.
+/// A run in the list of `backups ls --runs`, with the state of the archive of each of its collections.
 pub(crate) struct ListedRun {
     pub record: RunRecord,
-    /// What is left of each collection, in the order of the record.
+    /// The state of the archive of each collection, in the order of the run's record.
     pub remains: Vec<ArchiveFate>,
 }
 
@@ -206,9 +206,9 @@ pub(crate) fn list_runs(session: &Session, from: &Path, scope: &Scope) -> Result
     Ok(all.into_iter().map(listed).collect())
 }
 
-/// Deletes the records of runs of which no archive is left. The record of a run that has saved nothing stays for some
-/// days, and while it is the newest one for its collections. So does that of a run which shows when a collection was
-/// deleted.
+/// Deletes the records of runs of which no archive is left. The record of a run that has saved nothing stays for a
+/// week, and as long as it is the newest record for its collections. The record of a run which shows when a collection
+/// was deleted also stays.
 pub(super) fn prune_runs(session: &Session, storage: &dyn Storage) -> Result<()> {
     // The records are read before the names, because an archive is there before a record names it.
     let Runs(runs) = Runs::read(session, storage, None)?;

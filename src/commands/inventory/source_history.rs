@@ -13,10 +13,11 @@ use crate::commands::session::Session;
 use crate::job::JobId;
 use crate::storage::Storage;
 
-/// The time within which a source that still exists is expected to have another backup.
+/// The time within which a source collection is expected to be backed up again if it still exists.
 const RETURNS_WITHIN: SignedDuration = SignedDuration::from_hours(8 * 24);
 
-/// The maximum number of earlier sources whose last archive is kept in case they have another backup.
+/// The maximum number of earlier source collections of a group whose last archive is kept in case they are backed up
+/// again.
 const MOST_AWAITED: usize = 3;
 
 /// The archives of one group that still have the names which their backups gave them, as indexes into a listing.
@@ -81,7 +82,8 @@ impl<'a> GroupHistory<'a> {
             .has_alias_moved_between_sources(|at| self.collection_behind_alias(at))
     }
 
-    /// The collection of the archive at index `place`, if it was saved by an alias.
+    /// Returns the name of the real collection in the archive at index `place`, if the backup was made through an
+    /// alias.
     fn collection_behind_alias(&self, place: usize) -> Option<&'a str> {
         let entry = self.entry(place);
         let origin = entry
@@ -90,7 +92,8 @@ impl<'a> GroupHistory<'a> {
         origin.map(|it| it.collection.as_str())
     }
 
-    /// The last good archives of sources that may only seem to be replaced, because their next backup is still to come.
+    /// Returns the last good archive of each earlier source collection of the group that may still exist, because its
+    /// next backup may be still to come.
     fn awaiting_next_backup(&self, session: &Session) -> Vec<usize> {
         let Some(newest) = self.dated.last().copied() else {
             return Vec::new();
@@ -182,8 +185,8 @@ impl<'a> GroupHistory<'a> {
         }
     }
 
-    /// The indexes of all archives of a source that exists beside another one, if `file` is its last archive; otherwise
-    /// none.
+    /// If the group has source collections that existed side by side, and `file` is the last archive of one of them,
+    /// returns the indexes of all archives of that source. Otherwise returns an empty list.
     pub fn archives_of_ended_source(&self, file: &str) -> Vec<usize> {
         let mut histories = self.of_each_source();
         if histories.len() < 2 {

@@ -42,7 +42,8 @@ impl DestinationContents {
         DestinationContents::of(storage, listing, runs)
     }
 
-    /// Reads only the archives that may belong to the restore points of these ones. They lie at one destination.
+    /// Reads from a destination only the archives that may belong to the restore points of the given `archives`, which
+    /// must all lie at that destination.
     pub fn read_related<'a>(
         session: &Session,
         archives: impl Iterator<Item = &'a Archive> + Clone,
@@ -75,7 +76,8 @@ impl DestinationContents {
         DestinationContents::of(storage.clone(), listing, runs.collect())
     }
 
-    /// Moves the listing out, for a caller that narrows it. The holdings stay, and their tenants can still be read.
+    /// Takes the listing out and leaves an empty one, for a caller that filters it. The holdings stay, and the tenants
+    /// of their archives can still be read.
     pub(super) fn take_archives(&mut self) -> Listing {
         std::mem::take(&mut self.listing)
     }
@@ -120,8 +122,8 @@ impl DestinationContents {
         })
     }
 
-    /// Opens the archives of version 2.0 that may be chosen, because only that shows their aliases and references. One
-    /// that needs a key which was not passed stays as it is.
+    /// Adds to the holdings the aliases and references of the archives of version 2.0 that may be chosen for a restore,
+    /// which requires opening them. An archive that needs a key which was not passed is skipped.
     pub fn open_links(&mut self, until: Option<Timestamp>, is_wanted: impl Fn(&Entry) -> bool) {
         let mut tried = BTreeSet::new();
         // There are two rounds, because references can lead the choice to another archive.
@@ -166,13 +168,14 @@ impl DestinationContents {
         }
     }
 
-    /// Those who can decrypt an archive; `None` if it is not encrypted.
+    /// Returns the recipients for whom an archive is encrypted; `None` if it is not encrypted.
     pub fn recipients_of(&self, entry: &Entry) -> Option<&Recipients> {
         let features = &self.listing.outlines.get(&entry.file)?.features;
         features.encryption.as_ref().map(|it| &it.recipients)
     }
 
-    /// Opens an archive, or only its envelope if its key was not passed.
+    /// Opens the archive of `entry`. If the archive is encrypted and no key was passed, only its unencrypted part is
+    /// read.
     pub fn open(&self, entry: &Entry) -> Result<Archive> {
         let outline = self.listing.outlines.get(&entry.file);
         let is_locked = self.recipients_of(entry).is_some() && !keyring::has_secrets();
@@ -218,9 +221,9 @@ impl DestinationContents {
         })
     }
 
-    /// A phrase that says which later archive is lost, if the newest usable archive of a collection was made with
-    /// `--activate-every`. Such backups promise a recovery of all that the last one has seen, so a restore of that
-    /// archive is incomplete.
+    /// Returns a phrase that says which later archive is damaged or missing, if the newest usable archive of a
+    /// collection was made with `--activate-every`. Such backups promise to recover all that the last backup has seen,
+    /// so a restore of the older archive is incomplete.
     pub fn lost_later_archive(
         &self,
         choice: &Choice<'_>,
@@ -282,8 +285,9 @@ impl DestinationContents {
         })
     }
 
-    /// The archives that a restore needs, each with the reason: what it would take, what shows a loss, and what has
-    /// tenants that a server still awaits or has just got back. Their restore points are not included.
+    /// Returns the names of the archives that a prune must keep, each with the reason: those that a restore would take,
+    /// those that show a loss, and those with tenants that a server still awaits or has just got back. Their holders
+    /// are not included.
     pub(super) fn archives_to_keep(&self, session: &Session) -> Result<BTreeMap<String, String>> {
         let (holdings, mut needed) = (&self.holdings, BTreeMap::new());
         let file = |at: usize| holdings.entry_of_archive(at).file.clone();
@@ -340,7 +344,8 @@ impl DestinationContents {
         ))
     }
 
-    /// The archive that a user names. Warns if `latest` passes over a newer one.
+    /// Finds the archive that a user names by id, by file name or as `latest`. Warns if `latest` passes over a newer
+    /// archive.
     pub(super) fn find(&self, session: &Session, wanted: &str) -> Result<&Archived> {
         let place = catalog::find_archive_named_by_user(&self.holdings, wanted)?;
         let entry = self.holdings.entry_of_archive(place);
@@ -361,8 +366,8 @@ impl DestinationContents {
         Ok(&self.listing.archives[place])
     }
 
-    /// Fails if the archive at index `taken` would pass over a newer one that may be intact, because only this process
-    /// cannot read it.
+    /// Fails if using the archive at index `taken` would pass over a newer archive that may be intact, because only
+    /// this process cannot read that archive.
     pub(super) fn check_newer(
         &self,
         choice: &Choice<'_>,
@@ -415,7 +420,8 @@ impl DestinationContents {
         all.find(|it| it.0 == entry.file).map(|it| &it.1)
     }
 
-    /// Refuses a collection of which no archive can be opened: it would be left out without an error.
+    /// Fails if no archive of the `chosen` collection can be opened, because the collection would otherwise be left out
+    /// without an error.
     pub(super) fn check_readable(
         &self,
         holdings: &Holdings,
@@ -489,8 +495,9 @@ fn unreadable_archives(listing: &Listing) -> Vec<CatalogArchive> {
     listing.unreadable.iter().filter_map(holding).collect()
 }
 
-/// The warnings for an archive that is taken although there is a newer one, or a newer part. Those of another collection behind the same
-/// alias do not count if that `is_restored`, too.
+/// Returns the warnings for a restore that uses the archive at index `taken` although a newer archive exists, of the
+/// whole collection or of a part. Newer archives of another collection behind the same alias cause no warning if
+/// `is_restored` is true for that collection.
 pub(super) fn passed_over_warnings(
     choice: &Choice<'_>,
     chosen: &CollectionChoice<'_>,
@@ -557,8 +564,8 @@ pub fn find_archives(session: &Session, from: &Path, wanted: &[String]) -> Resul
     wanted.iter().map(find).collect()
 }
 
-/// The path of the archive at a destination with exactly this id or file name, or that `latest` means; `None` if there
-/// is none, because a collection may be meant.
+/// Returns the path of the archive at a destination whose id or file name is exactly `word`, or that `latest` means.
+/// Returns `None` if there is no such archive, because `word` may then be the name of a collection.
 pub fn find_exactly(session: &Session, from: &Path, word: &str) -> Result<Option<PathBuf>> {
     let stock = DestinationContents::read(session, from)?;
     let is_latest = word == "latest" || word.starts_with("latest:");
@@ -570,7 +577,7 @@ pub fn find_exactly(session: &Session, from: &Path, word: &str) -> Result<Option
     Ok(Some(stock.storage.path(&found.entry.file)))
 }
 
-/// An archive as a user names it, and its path.
+/// Finds the archive that a user names by id, by file name or as `latest`, and returns it with its path.
 pub fn show_archive(session: &Session, from: &Path, wanted: &str) -> Result<(Archived, PathBuf)> {
     let stock = DestinationContents::read(session, from)?;
     stock.listing.warn_of_unusable(session);

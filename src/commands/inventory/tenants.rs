@@ -25,7 +25,8 @@ pub(in crate::commands) fn unread_tenants<'a>(
     all.map(String::as_str).collect()
 }
 
-/// The tenants whose objects are not in the archive. Without its key, an encrypted archive has no true names.
+/// Returns the names of the tenants whose objects are not in the archive. For an encrypted archive without its key,
+/// these are not the real names.
 pub(in crate::commands) fn left_out(archive: &Archive) -> Vec<&str> {
     let header = archive.header();
     match header.contents {
@@ -88,7 +89,8 @@ pub(in crate::commands) fn shows_names(archive: &Archive) -> bool {
     archive.is_readable() || !archive.is_encrypted()
 }
 
-/// The tenants of an archive, as far as it shows them. Without its key, only the record does.
+/// Returns the tenants that an archive holds and those that it has left out, as far as it shows them. For an encrypted
+/// archive without its key, only the record of its restore point is used.
 pub(super) fn tenants(archive: &Archive) -> TenantsOfArchive {
     let shown = match point_record(archive) {
         Some(record) if !shows_names(archive) => TenantsOfArchive::of_record(record),

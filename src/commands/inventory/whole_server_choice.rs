@@ -104,9 +104,9 @@ impl<'a> Chooser<'a> {
         Some(minute(self.holdings.entry_of_archive(last).timestamp))
     }
 
-    /// The catalogue's choice for the only server that may be meant; fails if there are several. Neither the latest
-    /// backup nor the address of the target shows which one is meant then: a staging server or the empty new one may
-    /// have been backed up last.
+    /// Returns the catalogue's choice of archives for the only server that may be meant, and fails if there are
+    /// several. Neither the latest backup nor the address of the target can decide between servers: a staging server or
+    /// the empty new one may have been backed up last.
     fn choice_for_only_server(&self) -> Result<&Choice<'a>> {
         if let [only] = &self.choices[..] {
             return Ok(only);
@@ -161,8 +161,9 @@ impl<'a> Chooser<'a> {
         Some((found.entry.collection.clone(), found.path.clone()))
     }
 
-    /// The archives from before and after the loss, for the collection whose archives are `own` and for the shrunk
-    /// collections that references tie to it. The user decides about all of them with one command.
+    /// Returns the indexes of the archives from before and after a loss, for the collection whose two archives are
+    /// `own` and for each shrunk collection that references tie to it. The user decides about all these collections
+    /// with one command.
     fn shrunk_together(&self, choice: &Choice<'_>, own: [usize; 2]) -> Vec<[usize; 2]> {
         let selected = choice.selected_collections(&self.selector).into_iter();
         let mut others = Vec::from_iter(selected.filter_map(|(_, it)| {

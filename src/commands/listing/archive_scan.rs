@@ -17,11 +17,11 @@ use crate::retry::Policy;
 
 const PAGE: Budget = Budget::of(1_000, 4 << 20);
 
-/// One read of all selected objects of an archive, which several attempts may share.
+/// A read of all selected objects of an archive that records its progress, so that a later attempt can continue it.
 pub(crate) struct ArchiveScan<'a> {
     pages: Pages<&'a ArchiveSource>,
     walk: UnitWalk,
-    /// The next unit, if the last page has ended a unit.
+    /// The number of the archive's next unit (frame or part), if the last page has ended exactly at the end of a unit.
     boundary: Option<u64>,
     passed: u64,
 }
@@ -53,7 +53,7 @@ impl<'a> ArchiveScan<'a> {
         })
     }
 
-    /// A read from the start that records nothing.
+    /// Starts a read of the archive from its beginning that records no progress.
     pub fn unrecorded(policy: &Policy, source: &'a ArchiveSource) -> Result<Self> {
         ArchiveScan::resume(policy, source, &StageProgress::unrecorded(), |(): ()| {})
     }

@@ -9,7 +9,7 @@ use crate::model::Key;
 
 /// A stream of items in the order of their keys.
 pub(crate) trait KeyStream: Send {
-    /// What is known about an object besides its key.
+    /// The data that the stream has for each key, such as the object's times.
     type Value: Send;
     type Error;
 
@@ -35,7 +35,7 @@ impl<A, B> Pair<A, B> {
 }
 
 impl<T> Pair<T, T> {
-    /// What the first and the second stream have.
+    /// Returns the values of the first and of the second stream, with `None` for a stream that lacks the key.
     pub fn sides(&self) -> [Option<&T>; 2] {
         match self {
             Pair::First(first) => [Some(first), None],
@@ -55,7 +55,7 @@ impl<T> Pair<T, T> {
     }
 }
 
-/// The items of a stream that follow a key; all of them without a key.
+/// A stream adapter that skips the items up to and including a given key. Without a key it passes all items on.
 pub(crate) struct Following<S> {
     stream: S,
     key: Option<Key>,

@@ -16,7 +16,8 @@ use crate::retry::Policy;
 
 const PAGE: Budget = Budget::of(1_000, 4 << 20);
 
-/// Hands out the sorted objects of one page after the other, and counts those that it has passed, selected or not.
+/// The sorted objects of the current page of a listing. It hands them out one by one, and counts for each tenant the
+/// objects that it has passed, selected or not.
 pub(crate) struct PageItems<V> {
     items: IntoIter<(Key, V)>,
     unselected: Peekable<IntoIter<Key>>,
@@ -35,7 +36,7 @@ impl<V> Default for PageItems<V> {
 }
 
 impl<V> PageItems<V> {
-    /// Continues with the next page, after the last item of this one.
+    /// Replaces the items by those of the next page. Call this after the last item of the current page was handed out.
     pub fn refill(&mut self, items: Vec<(Key, V)>, unselected: Vec<Key>) {
         (self.items, self.unselected) = (items.into_iter(), unselected.into_iter().peekable());
     }
@@ -57,7 +58,8 @@ impl<V> PageItems<V> {
         }
     }
 
-    /// The numbers of objects in each tenant since the last call, up to the item that was handed out last.
+    /// Returns and resets the number of objects passed in each tenant, counted from the last call up to the item that
+    /// was handed out last.
     pub fn take_listed(&mut self) -> Vec<(Tenant, u64)> {
         std::mem::take(&mut self.listed)
     }
@@ -87,7 +89,8 @@ impl<'a, S: Source> Keys<'a, S> {
         self
     }
 
-    /// The numbers of objects in each tenant since the last call, up to the key that was handed out last.
+    /// Returns and resets the number of objects listed in each tenant, counted from the last call up to the key that
+    /// was handed out last.
     pub fn take_listed(&mut self) -> Vec<(Tenant, u64)> {
         self.page.take_listed()
     }
@@ -120,8 +123,8 @@ fn sorted_keys_with_times(page: &Page) -> Result<Vec<(Key, Times)>> {
     Ok(objects)
 }
 
-/// A listing of a collection that several attempts may share. Its steps end with pages, so it also makes progress where
-/// no object is selected.
+/// A listing of a collection's keys that records its progress, so that a later attempt can continue it. Its steps end
+/// at the ends of pages, so it also makes progress where no object is selected.
 pub(crate) struct KeyScan<'a, S: Source> {
     pages: Pages<&'a S>,
     walk: KeyWalk,
@@ -131,7 +134,7 @@ pub(crate) struct KeyScan<'a, S: Source> {
 }
 
 impl<'a, S: Source> KeyScan<'a, S> {
-    /// Lists the keys that are left of `walk`.
+    /// Starts a listing of the keys of `source` that `walk` has not finished yet.
     pub fn resume(policy: &Policy, source: &'a S, walk: KeyWalk) -> Self {
         let rest = Vec::from_iter(walk.rest().cloned());
         KeyScan {

@@ -15,7 +15,8 @@ use crate::pipe::{Source, Suspicion};
 use crate::retry::Policy;
 use crate::weaviate::{Client, CollectionSource, is_closed};
 
-/// Live objects that the archive lacks or has with another update time.
+/// The number of live objects that an archive lacks or has with another update time, and the earliest update among
+/// them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Unarchived {
     pub count: u64,
@@ -118,7 +119,7 @@ pub(crate) struct RemainingObjects {
     pub stuck: u64,
     /// The number of objects that were created or changed after the clear started.
     pub newer: u64,
-    /// The number of objects that cannot be read, if it depends on their contents whether they are deleted.
+    /// The number of objects that cannot be read, so that a clear with a filter cannot tell whether to delete them.
     #[serde(default)]
     pub unread: u64,
 }
@@ -167,7 +168,8 @@ pub(crate) fn may_be_older(created: i64, began: i64) -> bool {
     created < began + 1_000
 }
 
-/// Deletes one object by its id. True if the object still exists because the server fails repeatedly on it alone.
+/// Deletes one object by its id, and returns true if the object still exists afterwards. The deletion is given up once
+/// the server has failed repeatedly on this object alone.
 async fn resists_deletion(
     policy: &Policy,
     client: &Client,
@@ -193,7 +195,8 @@ async fn resists_deletion(
         .await
 }
 
-/// The number of readable objects of a source, and the first of them, at most `most`.
+/// Counts the readable objects of a collection, and returns that number with the keys and times of the first `most` of
+/// them.
 pub(crate) async fn count_with_examples(
     policy: &Policy,
     live: &CollectionSource,

@@ -24,7 +24,7 @@ const HEAD: usize = 4 + 8;
 /// The maximum number of versions in one sorted run of the file.
 const MAX_RUN: usize = 2_000;
 
-/// The version of an object that a job has.
+/// The version of an object that a job has read, as given by the object's update time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Version {
     /// The job has the version with this update time.
@@ -35,8 +35,9 @@ pub(crate) enum Version {
 }
 
 impl Version {
-    /// The version of an object that was read after `started`, by the source's clock. An object that was updated later
-    /// may be updated once more within the same millisecond.
+    /// Returns the version of an object with the update time `updated`, for a read that began at `started` by the
+    /// source's clock. The version is uncertain if the update was not before that start, because the object may be
+    /// updated once more within the same millisecond.
     pub fn read_after(updated: i64, started: i64) -> Self {
         if updated < started {
             Version::Updated(updated)
@@ -74,12 +75,12 @@ struct Run {
     first: Key,
     last: Key,
     offset: u64,
-    /// The offset of the next run.
+    /// The offset in the file at which this sorted run ends and the next one begins.
     end: u64,
 }
 
 impl Versions {
-    /// Opens or creates the file, and drops a damaged end.
+    /// Opens or creates a file of versions, and cuts off a damaged end.
     pub fn open(path: &Path) -> Result<Self> {
         let file = crate::disk::open_private(path);
         let versions = Versions {
@@ -101,7 +102,7 @@ impl Versions {
         Ok(versions)
     }
 
-    /// An empty file that is gone when the process ends.
+    /// Creates an empty, temporary file of versions that is gone when the process ends.
     pub fn temporary(state: &StateDir) -> Result<Self> {
         Ok(Versions {
             file: state.scratch_file()?,
@@ -117,7 +118,7 @@ impl Versions {
         copy.make_durable()
     }
 
-    /// Records the versions of another file; they replace earlier ones of the same objects.
+    /// Records all versions of the `other` file. They replace earlier versions of the same objects.
     pub fn add_all(&self, other: &Versions) -> Result<()> {
         let (mut reader, mut run) = (other.between(None, None), Vec::new());
         while let Some(entry) = reader.advance()? {
@@ -133,7 +134,7 @@ impl Versions {
         format!("cannot write `{}`", self.path.display())
     }
 
-    /// Records versions; they replace earlier ones of the same objects.
+    /// Records the given versions of objects. They replace earlier versions of the same objects.
     pub fn add(&self, versions: impl IntoIterator<Item = (Key, Version)>) -> Result<()> {
         let mut versions: Vec<(Key, Version)> = versions.into_iter().collect();
         versions.sort_by(|one, two| one.0.cmp(&two.0));
@@ -176,12 +177,13 @@ impl Versions {
         self.file.set_len(0).doing(|| self.write_failure_text())
     }
 
-    /// A reader of the versions that are recorded now, for the keys `after` one and up to `until`.
+    /// Returns a reader of the versions that are recorded now, for the keys greater than `after` and up to `until`.
     pub fn between(&self, after: Option<Key>, until: Option<Key>) -> VersionReader<'_> {
         self.reader(after, until, |_| true)
     }
 
-    /// A reader for the keys `after` one and up to `until`, which opens only the runs that are wanted.
+    /// Returns a reader for the keys greater than `after` and up to `until`, which opens only the sorted runs of the
+    /// file for which `is_wanted` is true.
     fn reader(
         &self,
         after: Option<Key>,
@@ -205,13 +207,13 @@ impl Versions {
         }
     }
 
-    /// A reader to ask for the versions of these keys, which must be sorted.
+    /// Returns a reader with which the versions of these `keys` can be looked up. The keys must be sorted.
     pub fn around(&self, keys: &[Key]) -> VersionReader<'_> {
         let is_wanted = |run: &Run| keys.first().is_some_and(|first| run.last >= *first);
         self.reader(None, keys.last().cloned(), is_wanted)
     }
 
-    /// Those of the `keys` that have a recorded version. They may be given in any order.
+    /// Returns those of the `keys` that have a recorded version. The keys may be given in any order.
     pub fn versions_of_keys<'k>(
         &self,
         keys: impl IntoIterator<Item = &'k Key>,
@@ -224,7 +226,8 @@ impl Versions {
         Ok(found)
     }
 
-    /// The run at an offset with the offset after it; `None` if it is missing or damaged.
+    /// Reads the sorted run of versions at `offset` in the file, and returns it with the offset of the next run; `None`
+    /// if the run is missing or damaged.
     fn read(&self, offset: u64) -> Option<(Vec<(Key, Version)>, u64)> {
         let mut head = [0; HEAD];
         self.file.read_exact_at(&mut head, offset).ok()?;
@@ -275,21 +278,23 @@ fn decode_versions(mut body: &[u8]) -> Option<Vec<(Key, Version)>> {
     Some(entries)
 }
 
-/// The last version of each object that is not deleted, in the order of keys. Only runs that overlap are in memory.
+/// Reads the last recorded version of each object that is not deleted, in the order of keys. Only the sorted runs of
+/// the file that overlap the current key are in memory.
 pub(crate) struct VersionReader<'a> {
     versions: &'a Versions,
     after: Option<Key>,
     until: Option<Key>,
-    /// The runs that were not read yet; the one with the first key is at the end.
+    /// The sorted runs of the file that were not read yet. The run with the smallest first key is at the end.
     waiting: Vec<Run>,
-    /// The rest of each run that is being read, with its offset.
+    /// The unread entries of each sorted run that is being read, with the run's offset in the file.
     open: Vec<(u64, VecDeque<(Key, Version)>)>,
     /// The entry that [`VersionReader::of`] has read beyond the key that it was asked for.
     peeked: Option<(Key, Version)>,
 }
 
 impl VersionReader<'_> {
-    /// The version of an object. The keys must be asked for in order.
+    /// Returns the recorded version of the object with this `key`, if it has one. Keys must be asked for in ascending
+    /// order.
     pub fn of(&mut self, key: &Key) -> Result<Option<Version>> {
         while let Some((next, version)) = self.advance()? {
             if next >= *key {
@@ -326,7 +331,7 @@ impl VersionReader<'_> {
         Ok(None)
     }
 
-    /// The next key, after every run that may have it was opened.
+    /// Returns the smallest unread key, after opening every sorted run of the file that may contain it.
     fn next_smallest_key(&mut self) -> Result<Option<Key>> {
         loop {
             let heads = self.open.iter().filter_map(|(_, entries)| entries.front());

@@ -66,7 +66,7 @@ impl ConfirmedCollections {
             })
     }
 
-    /// Refuses a collection that is not the one that the run has seen.
+    /// Fails if the collection `name` is not the same collection that had this name when the run started.
     pub async fn check(
         &self,
         session: &Session,

@@ -82,8 +82,8 @@ impl JobOrRun {
         Ok(JobOrRun::Run(Box::new(found)))
     }
 
-    /// The recorded request that a resume of this job or run continues. Refuses what is done, or what another process
-    /// works on.
+    /// Loads the recorded request that a resume of this job or run continues. Fails if the job or run is done, or if
+    /// another process works on it.
     pub fn to_resume(&self, jobs: &StateDir) -> Result<RecordedCommand> {
         match self {
             JobOrRun::Job(id) => RecordedCommand::to_resume(jobs, &state_of_job(jobs, id)?),
@@ -92,7 +92,7 @@ impl JobOrRun {
     }
 }
 
-/// The status of a run, in one word.
+/// Returns the status of a run as one word: `running`, `unfinished`, `done` or `failed`.
 pub(crate) fn status_of_run(
     jobs: &StateDir,
     run: &RunState,
@@ -227,7 +227,7 @@ pub fn describe_job(jobs: &StateDir, listed: &Listed) -> Result<Plan> {
     Ok(plan)
 }
 
-/// The status of a job, in one word.
+/// Returns the status of a job as one word: `running`, `unfinished`, `done`, `failed` or `unreadable`.
 pub fn status(listed: &Listed) -> &'static str {
     match &listed.state {
         Err(_) => "unreadable",
@@ -317,7 +317,8 @@ pub(crate) fn cancel<'a>(
     })
 }
 
-/// Takes a job with a checkpoint from the processes that may still work on it or on its shares.
+/// With `--checkpoint`, takes a job over from the processes that may still work on it or on its shares. Returns `None`
+/// if no takeover is needed.
 async fn take_over_job(session: &Session, server: &Server, id: &JobId) -> Result<Option<Hold>> {
     let checkpoint = session.state.checkpoint();
     let Some((checkpoint, log)) = checkpoint.and_then(|it| Some((it, it.log_of_job(id)?))) else {
@@ -336,7 +337,8 @@ async fn take_over_job(session: &Session, server: &Server, id: &JobId) -> Result
     take_over_log(session, checkpoint, &log).await
 }
 
-/// Removes a run whose jobs are cancelled. A run with another unfinished job, or one that is done, stays.
+/// Removes the record of a run after its jobs were cancelled. A run that still has an unfinished job, or that is done,
+/// is kept.
 pub(crate) fn cancel_run(session: &Session, run: &RunState) -> Result<()> {
     let (id, listed) = (&run.id, session.state.jobs()?);
     if run.members(&listed).any(|job| !job.is_done) {

@@ -47,7 +47,7 @@ pub(crate) use state::{RunState, RunStatus, is_verdict_code};
 /// Gives each of the jobs that run at the same time a reporter, by the number of its slot.
 pub(crate) type SlotReporters = Arc<dyn Fn(usize) -> Arc<dyn Reporter> + Send + Sync>;
 
-/// What a request needs from the program that asks for it.
+/// The session, servers and means of asking the user with which a program runs a request.
 #[derive(Clone)]
 pub(crate) struct Caller {
     pub session: Session,
@@ -56,7 +56,7 @@ pub(crate) struct Caller {
     pub slots: Option<SlotReporters>,
 }
 
-/// How the user has named the work.
+/// How the user has specified the work to do: by a command with its options, by the id of a job, or by the id of a run.
 #[derive(Clone, Copy)]
 pub(crate) enum NamedBy<'a> {
     /// The user has typed a command with all its options.
@@ -68,7 +68,7 @@ pub(crate) enum NamedBy<'a> {
 }
 
 impl Caller {
-    /// Does all that the request asks for. One collection that fails does not stop the others.
+    /// Runs all jobs of the request, and returns their outcomes. A collection that fails does not stop the others.
     pub fn run_request<'a>(
         &'a self,
         request: &'a Request,
@@ -326,7 +326,8 @@ impl Caller {
         deleted_collections::leave_out_vanished(driver, server, vanished, outcomes).await;
     }
 
-    /// The session of one of the jobs that run at the same time. They share the limits of rate and memory.
+    /// Returns the session for one of several jobs that run at the same time. Those jobs share the limits of rate and
+    /// memory.
     fn session_for_slot(&self, session: &Session, slot: usize, slots: usize) -> Session {
         Session {
             reporter: self
@@ -358,8 +359,8 @@ fn check_request(request: &Request) -> Result<()> {
     Err(Error::new(Kind::Usage, message))
 }
 
-/// The most collections of a run that the header of each archive names. In a larger run it names only its own, so that
-/// the size of an archive does not grow with the run.
+/// The maximum number of a run's collections that the header of each archive names. In a larger run the header names
+/// only the archive's own collection, so that the size of an archive does not grow with the run.
 const MAX_NAMES_IN_HEADER: usize = 100;
 
 async fn run_collection_job(

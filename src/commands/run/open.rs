@@ -117,7 +117,8 @@ impl<'a> Run<'a> {
         })
     }
 
-    /// Refuses to start the job of a collection that the user has not confirmed.
+    /// For a clear that is resumed by its id, fails if the collection `name` has no job yet and is not the same
+    /// collection that the user confirmed when the run started.
     pub async fn check_confirmed(&self, name: &CollectionName) -> Result<()> {
         match &self.confirmed {
             Some(confirmed)
@@ -163,8 +164,8 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    /// The numbers of the collections that are left to do: interrupted ones first, those that are done again last. The
-    /// results of the others are added to `outcomes`.
+    /// Returns the numbers of the run's collections that are left to do: interrupted ones first, and last those that
+    /// must be done again. The results of the finished collections are added to `outcomes`.
     pub fn remaining_collections(
         &self,
         driver: &Driver<'_>,
@@ -265,8 +266,9 @@ impl<'a> Run<'a> {
     }
 }
 
-/// Takes over the log of this command's runs at their checkpoint; `None` without a checkpoint. A typed command, which
-/// has `options`, takes a run from a process that is alive only to continue it.
+/// Takes over the checkpoint log that holds the runs of this command; `None` without a checkpoint. `options` is set if
+/// the user has typed the command instead of resuming by id. Such a command takes a run from a live process only if it
+/// will continue that run.
 async fn take_over_run_log(
     driver: &Driver<'_>,
     key: &str,
@@ -290,8 +292,8 @@ async fn take_over_run_log(
     checkpoint::take_over_log(session, checkpoint, &log).await
 }
 
-/// The runs with this key, oldest first. Of those that have reached their end, none before one that has succeeded or
-/// expired. A damaged run must not stop the next night, so it is left out.
+/// Returns the runs with this key, oldest first. Finished runs are listed only back to the latest one that has
+/// succeeded or expired. A damaged run is left out, because it must not stop the next scheduled command.
 fn last_runs(session: &Session, key: &str) -> Result<Vec<RunState>> {
     let (jobs, mut runs) = (&session.state, Vec::new());
     let read = |id: &JobId| RunState::read(jobs, id).ok().flatten();
@@ -315,7 +317,8 @@ fn last_runs(session: &Session, key: &str) -> Result<Vec<RunState>> {
     Ok(runs)
 }
 
-/// The earlier run that a typed command continues, if there is one. Refuses to run beside one that is still active.
+/// Finds and locks the earlier run that a repeated command continues, if there is one. Fails if another process still
+/// works on a recent run of that command.
 fn run_to_continue(
     driver: &Driver<'_>,
     key: &str,
@@ -424,7 +427,8 @@ fn is_backed_up(session: &Session, options: &BackupOptions, job: &State) -> Resu
         && archive_name(job).is_some_and(|name| exists(name).unwrap_or(false)))
 }
 
-/// True if a finished job has done what is asked for. A typed command for a collection that exists again deletes it.
+/// True if the finished `job` has already done the clear that `options` ask for. With `delete_schema`, that is true
+/// only for a resume by id, so a repeated command deletes a collection that exists again.
 fn is_cleared(driver: &Driver<'_>, options: &ClearOptions, job: &State) -> Result<bool> {
     let methods = [ClearMethod::Auto, ClearMethod::Recreate, ClearMethod::ById];
     let is_same = methods

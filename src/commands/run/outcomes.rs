@@ -11,7 +11,7 @@ use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter};
 use crate::job::JobId;
 
-/// How a request has ended. Only exit code 0 means that all of it is done.
+/// The results and errors of all jobs of a request. Only exit code 0 means that the whole request is done.
 #[derive(Debug, Default)]
 #[must_use = "a request may have failed"]
 pub struct Outcomes {
@@ -24,13 +24,14 @@ pub struct Outcomes {
     left_out: BTreeSet<String>,
     /// The collections that a pattern has matched and that were deleted during the run.
     pub(super) vanished: Vec<String>,
-    /// The last error, with its subject.
+    /// The last error, with the collection or the verb that has failed.
     pub(crate) error: Option<(String, Error)>,
     /// The plans and the results of the prunes that have followed the backups.
     pub(crate) pruned: Vec<(PrunePlan, PrunedArchives)>,
     /// What the finished drills have found.
     pub(crate) drilled: Vec<DrillResult>,
-    /// True if this process has done a part of a partitioned job, and another one has its result.
+    /// True if this process has only planned a partitioned job or run a share of it, so that another process reports
+    /// the job's result.
     pub(crate) is_step: bool,
     /// For a partitioned job that this process has found unfinished: the number of shares, and those that are missing.
     pub(crate) shares: Option<(u32, Vec<u32>)>,
@@ -42,7 +43,8 @@ impl Outcomes {
         combined_exit_code(self.exit_codes().map(|(_, code)| code))
     }
 
-    /// The exit code of each subject that has ended.
+    /// Returns the exit code of each job that has finished or failed, with the job's subject: its collection, or its
+    /// verb.
     pub(super) fn exit_codes(&self) -> impl Iterator<Item = (&str, u8)> {
         let finished = self.finished().map(|(subject, it)| (subject, it.exit_code));
         let failed = self.failures.iter();
@@ -62,7 +64,7 @@ impl Outcomes {
         self.error.as_ref().map(|(_, error)| error)
     }
 
-    /// The error that this subject has failed with.
+    /// Returns a copy of the last error with which `subject`, a collection or a verb, has failed.
     pub(super) fn error_of(&self, subject: &str) -> Option<Error> {
         let found = self.errors.iter().rfind(|it| it.subject == subject);
         found.map(LeftOut::to_error)
@@ -76,7 +78,8 @@ impl Outcomes {
         }
     }
 
-    /// Adds an outcome. The last error becomes that of the command; an earlier one is reported as a warning.
+    /// Adds the result or the error of one job. The last error becomes the error of the command, and the error before
+    /// it is then reported as a warning.
     pub(crate) fn add(&mut self, reporter: &dyn Reporter, subject: &str, outcome: Result<Outcome>) {
         match outcome {
             Ok(outcome) => self.finished.push((subject.to_owned(), outcome)),
@@ -94,15 +97,15 @@ impl Outcomes {
         }
     }
 
-    /// Adds a part of the request that has failed before any job. No resume brings it back, so its hint is always
-    /// shown.
+    /// Adds the error of a part of the request that has failed before any job started. No resume retries that part, so
+    /// the error's hint is always shown.
     pub(super) fn leave_out(&mut self, reporter: &dyn Reporter, part: &LeftOut) {
         self.left_out.insert(part.subject.clone());
         self.add(reporter, &part.subject, Err(part.to_error()));
     }
 
-    /// Adds the names of the finished collections to what the last error says is kept, which otherwise speaks only of
-    /// its own collection.
+    /// Adds the names of the finished collections to the last error's text about what is kept. That text would
+    /// otherwise speak only of the collection that has failed.
     pub(super) fn mention_finished_collections(&mut self) {
         let names: Vec<&str> = self.finished.iter().map(|(name, _)| &**name).collect();
         if let Some((subject, error)) = self.error.take_if(|_| !names.is_empty()) {
@@ -118,7 +121,8 @@ impl Outcomes {
     }
 }
 
-/// True for the exit codes after which a resume continues.
+/// True for the exit codes of a command that was interrupted or has run out of retries or resources, so that a resume
+/// can continue it.
 pub(crate) fn is_resumable(code: u8) -> bool {
     code == Kind::Interrupted.exit_code() || code == Kind::Exhausted.exit_code()
 }

@@ -42,9 +42,9 @@ pub(super) struct TaskOfJob<'a> {
 
 /// The state of the whole partitioned job, once no other process has to be waited for.
 enum WholeJobState {
-    /// The job has come as far as was asked.
+    /// The whole job has already reached the point that this task was waiting for.
     Ready(Box<State>),
-    /// This process holds the job, and must bring it as far as was asked.
+    /// This process now holds the whole job, and must itself bring the job to the point that it was waiting for.
     Held(Hold),
 }
 
@@ -172,7 +172,8 @@ impl<'a> TaskOfJob<'a> {
         listed.map(|it| it.state).transpose()
     }
 
-    /// Waits until the whole job `is_ready`, or until this process holds it. `doing` is what is left to do.
+    /// Waits until `is_ready` is true for the whole job, or until this process holds that job. `doing` says, for a
+    /// message, what the other process is doing meanwhile.
     async fn wait_for_whole_job(
         &self,
         is_ready: fn(&State) -> bool,
@@ -207,7 +208,7 @@ impl<'a> TaskOfJob<'a> {
         }
     }
 
-    /// The state of the whole job once it has its plan, which this task makes if no other one has.
+    /// Returns the state of the whole job once the job is planned. This task makes the plan if no other task has.
     async fn ensure_planned(&self) -> Result<State> {
         let is_planned = |job: &State| PLANNED.is_in(job);
         match self
@@ -220,7 +221,7 @@ impl<'a> TaskOfJob<'a> {
         }
     }
 
-    /// Refuses a task that was started for another job than the one that has its run id.
+    /// Fails if this task's server or settings differ from those of the existing job with the same `--run-id`.
     fn check_settings(&self, job: &State) -> Result<()> {
         let (session, id) = (self.session(), &job.job);
         check_server_address_unchanged(
@@ -258,8 +259,8 @@ impl<'a> TaskOfJob<'a> {
             )))
     }
 
-    /// Drives the job of the current log through a part of its work, at whose end it has this `flag` and nothing to
-    /// undo. Returns its state.
+    /// Runs the job of the current checkpoint log through one part of its work (the planning or a share), and returns
+    /// the job's state. Fails unless the job then has the `flag` that marks this part as done.
     async fn run_until_flag(&self, driver: &Driver<'_>, flag: &Flag) -> Result<State> {
         let mut own = Outcomes::for_partition_step();
         let driven = self.caller.run_jobs(driver, self.named, &mut own).await;
@@ -382,7 +383,8 @@ impl<'a> TaskOfJob<'a> {
     }
 }
 
-/// Adds how a partitioned job starts over to an error that may call for it.
+/// Adds a hint on how to start a partitioned job over, if the error is a mismatch or a damaged journal and already has
+/// a hint.
 fn with_restart_hint(error: Error, Partition { run_id, .. }: &Partition) -> Error {
     if error.hint().is_none() || !matches!(error.kind(), Kind::Mismatch | Kind::JournalDamaged) {
         return error;

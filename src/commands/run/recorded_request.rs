@@ -15,7 +15,7 @@ use crate::job::{JobId, JobKind};
 use crate::journal::{Reached, State, StateDir};
 use crate::printed;
 
-/// How a job or a run has reached one of its servers.
+/// The recorded address and connection settings with which a job or a run has reached one of its servers.
 pub(crate) struct Endpoint {
     pub id: JobId,
     /// The URL, the profile and the origin of the address with which the server was reached; `None` for a job of a
@@ -25,7 +25,7 @@ pub(crate) struct Endpoint {
 }
 
 impl Endpoint {
-    /// The only server of a job, or the target of a copy.
+    /// Returns the endpoint of a job's only server or, for a copy, of its target.
     pub fn of(job: &State) -> Self {
         Endpoint {
             id: job.job.clone(),
@@ -34,7 +34,7 @@ impl Endpoint {
         }
     }
 
-    /// The source of a copy; `None` for other jobs.
+    /// Returns the endpoint of a copy's source server; `None` for other jobs.
     pub fn of_copy_source(job: &State) -> Result<Option<Self>> {
         let is_copy = job.spec.identity.kind == JobKind::Copy;
         let state = is_copy
@@ -44,13 +44,14 @@ impl Endpoint {
     }
 }
 
-/// The request of a job or a run, and where it was carried out.
+/// The recorded request of a job or a run, with the servers on which it was carried out.
 pub(crate) struct RecordedCommand {
     pub request: Request,
     pub main: Endpoint,
     pub source: Option<Endpoint>,
     pub needs: RequiredAccess,
-    /// False if somebody else could have written the request. Nothing in it may then start a program.
+    /// True if only this user can have written the recorded request. If false, nothing in the request may start a
+    /// program.
     pub is_trusted: bool,
     run: Option<RunState>,
 }
@@ -71,7 +72,7 @@ impl RecordedCommand {
         RecordedCommand::of_job(jobs, job)
     }
 
-    /// The request of a run that has something left to do.
+    /// Loads the recorded request of a run. Fails if the run is done, or if another process works on it.
     pub fn of_run(jobs: &StateDir, run: RunState) -> Result<Self> {
         let id = &run.id;
         // Refuses a run that another process works on.
@@ -155,7 +156,7 @@ impl RecordedCommand {
         })
     }
 
-    /// How the user has named the work.
+    /// Returns whether the user has named the recorded work as a single job or as a run.
     pub fn named_by(&self) -> NamedBy<'_> {
         self.run.as_ref().map_or(NamedBy::Job, NamedBy::Run)
     }

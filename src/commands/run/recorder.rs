@@ -34,7 +34,8 @@ pub(super) fn update_catalogues(session: &Session, work: &Work, new: &NewArchive
 
 /// Writes the record of a run at one destination.
 pub(super) struct Recorder<'a> {
-    /// The options of any collection that is saved to this destination. They open its storage.
+    /// The backup options of any one collection that is saved to this destination. They are needed to open the
+    /// destination's storage.
     options: &'a BackupOptions,
     record: RunRecord,
     new: &'a NewArchives,
@@ -82,8 +83,8 @@ impl<'a> Recorder<'a> {
         }
     }
 
-    /// Writes the roles and users, and the final record that marks the run as ended. Fails only if the run would
-    /// otherwise be a success.
+    /// Writes to the destination the roles and users, and the final record that marks the run as ended. A failure to
+    /// write is returned as an error only if the run would otherwise be a success.
     pub fn end(
         mut self,
         session: &Session,

@@ -84,7 +84,7 @@ fn rebuild_backup_options(identity: &Identity, subset: Subset) -> Result<BackupO
     })
 }
 
-/// One of several archives, with the new name of its collection.
+/// One archive of a restore, as earlier releases recorded it, with the new name of its collection.
 #[derive(Deserialize)]
 struct NamedArchive {
     archive: PathBuf,

@@ -17,14 +17,14 @@ use crate::job::{JobId, Verdict};
 use crate::journal::{State, StateDir};
 use crate::model::CollectionName;
 
-/// What has become of one collection of a command.
+/// The result of a command for one of its collections: exit code, error, archive and job.
 #[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct CollectionResult {
     /// The name of the collection; for a restore or a copy, that of the target. `None` for an archive that could not be
     /// read and whose name does not tell.
     pub(crate) collection: Option<String>,
-    /// The exit code for this collection; `None` if the command has ended before it came to it.
+    /// The exit code for this collection; `None` if the command ended before it reached the collection.
     pub(crate) exit_code: Option<u8>,
     pub(crate) error: Option<Error>,
     /// The archive that was written, or that a restore reads.
@@ -98,7 +98,7 @@ impl Outcomes {
         all
     }
 
-    /// The result of the job, or the error, that this subject has ended with.
+    /// Returns the exit code with the archive or the error that `subject`, a collection or a verb, has ended with.
     fn result_of_subject(&self, subject: &str) -> CollectionResult {
         let mut result = CollectionResult::default();
         if let Some((_, outcome)) = self.finished().find(|it| it.0 == subject) {
@@ -174,7 +174,8 @@ impl Outcomes {
     }
 }
 
-/// Replaces the result of the whole job by the verdict that its report has for this collection, if that differs.
+/// Replaces the exit code of the whole job in `result` by the verdict in `entry`, the report's entry for this
+/// collection, if the two differ.
 fn take_own_verdict(result: &mut CollectionResult, entry: &Value) {
     let code = entry["exit_code"]
         .as_u64()

@@ -29,7 +29,8 @@ pub(super) fn mark_repeated_archives(session: &Session, run: &RunState) -> Resul
     Ok(())
 }
 
-/// Prunes the groups of the archives that were made without any problem.
+/// Prunes older archives by each backup's retention policy, in the groups of the new archives whose backups have ended
+/// with exit code 0.
 pub(super) async fn apply_retention(
     session: &Session,
     all: &[BackupOptions],

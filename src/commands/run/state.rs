@@ -15,11 +15,11 @@ use crate::storage::small_file::rfc3339;
 
 const FILE: &str = "run.json";
 
-/// The time within which a command that follows another one counts as its restart. A later one is the next backup of a
-/// schedule.
+/// The time within which a command that follows a failed one counts as its restart. A later command is the next backup
+/// of a schedule.
 const RESTARTS_WITHIN: Duration = Duration::from_mins(30);
 
-/// A command that starts one job for each of several collections.
+/// The content of `run.json`, the record of a run: a command that starts one job for each of several collections.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct RunState {
     pub id: JobId,
@@ -34,7 +34,7 @@ pub(crate) struct RunState {
     /// The address of the server.
     pub address: String,
     pub reached: Option<Reached>,
-    /// The exit code of the run's last process; `None` while that works, and after a kill.
+    /// The exit code of the run's last process; `None` while that process works, and after it was killed.
     pub exit_code: Option<u8>,
     /// The time from the start of the run to the end of its last process.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -69,7 +69,7 @@ impl RunState {
         }
     }
 
-    /// All runs, oldest first. A damaged one must not stop the next night, so it is left out.
+    /// Reads all runs, oldest first. A damaged run is left out, because it must not stop the next scheduled command.
     pub fn all(jobs: &StateDir) -> Result<Vec<Self>> {
         let ids = jobs.run_ids()?;
         let mut all: Vec<Self> = ids
@@ -120,8 +120,9 @@ impl RunState {
             .max_by_key(|job| !job.is_done)
     }
 
-    /// True for a backup that has reached its end with a fault that no resume repairs, and did not start a moment ago. The cause
-    /// may last, and must not keep the next backup from saving the other collections.
+    /// True for a backup run that has ended with a failure that no resume repairs, and that started more than
+    /// [`RESTARTS_WITHIN`] ago. Such a run is not continued: the cause may last, and must not keep the next backup from
+    /// saving the other collections.
     pub(super) fn is_outdated(&self) -> bool {
         self.kind == JobKind::Backup
             && self
@@ -153,13 +154,13 @@ impl RunState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RunStatus {
     Unfinished,
-    /// Every job has reached its end.
+    /// Every job of the run has reached its end.
     Done,
-    /// Some collections were refused.
+    /// The run has ended, but some of its collections have failed with an error that no resume repairs.
     Failed,
 }
 
-/// True for the exit code of a job that has reached its end.
+/// True for the exit code of a job that has reached its end with a verdict: complete, incomplete or different.
 pub(crate) fn is_verdict_code(code: u8) -> bool {
     let verdicts = [Verdict::Complete, Verdict::Incomplete, Verdict::Different];
     verdicts.iter().any(|verdict| verdict.exit_code() == code)

@@ -74,5 +74,6 @@ pub(in crate::commands) fn is_sync_job(state: &State) -> bool {
 /// writes from those of others.
 pub(in crate::commands) const RECORDS_WRITES: Flag = Flag::named("records writes");
 
-/// In the state of a backup: the deletion of its unfinished archive has begun, so a job that outlives it cannot continue.
+/// Set in the state of a backup once the deletion of its unfinished archive has begun, so that the job cannot be
+/// continued if it survives that deletion.
 pub(in crate::commands) const DISCARDED: Flag = Flag::named("discarded");

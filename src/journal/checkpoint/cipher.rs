@@ -9,7 +9,7 @@ use crate::error::Result;
 pub(crate) struct KeyName {
     /// The public key.
     pub public: String,
-    /// The path of the key file on the machine that has written the record.
+    /// The path of the encryption key's file on the machine that has written the checkpoint's record.
     pub file: String,
 }
 
@@ -25,8 +25,8 @@ pub(crate) trait Cipher: Send + Sync {
 #[derive(Clone)]
 pub(crate) struct Keys {
     pub cipher: &'static dyn Cipher,
-    /// The key that encrypts all that this process writes. Without one, a log that is encrypted keeps its key, and any
-    /// other stays unencrypted.
+    /// This process's own encryption key, which encrypts everything that it writes to the checkpoint. Without such a
+    /// key, an encrypted log keeps its key, and any other log stays unencrypted.
     pub own: Option<KeyName>,
     /// True if this process starts jobs. It then ignores a log that it cannot decrypt, if all jobs in that log are
     /// finished.

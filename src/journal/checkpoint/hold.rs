@@ -9,14 +9,15 @@ use super::log::Log;
 use crate::error::{IoContext as _, Kind, Result};
 use crate::sync::Heartbeat;
 
-/// The time between the records that a process writes to show that it is alive and to save its finished batches.
+/// The time between the checkpoint records that a process writes to show that it is alive and to save its finished
+/// batches.
 const EVERY: Duration = Duration::from_secs(4);
 
-/// A callback for the moment at which this process notices that another one has taken its job over, or gives up on the
-/// checkpoint's store.
+/// A callback that is called when this process notices that another process has taken its job over, or when it gives up
+/// on the checkpoint's store.
 pub(crate) type OnFenced = Arc<dyn Fn() + Send + Sync>;
 
-/// A log that this process holds. Dropping it releases the log.
+/// This process's ownership of one log of a checkpoint. Dropping the value releases the log.
 pub(crate) struct Hold {
     log: Arc<Log>,
     heart: Option<Heartbeat>,

@@ -22,12 +22,12 @@ const SUBFOLDERS: [&str; 2] = ["facts", "archive"];
 
 const REJECTS: &str = "rejects.jsonl";
 
-/// A file of up to this many bytes, directly in the job's folder, is read for every record. A longer one is read only
-/// if its length or modification time has changed.
+/// The size limit, in bytes, up to which a file directly in the job's folder is read again for every checkpoint record.
+/// A longer file is read only if its length or modification time has changed.
 const ALWAYS_READ: u64 = 1 << 20;
 
-/// When the latest changes of a job's history reach this many bytes, they move from the record into a blob of their
-/// own.
+/// The size, in bytes, at which the latest changes of a job's history move from the checkpoint record into a blob (a
+/// separate file at the checkpoint).
 const FULL_SEGMENT: usize = 64 << 10;
 
 /// The length of a file and the time of its last change.

@@ -29,21 +29,21 @@ const SILENCE: Duration = Duration::from_secs(30);
 /// By how much the clocks of two machines may differ.
 const CLOCK_ERROR: Duration = Duration::from_mins(10);
 
-/// How often a process tries to read or take a log while another process keeps adding records to it.
+/// The maximum number of tries to read or take over a log while another process keeps adding records to that log.
 const TRIES: u32 = 100;
 
 /// The state that all logs of a checkpoint share within one process.
 pub(super) struct SharedLogState {
     pub shelf: CheckpointStore,
-    /// The state directory with the local folders.
+    /// The path of the scratch state directory, which has the local copies of the checkpoint's jobs and runs.
     pub root: PathBuf,
     pub writer: Writer,
     pub write_timeout: Mutex<Duration>,
     /// The name of the process that has taken a log over from this one. Once it is set, this process writes to no log
     /// any more.
     pub successor: OnceLock<String>,
-    /// The error with which the write of a record has run out of retries or was interrupted. Once it is set, no further
-    /// record is tried.
+    /// The error with which the write of a checkpoint record has run out of retries or was interrupted. Once this field
+    /// is set, no further record is tried.
     pub outage: OnceLock<(Kind, String)>,
 }
 
@@ -75,21 +75,21 @@ pub(super) struct Log {
     pub name: String,
     common: Arc<SharedLogState>,
     known: Mutex<CachedRecord>,
-    /// While this process holds the log: the number of its last record, and when it last saw that no other record
-    /// follows.
+    /// The number of this process's last record in the log, and the time at which it last saw that no other record
+    /// follows. `None` unless this process holds the log.
     lease: Mutex<Option<(u64, Instant)>>,
-    /// True once the store has refused to delete an old record. No further deletion is tried.
+    /// True once the store has refused to delete an old record of the log. No further deletion is tried.
     keeps_all: AtomicBool,
 }
 
-/// The last record that this process has read or written, with the changes since.
+/// The last record of a log that this process has read or written, with the changes that go into the next record.
 struct CachedRecord {
     head: Head,
     folders: Folders,
-    /// When this process first saw the record with this number.
+    /// When this process first saw the cached record of the log.
     since: Instant,
     local: BTreeMap<String, LocalFolder>,
-    /// False while the local folders are those of an earlier record.
+    /// True if the local folders match the cached record; false while they are those of an earlier record.
     is_unpacked: bool,
     /// The numbers of the old records that may be deleted.
     obsolete: Vec<u64>,
@@ -231,8 +231,8 @@ impl Log {
         active.map(|it| it.holder.clone())
     }
 
-    /// Returns the other process that holds the log, unless it is presumed dead. That needs [`SILENCE`] without a
-    /// record by this process's own clock, or a record older than [`CLOCK_ERROR`].
+    /// Returns the other process that holds the log, unless that process is presumed dead. It is presumed dead after
+    /// [`SILENCE`] without a record by this process's own clock, or if its last record is older than [`CLOCK_ERROR`].
     pub fn awaited_holder(&self) -> Option<Holder> {
         let known = self.lock_cached_record();
         let is_silent = known.since.elapsed() > SILENCE || known.head.age() > CLOCK_ERROR;
@@ -326,7 +326,8 @@ impl Log {
         Ok(true)
     }
 
-    /// Writes a record with the current content of the local folders. It is durable on return.
+    /// Writes a record with the current content of the local folders to the log at the checkpoint. The record is
+    /// durable on return.
     pub fn push(&self) -> Result<()> {
         self.write_record_locked(&mut self.lock_cached_record(), self.is_held())
     }
@@ -373,7 +374,8 @@ impl Log {
         self.write_record_locked(&mut known, self.is_held())
     }
 
-    /// Removes the history of a job whose journal is deleted from the log, and writes a record.
+    /// Removes from the log the history of the job in the folder `name`, whose journal is being deleted, and writes a
+    /// record.
     pub fn remove_history(&self, name: &str) -> Result<()> {
         let mut known = self.lock_cached_record();
         if let Some(folder) = known.folders.get_mut(name) {

@@ -44,7 +44,7 @@ use shelf::{CheckpointStore, JOBS};
 pub(crate) struct Checkpoint {
     common: Arc<SharedLogState>,
     scratch: Scratch,
-    /// The state directory of the user.
+    /// The path of the user's own state directory, as opposed to the scratch one.
     home: PathBuf,
     logs: Mutex<BTreeMap<String, Arc<Log>>>,
     /// The log that stores each local folder, by the folder's path.
@@ -103,14 +103,15 @@ impl Checkpoint {
         &self.home
     }
 
-    /// Keeps the scratch state directory for a week if one of these files is in it.
+    /// Keeps the scratch state directory for a week, instead of deleting it at the end, if it contains one of the
+    /// `files`.
     pub fn keep_scratch_for_files(&self, mut files: impl Iterator<Item = PathBuf>) {
         if files.any(|file| file.starts_with(self.path())) {
             self.scratch.keep();
         }
     }
 
-    /// Deletes the scratch state directory, unless it is kept.
+    /// Deletes the scratch state directory, unless it was marked to be kept because a message names a file in it.
     pub fn close(&self) {
         self.scratch.close();
     }
@@ -254,7 +255,8 @@ impl Checkpoint {
         self.log_by_name(name).is_held()
     }
 
-    /// True if the last process of a fetched log has not released it: it is alive, or it was killed.
+    /// True if the last owner of the fetched log `name` has not released that log, because that process is still alive
+    /// or was killed.
     pub fn is_unreleased(&self, name: &str) -> bool {
         self.log_by_name(name).head().is_held
     }
@@ -273,8 +275,8 @@ impl Checkpoint {
         self.start_holding(log)
     }
 
-    /// Takes a log like [`Checkpoint::take_over_log`], but only if it is unchanged since it was fetched and no other
-    /// process seems to work on it. Otherwise the inner error has that process, if it is known.
+    /// Takes a log like [`Checkpoint::take_over_log`], but only if the log is unchanged since it was fetched and no
+    /// other process seems to work on it. Otherwise returns an inner `Err` with the other process, if that is known.
     pub fn hold_if_free(&self, name: &str) -> Result<Result<Hold, Option<Holder>>> {
         let log = self.log_by_name(name);
         match log.awaited_holder() {
@@ -288,8 +290,8 @@ impl Checkpoint {
         Hold::start_heartbeat(log, self.on_fenced.lock().clone())
     }
 
-    /// Fails with [`Kind::Locked`] once this process knows that another one has taken over, and with the error of
-    /// the store once it has given up on that.
+    /// Fails with [`Kind::Locked`] if this process already knows that another process has taken its job over. Fails
+    /// with the store's error if this process has given up on the checkpoint's store. Sends no request.
     pub fn check_not_fenced(&self) -> Result<()> {
         self.common.check_not_fenced()
     }

@@ -31,7 +31,7 @@ pub(super) struct Head {
     pub log: String,
     pub number: u64,
     pub writer: Option<Writer>,
-    /// True if the writer still works on the jobs.
+    /// True if the process that has written this record still works on the jobs of the log.
     pub is_held: bool,
     /// True if a previous owner of the log may still be writing to a server.
     pub is_contested: bool,
@@ -60,7 +60,8 @@ impl Head {
         Duration::from_secs(seconds.try_into().unwrap_or(0))
     }
 
-    /// The process that holds the log, unless that is `own` or known to have ended.
+    /// Returns the process that holds the log according to this record; `None` if that process is `own` or is known to
+    /// have ended.
     pub fn other_holder(&self, own: &Writer) -> Option<&Writer> {
         let is_rival = |it: &&Writer| self.is_held && *it != own && !it.process.has_ended();
         self.writer.as_ref().filter(is_rival)
@@ -76,11 +77,12 @@ pub(super) struct Folder {
     pub history: Option<History>,
 }
 
-/// The journal entries, rejects and subfolder files of an unfinished job, as a list of changes that only grows.
+/// The journal entries, rejects and subfolder files of an unfinished job, which a checkpoint stores as a list of
+/// changes that only grows.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct History {
     pub last: Segment,
-    /// The keys of the batch that each lane has intended and not committed.
+    /// For each lane, the keys of the batch whose intent is recorded and whose receipt is not.
     pub intended: BTreeMap<LaneId, Vec<Key>>,
     /// The number of bytes of `rejects.jsonl` that the history has recorded.
     pub rejects_length: u64,
@@ -102,7 +104,8 @@ pub(super) enum Change {
     Rejects(Vec<u8>),
     /// The path and the new content of a file in a subfolder of the job.
     File(String, Content),
-    /// Marks the start of a share. The changes before it are those of the whole job, from which the share was copied.
+    /// The change that marks where a share of a partitioned job starts. Earlier changes are those of the whole job,
+    /// from which the share was copied.
     Branched,
 }
 
@@ -120,11 +123,11 @@ pub(super) struct Blob {
     pub hash: [u8; 32],
 }
 
-/// The folders of an encrypted record.
+/// The job and run folders of a checkpoint record in encrypted form, with the name of their key.
 #[derive(Serialize, Deserialize)]
 pub(super) struct EncryptedFolders {
     pub key: KeyName,
-    /// True if every job is finished and has nothing to undo.
+    /// True if every job in the encrypted folders is finished and has nothing to undo.
     pub are_finished: bool,
     pub stored: Vec<u8>,
 }

@@ -75,7 +75,8 @@ impl Checkpoint {
 }
 
 impl ShareRecord<'_> {
-    /// The process that works on the share, as far as clocks can tell.
+    /// Returns the process that works on the share, if the share's last record is recent. That depends on the clocks of
+    /// both machines.
     pub fn holder(&self) -> Option<Holder> {
         self.log.active_holder()
     }

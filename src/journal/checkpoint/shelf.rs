@@ -21,10 +21,11 @@ use crate::sync::Mutex;
 /// The most bytes that are read of a record or a blob.
 const LONGEST: u64 = 1 << 30;
 
-/// The longest file, in bytes, that a record holds itself. A longer one becomes a blob, so that records stay small.
+/// The size, in bytes, of the longest file that a checkpoint record stores inline. A longer file becomes a separate
+/// blob, so that records stay small.
 const LONGEST_INLINE: usize = 32 << 10;
 
-/// How long the check of a lease waits for the store.
+/// How long a process waits for the checkpoint's store when it checks whether it still owns a log.
 const LOOK: Duration = Duration::from_secs(3);
 
 /// The folder with the logs of all jobs and runs that are not partitioned.
@@ -39,8 +40,8 @@ const PROBE: &str = ".conditions";
 pub(super) struct CheckpointStore {
     pub place: PathBuf,
     storage: Mutex<Arc<dyn Storage>>,
-    /// The same storage with a short retry limit, for the check of a lease. It is opened on first use, because most
-    /// processes never need it.
+    /// The checkpoint's storage with a short retry limit, for checking whether this process still owns a log. It is
+    /// opened on first use, because most processes never need it.
     hasty: OnceLock<Arc<dyn Storage>>,
     has_conditions: AtomicBool,
     /// True if the checkpoint is append-only, so that this process neither deletes nor replaces a file there.
@@ -206,7 +207,8 @@ impl CheckpointStore {
         storage.sync_folder(&head.log).and(linked)
     }
 
-    /// Refuses a store at which two processes could both create the same record.
+    /// Fails if the checkpoint's store ignores conditions on writes, so that two processes could both create the same
+    /// record.
     pub fn check_conditions(&self) -> Result<()> {
         if self.has_conditions.load(Ordering::Relaxed) {
             return Ok(());
@@ -244,7 +246,8 @@ impl CheckpointStore {
         self.storage().remove(key)
     }
 
-    /// Writes a blob whose name begins with `start`.
+    /// Stores `bytes` as a new blob of the log, encrypted if the log is, and returns the reference to that blob. The
+    /// blob's name begins with `start`.
     pub fn put_blob(&self, log: &str, start: &str, bytes: &[u8]) -> Result<Blob> {
         let (storage, folder) = (self.storage(), blob_folder(log));
         let key = format!("{folder}/{start}{}", uuid::Uuid::new_v4().simple());

@@ -10,16 +10,17 @@ use std::sync::Arc;
 use crate::error::{Kind, Result};
 use crate::journal::{Obligation, durable, obligation};
 
-/// A file with this many obligations gets no further created collection.
+/// The number of obligations from which a file counts as full. The obligation for a further created collection goes
+/// into the next file.
 const OBLIGATIONS_PER_FILE: usize = 64;
 
 /// The obligations of a job, and the files that hold them.
 #[derive(Clone, Default)]
 pub(super) struct ObligationFiles {
     pub all: Arc<Vec<Obligation>>,
-    /// The number of the file of each obligation.
+    /// For each obligation in `all`, the number of the file that stores it.
     homes: Vec<usize>,
-    /// The highest number of a file.
+    /// The highest number that one of the job's obligation files has.
     last: usize,
 }
 
@@ -55,8 +56,8 @@ impl ObligationFiles {
         Ok(files)
     }
 
-    /// Removes the `fulfilled` obligations, and adds the one that is `left` unless it is there. Returns the numbers of
-    /// the files to write. The file of `left` comes first, so that a crash cannot lose both.
+    /// Removes the `fulfilled` obligations in memory, and adds the obligation `left` unless it is present. Returns the
+    /// numbers of the files to write. The file of `left` comes first, so that a crash cannot lose both.
     pub fn exchange(&mut self, fulfilled: &[Obligation], left: Option<Obligation>) -> Vec<usize> {
         let mut changed = Vec::new();
         while let Some(at) = self.all.iter().position(|it| fulfilled.contains(it)) {
@@ -75,8 +76,8 @@ impl ObligationFiles {
         changed
     }
 
-    /// Adds an obligation unless it is there, and returns the number of its file. `replaced` is the number of the file
-    /// that held the obligation which it replaces.
+    /// Adds an obligation in memory unless it is present, and returns the number of its file. `replaced` is the number
+    /// of the file that held the obligation which the new one replaces.
     fn add(&mut self, new: Obligation, replaced: Option<usize>) -> usize {
         if let Some(at) = self.all.iter().position(|it| *it == new) {
             return self.homes[at];
@@ -91,13 +92,14 @@ impl ObligationFiles {
         home
     }
 
-    /// The number of the file that takes further created collections.
+    /// Returns the number of the file that gets the obligation for the next created collection: the last file, or a new
+    /// one if that is full.
     fn open_file(&self) -> usize {
         let held = self.homes.iter().filter(|home| **home == self.last);
         self.last + usize::from(held.count() >= OBLIGATIONS_PER_FILE)
     }
 
-    /// The content of the file with this number.
+    /// Encodes the obligations of the file with this `number` as that file's content.
     pub fn encode(&self, number: usize) -> Result<Vec<u8>> {
         let own = self
             .all

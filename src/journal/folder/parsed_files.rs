@@ -18,12 +18,12 @@ pub(super) struct ParsedFiles(Mutex<HashMap<PathBuf, ParsedFile>>);
 
 #[derive(Debug)]
 struct ParsedFile {
-    /// `None` if the file did not exist.
+    /// The inode, length and change time that the file had when it was parsed; `None` if the file did not exist.
     version: Option<FileVersion>,
     content: Arc<dyn Any + Send + Sync>,
 }
 
-/// What tells one content of a file from the next without reading it.
+/// The inode, length and change time of a file, which show without reading it whether its content has changed.
 #[derive(Debug, PartialEq)]
 struct FileVersion {
     inode: u64,
@@ -46,7 +46,8 @@ impl FileVersion {
 }
 
 impl ParsedFiles {
-    /// The content of the file at `path`. `parse` reads it, unless it is unchanged since the last call.
+    /// Returns the cached content of the file at `path`. Calls `parse` instead if the file is not cached or has
+    /// changed.
     pub fn get<T: Any + Send + Sync>(
         &self,
         path: &Path,
@@ -68,7 +69,7 @@ impl ParsedFiles {
         Ok(parsed)
     }
 
-    /// Keeps the content that this process has just written to a file.
+    /// Caches the content that this process has just written to a file, so that the file need not be parsed again.
     pub fn keep<T: Any + Send + Sync>(&self, path: &Path, content: Arc<T>) {
         if let Ok(version) = FileVersion::of(path) {
             let file = ParsedFile { version, content };
@@ -76,7 +77,7 @@ impl ParsedFiles {
         }
     }
 
-    /// Forgets the content of a file. Call this after each attempt to write it.
+    /// Removes a file's content from the cache. Call this after each attempt to write that file.
     pub fn forget(&self, path: &Path) {
         self.0.lock().remove(path);
     }

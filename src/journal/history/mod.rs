@@ -29,9 +29,10 @@ pub const MOVING: &str = "move objects";
 /// The most characters that the history keeps of a message, a warning or a line of a plan.
 const LONGEST: usize = 500;
 
-/// A retry within this many milliseconds after the end of an outage belongs to the same outage.
+/// The longest gap, in milliseconds, between the end of an outage and a retry that still counts as part of that outage.
 pub const CLOSE: i64 = 2_000;
-/// Samples are spaced by the attempt's age divided by this number, and by at least [`SPACING`] milliseconds.
+/// The divisor that spaces an attempt's samples: the time between two samples is the attempt's age divided by this
+/// number, and at least [`SPACING`] milliseconds.
 const SAMPLES_OF_RUN: i64 = 200;
 const SPACING: i64 = 100;
 
@@ -57,7 +58,7 @@ pub struct History {
     pub verification: Option<Verdict>,
 }
 
-/// A plan as it was printed.
+/// The plan of a job, as it was shown to the user and is kept in the job's history.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShownPlan {
     /// The title of the plan, such as "back up `Article`".
@@ -77,9 +78,9 @@ pub struct RunRecord {
     pub kept: u64,
     /// The number of accepted and rejected objects at the attempt's end, including those of earlier attempts.
     pub done: u64,
-    /// Progress and memory over time.
+    /// The measurements of the attempt's progress and memory over time.
     pub samples: Vec<Sample>,
-    /// When requests failed and were retried.
+    /// The periods of the attempt in which requests failed and were retried.
     pub outages: Vec<Outage>,
     /// The stages of the attempt, each with its start time. A stage lasts until the next one starts.
     pub stages: Vec<(i64, String)>,
@@ -88,11 +89,12 @@ pub struct RunRecord {
     /// The total milliseconds that the attempt has spent in each stage, by the stage's name.
     #[serde(default)]
     spent: Vec<(String, i64)>,
-    /// The objects that the last stage has done and their total, if it counts them itself.
+    /// The number of objects that the attempt's last stage has handled, and their total if known; `None` unless that
+    /// stage counts objects itself.
     #[serde(default)]
     pub counted: Option<(u64, Option<u64>)>,
-    /// True if this process has only planned a partitioned job or run one share of it, and has succeeded. It then does
-    /// not count as an attempt.
+    /// True if this process has only planned a partitioned job or run one share of it, and has succeeded. Such a
+    /// process does not count as an attempt.
     #[serde(default)]
     pub is_part: bool,
 }
@@ -105,18 +107,19 @@ pub struct Sample(pub i64, pub u64, pub Option<u64>);
 /// A period in which requests failed and were retried.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outage {
-    /// When the first request had failed.
+    /// When the first request of the outage failed, in Unix milliseconds.
     pub from: i64,
-    /// When a request succeeded again, or the last known retry.
+    /// When the outage ended because a request succeeded again, or else the time of its last known retry, in Unix
+    /// milliseconds.
     pub to: i64,
     /// The number of retries during the outage.
     pub retries: u64,
-    /// What the last failed request was meant to do.
+    /// A description of what the last failed request of the outage was meant to do.
     pub doing: String,
     /// The error of the last failed request.
     pub error: String,
     pub is_over: bool,
-    /// Why the first request failed.
+    /// The error message of the first failed request of the outage.
     #[serde(default)]
     first_error: Option<String>,
     /// When the end of the outage was noticed, in Unix milliseconds.
@@ -171,7 +174,8 @@ impl ShownPlan {
 }
 
 impl History {
-    /// Reads `history.json`. `None` if it is damaged or of another version: a report can do without.
+    /// Parses the content of `history.json`. Returns `None` if the content is damaged or of another version, because a
+    /// report can do without the history.
     pub fn parse(bytes: &[u8]) -> Option<Self> {
         let history: History = serde_json::from_slice(bytes).ok()?;
         (history.version == VERSION && history.has_plausible_numbers()).then_some(history)
@@ -298,14 +302,14 @@ impl RunRecord {
         (self.last - self.started).max(1)
     }
 
-    /// Records how many objects earlier attempts have finished. Call it once the attempt has found its job.
+    /// Records how many objects earlier attempts have finished. Call this once the attempt has found its job.
     pub fn begin(&mut self, kept: u64) {
         (self.kept, self.done) = (kept, kept);
         self.samples.iter_mut().for_each(|sample| sample.1 = kept);
     }
 
-    /// Raises the number of finished objects to `done`. It never falls, because events of several threads may arrive in
-    /// the wrong order.
+    /// Raises the attempt's number of finished objects to `done`. The number never falls, because events of several
+    /// threads may arrive in the wrong order.
     pub fn finished(&mut self, done: u64) {
         self.done = self.done.max(done);
     }

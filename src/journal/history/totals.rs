@@ -26,7 +26,8 @@ impl History {
         self.runs.iter().flat_map(|it| &it.outages)
     }
 
-    /// The milliseconds of each stage, in the order in which they first began.
+    /// Returns the total milliseconds that all attempts have spent in each stage, in the order in which the stages
+    /// first began.
     pub fn millis_by_stage(&self) -> Vec<(String, i64)> {
         let mut all = Vec::new();
         for (stage, millis) in self.runs.iter().flat_map(|it| &it.spent) {

@@ -11,21 +11,21 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use crate::error::{IoContext as _, Result};
 use crate::journal::{InheritedFile, JobFolder, durable};
 
-/// A file of this length gets no more lines.
+/// The size, in bytes, from which a file of the progress log is full, so that further lines go into the next file.
 const FULL_FILE_BYTES: u64 = 32 << 10;
-/// The length of the checksum before each line.
+/// The number of hexadecimal digits in the checksum before each line of the progress log.
 const CHECKSUM_DIGITS: usize = 16;
 
-/// The lines about one collection of a job.
+/// The append-only log in which the stages of a job record their progress for one collection.
 pub(super) struct ProgressLog {
     folder: Arc<JobFolder>,
-    /// The names of the files without their numbers.
+    /// The common start of the names of the log's files, which is followed by each file's number.
     stem: String,
-    /// The number of the last file that this handle has seen. Other handles may have added later ones.
+    /// The number of the log's last file that this handle has seen. Other handles may have added later files.
     last: AtomicU64,
 }
 
-/// A short hash, in hexadecimal digits.
+/// Returns a short hash of `bytes`, in hexadecimal digits.
 pub(super) fn checksum(bytes: &[u8]) -> String {
     blake3::hash(bytes).to_hex()[..CHECKSUM_DIGITS].to_owned()
 }
@@ -53,7 +53,7 @@ impl ProgressLog {
         Ok(!self.has_file(0)?)
     }
 
-    /// All files of the log, for a job that takes it over.
+    /// Reads all files of the progress log, so that a job that replaces this one can inherit them.
     pub fn copy_files(&self) -> Result<Vec<InheritedFile>> {
         let mut files = Vec::new();
         loop {
@@ -113,7 +113,8 @@ impl ProgressLog {
         Ok(())
     }
 
-    /// Opens or creates a file, removes an unfinished last line, and returns the file with its length.
+    /// Opens or creates the log's file with this `number`, removes an unfinished last line, and returns the file with
+    /// its length.
     fn open_file(&self, number: u64) -> Result<(File, u64)> {
         let path = self.folder.path().join(self.file_name(number));
         let open = || {
@@ -131,7 +132,8 @@ impl ProgressLog {
         open().doing(|| format!("cannot write `{}`", path.display()))
     }
 
-    /// Replaces a file by its own content, which makes it durable and tells a checkpoint.
+    /// Makes the log's file with this `number` durable, and reports it to a checkpoint, by replacing the file with its
+    /// own content.
     fn flush(&self, number: u64) -> Result<()> {
         let name = self.file_name(number);
         let bytes = self.folder.read_bytes(&name)?.unwrap_or_default();
@@ -139,7 +141,7 @@ impl ProgressLog {
     }
 }
 
-/// The bytes up to and including the last line break.
+/// Returns the start of `bytes`, up to and including the last line break.
 fn whole_lines(bytes: &[u8]) -> &[u8] {
     let end = bytes.iter().rposition(|byte| *byte == b'\n');
     &bytes[..end.map_or(0, |at| at + 1)]

@@ -38,17 +38,17 @@ pub(crate) use walk::KeyWalk;
 /// much work.
 const FLUSH_EVERY: Duration = Duration::from_secs(2);
 
-/// The next step of a walk is due when the new work reaches the attempt's earlier work divided by this number, or after
-/// [`FLUSH_EVERY`]. That keeps the log short.
+/// The divisor that spaces the recorded steps of a stage, to keep the log short. The next step is due when the new work
+/// reaches the attempt's earlier work divided by this number, or after [`FLUSH_EVERY`].
 const STEPS_PER_DOUBLING: u64 = 20;
 
 /// The name of the note with the tenants that a stage covers.
 const COVERED_TENANTS: &str = "tenants";
 
-/// The argument of [`append_void_mark`] that names no particular tenants.
+/// The argument of [`append_void_mark`] that invalidates the steps of all tenants.
 const ALL_TENANTS: Option<std::iter::Empty<Tenant>> = None;
 
-/// One line of the log. `stage` is a hash of the name and the basis of a stage.
+/// One line of the progress log. `stage` is a hash of the name and the basis of a stage.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Line {
@@ -57,8 +57,8 @@ enum Line {
         keys: Bounds,
         found: Box<RawValue>,
     },
-    /// A named value of the stage that concerns no range of keys. It stays valid until another one with the same name
-    /// follows.
+    /// A named value of the stage that concerns no range of keys. The value stays valid until another one with the same
+    /// name follows.
     Note {
         stage: String,
         name: String,
@@ -72,7 +72,8 @@ enum Line {
     },
 }
 
-/// The progress of one stage for one collection. It is cheap to clone.
+/// A handle with which one stage records its finished steps for one collection, and reads those of earlier attempts. It
+/// is cheap to clone.
 #[derive(Clone)]
 pub(crate) struct StageProgress(Option<Recorded>);
 
@@ -84,7 +85,8 @@ struct Recorded {
     flushed: Arc<Mutex<Instant>>,
 }
 
-/// For all tenants and for single ones, the number of the line in the progress log before which steps are invalid.
+/// The line numbers in the progress log before which steps are invalid: one for all tenants, and one for each tenant
+/// that was invalidated separately.
 #[derive(Default)]
 struct VoidMarks {
     all: u64,
@@ -118,13 +120,14 @@ impl StageProgress {
         }))
     }
 
-    /// Like [`StageProgress::of`], for a stage that reads only the archive of that collection. Such stages have their
-    /// own log, which writes to the collection leave valid.
+    /// Returns the progress of a stage like [`StageProgress::of`], for a stage that reads only the archive of the
+    /// collection. Such stages have a log of their own, which stays valid when the job writes to the collection.
     pub fn of_archive(folder: &Arc<JobFolder>, collection: &str, stage: &str) -> Self {
         StageProgress::of(folder, &archive_log_name(collection), stage)
     }
 
-    /// The files of [`StageProgress::of_archive`], for a job that replaces the one in `folder`.
+    /// Reads the files that hold the progress of [`StageProgress::of_archive`], so that a job that replaces the one in
+    /// `folder` can inherit them.
     pub fn copy_archive_log(
         folder: &Arc<JobFolder>,
         collection: &str,
@@ -151,8 +154,8 @@ impl StageProgress {
         Ok(StageProgress(Some(Recorded { stage, ..recorded })))
     }
 
-    /// Returns the same progress for a stage that writes objects itself. [`StageProgress::forget_tenants`] leaves its
-    /// steps valid.
+    /// Returns the same progress with steps that [`StageProgress::forget_tenants`] does not invalidate. Use it for a
+    /// stage that writes objects itself.
     pub fn outlasting_writes(mut self) -> Self {
         if let Some(recorded) = &mut self.0 {
             recorded.outlasts_writes = true;
@@ -171,7 +174,8 @@ impl StageProgress {
         append_void_mark(&ProgressLog::of(folder, collection), None, Some(tenants))
     }
 
-    /// Like [`StageProgress::forget_tenants`], for the whole collection.
+    /// Invalidates the steps of all stages for a whole collection, as [`StageProgress::forget_tenants`] does for some
+    /// tenants.
     pub fn forget_collection(folder: &Arc<JobFolder>, collection: &str) -> Result<()> {
         append_void_mark(&ProgressLog::of(folder, collection), None, ALL_TENANTS)
     }
@@ -209,7 +213,8 @@ impl StageProgress {
         })
     }
 
-    /// Like [`StageProgress::record`], for the whole of these sorted tenants.
+    /// Records, like [`StageProgress::record`], that the stage has finished all keys of the sorted `tenants`, and what
+    /// it has found there.
     pub fn record_tenants(&self, tenants: &[Tenant], found: &impl Serialize) -> Result<()> {
         let key = |tenant, id| Key::of(id).in_tenant(tenant);
         let keys = Bounds::Keys {
@@ -219,7 +224,7 @@ impl StageProgress {
         self.record(&keys, found)
     }
 
-    /// Records a value that is about the whole stage.
+    /// Records a named value that concerns the whole stage, and no particular range of keys.
     pub fn record_note(&self, name: &str, value: &impl Serialize) -> Result<()> {
         self.append(|stage| {
             let (name, value) = (name.to_owned(), encode(value)?);

@@ -10,10 +10,11 @@ use super::{FLUSH_EVERY, STEPS_PER_DOUBLING, StageProgress};
 use crate::error::{Kind, Result};
 use crate::job::Bounds;
 
-/// The units of one archive that a stage goes through in order. A step consists of whole units.
+/// Tracks a stage that goes through the units (frames or parts) of one archive in order, and records its steps. A step
+/// consists of whole units.
 pub(crate) struct UnitWalk {
     progress: StageProgress,
-    /// The units that no step covers.
+    /// The numbers of the archive's units that no recorded step covers yet.
     rest: Range<u64>,
     /// The unit with which this attempt has begun.
     first: u64,
@@ -48,7 +49,7 @@ impl StageProgress {
 }
 
 impl UnitWalk {
-    /// The units that are left.
+    /// Returns the numbers of the archive's units that the stage has still to go through.
     pub fn rest(&self) -> Range<u64> {
         self.rest.clone()
     }
@@ -70,8 +71,9 @@ impl UnitWalk {
             .record(&Bounds::Frames { from, to: next }, found)
     }
 
-    /// Passes on the result of reading a unit. Damage makes all steps void, because the user may answer it with another
-    /// copy of the archive, which has the same seal and may be damaged elsewhere.
+    /// Returns `read`, the result of reading a unit, unchanged. If that result reports damage, all steps of the stage
+    /// are invalidated first: the user may retry with another copy of the archive, which has the same seal and may be
+    /// damaged elsewhere.
     pub fn forget_if_damaged<T>(&self, read: Result<T>) -> Result<T> {
         if read.as_ref().is_err_and(|it| it.kind() == Kind::Difference) {
             self.progress.start_over()?;

@@ -11,15 +11,17 @@ use crate::error::Result;
 use crate::job::Bounds;
 use crate::model::{Key, ObjectId, Tenant};
 
-/// The least work between two recorded steps, counted in objects. It is about one first page.
+/// The least work between two recorded steps of a stage, counted in objects. That is about the size of the first page
+/// of a read.
 const STEP_WORK: u64 = 100;
-/// The work that a tenant counts for besides its objects. Eight tenants, which is one window, are enough for a step.
+/// The work, counted in objects, that each tenant adds towards the next recorded step besides its own objects. Eight
+/// tenants, which is one window, are enough for a step.
 const TENANT_WORK: u64 = STEP_WORK / 8;
 
-/// One range of keys that a stage goes through in order.
+/// Tracks a stage that goes through one range of keys in order: which keys are left, and when a step is to be recorded.
 pub(crate) struct KeyWalk {
     progress: StageProgress,
-    /// The keys that no step covers; `None` if the range is finished.
+    /// The keys of the range that no recorded step covers yet; `None` if the range is finished.
     rest: Option<Bounds>,
     is_resumed: bool,
     tenant: Option<Tenant>,
@@ -47,7 +49,8 @@ impl StageProgress {
         Ok(walks)
     }
 
-    /// Like [`StageProgress::resume_ranges`], for one walk through all keys.
+    /// Returns one walk through all keys that continues where earlier attempts have stopped, like
+    /// [`StageProgress::resume_ranges`]. `add` gets the findings of each earlier step.
     pub fn resume<T: DeserializeOwned>(&self, mut add: impl FnMut(T)) -> Result<KeyWalk> {
         let walks = self.resume_ranges(&[Bounds::ALL_KEYS], |_, found| add(found))?;
         let fresh = || KeyWalk::new(self, Bounds::ALL_KEYS);
@@ -96,12 +99,12 @@ impl KeyWalk {
         }
     }
 
-    /// The keys that are left; `None` if the range is finished.
+    /// Returns the keys that the stage has still to go through; `None` if the range is finished.
     pub fn rest(&self) -> Option<&Bounds> {
         self.rest.as_ref()
     }
 
-    /// The last key that is done; `None` at the start of all keys, and if the range is finished.
+    /// Returns the last key that the walk has finished; `None` at the start of all keys, and if the range is finished.
     pub fn cursor(&self) -> Option<&Key> {
         match &self.rest {
             Some(Bounds::Keys { after, .. }) => after.as_ref(),
@@ -119,13 +122,14 @@ impl KeyWalk {
         self.is_resumed
     }
 
-    /// False if the walk starts again in each attempt, so that its steps need no findings.
+    /// True if the walk records its steps for later attempts. Otherwise it starts again in each attempt, so its steps
+    /// need no findings.
     pub fn is_recorded(&self) -> bool {
         self.progress.is_recorded()
     }
 
-    /// Removes the range `keys` from the start of what is left to do. Returns false, and changes nothing, if what is
-    /// left does not start with it.
+    /// Removes the range `keys` from the start of the walk's remaining keys. Returns false, and changes nothing, if the
+    /// remaining keys do not start with that range.
     fn skip_step(&mut self, keys: &Bounds) -> bool {
         let (
             Some(Bounds::Keys { after, until }),

@@ -37,7 +37,8 @@ pub(in crate::journal) fn open(dir: &Path, id: &JobId) -> Result<(Box<dyn Store>
     Ok((Box::new(ledger), job, ids))
 }
 
-/// The file of a file journal. Once it is loaded, its position is at its end.
+/// The open file of a journal in the append-only file format. Once the journal is loaded, the file position is at the
+/// end.
 pub(in crate::journal) struct FileMedium {
     pub(in crate::journal) file: File,
     path: PathBuf,
@@ -96,7 +97,7 @@ impl FileMedium {
         Ok(metadata.len())
     }
 
-    /// Truncates the file at `end` and continues there.
+    /// Truncates the journal file at the offset `end`, and moves the file position there.
     fn truncate_at(&mut self, end: u64) -> Result<()> {
         self.file
             .set_len(end)

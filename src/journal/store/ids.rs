@@ -14,10 +14,11 @@ use crate::journal::store::record::{
 };
 use crate::model::{Key, ObjectId, Tenant};
 
-/// Maximum ids in a record.
+/// The maximum number of ids in one journal record.
 const RECORD_IDS: usize = 4_000;
 
-/// The space for checksum, numbers and running hash in a record. The tenant in the cursor needs additional space.
+/// The bytes that a journal record with ids reserves for its checksum, numbers and running hash. The tenant in the
+/// cursor needs additional space.
 const OVERHEAD_BYTES: usize = 256;
 
 #[derive(Serialize, Deserialize)]
@@ -32,7 +33,7 @@ struct Packed<'a> {
     ids: Bytes<'a>,
 }
 
-/// The ids of a record, and the batch that they belong to.
+/// One decoded journal record with ids: its keys, and the lane and the batch that they belong to.
 #[derive(Debug, PartialEq, Eq)]
 pub(in crate::journal) struct Part {
     pub(in crate::journal) lane: LaneId,

@@ -24,11 +24,12 @@ type Records = Vec<(Address, Vec<u8>)>;
 /// Receives the records from [`Medium::load`]: the address, and the value or `None` for a removal.
 pub(in crate::journal) type RecordReceiver<'a> = dyn FnMut(&[u8], Option<&[u8]>) -> Result<()> + 'a;
 
-/// A place where records are stored: sled or a file.
+/// The storage that holds a journal's records: a sled database or a file.
 pub(in crate::journal) trait Medium: Send + 'static {
-    /// Passes every record to `take`; steps come in order. Called once, before any other call.
+    /// Passes every stored record to `take`; the records of steps come in order. This method is called once, before any
+    /// other.
     fn load(&mut self, take: &mut RecordReceiver<'_>) -> Result<()>;
-    /// Writes all changes or none of them. They need not be durable on return.
+    /// Writes all changes of a commit, or none of them. The changes need not be durable on return.
     fn write(&mut self, changes: &Changes) -> Result<()>;
     /// Passes all written data to the operating system.
     fn flush(&mut self) -> Result<()>;
@@ -45,7 +46,7 @@ pub(in crate::journal) struct Ledger<M> {
 }
 
 impl<M: Medium> Ledger<M> {
-    /// Loads the journal and checks it.
+    /// Loads and checks the journal in `medium`. Returns it with the job's recovered progress and the retained ids.
     pub(in crate::journal) fn open(mut medium: M, id: &JobId) -> Result<(Self, Job, KeptIds)> {
         let mut loader = Loader::of(id);
         medium.load(&mut |address, value| loader.take(address, value))?;

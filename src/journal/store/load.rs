@@ -20,7 +20,7 @@ pub(in crate::journal) struct Loaded {
     pub(in crate::journal) head: Head,
 }
 
-/// Receives the records of a journal: steps in order, all others in any order.
+/// Rebuilds a job from the records of its journal. It takes the records of steps in order, and all others in any order.
 pub(in crate::journal) struct Loader {
     job: Option<Job>,
     lanes: Lanes,
@@ -49,7 +49,7 @@ impl Loader {
         }
     }
 
-    /// Receives a record, or the removal of one.
+    /// Checks one record of the journal and adds it to what is loaded. A `value` of `None` removes the record.
     pub(in crate::journal) fn take(&mut self, address: &[u8], value: Option<&[u8]>) -> Result<()> {
         let address = Address::parse(address)?;
         let Some(value) = value else {

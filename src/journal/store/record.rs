@@ -24,16 +24,16 @@ const CHUNK_BYTES: usize = 60_000;
 /// A blake3 hash over a sequence of records, which each further record extends.
 pub(in crate::journal) type RunningHash = [u8; 32];
 
-/// The address of a record. Addresses sort like their bytes.
+/// The key under which a journal record is stored. Addresses sort like their encoded bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::journal) enum Address {
-    /// A part of the ids of a lane's pending intent.
+    /// The address of one part of the ids of a lane's pending intent.
     Intended { lane: LaneId, part: u16 },
-    /// A part of the ids of a committed batch.
+    /// The address of one part of the ids of a committed batch.
     Kept { lane: LaneId, seq: u64, part: u16 },
-    /// The head record, which holds the length of the journal.
+    /// The address of the head record, which holds the length of the journal.
     Head,
-    /// A part of a step.
+    /// The address of one part of an encoded step.
     Step { number: u64, part: u16 },
 }
 
@@ -85,7 +85,7 @@ impl Address {
     }
 }
 
-/// Adds version and checksum to `body` for this address.
+/// Returns the stored value of a record: the format version, `body`, and a checksum that also covers the `address`.
 pub(in crate::journal) fn seal(address: Address, body: &[u8]) -> Vec<u8> {
     let mut value = Vec::with_capacity(body.len() + 5);
     value.push(VERSION);
@@ -95,7 +95,7 @@ pub(in crate::journal) fn seal(address: Address, body: &[u8]) -> Vec<u8> {
     value
 }
 
-/// Checks the value at this address and returns its body.
+/// Checks the checksum and the version of the value that is stored at `address`, and returns its body.
 pub(in crate::journal) fn unseal(address: Address, value: &[u8]) -> Result<&[u8]> {
     let Some((sealed, sum)) = value.split_last_chunk::<4>() else {
         return Err(damaged_journal("a record is truncated"));
@@ -139,7 +139,7 @@ fn checksum(address: Address, sealed: &[u8]) -> u32 {
     hasher.finalize()
 }
 
-/// The length and the running hash of the journal; every commit replaces it.
+/// The head record of a journal, with the journal's length and running hash. Every commit replaces this record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::journal) struct Head {
     /// The job that the journal belongs to.
@@ -152,7 +152,8 @@ pub(in crate::journal) struct Head {
     pub(in crate::journal) chain: RunningHash,
 }
 
-/// What a step records about the ids of its batch.
+/// What a journal step records about the ids of its batch: how many records hold them, and the lane's running hash
+/// after them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::journal) struct IdsMark {
     /// The number of records that hold the batch's ids.
@@ -238,7 +239,7 @@ pub(in crate::journal) fn other_version_error(what: &str, theirs: u64, ours: u8)
     .with_hint("use the release of elysiactl that started the job")
 }
 
-/// Bytes that are encoded as one block.
+/// A byte slice that serde encodes as one block, instead of byte by byte.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::journal) struct Bytes<'a>(pub(in crate::journal) &'a [u8]);
 

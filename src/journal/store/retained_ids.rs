@@ -25,7 +25,7 @@ pub(in crate::journal) struct Lanes {
 struct Chain {
     /// The sequence number of the next batch.
     next: u64,
-    /// The running hash before the oldest retained batch.
+    /// The running hash of the lane's ids before its oldest retained batch.
     before: RunningHash,
     /// The retained batches; the last one has the number `next - 1`.
     kept: VecDeque<IdsMark>,
@@ -129,8 +129,8 @@ impl Lanes {
         chain.map_or_else(Vec::new, |chain| chain.addresses(lane))
     }
 
-    /// Takes the required records out of `found` and checks their chain. Records that remain in `found` should not
-    /// exist.
+    /// Takes the records of ids that the journal must have out of `found`, checks their chain of hashes, and returns
+    /// them. Any record that remains in `found` should not exist.
     pub(in crate::journal) fn collect_kept_ids(
         &self,
         found: &mut BTreeMap<Address, Vec<u8>>,
@@ -193,7 +193,7 @@ fn check_sequence(lane: LaneId, seq: u64, next: u64) -> Result<()> {
     }
 }
 
-/// The ids of the recent batches of each lane, as the journal had them when it was opened. Each takes 16 bytes.
+/// The ids of the recent batches of each lane, as the journal had them when it was opened. Each id takes 16 bytes.
 #[derive(Debug, Default)]
 pub struct KeptIds {
     lanes: BTreeMap<LaneId, LaneIds>,
@@ -207,7 +207,7 @@ struct LaneIds {
     pending: Option<PackedBatch>,
 }
 
-/// A batch whose ids are retained.
+/// A batch whose object ids the journal still has: a lane's pending batch, or one of its last committed ones.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeptBatch {
     /// The sequence number of the batch within its lane.

@@ -74,7 +74,7 @@ fn delete_unsynced_files(dir: &Path) -> Result<()> {
     Ok(())
 }
 
-/// A database and our own handle of its file.
+/// The sled database of a journal, with a separate handle of the database's file for syncing it.
 pub(in crate::journal) struct SledMedium {
     /// The open database; `None` only while this value is dropped.
     db: Option<sled::Db>,

@@ -17,7 +17,8 @@ use crate::commands::inventory::tenants::shows_names;
 use crate::error::{Kind, Result};
 use crate::journal::StateDir;
 
-/// Tenants of the restore point of one archive that one server lacks.
+/// Tenants that a restore has left missing on one server, although the restore point of the archive at index `place`
+/// holds them.
 #[derive(Clone, Debug)]
 pub(in crate::commands) struct AwaitedTenants {
     pub place: usize,
@@ -63,7 +64,8 @@ pub(in crate::commands) fn note_restored_tenants(
 }
 
 impl DestinationContents {
-    /// All tenants that are awaited from this destination. Release 0.1.4 has recorded them only in its `jobs`.
+    /// Returns all tenants that restores from this destination have left missing on a server. Release 0.1.4 recorded
+    /// them only in its jobs, so the state directory `jobs` is read too.
     pub fn awaited_tenants(&self, jobs: &StateDir) -> Result<Vec<AwaitedTenants>> {
         let archives = &self.holdings.archives;
         if !archives.iter().any(|it| it.entry.has_left_out_tenants()) {
@@ -105,7 +107,7 @@ impl DestinationContents {
         Ok(all)
     }
 
-    /// Those of the `tenants` that the restore point of the archive at index `place` may hold.
+    /// Returns those of the `tenants` that the restore point of the archive at index `place` may hold.
     pub fn tenants_with_a_copy(
         &self,
         place: usize,
@@ -119,8 +121,8 @@ impl DestinationContents {
             .collect())
     }
 
-    /// The restores that add `all` these awaited tenants, one for each archive. An encrypted archive whose tenant names
-    /// cannot be read is left out.
+    /// Plans the restores that would add `all` these awaited tenants, one for each archive. An encrypted archive whose
+    /// tenant names cannot be read is left out.
     pub fn restores_of_awaited_tenants(&self, all: &[AwaitedTenants]) -> Vec<TenantRestore> {
         let holdings = &self.holdings;
         let mut by_archive: BTreeMap<usize, BTreeSet<TenantHash>> = BTreeMap::new();

@@ -11,8 +11,9 @@ use crate::printed::{self, Flag, PrintedCommand, Verb};
 /// The greatest number of tenants that a printed command names.
 pub(in crate::commands) const MAX_PRINTED_TENANTS: usize = 20;
 
-/// The command that restores the restore points of these `archives`, each given with its collection. They lie in one
-/// folder. An archive that is named by its path alone would be restored without its holders.
+/// Returns the command that restores these `archives` together with their holders. Each archive is given with its
+/// collection, and all must lie in one folder. The command does not name them by path alone, because that would leave
+/// out the holders.
 pub(in crate::commands) fn restore_command_for_points(
     archives: &[(&str, &Path)],
 ) -> PrintedCommand {
@@ -38,16 +39,17 @@ pub(in crate::commands) fn restore_command_for_archive(
     restore_command_for_points(&[(archive.header().collection.as_str(), path)])
 }
 
-/// One collection in a command that restores some tenants.
+/// The part that one collection has in a printed command that restores some of its tenants.
 #[derive(Clone, Debug)]
 pub(in crate::commands) struct TenantRestore {
     pub collection: String,
     pub archive: PathBuf,
     /// The name of the target, if it differs from that of the archived collection.
     pub new_name: Option<String>,
-    /// The tenants to restore. Empty for a collection that only takes part because it refers to another one.
+    /// The tenants to restore. The set is empty for a collection that is in the command only because it refers to
+    /// another restored collection.
     pub tenants: BTreeSet<String>,
-    /// The collections that this one refers to.
+    /// The names of the collections that this collection has references to.
     pub references: Vec<String>,
 }
 
@@ -58,10 +60,11 @@ impl TenantRestore {
         vec![Flag::Merge, skip, Flag::ForceSchema, Flag::Verify]
     }
 
-    /// The fewest commands for `all`, each with the collections that get tenants. `flags` end each command.
+    /// Returns the fewest printed commands that carry out `all` these restores, each with the collections that get
+    /// tenants from it. `flags` are appended to each command.
     ///
-    /// Collections that refer to each other must get a tenant together. Others share a command only if they lack the same
-    /// tenants, because a merge into a tenant that is there would bring back its deleted objects.
+    /// Collections that refer to each other must get a tenant together. Others share a command only if they lack the
+    /// same tenants, because a merge into an existing tenant would bring back its deleted objects.
     pub fn commands(all: &[TenantRestore], flags: &[Flag]) -> Vec<(Vec<String>, String)> {
         let mut groups: Vec<Vec<&TenantRestore>> = Vec::new();
         for next in all {

@@ -11,7 +11,7 @@ use crate::commands::inventory::stock::DestinationContents;
 use crate::commands::inventory::tenants::tenants;
 use crate::error::{Kind, Result};
 
-/// One collection, cluster and selection, whose archives form a history.
+/// The collection, cluster and selection that identify one history: a series of archives that succeed each other.
 #[derive(Clone, Copy)]
 pub(in crate::commands) struct HistoryKey<'a> {
     pub collection: &'a str,
@@ -48,8 +48,8 @@ impl DestinationContents {
         self.tenants_of(place)
     }
 
-    /// Finds where each of the `wanted` tenants of a collection was last saved. The tenants that a lost archive may have
-    /// read since are outdated.
+    /// Finds the archive in which each of the `wanted` tenants of a collection was last saved. A tenant is marked as
+    /// outdated if a missing or unreadable archive may have read it since.
     pub fn last_saved(
         &self,
         key: HistoryKey<'_>,
@@ -82,7 +82,7 @@ impl DestinationContents {
     }
 }
 
-/// Turns an error that concerns only one archive into `None`.
+/// Turns the failure to open one archive into `None`. An interruption or an unreachable store stays an error.
 fn none_if_unreadable<T>(opened: Result<T>) -> Result<Option<T>> {
     match opened {
         Err(error) if matches!(error.kind(), Kind::Exhausted | Kind::Interrupted) => Err(error),

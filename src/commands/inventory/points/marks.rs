@@ -18,13 +18,14 @@ use crate::error::Result;
 use crate::storage::Storage;
 
 impl DestinationContents {
-    /// Reads the marks of all collections that the listing shows.
+    /// Reads the marks that restores have left at the destination, for all collections.
     pub fn marks(&self) -> Result<Vec<RestoreMark>> {
         let names = self.listing.names.keys().map(String::as_str);
         RestoreMark::read_among(&*self.storage, names, |_| true)
     }
 
-    /// The newest good archive of each history, by the short name of its collection.
+    /// Returns the indexes of the newest good archive of each history (collection, cluster and selection), by the short
+    /// name of the collection.
     pub fn newest_by_collection(&self) -> BTreeMap<String, Vec<usize>> {
         let mut all: BTreeMap<String, Vec<usize>> = BTreeMap::new();
         for place in self.holdings.newest_of_histories() {
@@ -61,7 +62,8 @@ impl DestinationContents {
         Ok((0..holdings.archives.len()).filter(is_source).collect())
     }
 
-    /// Removes those of these `marks` whose tenants the backups have read or found deleted.
+    /// Deletes from the destination each of these restore `marks` whose tenants a backup has since read or found
+    /// deleted.
     pub fn remove_spent_marks(&self, marks: &[RestoreMark]) -> Result<()> {
         let newest = self.newest_by_collection();
         for mark in marks {
@@ -94,7 +96,7 @@ pub(in crate::commands::inventory) fn remove_spent_marks(storage: &Arc<dyn Stora
 }
 
 /// True if `archive` is the last backup of its whole collection at this destination, and was made of the server at
-/// `address`. A restore of it then writes what the newest holders have. Opens no other archive.
+/// `address`. Restoring such an archive writes only what the newest holders have anyway. No other archive is opened.
 pub(in crate::commands) fn is_last_backup(
     storage: &dyn Storage,
     archive: &Archive,

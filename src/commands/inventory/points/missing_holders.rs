@@ -21,7 +21,7 @@ const LONGEST_REPORT: u64 = 256 << 20;
 
 const IS_MISSING: &str = "is missing";
 
-/// An archive of which at most the name and the report are left.
+/// An archive that is missing or cannot be opened, so that at most its name and its report are known.
 pub(super) struct UnseenArchive {
     /// The start of the archive's backup, as its name spells it.
     stamp: String,
@@ -31,7 +31,7 @@ pub(super) struct UnseenArchive {
     pub why: String,
 }
 
-/// The start of the backup in the name of an archive with objects, such as `20260201_103000_2`.
+/// Returns the backup's start time as the name of an archive with objects spells it, such as `20260201_103000_2`.
 fn start_in_archive_name(file: &str) -> Option<&str> {
     let (_, rest) = catalog::split_collection_from_archive_name(file)?;
     rest.split('.').next()
@@ -49,8 +49,9 @@ impl UnseenArchive {
         }
     }
 
-    /// True if this lost archive may have had a later copy of the tenant than the archive with the name `holder`. A
-    /// tenant without a holder may never have been saved, so for that one the report must say so.
+    /// True if this lost archive may have had a later copy of the tenant than the archive named `holder`. A tenant
+    /// without a holder may never have been saved, so the result is then true only if the lost archive's report lists
+    /// the tenant.
     pub fn may_have_newer(&self, tenant: &TenantHash, holder: Option<&str>) -> bool {
         let has_read = self.read.as_ref().map(|it| it.contains(tenant));
         let Some(holder) = holder else {
@@ -74,8 +75,8 @@ impl DestinationContents {
         self.describe_unseen(lost)
     }
 
-    /// The missing or unreadable archives of a history that its `last` archive has not accounted for, newest first.
-    /// Those are the later ones, and all if that archive has no record.
+    /// Returns the missing or unreadable archives of a history that are newer than its `last` archive, newest first. If
+    /// `last` has no record of its holders, the older ones are returned too.
     pub(super) fn unusable_archives_after(
         &self,
         key: HistoryKey<'_>,
@@ -104,8 +105,8 @@ impl DestinationContents {
         self.describe_unseen(lost)
     }
 
-    /// The names of the archives of a collection that cannot be opened, or of which only the report is left, each with
-    /// its fate.
+    /// Returns the names of a collection's archives that cannot be opened, or of which only the report is left, each
+    /// with a phrase that says which of the two applies.
     fn lost_archives(&self, collection: &str, cluster: &str) -> BTreeMap<&str, &'static str> {
         let pruned = catalog::leftovers(self.listing.names.keys().map(String::as_str));
         // The report stays behind if somebody renames an archive.
@@ -143,7 +144,8 @@ impl DestinationContents {
         Ok(found)
     }
 
-    /// False if the record of a run shows that another cluster has made the archive.
+    /// True if the archive `file` may have been made of `cluster`. False only if the record of a run shows that it is
+    /// of another cluster.
     fn may_be_of_cluster(&self, file: &str, cluster: &str) -> bool {
         let mut others = self.holdings.runs.iter().filter(|it| it.cluster != cluster);
         !others.any(|run| {
@@ -152,13 +154,14 @@ impl DestinationContents {
         })
     }
 
-    /// The tenants that the report beside an archive shows as read. Returns `None` if there is no report with tenants.
+    /// Returns the tenants that an archive's backup has read, according to the report beside the archive. Returns
+    /// `None` if the report is missing or cannot be parsed.
     fn read_by_report(&self, file: &str) -> Result<Option<BTreeSet<TenantHash>>> {
         #[derive(Deserialize)]
         struct Report {
             tenants: Option<Vec<ReportedTenant>>,
-            /// Earlier releases did not say which tenants they had left out, so in a report without this number an empty
-            /// inactive tenant counts as left out.
+            /// The number of tenants that the backup has left out. Earlier releases did not report that, so in a report
+            /// without this number an empty inactive tenant counts as left out.
             tenants_left_out: Option<u64>,
         }
         #[derive(Deserialize)]

@@ -28,7 +28,8 @@ const TENANT_SOURCES: JobRecord<FilePerCollection, TenantSources> = JobRecord {
     on_damage: OnDamage::StartOver,
 };
 
-/// The result of the search for the selected tenants that one archive has left out.
+/// Says from which older archives a restore takes the selected tenants that one archive has left out, and which of
+/// those tenants it cannot restore as they were last saved.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct TenantSources {
     /// The seal of the archive that has left the tenants out.
@@ -37,7 +38,7 @@ pub(crate) struct TenantSources {
     pub(in crate::commands) holders: Vec<UsedHolder>,
     pub(in crate::commands) gaps: Vec<Gap>,
     /// The existing tenants that a merge leaves unchanged and counts at its end, each with the number of objects in its
-    /// holder. A tenant with half of them or fewer is then awaited.
+    /// holder. A tenant that has half of that number or fewer is then recorded as awaited.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(in crate::commands) left_alone: BTreeMap<String, u64>,
     /// True if the collection seemed lost and created again when the job was planned, so that the inactive tenants in
@@ -47,7 +48,8 @@ pub(crate) struct TenantSources {
     /// The existing tenants that are merged although the user has not named them.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(in crate::commands) merged: BTreeSet<String>,
-    /// For a search without the key: the number of tenants whose holders may not have read them after all.
+    /// The number of tenants whose holders could not be confirmed to contain them, because the search had no encryption
+    /// key.
     #[serde(skip)]
     pub(in crate::commands) unconfirmed: u64,
 }
@@ -74,7 +76,7 @@ pub(in crate::commands) struct Gap {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(in crate::commands) enum GapCause {
-    /// No backup has read the tenants, or its archive is gone without a trace.
+    /// No backup has read the tenants, or the archive of such a backup is gone without a trace.
     NoCopy,
     /// The holder of the tenants cannot be read, or does not fit the newest schema.
     UnusableHolder(String),
@@ -119,7 +121,8 @@ impl TenantSources {
         TENANT_SOURCES.read_unlocked(jobs, job, collection)
     }
 
-    /// Writes the record for the target `collection`; durable on return.
+    /// Writes this record of the tenants' holders into the job's folder, for the target `collection`; durable on
+    /// return.
     pub(in crate::commands) fn save(&self, folder: &JobFolder, collection: &str) -> Result<()> {
         TENANT_SOURCES.in_folder(folder, collection).save(self)
     }
@@ -130,7 +133,8 @@ impl TenantSources {
         all.map(String::as_str).collect()
     }
 
-    /// The tenants that are not restored as they were last saved, for a cause for which `is_meant` is true.
+    /// Returns the tenants that are not restored as they were last saved, limited to the causes for which `is_meant` is
+    /// true.
     pub(in crate::commands) fn tenants_in_gaps(
         &self,
         is_meant: fn(&GapCause) -> bool,
@@ -139,7 +143,7 @@ impl TenantSources {
         gaps.flat_map(|it| it.tenants.iter().cloned()).collect()
     }
 
-    /// The start of the backup that made the oldest holder.
+    /// Returns the start time of the backup that made the oldest holder; `None` without holders.
     pub(in crate::commands) fn oldest(&self) -> Option<Timestamp> {
         self.holders.iter().map(|it| it.started).min()
     }

@@ -24,8 +24,8 @@ use crate::model::{Definition, Tenant};
 /// How much of a holder is read before it counts as usable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::commands) enum HolderCheck {
-    /// Like `Outline`, but a holder is not opened if its summary shows that it fits. No objects can be read from it
-    /// then.
+    /// A holder is checked as with `Outline`, but is not opened if its summary shows that it fits. No objects can then
+    /// be read from that holder.
     Summary,
     /// The holder's table of contents is read, and at an object store one byte, which shows whether it is in cold
     /// storage.
@@ -34,11 +34,12 @@ pub(in crate::commands) enum HolderCheck {
     Contents,
 }
 
-/// The search for the holders of one archive.
+/// Searches a destination for the older archives that hold the tenants which one archive has left out.
 pub(in crate::commands) struct HolderSearch<'a> {
     pub session: &'a Session,
     pub stock: &'a DestinationContents,
-    /// The archive that has left the tenants out. Without its key, only what the archives show in the clear is judged.
+    /// The archive that has left the tenants out. If its encryption key is missing, the search judges only the
+    /// unencrypted parts of the archives.
     pub newest: &'a Archive,
     pub check: HolderCheck,
     /// A function that returns the reason why the objects of the first schema do not fit the second, or `None` if they
@@ -50,9 +51,10 @@ pub(in crate::commands) struct HolderSearch<'a> {
 enum Candidate {
     /// The archive can be used. The value is what a restore reads from it, or `None` if it was not opened.
     Usable(Option<HeldTenants>),
-    /// The archive's copy of the tenants is lost, so the next older one is the best that is left.
+    /// The archive's copy of the tenants is damaged or incomplete, so the search goes on to the next older archive.
     Damaged(String),
-    /// The archive cannot be used now, but its copy may be intact, so an older one must not take its place.
+    /// The archive cannot be used now, but its copy of the tenants may be intact, so no older archive may take its
+    /// place.
     Unusable(String),
 }
 
@@ -63,11 +65,11 @@ struct SearchFindings<'a> {
     parts: Vec<HeldTenants>,
     /// For each tenant with a usable holder, the index of that holder in the holdings.
     holder_of: BTreeMap<TenantHash, usize>,
-    /// For each tenant, why the newest archive that has or may have it is not used.
+    /// For each tenant, the reason why the newest archive that has or may have the tenant is not used.
     passed_over: BTreeMap<TenantHash, Arc<str>>,
-    /// The tenants that a restore has changed since their holders.
+    /// The tenants that a restore has changed on the server after their holders were made.
     changed: BTreeSet<TenantHash>,
-    /// The tenants whose holders no record names.
+    /// The tenants whose holders the newest archive's record does not name, so that older archives must be searched.
     unnamed: BTreeSet<TenantHash>,
     /// The named holders that must be replaced by older archives, each with its tenants.
     to_replace: Vec<(Arc<ArchiveRef>, Vec<TenantHash>)>,
@@ -147,7 +149,8 @@ impl HolderSearch<'_> {
         Ok(())
     }
 
-    /// Says what has become of a named holder that the holdings lack.
+    /// Returns a phrase that says whether a holder that the record names, and that is not among the usable archives, is
+    /// missing or cannot be opened.
     fn explain_missing_holder(&self, named: &ArchiveRef) -> String {
         let mut unreadable = self.stock.listing.unreadable.iter();
         match unreadable.any(|it| it.0 == named.file) {
@@ -219,7 +222,8 @@ impl HolderSearch<'_> {
             && shape.is_some_and(|it| it.fits(self.newest.last_definition()))
     }
 
-    /// Opens an earlier archive, unless the keys are missing altogether. The inner error concerns only that archive.
+    /// Opens an earlier archive as a possible holder; the result is `None` if the tenant names of the newest archive
+    /// cannot be decrypted. The outer error ends the search, and the inner error concerns only this archive.
     fn open(&self, holding: &CatalogArchive) -> Result<Result<Option<Archive>>> {
         if !shows_names(self.newest) {
             return Ok(Ok(None));

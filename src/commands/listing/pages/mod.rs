@@ -20,14 +20,14 @@ pub(crate) use parallel::ParallelPages;
 /// The number of objects in the first page, when their size is unknown.
 const FIRST_PAGE: u32 = 100;
 
-/// All pages of a source, lane by lane.
+/// A reader that returns all pages of a source, lane by lane, and retries failed requests.
 pub(crate) struct Pages<R> {
     policy: Policy,
     doing: &'static str,
     source: R,
     bounds: std::vec::IntoIter<Bounds>,
     lane: Option<Lane>,
-    /// Identifies this reader to the source.
+    /// The lane id by which the source tells this reader from others.
     number: LaneId,
     /// The maximum size of a page.
     pub(super) most: Budget,
@@ -36,7 +36,7 @@ pub(crate) struct Pages<R> {
     /// True if the page size no longer changes, so that the next page can be read ahead.
     is_settled: bool,
     reads_ahead: bool,
-    /// The page size learned from time-outs.
+    /// The limit on the number of objects in a page, which is lowered after time-outs.
     portion: Portion,
 }
 

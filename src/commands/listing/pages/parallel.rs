@@ -17,7 +17,7 @@ use crate::pipe::{Page, Source};
 /// The number of lanes that are read in parallel. It is the same as the lanes of a job; more readers only add latency.
 const READERS: usize = 4;
 
-/// All pages of several lanes, in order.
+/// A reader that fetches several lanes of a source in parallel, and returns their pages in the order of the lanes.
 pub(crate) struct ParallelPages {
     readers: Vec<Reader>,
     /// The index of the reader that has the next page.
@@ -26,7 +26,7 @@ pub(crate) struct ParallelPages {
     left: usize,
 }
 
-/// Reads every n-th lane in a task.
+/// A background task that reads every n-th lane of the source, with the channel that delivers its pages.
 struct Reader {
     pages: mpsc::Receiver<Result<Page>>,
     _task: AbortOnDropHandle<()>,

@@ -15,15 +15,16 @@ use crate::journal::{JobFolder, Obligation, State};
 
 const STATE: &str = "state.json";
 
-/// A job that has a state for its cancellation in the place of its damaged one.
+/// A job whose damaged `state.json` was replaced by a makeshift one so that the job can be cancelled. It keeps the
+/// damaged bytes, to put them back if the cancellation fails.
 pub(crate) struct DamagedJob {
     id: JobId,
     damaged: Vec<u8>,
 }
 
 impl DamagedJob {
-    /// Gives the job a state with which it can be cancelled. If its request does not allow that, and it has nothing to undo,
-    /// deletes it at once and returns `None`.
+    /// Replaces the job's damaged state by one with which the job can be cancelled. If no such state can be made from
+    /// the job's request, and the job has nothing to undo, deletes the job at once and returns `None`.
     pub fn prepare(session: &Session, id: &JobId) -> Result<Option<Self>> {
         let folder = session.state.open_job(id)?;
         let owed = folder.obligations()?;
@@ -54,7 +55,8 @@ impl DamagedJob {
     }
 }
 
-/// The identity of the job by its request; `None` if that is lost too, or if the job's kind needs more than its identity.
+/// Rebuilds the identity of a job from its `request.json`; `None` if that file is lost too, or if cancelling this kind
+/// of job needs more than its identity.
 fn recorded_identity(session: &Session, id: &JobId) -> Option<Identity> {
     let read = |name: &str| session.state.read_about(id, name);
     match Request::load(&session.state.folder(id), read).ok()??.work {

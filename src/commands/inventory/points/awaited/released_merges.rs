@@ -36,13 +36,13 @@ struct RecordedRestore {
 
 #[derive(Deserialize)]
 struct RecordedMerge {
-    /// The holder for each collection.
+    /// The path of the older archive that holds the tenants, by the name of its collection.
     archives: BTreeMap<String, PathBuf>,
     tenants: Vec<String>,
 }
 
-/// The tenants that restores of release 0.1.4 have left to printed merges, and that no later job has restored. A job
-/// that cannot be read is ignored.
+/// Returns the tenants that restores of release 0.1.4 have left missing, printing a merge command for them instead, and
+/// that no later job has restored. A job that cannot be read is ignored.
 pub(super) fn awaited_from_printed_merges(
     stock: &DestinationContents,
     jobs: &StateDir,
