@@ -12,6 +12,12 @@ const FILE_TIME: Duration = Duration::from_secs(10);
 /// A lane that commits early ends a batch when its pages exceed those of the earlier batches divided by this number.
 const EARLY_FRACTION: u64 = 8;
 
+/// True if the lanes of a job that was resumed this many times commit early. Its attempts may be too short for a full
+/// batch, or for the time after which a lane commits pages that have selected nothing.
+pub(super) fn needs_early_commits(resumes: u32) -> bool {
+    resumes > 1
+}
+
 /// Decides when the current batch of one lane ends, by its age and its number of pages.
 pub(super) struct BatchLimit {
     longest: Duration,

@@ -25,7 +25,6 @@ pub struct Ends {
     expected: Option<u64>,
     lanes: Option<Vec<(Member, Bounds)>>,
     last: Vec<Member>,
-    commits_early: bool,
 }
 
 impl Ends {
@@ -37,7 +36,6 @@ impl Ends {
             expected: None,
             lanes: None,
             last: Vec::new(),
-            commits_early: false,
         }
     }
 
@@ -58,15 +56,6 @@ impl Ends {
     /// Sets the collections whose lanes begin only when all other lanes have ended.
     pub(crate) fn with_last_collections(self, last: Vec<Member>) -> Self {
         Ends { last, ..self }
-    }
-
-    /// Sets whether the first batches of each lane are short. A job needs that if its attempts may be too short for a
-    /// full batch.
-    pub(crate) fn with_early_commits(self, commits_early: bool) -> Self {
-        Ends {
-            commits_early,
-            ..self
-        }
     }
 
     /// Sets whether the sink is a distant server, which needs as many batches in flight as memory allows. `source` says
@@ -92,13 +81,15 @@ impl Ends {
     }
 
     /// Moves the objects of the job's unfinished lanes. The lanes of the collections that were passed to
-    /// [`Ends::with_last_collections`] are left to a later call while any other lane is unfinished.
+    /// [`Ends::with_last_collections`] are left to a later call while any other lane is unfinished. With
+    /// `commits_early`, the first batches of each lane are short.
     pub(super) fn run_lanes<'a>(
         &'a self,
         context: &'a Context,
         committer: &'a Committer,
         ids: &'a Arc<KeptIds>,
         job: &'a Job,
+        commits_early: bool,
     ) -> BoxFuture<'a, Result<()>> {
         let is_early = |lane: &Lane| !self.last.contains(&lane.member);
         let mut lanes = VecDeque::from_iter(job.open_lanes().cloned());
@@ -108,7 +99,7 @@ impl Ends {
         let work = PendingLanes {
             lanes,
             expected: job.expected,
-            commits_early: self.commits_early,
+            commits_early,
             committed: job.tally.accepted,
             linked: job
                 .references

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::engine::Context;
+use crate::engine::batch_limit::needs_early_commits;
 use crate::engine::committer::Committer;
 use crate::engine::ends::Ends;
 use crate::engine::verb::{Stage, Verb, decode_facts, encode_facts};
@@ -21,7 +22,7 @@ pub async fn run<V: Verb>(
     opened: Opened,
     context: &Context,
 ) -> Result<Summary> {
-    let summary = run_job_or_lanes(verb, (folder, opened), context, None).await?;
+    let summary = run_job_or_lanes(verb, (folder, opened), context, None, 0).await?;
     summary.ok_or_else(|| Error::new(Kind::Failed, "the job has not reached its end"))
 }
 
@@ -30,11 +31,13 @@ type LaneFilter<'a> = &'a (dyn Fn(LaneId) -> bool + Sync);
 
 /// Runs a job like [`run`], or one share of a partitioned job. With `own`, this process works only on the chosen lanes
 /// of the objects pass and splits none of them. It returns `None` instead of a summary when those lanes are finished.
+/// `resumes` is the number of times that the job was resumed, including this attempt.
 pub(crate) async fn run_job_or_lanes<V: Verb>(
     verb: &V,
     (folder, opened): (Arc<JobFolder>, Opened),
     context: &Context,
     own: Option<LaneFilter<'_>>,
+    resumes: u32,
 ) -> Result<Option<Summary>> {
     let Opened {
         store,
@@ -59,6 +62,7 @@ pub(crate) async fn run_job_or_lanes<V: Verb>(
     let mut run = Run {
         verb,
         own,
+        resumes,
         context,
         folder: &folder,
         committer: &committer,
@@ -74,6 +78,7 @@ pub(crate) async fn run_job_or_lanes<V: Verb>(
 struct Run<'a, V: Verb> {
     verb: &'a V,
     own: Option<LaneFilter<'a>>,
+    resumes: u32,
     context: &'a Context,
     folder: &'a JobFolder,
     committer: &'a Committer,
@@ -172,11 +177,13 @@ impl<V: Verb> Run<'_, V> {
             },
             Phase::Moving(pass) if job.open_lanes().next().is_some() => {
                 let (context, committer, ids) = (self.context, self.committer, self.ids.clone());
+                let commits_early = needs_early_commits(self.resumes);
                 let ends = self.open_ends(*pass, job, &facts).await?;
                 if *pass == Pass::Objects {
                     context.reporter.notice(Notice::Moving);
                 }
-                ends.run_lanes(context, committer, &ids, job).await?;
+                ends.run_lanes(context, committer, &ids, job, commits_early)
+                    .await?;
                 Ok(None)
             }
             Phase::Moving(pass) => match self.next_pass(Some(*pass)) {

@@ -122,19 +122,22 @@ fn applied(lane: &Lane, keys: &[Key]) -> Applied {
 struct Objects(Arc<Mutex<World>>);
 
 impl Sink for Objects {
-    type Batch = (Lane, Vec<Key>);
+    /// The keys are `None` until the batch has a page.
+    type Batch = (Lane, Option<Vec<Key>>);
     const NEEDS_INTENT: bool = true;
 
     fn begin(&self, lane: &Lane) -> Self::Batch {
-        (lane.clone(), Vec::new())
+        (lane.clone(), None)
     }
 
     fn append(&self, batch: &mut Self::Batch, page: &Page) -> Result<Appetite> {
-        batch.1.extend(page.keys.iter().cloned());
+        let keys = batch.1.get_or_insert_default();
+        keys.extend(page.keys.iter().cloned());
         Ok(Appetite::Full)
     }
 
     async fn apply(&self, (lane, keys): &mut Self::Batch) -> Result<Applied> {
+        let keys = keys.as_ref().expect("every batch has a page");
         self.0.lock().objects.extend(keys.iter().cloned());
         Ok(applied(lane, keys))
     }

@@ -91,14 +91,12 @@ impl Verb for Backup<'_> {
         replicas::record_missing_replicas(self.session, &self.client, &self.folder)?;
         // Writes are blocked here, too, because an earlier attempt may have run the stage that creates the archive.
         self.block_writes().await?;
-        let is_often_interrupted = self.resumed > 1;
         if let Some(survey) = self.differential_counts()? {
             self.record_replica_checks(false)?;
             let unfinished = self.unfinished_archive(facts)?;
             let sink = unfinished.reopen(&job.receipts_in_order(), self.sink_options())?;
             let source = self.wrap_with_block_watch(self.changed_objects_source()?);
             let ends = Ends::new(source, sink).expecting(Some(survey.wanted));
-            let ends = ends.with_early_commits(is_often_interrupted);
             return Ok(ends.with_lanes(self.lanes_of_shares().await?));
         }
         self.reset_replica_evidence(job.receipts.is_empty())?;
@@ -123,7 +121,6 @@ impl Verb for Backup<'_> {
             None => Ends::new(source, sink),
         };
         let ends = ends.expecting(Some(facts.created()?.counted));
-        let ends = ends.with_early_commits(is_often_interrupted);
         Ok(ends.with_lanes(self.lanes_of_shares().await?))
     }
 

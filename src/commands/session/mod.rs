@@ -33,7 +33,7 @@ use crate::journal::{Claim, JobFolder, Opened, Reached, State, StateDir, StoreKi
 use crate::printed;
 use crate::retry::Policy;
 pub(super) use earlier_jobs::outcome_of_finished_job;
-use notes::PUBLISHED;
+use notes::{PUBLISHED, RESUME_COUNT};
 pub(super) use report::add_to_report;
 use shares::{PLANNED, PartOfPartitionedJob, SHARE};
 
@@ -312,6 +312,7 @@ impl Session {
             (folder.clone(), opened),
             &context,
             own,
+            RESUME_COUNT.of(&state)?.unwrap_or(0),
         ))
         .await;
         match outcome {

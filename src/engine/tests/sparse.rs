@@ -1,11 +1,16 @@
 //! A source of which almost nothing is selected: the position is committed although no batch has objects.
 
+use tokio::sync::Notify;
+
 use super::*;
 use crate::error::{Error, Kind};
+use crate::job::Tally;
 
 /// Five pages without a selected object. The fourth one fails while `is_broken`.
 struct Sparse {
     is_broken: bool,
+    /// If set, the second page comes only after this notification.
+    awaited: Option<Arc<Notify>>,
     asked: Arc<Mutex<Vec<Cursor>>>,
 }
 
@@ -20,6 +25,9 @@ impl Source for Sparse {
             Cursor::After(last) => last.id.to_u128() + 1,
             _ => 1,
         };
+        if let (2, Some(awaited)) = (next, &self.awaited) {
+            awaited.notified().await;
+        }
         if next == 4 && self.is_broken {
             return Err(Error::new(Kind::SourceRefused, "no more"));
         }
@@ -74,34 +82,88 @@ impl<S: Source, F: Fn() -> S + Send + Sync + 'static> Verb for Search<F> {
     }
 }
 
-#[tokio::test]
-async fn a_resumed_job_does_not_read_again_what_is_not_selected() {
-    let state = tempfile::tempdir().unwrap();
-    let spec = Spec {
-        identity: Identity::of(JobKind::Backup, "A", "/a"),
-        tuning: Tuning::default(),
-    };
-    let dir = StateDir::open(state.path()).unwrap();
-    let id = dir.create(&spec, StoreKind::File).unwrap().id().clone();
-    let run = async |is_broken| {
-        let asked = Arc::new(Mutex::new(Vec::new()));
+/// A listener that notifies a waiting source of each intent.
+struct IntentListener(Arc<Notify>);
+
+impl Reporter for IntentListener {
+    fn event(&self, event: &Event<'_>) {
+        if matches!(event, Event::Intended { .. }) {
+            self.0.notify_one();
+        }
+    }
+}
+
+/// What the source does in an attempt.
+#[derive(Clone, Copy, PartialEq)]
+enum Behaviour {
+    Sound,
+    FailsAtFourthPage,
+    /// The second page comes only once the lane has begun to commit the first one.
+    StallsAfterFirstPage,
+}
+
+/// A job over [`Sparse`].
+struct SparseJob {
+    dir: StateDir,
+    id: JobId,
+    _state: tempfile::TempDir,
+}
+
+impl SparseJob {
+    fn new() -> Self {
+        let state = tempfile::tempdir().unwrap();
+        let spec = Spec {
+            identity: Identity::of(JobKind::Backup, "A", "/a"),
+            tuning: Tuning::default(),
+        };
+        let dir = StateDir::open(state.path()).unwrap();
+        let id = dir.create(&spec, StoreKind::File).unwrap().id().clone();
+        SparseJob {
+            dir,
+            id,
+            _state: state,
+        }
+    }
+
+    /// Runs an attempt after this many `resumes`. Returns its tally, and the cursor of its first request.
+    async fn run_attempt(&self, behaviour: Behaviour, resumes: u32) -> (Result<Tally>, Cursor) {
+        let (asked, intents) = (Arc::new(Mutex::new(Vec::new())), Arc::new(Notify::new()));
         let stop = Stop::new(Duration::from_secs(1));
-        let reporter = Arc::new(crate::event::Silent);
+        let reporter = Arc::new(IntentListener(intents.clone()));
         let context = Context::new(reporter, Policy::default(), stop, Tuning::default());
-        let folder = Arc::new(dir.open_job(&id).unwrap());
+        let folder = Arc::new(self.dir.open_job(&self.id).unwrap());
         let opened = folder.open_store().unwrap();
         let shared = asked.clone();
         let search = Search(move || Sparse {
-            is_broken,
+            is_broken: behaviour == Behaviour::FailsAtFourthPage,
+            awaited: (behaviour == Behaviour::StallsAfterFirstPage).then(|| intents.clone()),
             asked: shared.clone(),
         });
-        let outcome = engine::run(&search, folder, opened, &context).await;
-        let first = asked.lock().first().cloned();
-        (outcome.map(|summary| summary.tally.accepted), first)
-    };
-    let (failed, first) = run(true).await;
-    assert_eq!(failed.unwrap_err().kind(), Kind::SourceRefused);
-    assert_eq!(first, Some(Cursor::Start));
-    let (found, first) = run(false).await;
-    assert_eq!((found.unwrap(), first), (0, Some(Cursor::After(key(2)))));
+        let outcome =
+            engine::run_job_or_lanes(&search, (folder, opened), &context, None, resumes).await;
+        let first = asked.lock()[0].clone();
+        (outcome.map(|summary| summary.unwrap().tally), first)
+    }
+}
+
+#[tokio::test]
+async fn a_resumed_job_does_not_read_again_what_is_not_selected() {
+    // A job that is resumed for the second time commits each of its first pages.
+    for (resumes, committed) in [(0, 2), (1, 2), (2, 3)] {
+        let job = SparseJob::new();
+        let (failed, first) = job.run_attempt(Behaviour::FailsAtFourthPage, resumes).await;
+        assert_eq!(failed.unwrap_err().kind(), Kind::SourceRefused);
+        assert_eq!(first, Cursor::Start);
+        let (tally, first) = job.run_attempt(Behaviour::Sound, resumes + 1).await;
+        assert_eq!(tally.unwrap().accepted, 0);
+        assert_eq!(first, Cursor::After(key(committed)), "{resumes}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "thorough"]
+async fn a_batch_that_is_overdue_between_two_pages_gets_an_empty_page() {
+    let job = SparseJob::new();
+    let (tally, _) = job.run_attempt(Behaviour::StallsAfterFirstPage, 0).await;
+    assert_eq!(tally.unwrap().accepted, 0);
 }

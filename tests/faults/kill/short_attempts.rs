@@ -224,6 +224,18 @@ fn a_verified_copy_of_inactive_tenants_ends() {
 
 #[test]
 #[ignore = "thorough"]
+fn a_copy_of_a_few_ids_in_inactive_tenants_ends() {
+    let all = Data::InactiveTenants.world(&[]).store().dump("Article");
+    let ids = [all[0].id, all[all.len() - 1].id];
+    let [first, last] = ids;
+    let words = format!("col copy Article Copy --activate-tenants --ids {first},{last}");
+    let world = succeeds_in_tenths(Data::InactiveTenants, &[], &words);
+    let copied = world.store().dump("Copy");
+    assert_eq!(Vec::from_iter(copied.iter().map(|it| it.id)), ids);
+}
+
+#[test]
+#[ignore = "thorough"]
 fn a_drill_ends() {
     let world = succeeds_in_tenths(Data::InactiveTenants, &[SAVE], DRILL);
     assert_eq!(world.store().collections(), ["Article"]);
