@@ -22,6 +22,7 @@ mod prune;
 pub(super) mod read_marks;
 pub(super) mod record;
 mod rekey;
+pub(super) mod related;
 mod replacement;
 mod restore_remarks;
 pub(super) mod runs;

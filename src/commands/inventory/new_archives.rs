@@ -11,6 +11,7 @@ use crate::archive::Archive;
 use crate::catalog::{self, Entry, RunRecord};
 use crate::commands::inventory::Listing;
 use crate::commands::inventory::archived::{entry, entry_at};
+use crate::commands::inventory::related::SharedDestinations;
 use crate::commands::inventory::runs::Runs;
 use crate::commands::session::Session;
 use crate::error::Result;
@@ -20,6 +21,8 @@ use crate::sync::Mutex;
 #[derive(Default)]
 pub(crate) struct NewArchives {
     pub places: Places,
+    /// What the drills of the command share about their destination.
+    pub destinations: SharedDestinations,
     /// The entries of the new archives, by their paths. Archives of version 2.0 are missing, because an entry cannot
     /// describe them.
     entries: Mutex<BTreeMap<PathBuf, Entry>>,

@@ -42,27 +42,6 @@ impl DestinationContents {
         DestinationContents::of(storage, listing, runs)
     }
 
-    /// Reads only the archives that may belong to the restore points of these ones. They lie at one destination.
-    pub fn read_related<'a>(
-        session: &Session,
-        archives: impl Iterator<Item = &'a Archive> + Clone,
-    ) -> Result<Self> {
-        let Some(storage) = archives.clone().next().map(|it| it.place().0.clone()) else {
-            return Err(Error::new(Kind::Usage, "no archive was named"));
-        };
-        let files = BTreeSet::from_iter(archives.clone().map(|it| it.place().1));
-        let collections = archives.map(|it| short_name(it.header().collection.as_str()));
-        let collections = BTreeSet::from_iter(collections);
-        let is_related = |name: &str| {
-            files.contains(name)
-                || split_collection_from_archive_name(name)
-                    .is_none_or(|it| collections.contains(it.0))
-        };
-        let Runs(runs) = Runs::read(session, &*storage, None)?;
-        let listing = Listing::read_matching(&storage, &[], is_related)?;
-        DestinationContents::of(storage, listing, runs)
-    }
-
     /// Reads only the archives and the hidden files of one collection. `runs` are those of the destination, oldest first.
     pub fn of_collection(
         storage: &Arc<dyn Storage>,

@@ -18,6 +18,7 @@ use crate::commands::earlier::Earlier;
 use crate::commands::inventory::points::{
     Gap, GapCause, HOLDERS, HolderCheck, HolderSearch, TenantSources,
 };
+use crate::commands::inventory::related::SharedDestinations;
 use crate::commands::inventory::{DestinationContents, left_out};
 use crate::commands::live::lookup::absolute_path;
 use crate::commands::receiver::{VectorModelChange, vector_names};
@@ -95,9 +96,9 @@ impl RestoreOperation<'_> {
             }
         }
         if !searches.is_empty() {
-            let session = self.session.clone();
-            let searched =
-                run_on_blocking_thread(move || search_all_holders(&session, searches)).await?;
+            let (session, shared) = (self.session.clone(), self.destinations.clone());
+            let search = move || search_all_holders(&session, shared.as_ref(), searches);
+            let searched = run_on_blocking_thread(search).await?;
             found.extend(searched.into_iter().map(|it| (it.0, Some(it.1))));
         }
         if found.is_empty() {
@@ -230,6 +231,7 @@ fn reopen_holders(archive: &Archive, sources: &TenantSources) -> Result<Vec<Held
 /// in the job. Blocks.
 fn search_all_holders(
     session: &Session,
+    shared: Option<&SharedDestinations>,
     searches: Vec<PendingSearch>,
 ) -> Result<Vec<(usize, Holders)>> {
     let mut by_folder: BTreeMap<_, Vec<PendingSearch>> = BTreeMap::new();
@@ -239,8 +241,11 @@ fn search_all_holders(
     }
     let mut found = Vec::new();
     for searches in by_folder.into_values() {
-        let stock =
-            DestinationContents::read_related(session, searches.iter().map(|it| &it.archive))?;
+        let archives = searches.iter().map(|it| &it.archive);
+        let stock = match shared {
+            Some(shared) => shared.read_related(session, archives)?,
+            None => DestinationContents::read_related(session, archives)?,
+        };
         for search in searches {
             if !session.is_dry_run && !search.wanted.is_empty() {
                 let name = &search.archive.header().collection;

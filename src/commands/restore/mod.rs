@@ -47,6 +47,7 @@ use super::compare::verify::stage;
 use super::driver::{Driver, NewJob, Operation};
 use super::earlier::{Earlier, Fate};
 use super::inventory::read_marks::ArchivesInUse;
+use super::inventory::related::SharedDestinations;
 use super::live::identity::check_server_address_unchanged;
 use super::live::lookup;
 use super::receiver::{
@@ -399,6 +400,8 @@ pub(crate) struct RestoreOperation<'a> {
     in_use: Option<ArchivesInUse>,
     /// The driver that runs this restore. `None` if the operation only inspects the targets, or is a part of a drill.
     driver: Option<&'a Driver<'a>>,
+    /// What the other jobs of the command have read of the destination. `None` if this is its only job.
+    destinations: Option<SharedDestinations>,
     /// The collections whose archives have failed their check in this attempt.
     damaged: Vec<job::Member>,
     /// True if this attempt has failed after it has finished some collections.
@@ -427,6 +430,7 @@ impl<'a> RestoreOperation<'a> {
             requests,
             in_use: None,
             driver: None,
+            destinations: None,
             damaged: Vec::new(),
             has_complete: false,
         })

@@ -1,6 +1,7 @@
 //! The requests that one more collection adds to a run.
 
-use elysiactl::sandbox::Store;
+use elysiactl::sandbox::{Activity, Store, sample_definition};
+use serde_json::json;
 use support::object_store::ObjectStore;
 use support::program::start;
 
@@ -76,6 +77,46 @@ fn the_step_for_one_collection_reads_neither_the_catalogue_nor_the_drills_of_oth
     let [catalogues, drills] = reads_with(1);
     assert!(catalogues > 0 && drills > 0);
     assert_eq!(reads_with(3), [catalogues, 3 * drills]);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_drill_of_restore_points_reads_the_runs_once_and_finds_a_renamed_holder() {
+    let reads_with = |collections: usize| {
+        let (world, store) = (world_of(0), ObjectStore::start());
+        let run = |words: &str| {
+            let mut command = world.command(words);
+            command.envs(store.environment());
+            (start(command).wait().with(0), store.requests())
+        };
+        let names = Vec::from_iter((0..collections).map(|it| format!("C{it}")));
+        for name in &names {
+            let mut definition = sample_definition(name);
+            definition["multiTenancyConfig"] = json!({"enabled": true});
+            world.store().create(&definition).unwrap();
+            world.store().add_tenant(name, "a", Activity::Hot);
+            world.store().add_tenant(name, "b", Activity::Hot);
+            world.store().fill(name, 4, 2, 1);
+        }
+        run("col backup --all -o s3://backups/b");
+        let mut keys = store.keys().into_iter();
+        let part = keys.find(|it| it.starts_with("b/C0_full_")).unwrap();
+        let holder = part.split('/').nth(1).unwrap();
+        for name in &names {
+            world.store().set_activity(name, "b", Activity::Cold);
+        }
+        run("col backup --all -o s3://backups/b --skip-inactive");
+        std::fs::rename(store.file(&format!("b/{holder}")), store.file("b/old")).unwrap();
+        let (ended, requests) = run("backups drill --from s3://backups/b --same-cluster --json");
+        let drills = ended.json().into_iter().filter(|it| it["type"] == "drill");
+        let objects = Vec::from_iter(drills.map(|it| it["objects"].clone()));
+        assert_eq!(objects, vec![json!(4); collections], "{ended:#?}");
+        let reads = requests.iter().filter(|it| it.0 == "GET");
+        reads.filter(|it| it.1.contains("/.runs/")).count()
+    };
+    let reads = reads_with(2);
+    assert!(reads > 0);
+    assert_eq!(reads_with(3), reads);
 }
 
 #[test]

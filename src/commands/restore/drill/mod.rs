@@ -78,6 +78,7 @@ pub(in crate::commands) fn drill<'a>(
         let requests = requests.map(|path| restore_options(session, options, path));
         let mut restore =
             RestoreOperation::open(session, server, requests.collect::<Result<_>>()?)?;
+        restore.destinations = driver.new_archives.map(|it| it.destinations.clone());
         let (identity, key) = (&mut restore.group.identity, drill_job_key(options)?);
         (identity.source, identity.target) = (key.source, key.target);
         let setting = (Identity::DRILL.to_owned(), "yes".to_owned());
