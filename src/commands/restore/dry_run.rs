@@ -57,7 +57,14 @@ async fn run_checks(
     planned.target.check_new_or_mergeable(session, None).await?;
     if let Some(retry) = &planned.request.retry {
         let folder = session.state.open_job(&retry.job)?;
-        identify_retry_target(session, identity, &folder, planned).await?;
+        let target = identify_retry_target(session, identity, &folder, planned).await?;
+        if !target.tenants_to_activate.is_empty() {
+            session.warn(&format!(
+                "only inactive tenants can show that `{}` is still the collection of job {}; the \
+                 real run activates them to check that",
+                planned.target.name, retry.job
+            ));
+        }
     }
     let mut taken = planned.precheck(session).inspect().await?;
     let Collection::Found(found) = &planned.target.current_collection else {

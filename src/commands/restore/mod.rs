@@ -20,6 +20,7 @@ mod missing_tenants;
 pub(super) mod opening;
 mod plan;
 mod precheck;
+mod provisional;
 mod questions;
 mod references;
 mod replace;
@@ -567,7 +568,7 @@ impl Operation for RestoreOperation<'_> {
     }
 
     async fn check_source_and_undo_changes(&self, earlier: &mut Earlier) -> Result<()> {
-        replace::activation::undo_provisional_job(self.session, &self.client, earlier).await?;
+        provisional::undo_provisional_job(self.session, &self.client, earlier).await?;
         receiver::undo_earlier_nudges_and_activations(self.session, &self.client, earlier).await
     }
 
@@ -757,7 +758,7 @@ impl Operation for RestoreOperation<'_> {
             group.iter().try_for_each(|it| it.save_holders(folder))?;
             copied.iter().try_for_each(|copied| copied.save(folder))
         };
-        new.create(self.job_key().clone(), fill, |state| {
+        let claimed = new.create(self.job_key().clone(), fill, |state| {
             if requests.iter().any(|request| request.verify) {
                 stage::WANTED.set(state);
             }
@@ -775,7 +776,11 @@ impl Operation for RestoreOperation<'_> {
             if let Some(copied) = &copied {
                 copied.record_in_state(state);
             }
-        })
+        })?;
+        match copied {
+            Some(copied) => Box::pin(copied.confirm_targets(self.session, group, claimed)).await,
+            None => Ok(claimed),
+        }
     }
 
     async fn run_job(&mut self, group: Vec<ArchivePlan>, claimed: ClaimedJob) -> Result<Outcome> {

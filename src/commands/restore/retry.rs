@@ -1,24 +1,33 @@
 //! `--retry-rejects`: a job that sends the rejected objects of an earlier restore again, and nothing else.
 //!
 //! It takes its archives, its target and its settings from the earlier job, and writes only to the collections of that
-//! job. The folder of the new job has a copy of the rejects and of what identifies the collections.
+//! job. The folder of the new job has a copy of the rejects and of what identifies the collections. If only inactive
+//! tenants can identify a collection, the new job is provisional until it has activated them and found the proof.
+
+use std::collections::BTreeSet;
 
 use crate::archive::Archive;
+use crate::commands::driver::unshare_job_folder;
 use crate::commands::earlier::Earlier;
 use crate::commands::listing::reconcile;
 use crate::commands::live::identity::{
-    IdentityMarks, IsSameCollection, check_server_address_unchanged, identify_collection,
-    moved_flag_vouches_for_collection,
+    CollectionAge, IdentityMarks, IsSameCollection, check_collection_age,
+    check_server_address_unchanged, identify_collection, moved_flag_vouches_for_collection,
 };
+use crate::commands::live::tenants::scope::TenantScope;
+use crate::commands::live::tenants::writes::OwnWritesFile;
+use crate::commands::live::tenants::{TENANTS_PER_WINDOW, undo};
 use crate::commands::request::Retry;
+use crate::commands::restore::provisional::PROVISIONAL;
 use crate::commands::restore::{ArchivePlan, RestoreOperation, RestoreOptions, plans_to_carry_out};
-use crate::commands::session::Session;
 use crate::commands::session::notes::SERVER_START_TIME;
+use crate::commands::session::{ClaimedJob, Session};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::job::{ConflictPolicy, Identity, JobId, JobKind};
 use crate::journal::{JobFolder, State, StateDir};
 use crate::printed;
+use crate::weaviate::{Collection, TenantStatus};
 
 /// The setting of a job's identity that names the earlier job whose rejects it sends again.
 const RETRIED: &str = "rejects of job";
@@ -152,16 +161,23 @@ fn read_job_rejects(folder: &JobFolder, state: &State) -> Result<String> {
     rejects.ok_or_else(|| Error::new(Kind::Usage, format!("job {id} has no rejected objects")))
 }
 
-/// Checks that archive and target are those of the earlier job. Returns what identifies the target for the new job.
+/// What is known about one target of a job that sends rejects again.
+pub(super) struct RetryTarget {
+    /// What identifies the collection for the new job.
+    marks: IdentityMarks,
+    /// The inactive tenants that may prove that the collection is that of the earlier job. Empty if that is settled.
+    pub tenants_to_activate: Vec<String>,
+}
+
+/// Checks that archive and target are those of the earlier job, whose `folder` this is. Activates no tenant.
 pub(super) async fn identify_retry_target(
     session: &Session,
     identity: &Identity,
     folder: &JobFolder,
     planned: &ArchivePlan,
-) -> Result<IdentityMarks> {
+) -> Result<RetryTarget> {
     let state = &folder.state()?;
-    let (client, name) = (&planned.target.client, &planned.target.name);
-    check_server_address_unchanged(session, state, client)?;
+    check_server_address_unchanged(session, state, &planned.target.client)?;
     if identity.archive_hash != state.spec.identity.archive_hash {
         let what = format!(
             "the archive of job {} was replaced after the restore",
@@ -171,10 +187,33 @@ pub(super) async fn identify_retry_target(
             .with_kept("nothing was changed")
             .with_hint("put the earlier one back, or restore the new one with --merge"));
     }
+    let (marks, refusal) = identify_by_active_tenants(session, folder, planned).await?;
+    let mut tenants_to_activate = Vec::new();
+    if let Some(refusal) = refusal {
+        tenants_to_activate = inactive_tenants_with_proof(session, planned, &marks).await?;
+        if tenants_to_activate.is_empty() {
+            return Err(refusal);
+        }
+    }
+    Ok(RetryTarget {
+        marks,
+        tenants_to_activate,
+    })
+}
+
+/// Returns the marks of the target for the new job, and the refusal of the target if its identity is unknown. Fails for
+/// a different collection. `folder` is that of the earlier job.
+async fn identify_by_active_tenants(
+    session: &Session,
+    folder: &JobFolder,
+    planned: &ArchivePlan,
+) -> Result<(IdentityMarks, Option<Error>)> {
+    let (state, policy) = (&folder.state()?, session.context().policy);
+    let (client, name) = (&planned.target.client, &planned.target.name);
     let mut marks = IdentityMarks::read(folder, state, name)?;
     // The definition may have been corrected so that the server accepts the objects.
     (marks.definition, marks.left) = (None, None);
-    let same = identify_collection(&session.context().policy, client, name, &marks).await?;
+    let same = identify_collection(&policy, client, name, &marks).await?;
     let refused = |why: &str| {
         let what = format!(
             "the rejected objects of job {} cannot be sent: {why}",
@@ -182,27 +221,70 @@ pub(super) async fn identify_retry_target(
         );
         Error::new(Kind::Mismatch, what).with_kept("nothing was changed")
     };
-    match &same {
-        IsSameCollection::Yes(_) => Ok(marks),
-        IsSameCollection::No(why) => Err(refused(why).with_hint("restore the archive again")),
-        IsSameCollection::Unknown(doubt)
-            if moved_flag_vouches_for_collection(session, state, client, &same) =>
-        {
-            session.warn(&format!("{doubt}; continuing because of --moved"));
-            marks.shards.clear();
-            marks.witnesses.clear();
-            Ok(marks)
+    let doubt = match &same {
+        IsSameCollection::Yes(_) => return Ok((marks, None)),
+        IsSameCollection::No(why) => {
+            return Err(refused(why).with_hint("restore the archive again"));
         }
-        IsSameCollection::Unknown(doubt) => Err(refused(&doubt.to_string())
-            .with_hint("if you know that it is the same collection, pass --moved")),
+        IsSameCollection::Unknown(doubt) => doubt,
+    };
+    // A merge that has written nothing has no witnesses, but its target has objects that are older than the merge.
+    let read_age = || Box::pin(check_collection_age(client, name, folder, false));
+    if moved_flag_vouches_for_collection(session, state, client, &same) {
+        session.warn(&format!("{doubt}; continuing because of --moved"));
+        marks.shards.clear();
+    } else if !state.spec.identity.merge
+        || policy.run("check the collection", read_age).await? != CollectionAge::OlderThanJob
+    {
+        let hint = "if you know that it is the same collection, pass --moved";
+        return Ok((marks, Some(refused(&doubt.to_string()).with_hint(hint))));
     }
+    marks.witnesses.clear();
+    Ok((marks, None))
+}
+
+/// A few inactive tenants of the target that may identify it: those with witnesses, and then those with rejects.
+async fn inactive_tenants_with_proof(
+    session: &Session,
+    planned: &ArchivePlan,
+    marks: &IdentityMarks,
+) -> Result<Vec<String>> {
+    let target = &planned.target;
+    match &target.current_collection {
+        Collection::Found(found) if found.has_tenants()? => {}
+        _ => return Ok(Vec::new()),
+    }
+    let rejects = planned.request.retry.iter().flat_map(|it| &it.objects);
+    let mut with_rejects = BTreeSet::from_iter(rejects.filter_map(|it| it.tenant.name()));
+    let mut names = marks.witness_tenants();
+    with_rejects.retain(|name| names.iter().all(|it| it != name));
+    names.extend(
+        with_rejects
+            .into_iter()
+            .take(TENANTS_PER_WINDOW)
+            .map(str::to_owned),
+    );
+    if names.is_empty() {
+        return Ok(names);
+    }
+    let server = session.server_handle(&target.client);
+    let states = server.states_of(&target.name, &names).await?;
+    names.retain(|name| {
+        states
+            .iter()
+            .any(|it| it.name == *name && it.status == TenantStatus::Cold)
+    });
+    names.truncate(TENANTS_PER_WINDOW);
+    Ok(names)
 }
 
 /// What a `--retry-rejects` job copies from the folder of the earlier job: the rejects, and what identifies the
 /// collections.
 pub(super) struct InheritedRejects {
+    earlier_job: JobId,
     rejects: String,
-    marks: Vec<IdentityMarks>,
+    /// One for each plan that the job carries out.
+    targets: Vec<RetryTarget>,
     since: Option<i64>,
 }
 
@@ -222,26 +304,91 @@ impl InheritedRejects {
         };
         let folder = session.state.open_job(&retry.job)?;
         let state = folder.state()?;
-        let mut marks = Vec::new();
+        let mut targets = Vec::new();
         for planned in plans_to_carry_out(group) {
-            marks.push(identify_retry_target(session, identity, &folder, planned).await?);
+            targets.push(identify_retry_target(session, identity, &folder, planned).await?);
         }
         Ok(Some(InheritedRejects {
+            earlier_job: retry.job.clone(),
             rejects: read_job_rejects(&folder, &state)?,
-            marks,
+            targets,
             since: SERVER_START_TIME.of(&state)?.filter(|_| retry.is_merge),
         }))
     }
 
     pub fn save(&self, folder: &JobFolder) -> Result<()> {
         folder.save_retried(&self.rejects)?;
-        self.marks.iter().try_for_each(|marks| marks.save(folder))
+        self.targets.iter().try_for_each(|it| it.marks.save(folder))
     }
 
     pub fn record_in_state(&self, state: &mut State) {
         if let Some(since) = &self.since {
             SERVER_START_TIME.set(state, since);
         }
+        if self
+            .targets
+            .iter()
+            .any(|it| !it.tenants_to_activate.is_empty())
+        {
+            PROVISIONAL.set(state);
+        }
+    }
+
+    /// Identifies the targets that only inactive tenants can identify, and then lets the new job write. If one of them
+    /// is not proven to be that of the earlier job, deletes the new job and fails.
+    pub async fn confirm_targets(
+        &self,
+        session: &Session,
+        group: &[ArchivePlan],
+        mut claimed: ClaimedJob,
+    ) -> Result<ClaimedJob> {
+        let Some(first) = group.first().filter(|_| PROVISIONAL.is_in(&claimed.state)) else {
+            return Ok(claimed);
+        };
+        let checked =
+            Box::pin(self.identify_with_activation(session, group, &claimed.folder)).await;
+        undo::deactivate_borrowed_tenants(session, &first.target.client, &claimed.folder).await?;
+        if let Err(error) = checked {
+            let ClaimedJob { folder, opened, .. } = claimed;
+            drop(opened);
+            unshare_job_folder(folder)?.remove()?;
+            return Err(error);
+        }
+        claimed
+            .folder
+            .update_state(|state| PROVISIONAL.remove(state))?;
+        claimed.state = claimed.folder.state()?;
+        Ok(claimed)
+    }
+
+    /// Checks the doubtful targets while their tenants are active, and saves their marks in the new job's `folder`.
+    async fn identify_with_activation(
+        &self,
+        session: &Session,
+        group: &[ArchivePlan],
+        folder: &JobFolder,
+    ) -> Result<()> {
+        let earlier = session.state.open_job(&self.earlier_job)?;
+        let policy = session.context().policy;
+        let plans = Vec::from_iter(plans_to_carry_out(group));
+        for (planned, target) in plans.into_iter().zip(&self.targets) {
+            if target.tenants_to_activate.is_empty() {
+                continue;
+            }
+            let (client, name) = (&planned.target.client, &planned.target.name);
+            // With this file, a tenant stays active if an application writes to it meanwhile.
+            OwnWritesFile::open(folder, name)?;
+            let check = Box::pin(identify_by_active_tenants(session, &earlier, planned));
+            let scope = TenantScope::new(&policy, folder, client, name);
+            match scope
+                .with_tenants_active(&target.tenants_to_activate, check)
+                .await?
+            {
+                (marks, None) => marks.save(folder)?,
+                (_, Some(refusal)) => return Err(refusal),
+            }
+        }
+        Ok(())
     }
 }
 

@@ -8,22 +8,19 @@
 use std::sync::Arc;
 
 use crate::commands::driver::{NewJob, unshare_job_folder};
-use crate::commands::earlier::{Earlier, Fate};
+use crate::commands::earlier::Earlier;
 use crate::commands::live::handle::CollectionHandle;
-use crate::commands::live::identity::{IdentityGuard, IdentityMarks, witnesses_across_tenants};
-use crate::commands::live::obligations;
+use crate::commands::live::identity::{IdentityMarks, witnesses_across_tenants};
 use crate::commands::live::tenants::activation::TenantsToActivate;
 use crate::commands::live::tenants::scope::TenantScope;
 use crate::commands::live::tenants::undo;
 use crate::commands::live::tenants::writes::OwnWritesFile;
+use crate::commands::restore::provisional::PROVISIONAL;
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::job::Identity;
-use crate::journal::{Flag, JobFolder, State};
+use crate::journal::{JobFolder, State};
 use crate::model::Tenant;
-use crate::weaviate::Client;
-
-const PROVISIONAL: Flag = Flag::named("provisional");
 
 /// The temporary activation of the inactive tenants that one comparison reads.
 pub(super) struct Activation<'a> {
@@ -106,23 +103,4 @@ impl<'a> Activation<'a> {
 
 fn tenant_names(tenants: &[Tenant]) -> Vec<String> {
     tenants.iter().map(Tenant::to_string).collect()
-}
-
-/// If the `earlier` job is a provisional one, deactivates the tenants that it has activated, and marks it to be
-/// replaced.
-pub(in crate::commands::restore) async fn undo_provisional_job(
-    session: &Session,
-    client: &Arc<Client>,
-    earlier: &mut Earlier,
-) -> Result<()> {
-    if !PROVISIONAL.is_in(&earlier.state) {
-        return Ok(());
-    }
-    earlier.fate = Fate::Replaced(None);
-    let folder = &earlier.folder;
-    for name in obligations::collections_with_changes_to_undo(&folder.obligations()?)? {
-        let guard = IdentityGuard::new(client.clone(), name, folder.clone(), &earlier.state)?;
-        obligations::check_identity_and_undo_changes(session, folder, client, &guard).await?;
-    }
-    Ok(())
 }
