@@ -16,6 +16,7 @@ mod older;
 mod property;
 mod selector;
 mod similar;
+mod tenant;
 
 pub(crate) use access::{AccessItem, AccessRules, Assignment, HolderKind, Permission, User};
 pub use beacon::{Beacon, Renames};
@@ -30,57 +31,15 @@ pub use older::stored_name;
 pub use property::{DataType, PropertyType};
 pub(crate) use selector::{Selector, is_meant, is_pattern};
 pub use similar::closest;
+pub use tenant::Tenant;
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::sync::Arc;
 
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::error::{Error, Kind, Result};
-
-/// The name of a tenant; empty in a collection without tenants. Cheap to clone.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
-pub struct Tenant(Option<Arc<str>>);
-
-impl Tenant {
-    /// No tenant.
-    pub const NONE: Tenant = Tenant(None);
-
-    /// The tenant with this name; an empty name gives [`Tenant::NONE`].
-    pub fn named(name: &str) -> Self {
-        Tenant((!name.is_empty()).then(|| Arc::from(name)))
-    }
-
-    /// The name; empty without a tenant.
-    pub fn as_str(&self) -> &str {
-        self.0.as_deref().unwrap_or("")
-    }
-
-    /// The name, if there is one.
-    pub fn name(&self) -> Option<&str> {
-        self.0.as_deref()
-    }
-}
-
-impl fmt::Display for Tenant {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.as_str())
-    }
-}
-
-impl Serialize for Tenant {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(self.as_str())
-    }
-}
-
-impl<'de> Deserialize<'de> for Tenant {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Ok(Tenant::named(&String::deserialize(deserializer)?))
-    }
-}
 
 /// The tenant and the id of an object. Unique within a collection.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
