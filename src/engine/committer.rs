@@ -152,6 +152,15 @@ impl Committer {
         });
     }
 
+    /// Makes the committer drop the registered sink. Call this after the last batch is committed.
+    pub(super) fn release_sink(&self) {
+        // A committer that has ended holds no sink.
+        let _ = self.inbox.send(Message::Serve {
+            barrier: Arc::new(|| Ok(())),
+            origin: None,
+        });
+    }
+
     /// Tells the committer that a lane has failed. It then refuses the batches that wait for an earlier position in a
     /// single-file archive, because this attempt will never fill the gap.
     pub(super) fn report_failed_lane(&self) {

@@ -221,6 +221,10 @@ impl<V: Verb> Run<'_, V> {
     }
 
     async fn next_final_step(&mut self, job: &Job, facts: V::Facts) -> Result<Step> {
+        // Source and sink hold buffers and counts for each tenant, which the final stages do not need.
+        if self.ends.take().is_some() {
+            self.committer.release_sink();
+        }
         match next_stage(job, self.verb.after(&facts)?) {
             Some(stage) => self.run_stage("finish", stage, job, facts).await,
             None => match self.set_aside.take() {
@@ -240,7 +244,15 @@ impl<V: Verb> Run<'_, V> {
         self.context
             .reporter
             .notice(Notice::Activity(stage.activity()));
-        let run = || Box::pin(self.verb.run(stage, job, facts.clone()));
+        // The facts can list every tenant, so a retry reads them from the journal instead of keeping a copy.
+        let mut unused = Some(facts);
+        let run = || {
+            let facts = unused.take();
+            Box::pin(async move {
+                let facts = facts.map_or_else(|| decode_facts(self.folder, job), Ok)?;
+                self.verb.run(stage, job, facts).await
+            })
+        };
         let facts = self.context.policy.run(doing, run).await?;
         Ok(Step::Staged {
             stage: stage.name().to_owned(),
