@@ -1,7 +1,7 @@
 //! Writes small files durably and makes them readable only by their owner.
 
 use std::fs::{self, File};
-use std::io::Write;
+use std::io::{self, BufWriter, Write};
 use std::path::Path;
 
 use crate::disk;
@@ -13,9 +13,12 @@ use crate::sync::RwLock;
 /// its deletion would make the deletion fail.
 static DELETIONS: RwLock<()> = RwLock::new(());
 
+/// A function that writes the content of a file, so that a large file need not be in memory as a whole.
+pub(crate) type Content<'a> = &'a dyn Fn(&mut dyn Write) -> io::Result<()>;
+
 /// The four steps that replace a file. A trait, so that a test can check their order.
 trait Disk {
-    fn write_bytes(&mut self, path: &Path, bytes: &[u8]) -> Result<()>;
+    fn write_content(&mut self, path: &Path, content: Content<'_>) -> Result<()>;
     fn sync_data(&mut self) -> Result<()>;
     fn rename(&mut self, from: &Path, to: &Path) -> Result<()>;
     fn sync_folder(&mut self, path: &Path) -> Result<()>;
@@ -26,11 +29,12 @@ trait Disk {
 struct RealDisk(Option<File>);
 
 impl Disk for RealDisk {
-    fn write_bytes(&mut self, path: &Path, bytes: &[u8]) -> Result<()> {
+    fn write_content(&mut self, path: &Path, content: Content<'_>) -> Result<()> {
         let doing = || format!("cannot write `{}`", path.display());
-        let mut file = disk::new_temporary(path).doing(doing)?;
-        file.write_all(bytes).doing(doing)?;
-        self.0 = Some(file);
+        let mut file = BufWriter::new(disk::new_temporary(path).doing(doing)?);
+        content(&mut file).doing(doing)?;
+        let flushed = file.into_inner().map_err(io::IntoInnerError::into_error);
+        self.0 = Some(flushed.doing(doing)?);
         Ok(())
     }
 
@@ -52,14 +56,24 @@ impl Disk for RealDisk {
 /// Replaces the content of a file, durable on return. After a crash at any moment the file has either the old or the
 /// new content. Only one caller may write a file at a time.
 pub(super) fn write(path: &Path, bytes: &[u8]) -> Result<()> {
-    write_on(&mut RealDisk::default(), path, bytes)
+    stream(path, &|file| file.write_all(bytes))
+}
+
+/// Replaces the content of a file like [`write`], with what `content` writes.
+pub(super) fn stream(path: &Path, content: Content<'_>) -> Result<()> {
+    write_on(&mut RealDisk::default(), path, content)
 }
 
 /// Replaces the content of a file like [`write`], but a crash may bring back the old content until the file's folder is
 /// synced.
 pub(super) fn write_relaxed(path: &Path, bytes: &[u8]) -> Result<()> {
+    stream_relaxed(path, &|file| file.write_all(bytes))
+}
+
+/// Replaces the content of a file like [`write_relaxed`], with what `content` writes.
+pub(super) fn stream_relaxed(path: &Path, content: Content<'_>) -> Result<()> {
     let (mut disk, temporary) = (RealDisk::default(), path.with_added_extension("tmp"));
-    disk.write_bytes(&temporary, bytes)?;
+    disk.write_content(&temporary, content)?;
     disk.sync_data()?;
     disk.rename(&temporary, path)
 }
@@ -69,13 +83,13 @@ pub(super) fn write_relaxed(path: &Path, bytes: &[u8]) -> Result<()> {
 pub(super) fn write_fast(path: &Path, bytes: &[u8]) -> Result<()> {
     let _no_deletion = DELETIONS.write();
     let (mut disk, temporary) = (RealDisk::default(), path.with_added_extension("tmp"));
-    disk.write_bytes(&temporary, bytes)?;
+    disk.write_content(&temporary, &|file| file.write_all(bytes))?;
     disk.rename(&temporary, path)
 }
 
-fn write_on(disk: &mut impl Disk, path: &Path, bytes: &[u8]) -> Result<()> {
+fn write_on(disk: &mut impl Disk, path: &Path, content: Content<'_>) -> Result<()> {
     let temporary = path.with_added_extension("tmp");
-    disk.write_bytes(&temporary, bytes)?;
+    disk.write_content(&temporary, content)?;
     // The content must be durable before the name points to it.
     disk.sync_data()?;
     disk.rename(&temporary, path)?;
@@ -150,7 +164,7 @@ mod tests {
     struct Recorder(Vec<String>);
 
     impl Disk for Recorder {
-        fn write_bytes(&mut self, path: &Path, _: &[u8]) -> Result<()> {
+        fn write_content(&mut self, path: &Path, _: Content<'_>) -> Result<()> {
             self.0.push(format!("fill {}", path.display()));
             Ok(())
         }
@@ -171,7 +185,7 @@ mod tests {
     #[test]
     fn content_is_durable_before_the_rename_and_the_rename_before_the_return() {
         let mut disk = Recorder::default();
-        write_on(&mut disk, Path::new("/j/state.json"), b"{}").unwrap();
+        write_on(&mut disk, Path::new("/j/state.json"), &|_| Ok(())).unwrap();
         assert_eq!(
             disk.0,
             [

@@ -289,10 +289,14 @@ impl JobFolder {
     }
 
     fn write(&self, path: &Path, bytes: &[u8]) -> Result<()> {
+        self.stream(path, &|file| file.write_all(bytes))
+    }
+
+    fn stream(&self, path: &Path, content: durable::Content<'_>) -> Result<()> {
         let written = if self.is_hidden {
-            durable::write_relaxed(path, bytes)
+            durable::stream_relaxed(path, content)
         } else {
-            durable::write(path, bytes)
+            durable::stream(path, content)
         };
         self.parsed.forget(path);
         if written.is_err() || self.is_hidden {
@@ -330,6 +334,12 @@ impl JobFolder {
     /// Writes `report.json`.
     pub fn write_report(&self, text: &str) -> Result<()> {
         self.save("report.json", text.as_bytes())
+    }
+
+    /// Writes `report.json` with what `content` writes, which may be too much to hold in memory.
+    pub(crate) fn stream_report(&self, content: durable::Content<'_>) -> Result<()> {
+        let _writing = self.lock_for_writing();
+        self.stream(&self.file_path("report.json"), content)
     }
 
     /// The content of `report.json`, if it was written.

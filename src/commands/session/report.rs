@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::archive::{Archive, Hex, Selection, Trailer};
 use crate::catalog::TenantHash;
 use crate::commands::session::rejects::{RejectGroup, read_grouped_by_reason};
-use crate::commands::session::report_members::ReportMembers;
+use crate::commands::session::report_members::set_report_members;
 use crate::engine::Memory;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::job::{Phase, Summary, Verdict};
@@ -108,32 +108,37 @@ pub(in crate::commands) fn add_archive_details_to_report(
     folder: &JobFolder,
     account: &ArchiveDetails<'_>,
 ) -> Result<()> {
-    let Some(mut report) = ReportMembers::read(folder)? else {
-        return Ok(());
-    };
+    /// The value of a member that is added to the report.
+    #[derive(serde::Serialize)]
+    #[serde(untagged)]
+    enum Detail<'a> {
+        Tenants(Option<Vec<TenantLine<'a>>>),
+        Small(Value),
+    }
     let rejects = RejectSummary::read(folder)?;
     let integrity = account.trailer.map(|trailer| &trailer.integrity);
-    report.set("tenants", &tenant_lines(account, &rejects))?;
+    let mut details = vec![("tenants", Detail::Tenants(tenant_lines(account, &rejects)))];
+    let mut add = |name, value| details.push((name, Detail::Small(value)));
     let left_out = account.trailer.map(left_out_tenants).unwrap_or_default();
     let has_point = |it: &Trailer| it.note_after(Trailer::POINT_SUMMARY).is_some();
     if !left_out.is_empty() || account.trailer.is_some_and(has_point) {
-        report.set("tenants_left_out", &left_out.len())?;
+        add("tenants_left_out", left_out.len().into());
     }
     let by_reason: Vec<Value> = read_grouped_by_reason(folder, None)?
         .iter()
         .map(RejectGroup::to_report_json)
         .collect();
     let told = json!({"count": rejects.count, "first": rejects.first, "by_reason": by_reason});
-    report.set("rejects", &told)?;
-    report.set("not_restored", &not_restored_json(account))?;
+    add("rejects", told);
+    add("not_restored", not_restored_json(account));
     let archive = json!({
         "objects": account.objects,
         "unreadable": integrity.map(|integrity| integrity.rejected),
         "digest": integrity.and_then(|integrity| integrity.digest),
         "seal": account.seal,
     });
-    report.set("archive", &archive)?;
-    report.write(folder)
+    add("archive", archive);
+    set_report_members(folder, details)
 }
 
 /// The tenants that the backup of an archive has not read.
@@ -295,10 +300,5 @@ pub(in crate::commands) fn add_to_report(
     name: &str,
     value: impl serde::Serialize,
 ) -> Result<()> {
-    let Some(mut report) = ReportMembers::read(folder)? else {
-        return Ok(());
-    };
-    report.set(name, &value)?;
-    drop(value);
-    report.write(folder)
+    set_report_members(folder, [(name, value)])
 }

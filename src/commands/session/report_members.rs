@@ -1,7 +1,7 @@
-//! Edits the `report.json` of a job one member at a time.
+//! Sets members of the `report.json` of a job.
 //!
 //! A report can have lines for 100,000 tenants, and a parsed tree of them takes many times the memory of their text.
-//! So the members stay text.
+//! So the old members stay text, and the new report goes straight to its file.
 
 use std::collections::BTreeMap;
 
@@ -11,37 +11,34 @@ use serde_json::value::RawValue;
 use crate::error::{Error, Kind, Result};
 use crate::journal::JobFolder;
 
-/// The top-level members of a report, each as its JSON text.
-pub(super) struct ReportMembers(BTreeMap<String, Box<RawValue>>);
+/// The value of a top-level member of a report.
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Member<'a, V> {
+    Stored(&'a RawValue),
+    New(V),
+}
 
-impl ReportMembers {
-    /// Reads the report of the job in `folder`; `None` if it has none.
-    pub fn read(folder: &JobFolder) -> Result<Option<Self>> {
-        let members = folder.report()?.map(|text| serde_json::from_str(&text));
-        Ok(members
-            .transpose()
-            .map_err(damaged_report_error)?
-            .map(ReportMembers))
-    }
-
-    /// Adds or replaces the member `name`.
-    pub fn set(&mut self, name: &str, value: &impl Serialize) -> Result<()> {
-        let text = serde_json::to_string_pretty(value).map_err(damaged_report_error)?;
-        // JSON has no line breaks within strings, so this only indents.
-        let indented = text.replace('\n', "\n  ");
-        drop(text);
-        let value = RawValue::from_string(indented).map_err(damaged_report_error)?;
-        self.0.insert(name.to_owned(), value);
-        Ok(())
-    }
-
-    /// Replaces the report of the job in `folder`.
-    pub fn write(self, folder: &JobFolder) -> Result<()> {
-        let mut text = serde_json::to_string_pretty(&self.0).map_err(damaged_report_error)?;
-        drop(self);
-        text.push('\n');
-        folder.write_report(&text)
-    }
+/// Adds or replaces top-level members of the report of the job in `folder`. Does nothing if the job has no report.
+pub(super) fn set_report_members<'a, V: Serialize>(
+    folder: &JobFolder,
+    new: impl IntoIterator<Item = (&'a str, V)>,
+) -> Result<()> {
+    let Some(text) = folder.report()? else {
+        return Ok(());
+    };
+    let stored: BTreeMap<String, &RawValue> =
+        serde_json::from_str(&text).map_err(damaged_report_error)?;
+    let stored = stored.into_iter().map(|it| (it.0, Member::Stored(it.1)));
+    let mut members = BTreeMap::from_iter(stored);
+    members.extend(
+        new.into_iter()
+            .map(|it| (it.0.to_owned(), Member::New(it.1))),
+    );
+    folder.stream_report(&|file| {
+        serde_json::to_writer_pretty(&mut *file, &members)?;
+        file.write_all(b"\n")
+    })
 }
 
 fn damaged_report_error(cause: serde_json::Error) -> Error {

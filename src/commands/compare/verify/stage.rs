@@ -69,8 +69,11 @@ pub(crate) fn complete_report(folder: &JobFolder) -> Result<()> {
     let Some(text) = folder.verification()? else {
         return Ok(());
     };
+    // JSON has no line breaks within strings, so this only indents.
+    let indented = text.replace('\n', "\n  ");
+    drop(text);
     let found =
-        RawValue::from_string(text).map_err(|cause| unreadable_verification_error(&cause))?;
+        RawValue::from_string(indented).map_err(|cause| unreadable_verification_error(&cause))?;
     add_to_report(folder, "verification", found)
 }
 
