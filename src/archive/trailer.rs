@@ -3,6 +3,8 @@
 //! The seal is a blake3 hash over the header, the hash of every frame or part in order, and the table of contents, all
 //! in their stored form. So it identifies every byte of the archive.
 
+use std::io::{BufReader, Read as _};
+
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::header::{Contents, Header};
@@ -318,9 +320,14 @@ impl Trailer {
 
     /// Parses the output of [`Trailer::members`], in braces.
     pub(crate) fn parse(text: &str) -> Result<Self> {
-        let trailer: Trailer = serde_json::from_str(text).map_err(|cause| {
-            Error::new(Kind::Difference, "the table of contents is damaged").with_cause(cause)
-        })?;
+        let trailer: Trailer = serde_json::from_str(text).map_err(damaged_contents_error)?;
+        trailer.checked()
+    }
+
+    /// Parses the output of [`Trailer::members`] without copying it, because it grows with the tenants.
+    pub(crate) fn parse_members(members: &[u8]) -> Result<Self> {
+        let text = BufReader::new(b"{".chain(members).chain(&b"}"[..]));
+        let trailer: Trailer = serde_json::from_reader(text).map_err(damaged_contents_error)?;
         trailer.checked()
     }
 
@@ -380,6 +387,10 @@ impl Trailer {
             .iter()
             .fold(0, |sum, frame| sum.saturating_add(frame.count))
     }
+}
+
+fn damaged_contents_error(cause: serde_json::Error) -> Error {
+    Error::new(Kind::Difference, "the table of contents is damaged").with_cause(cause)
 }
 
 /// Adds to the header of a streamed document what only its trailer says.

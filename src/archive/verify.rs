@@ -55,7 +55,7 @@ impl Archive {
         }
         let (tallies, passed) = self.read_in_parallel()?;
         if let Some(trailer) = self.trailer() {
-            check_tallies(trailer, &tallies)?;
+            check_tallies(trailer, &tallies.sorted())?;
         }
         Ok(self.verdict(tallies, passed))
     }
@@ -68,7 +68,9 @@ impl Archive {
         let (mut tallies, _) = self.read_units(others, &AtomicU64::new(u64::MAX))?;
         tallies.merge(tenants);
         match self.trailer() {
-            Some(trailer) if check_tallies(trailer, &tallies).is_ok() => self.check_files(),
+            Some(trailer) if check_tallies(trailer, &tallies.into_sorted()).is_ok() => {
+                self.check_files()
+            }
             _ => self.verify().map(drop),
         }
     }
@@ -81,7 +83,8 @@ impl Archive {
                 let vectors = found.vectors.as_deref().or(said.vectors.as_deref());
                 tallies.add(&found.tenant, found.count, Digest(found.digest), vectors);
             }
-            tallies.list().len() == tenants.len() && check_tallies(trailer, &tallies).is_ok()
+            tallies.list().len() == tenants.len()
+                && check_tallies(trailer, &tallies.into_sorted()).is_ok()
         })
     }
 
@@ -262,8 +265,8 @@ impl Archive {
     }
 }
 
-fn check_tallies(trailer: &Trailer, found: &Tallies) -> Result<()> {
-    let tenants = found.sorted();
+/// Fails unless the counts and digests of these sorted tenants are those of the table of contents.
+fn check_tallies(trailer: &Trailer, tenants: &[TenantTally]) -> Result<()> {
     let said = &trailer.integrity.tenants;
     let differing = tenants.iter().zip(said).find(|(found, said)| {
         found.tenant != said.tenant
@@ -281,11 +284,11 @@ fn check_tallies(trailer: &Trailer, found: &Tallies) -> Result<()> {
             None => "the objects differ from the archive's own digest".to_owned(),
         }));
     }
-    let total = trailer
-        .integrity
-        .digest
-        .is_none_or(|digest| digest == Hex(found.digest().0));
-    match total && tenants.len() == said.len() && found.count() == trailer.object_count {
+    let digests = tenants.iter().map(|it| Digest(it.digest));
+    let sum = Hex(digests.fold(Digest::default(), Digest::plus).0);
+    let count: u64 = tenants.iter().map(|it| it.count).sum();
+    let total = trailer.integrity.digest.is_none_or(|digest| digest == sum);
+    match total && tenants.len() == said.len() && count == trailer.object_count {
         true => Ok(()),
         false => Err(differs(
             "the objects differ from the archive's own counts".to_owned(),

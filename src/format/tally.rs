@@ -53,6 +53,7 @@ const MAX_VECTOR_LENGTHS: usize = 1_000;
 #[derive(Clone, Default, Debug)]
 pub struct Tallies {
     list: Vec<TenantTally>,
+    /// The position of each tenant in `list`. It stays empty while the tenants appear in sorted order.
     index: HashMap<Tenant, usize>,
     /// The number of objects in all tenants.
     count: u64,
@@ -87,7 +88,15 @@ impl Tallies {
 
     fn place(&mut self, tenant: &Tenant) -> usize {
         let next = self.list.len();
-        let at = *self.index.entry(tenant.clone()).or_insert(next);
+        let is_in_order = self.list.last().is_none_or(|last| last.tenant < *tenant);
+        if self.index.is_empty() && !is_in_order {
+            let tenants = self.list.iter().map(|it| it.tenant.clone());
+            self.index = tenants.zip(0..).collect();
+        }
+        let at = match self.index.is_empty() {
+            true => next,
+            false => *self.index.entry(tenant.clone()).or_insert(next),
+        };
         if at == next {
             self.list.push(TenantTally {
                 tenant: tenant.clone(),

@@ -4,6 +4,7 @@
 //! run of lines. T closes the array and holds the table of contents; S holds the offset of T and the seal. This module
 //! formats and parses these pieces; other modules handle files.
 
+use std::borrow::Cow;
 use std::io::{BufRead, BufReader};
 
 use crate::archive::header::{self, Header, mark};
@@ -29,7 +30,13 @@ pub(crate) fn tail(
     trailer: &Trailer,
     end: u64,
 ) -> Result<(Vec<u8>, [u8; 32])> {
-    let contents = codec.compress((END_OF_OBJECTS.to_owned() + &trailer.members()?).as_bytes())?;
+    // The text grows with the tenants, so it is not copied.
+    let mut text = trailer.members()?;
+    text.insert_str(0, END_OF_OBJECTS);
+    let contents = match codec {
+        Codec::None => text.into_bytes(),
+        _ => codec.compress(text.as_bytes())?,
+    };
     let seal = seal(&[head], &trailer.integrity.frames, &contents);
     let mut tail = contents;
     tail.extend_from_slice(&codec.stored(seal_text(end, &seal).as_bytes()));
@@ -211,12 +218,12 @@ fn parse_seal(codec: Codec, stored: &[u8]) -> Option<(u64, [u8; 32])> {
 }
 
 fn parse_contents(codec: Codec, stored: &[u8]) -> Result<Trailer> {
-    let text = decode_exact(codec, stored, MAX_CONTENTS)?;
-    let members = String::from_utf8(text).ok();
-    let members = members
-        .as_deref()
-        .and_then(|text| text.strip_prefix(END_OF_OBJECTS));
-    Trailer::parse(&format!("{{{}}}", members.ok_or_else(broken_seal)?))
+    let text = match codec {
+        Codec::None => Cow::Borrowed(stored),
+        _ => Cow::Owned(decode_exact(codec, stored, MAX_CONTENTS)?),
+    };
+    let members = text.strip_prefix(END_OF_OBJECTS.as_bytes());
+    Trailer::parse_members(members.ok_or_else(broken_seal)?)
 }
 
 /// Checks that the frames follow each other without gaps from the end of H to the start of T.

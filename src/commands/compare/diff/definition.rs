@@ -141,16 +141,16 @@ fn tenant_differences(
         );
         return Vec::new();
     };
-    let names: BTreeSet<&String> = ours.keys().chain(theirs.keys()).collect();
+    let names: BTreeSet<&Tenant> = ours.keys().chain(theirs.keys()).collect();
     let differing = names
         .into_iter()
-        .filter(|name| scope.selection.has(&Tenant::named(name)))
+        .filter(|name| scope.selection.has(name))
         .filter(|name| ours.get(*name) != theirs.get(*name));
     differing
         .map(|name| Difference::Tenant {
-            name: name.clone(),
-            one: ours.get(name).cloned(),
-            two: theirs.get(name).cloned(),
+            name: name.to_string(),
+            one: ours.get(name).map(ToString::to_string),
+            two: theirs.get(name).map(ToString::to_string),
         })
         .collect()
 }

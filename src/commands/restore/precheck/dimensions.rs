@@ -57,7 +57,8 @@ impl DimensionCounts {
     pub fn add_many(&mut self, tenant: &Tenant, name: &str, numbers: u32, count: u64) {
         let name = self.index_of_name(name);
         if !self.tenants.contains_key(tenant) {
-            self.tenants.insert(tenant.clone(), Vec::new());
+            // Nearly every tenant has one entry.
+            self.tenants.insert(tenant.clone(), Vec::with_capacity(1));
         }
         let Some(lengths) = self.tenants.get_mut(tenant) else {
             return;

@@ -1,5 +1,6 @@
 //! Inspects an end before its objects are read.
 
+use std::borrow::Cow;
 use std::sync::{Arc, OnceLock};
 
 use crate::archive::{Archive, SKIPPED};
@@ -148,15 +149,17 @@ fn split_by_activity(states: Option<&[TenantState]>) -> (Vec<Tenant>, Vec<String
     )
 }
 
-fn name_and_status(tenant: &TenantState) -> (String, String) {
-    (tenant.name.clone(), status_name(tenant.status))
+fn name_and_status(tenant: &TenantState) -> (Tenant, Cow<'static, str>) {
+    (Tenant::named(&tenant.name), status_name(tenant.status))
 }
 
-fn status_name(status: TenantStatus) -> String {
-    serde_json::json!(status)
-        .as_str()
-        .unwrap_or_default()
-        .to_owned()
+/// The server's word for a state. The words for the two usual states need no memory of their own.
+fn status_name(status: TenantStatus) -> Cow<'static, str> {
+    match status {
+        TenantStatus::Hot => "HOT".into(),
+        TenantStatus::Cold => "COLD".into(),
+        _ => String::from(serde_json::json!(status).as_str().unwrap_or_default()).into(),
+    }
 }
 
 pub(super) fn inspect_archive(archive: Archive) -> InspectedEnd {
@@ -166,8 +169,8 @@ pub(super) fn inspect_archive(archive: Archive) -> InspectedEnd {
         let status: Option<TenantStatus> =
             serde_json::from_value(tenant.status.clone().into()).ok();
         let status = status.or((tenant.status == SKIPPED).then_some(TenantStatus::Cold));
-        let status = status.map_or_else(|| tenant.status.clone(), status_name);
-        (tenant.name.clone(), status)
+        let status = status.map_or_else(|| tenant.status.clone().into(), status_name);
+        (Tenant::named(&tenant.name), status)
     };
     let is_ours = archive.is_ours();
     InspectedEnd {

@@ -7,6 +7,7 @@ mod resumption;
 pub(super) mod scope;
 mod selection;
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
@@ -74,7 +75,7 @@ pub(super) struct InspectedEnd {
     /// The server's version, if known.
     pub version: String,
     /// Tenants with their states; `None` if the end does not record them.
-    pub tenants: Option<BTreeMap<String, String>>,
+    pub tenants: Option<BTreeMap<Tenant, Cow<'static, str>>>,
     /// True if the API key may lack the permission to see some tenants.
     pub hides_tenants: bool,
     /// The aliases of the collection; `None` if they could not be read.

@@ -74,9 +74,8 @@ impl Scope {
     /// The tenants that are compared, among those of the first end that lists its tenants.
     pub fn compared_tenants(&self, ends: [&InspectedEnd; 2]) -> BTreeSet<Tenant> {
         let listed = ends.into_iter().find_map(|it| it.tenants.as_ref());
-        let names = listed.into_iter().flat_map(BTreeMap::keys);
-        let tenants = names.map(|name| Tenant::named(name));
-        tenants.filter(|it| self.has(it)).collect()
+        let tenants = listed.into_iter().flat_map(BTreeMap::keys);
+        tenants.filter(|it| self.has(it)).cloned().collect()
     }
 
     /// Leaves out what an archive was not meant to hold. If both archives leave out the same, that is not reported.
@@ -152,9 +151,9 @@ impl Scope {
             return Ok(());
         }
         let there = seen.tenants.iter().flatten().map(|(name, _)| name);
-        let there: BTreeSet<&String> = there.collect();
+        let there: BTreeSet<&Tenant> = there.collect();
         let wanted = other.tenants.iter().flatten().map(|(name, _)| name);
-        let mut wanted = wanted.filter(|name| self.has(&Tenant::named(name)));
+        let mut wanted = wanted.filter(|name| self.has(name));
         if let Some(hidden) = wanted.find(|name| !there.contains(name)) {
             return Err(Error::new(
                 Kind::Unauthorised,
