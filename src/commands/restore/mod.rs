@@ -20,6 +20,7 @@ mod missing_tenants;
 pub(super) mod opening;
 mod plan;
 mod precheck;
+mod provisional;
 mod questions;
 mod references;
 mod replace;
@@ -47,6 +48,7 @@ use super::compare::verify::stage;
 use super::driver::{Driver, NewJob, Operation};
 use super::earlier::{Earlier, Fate};
 use super::inventory::read_marks::ArchivesInUse;
+use super::inventory::related::SharedDestinations;
 use super::live::identity::check_server_address_unchanged;
 use super::live::lookup;
 use super::receiver::{
@@ -400,6 +402,8 @@ pub(crate) struct RestoreOperation<'a> {
     in_use: Option<ArchivesInUse>,
     /// The driver that runs this restore. `None` if the operation only inspects the targets, or is a part of a drill.
     driver: Option<&'a Driver<'a>>,
+    /// What the other jobs of the command have read of the destination. `None` if this is its only job.
+    destinations: Option<SharedDestinations>,
     /// The collections whose archives have failed their check in this attempt.
     damaged: Vec<job::Member>,
     /// True if this attempt has failed after it has finished some collections.
@@ -428,6 +432,7 @@ impl<'a> RestoreOperation<'a> {
             requests,
             in_use: None,
             driver: None,
+            destinations: None,
             damaged: Vec::new(),
             has_complete: false,
         })
@@ -564,7 +569,7 @@ impl Operation for RestoreOperation<'_> {
     }
 
     async fn check_source_and_undo_changes(&self, earlier: &mut Earlier) -> Result<()> {
-        replace::activation::undo_provisional_job(self.session, &self.client, earlier).await?;
+        provisional::undo_provisional_job(self.session, &self.client, earlier).await?;
         receiver::undo_earlier_nudges_and_activations(self.session, &self.client, earlier).await
     }
 
@@ -754,7 +759,7 @@ impl Operation for RestoreOperation<'_> {
             group.iter().try_for_each(|it| it.save_holders(folder))?;
             copied.iter().try_for_each(|copied| copied.save(folder))
         };
-        new.create(self.job_key().clone(), fill, |state| {
+        let claimed = new.create(self.job_key().clone(), fill, |state| {
             if requests.iter().any(|request| request.verify) {
                 stage::WANTED.set(state);
             }
@@ -772,7 +777,11 @@ impl Operation for RestoreOperation<'_> {
             if let Some(copied) = &copied {
                 copied.record_in_state(state);
             }
-        })
+        })?;
+        match copied {
+            Some(copied) => Box::pin(copied.confirm_targets(self.session, group, claimed)).await,
+            None => Ok(claimed),
+        }
     }
 
     async fn run_job(&mut self, group: Vec<ArchivePlan>, claimed: ClaimedJob) -> Result<Outcome> {

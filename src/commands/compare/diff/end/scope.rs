@@ -76,9 +76,8 @@ impl Scope {
     /// The tenants that the comparison covers. They are taken from the first of the two ends that lists its tenants.
     pub fn compared_tenants(&self, ends: [&InspectedEnd; 2]) -> BTreeSet<Tenant> {
         let listed = ends.into_iter().find_map(|it| it.tenants.as_ref());
-        let names = listed.into_iter().flat_map(BTreeMap::keys);
-        let tenants = names.map(|name| Tenant::named(name));
-        tenants.filter(|it| self.has(it)).collect()
+        let tenants = listed.into_iter().flat_map(BTreeMap::keys);
+        tenants.filter(|it| self.has(it)).cloned().collect()
     }
 
     /// Removes from the scope the tenants, properties, vectors and objects that the archive at the end `seen` was not
@@ -156,9 +155,9 @@ impl Scope {
             return Ok(());
         }
         let there = seen.tenants.iter().flatten().map(|(name, _)| name);
-        let there: BTreeSet<&String> = there.collect();
+        let there: BTreeSet<&Tenant> = there.collect();
         let wanted = other.tenants.iter().flatten().map(|(name, _)| name);
-        let mut wanted = wanted.filter(|name| self.has(&Tenant::named(name)));
+        let mut wanted = wanted.filter(|name| self.has(name));
         if let Some(hidden) = wanted.find(|name| !there.contains(name)) {
             return Err(Error::new(
                 Kind::Unauthorised,
