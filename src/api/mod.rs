@@ -126,7 +126,7 @@ impl Runner {
     /// run continues the whole run. Fails if there is nothing to resume.
     pub async fn resume(&self, id: &JobId) -> Result<Outcomes> {
         let jobs = &self.0.session.state;
-        let recorded = JobOrRun::find(jobs, id.as_str())?.to_resume(jobs)?;
+        let recorded = JobOrRun::find(jobs, id.as_str())?.command_to_resume(jobs)?;
         let runner = self.clone().unfinished(Unfinished::Resume);
         Ok(runner.run_recorded(&recorded).await)
     }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::commands::run::{combined_exit_code, is_resumable};
+use crate::commands::run::{combined_exit_code, is_resumable_exit_code};
 use crate::error::Error;
 
 /// The exit code of the process. Treat a code that is not in this table as a failure.
@@ -70,7 +70,7 @@ impl ExitCode {
 
     /// True if the same command with `--resume` continues where this run stopped.
     pub fn can_be_resumed(self) -> bool {
-        is_resumable(self.0)
+        is_resumable_exit_code(self.0)
     }
 
     /// The code of a run over several collections. 4 or 5 if any of them can be resumed (4 comes first, because the

@@ -9,12 +9,12 @@ use serde_json::Value;
 
 use super::session::Session;
 use crate::commands::live::{lookup, permissions};
-use crate::commands::restore::drill::is_scratch;
+use crate::commands::restore::drill::is_scratch_collection;
 use crate::error::Result;
 use crate::event::Plan;
 use crate::model::{CollectionName, Definition, PropertyType, Tenant, is_meant};
 use crate::weaviate::{Client, Connection, Role, TenantStatus};
-pub(crate) use create::create_defined;
+pub(crate) use create::create_from_schema;
 pub use create::{create_collection, definitions_in};
 
 /// One collection in the list of `col ls`.
@@ -47,13 +47,13 @@ pub async fn list_collections(
     session: &Session,
     connection: &Connection,
 ) -> Result<Vec<CollectionRow>> {
-    let (all, _) = list_details(session, connection, &[]).await?;
+    let (all, _) = list_collection_details(session, connection, &[]).await?;
     Ok(all.into_iter().map(|details| details.row).collect())
 }
 
 /// Lists the collections that `patterns` select (all, if there is no pattern), each with its numbers of objects,
 /// tenants, replicas and shards. Also returns the names of all collections of the server.
-pub(crate) async fn list_details(
+pub(crate) async fn list_collection_details(
     session: &Session,
     connection: &Connection,
     patterns: &[String],
@@ -65,7 +65,7 @@ pub(crate) async fn list_details(
     for definition in session.server_handle(&client).collections().await? {
         let name = definition.name()?;
         if patterns.is_empty() || patterns.iter().any(|it| is_meant(it, name.as_str())) {
-            rows.push(read_details(session, &client, &definition).await?);
+            rows.push(read_collection_details(session, &client, &definition).await?);
             lookup::warn_of_slow_counts(session, &client);
         }
         names.push(name);
@@ -80,7 +80,7 @@ pub async fn definitions(session: &Session, connection: &Connection) -> Result<V
     permissions::warn_of_hidden_collections(session, &client).await?;
     let listed = session.server_handle(&client).collections();
     let mut all = listed.await?;
-    all.retain(|it| !it.name().is_ok_and(|name| is_scratch(&name)));
+    all.retain(|it| !it.name().is_ok_and(|name| is_scratch_collection(&name)));
     Ok(all)
 }
 
@@ -108,7 +108,7 @@ pub fn add_referenced(names: &mut Vec<CollectionName>, all: &[Definition]) -> Re
     Ok(())
 }
 
-async fn read_details(
+async fn read_collection_details(
     session: &Session,
     client: &Client,
     definition: &Definition,

@@ -35,35 +35,39 @@ pub async fn demo(objects: usize, folder: &Path, say: &(dyn Fn(&str) + Sync)) ->
         .doing(|| "cannot start the sandbox".to_owned())?;
     sandbox.store().fill(COLLECTION, objects, DIMENSIONS, 1);
     let stage = ChildEnvironment {
-        program: program_path()?,
+        program: current_executable_path()?,
         url: sandbox.url(),
         grpc_url: sandbox.grpc_url(),
         folder: folder.to_owned(),
         kill: Arc::default(),
     };
     let kill = stage.kill.clone();
-    sandbox.on_request(move |request| kill.count_request(request));
+    sandbox.on_request(move |request| kill.count_and_kill_if_due(request));
     say(&format!(
         "sandbox at {} with {} objects of {DIMENSIONS} dimensions in `{COLLECTION}`",
         sandbox.url(),
         grouped(objects as u64)
     ));
 
-    let archive = backup_killed_and_resumed(&stage, &sandbox, objects, say).await?;
+    let archive = kill_and_resume_backup(&stage, &sandbox, objects, say).await?;
     verify_archive(&stage, &archive, say).await?;
     restore_with_faults(&stage, &sandbox, &archive, objects, say).await?;
-    compare_collections(&sandbox, COPY, say)?;
+    check_collections_equal(&sandbox, COPY, say)?;
     search_every_object(&sandbox, say).await?;
     clear_and_restore(&stage, &sandbox, &archive, say).await?;
-    compare_with_copy(&sandbox, say)?;
+    check_original_equals_copy(&sandbox, say)?;
     sandbox.stop().await;
-    say(&with_duration("nothing is missing", "the demo", began));
+    say(&append_step_duration(
+        "nothing is missing",
+        "the demo",
+        began,
+    ));
     Ok(())
 }
 
 /// The `result` of a step, followed by how long the `step` took. A debug build adds nothing, because its speed is not
 /// that of the installed program.
-fn with_duration(result: &str, step: &str, began: Instant) -> String {
+fn append_step_duration(result: &str, step: &str, began: Instant) -> String {
     if cfg!(debug_assertions) {
         return result.to_owned();
     }
@@ -73,7 +77,7 @@ fn with_duration(result: &str, step: &str, began: Instant) -> String {
     )
 }
 
-fn program_path() -> Result<PathBuf> {
+fn current_executable_path() -> Result<PathBuf> {
     std::env::current_exe().doing(|| "cannot find this program".to_owned())
 }
 
@@ -99,7 +103,7 @@ struct PendingKill {
 }
 
 impl KillAtRequest {
-    fn count_request(&self, request: &RequestInfo) {
+    fn count_and_kill_if_due(&self, request: &RequestInfo) {
         let mut pending = self.0.lock();
         let Some(waiting) = pending.as_mut() else {
             return;
@@ -129,7 +133,7 @@ struct ChildOutput {
 impl ChildEnvironment {
     /// Runs elysiactl as a child process with the arguments `words`, and returns its exit code and output. `kill_at` is
     /// a method, a path and a number: the child is killed when the sandbox has received that many such requests.
-    async fn run(
+    async fn run_until_exit_or_kill(
         &self,
         words: &[&str],
         kill_at: Option<(&'static str, &'static str, usize)>,
@@ -175,7 +179,7 @@ impl ChildEnvironment {
 
     /// Runs elysiactl as a child process and returns its output. Fails unless the child exits with 0.
     async fn run_expecting_success(&self, words: &[&str]) -> Result<ChildOutput> {
-        let ended = self.run(words, None).await?;
+        let ended = self.run_until_exit_or_kill(words, None).await?;
         match ended.code {
             Some(0) => Ok(ended),
             code => Err(Error::new(
@@ -196,7 +200,7 @@ impl ChildEnvironment {
         words: &[&str],
         at: (&'static str, &'static str, usize),
     ) -> Result<()> {
-        let ended = self.run(words, Some(at)).await?;
+        let ended = self.run_until_exit_or_kill(words, Some(at)).await?;
         match ended.code {
             None => Ok(()),
             Some(code) => Err(Error::new(
@@ -217,9 +221,9 @@ fn wait_for_child(
     stderr: Option<impl std::io::Read + Send + 'static>,
 ) -> Result<ChildOutput> {
     let errors = std::thread::Builder::new()
-        .spawn(move || read_all(stderr))
+        .spawn(move || read_to_string_lossy(stderr))
         .doing(|| "cannot start a thread to read from a child".to_owned())?;
-    let stdout = read_all(stdout);
+    let stdout = read_to_string_lossy(stdout);
     let stderr = errors.join().unwrap_or_default();
     let status = child
         .lock()
@@ -232,7 +236,7 @@ fn wait_for_child(
     })
 }
 
-fn read_all(stream: Option<impl std::io::Read>) -> String {
+fn read_to_string_lossy(stream: Option<impl std::io::Read>) -> String {
     let mut bytes = Vec::new();
     if let Some(mut stream) = stream {
         // The end of a killed child's output is not needed.
@@ -241,7 +245,7 @@ fn read_all(stream: Option<impl std::io::Read>) -> String {
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
-async fn backup_killed_and_resumed(
+async fn kill_and_resume_backup(
     stage: &ChildEnvironment,
     sandbox: &Sandbox,
     objects: usize,
@@ -358,7 +362,11 @@ async fn restore_with_faults(
     Ok(())
 }
 
-fn compare_collections(sandbox: &Sandbox, copy: &str, say: &(dyn Fn(&str) + Sync)) -> Result<()> {
+fn check_collections_equal(
+    sandbox: &Sandbox,
+    copy: &str,
+    say: &(dyn Fn(&str) + Sync),
+) -> Result<()> {
     let (original, restored) = (sandbox.store().dump(COLLECTION), sandbox.store().dump(copy));
     let differing = original
         .iter()
@@ -437,7 +445,7 @@ async fn clear_and_restore(
         ));
     }
     let result = format!("clear: `{COLLECTION}` is empty and has the same schema");
-    say(&with_duration(&result, "that", began));
+    say(&append_step_duration(&result, "that", began));
     stage
         .run_expecting_success(&[
             "col",
@@ -451,6 +459,6 @@ async fn clear_and_restore(
     Ok(())
 }
 
-fn compare_with_copy(sandbox: &Sandbox, say: &(dyn Fn(&str) + Sync)) -> Result<()> {
-    compare_collections(sandbox, COPY, say)
+fn check_original_equals_copy(sandbox: &Sandbox, say: &(dyn Fn(&str) + Sync)) -> Result<()> {
+    check_collections_equal(sandbox, COPY, say)
 }

@@ -53,8 +53,8 @@ fn records() -> Vec<String> {
         Work::Clear(vec![ClearOptions::new(name())]),
     ];
     let request = |work| serde_json::to_string(&Request::new(work, Limits::default())).unwrap();
-    let marks = IdentityMarks::of_shards(vec!["a".to_owned()])
-        .to_text()
+    let marks = IdentityMarks::from_shard_names(vec!["a".to_owned()])
+        .to_json()
         .unwrap();
     works.into_iter().map(request).chain([marks]).collect()
 }
@@ -68,7 +68,7 @@ fn read_record(input: &[u8]) -> bool {
     };
     let _ = (
         request.work.required_access(),
-        request.check_for_checkpoint(),
+        request.refuse_checkpoint_conflicts(),
     );
     true
 }

@@ -31,12 +31,14 @@ mod status;
 
 pub(crate) use access::AccessDifferences;
 pub(crate) use access::alone::{SavedAccess, restore_access_alone};
-pub(crate) use access::losses::restore_of_omitted;
-pub(crate) use backup::{check_destination_is_there, mark_destination};
+pub(crate) use access::losses::command_for_omitted_access;
+pub(crate) use backup::{check_destination_not_vanished, mark_as_backup_destination};
 pub use backup::{kept_after, put_beside_archive};
 pub(crate) use check::{CheckReport, check_indexes};
 pub use clear::ClearPlan;
-pub(crate) use collections::{CollectionDetails, create_defined, list_details, summarise_schema};
+pub(crate) use collections::{
+    CollectionDetails, create_from_schema, list_collection_details, summarise_schema,
+};
 pub use collections::{
     CollectionRow, add_referenced, create_collection, definitions, definitions_in,
     list_collections, show_collection,
@@ -45,7 +47,7 @@ pub use compare::diff::{
     Change, Comparison, Counts, DiffRequest, Difference, End, EndTally, MAX_LISTED_PARTS, diff,
     verify_live,
 };
-pub(crate) use compare::diff::{diff_clusters, verify_cluster};
+pub(crate) use compare::diff::{diff_with_replica_options, verify_live_with_replicas};
 pub use compare::verify::archive::{reseal, salvage, verify};
 pub use demo::demo;
 pub(crate) use driver::checkpoint::{fetch_checkpoint_logs, set_checkpoint_encryption_key};
@@ -56,8 +58,8 @@ pub(crate) use driver::partitioned::{
 pub(crate) use driver::starting_over_message;
 pub(crate) use inventory::{
     ArchiveChoice, ArchiveFate, CheckedCollection, CheckedScope, ChosenArchives, ListedRun,
-    WantedState, check_collections, choose_archives, list_drills, list_runs, minute,
-    plan_prune_of_retired, quoted, replace_archives,
+    WantedState, check_freshness_of_collections, choose_archives, format_to_minute, list_drills,
+    list_runs, plan_prune_of_retired, quoted, replace_archives,
 };
 pub use inventory::{
     Archived, Fate, Freshness, Listing, PrunePlan, PruneRequest, PrunedArchives, Scope, Status,
@@ -71,7 +73,7 @@ pub use live::health::health;
 pub use live::identity::state_with_source_as_target as state_at_source;
 pub(crate) use live::indexes::Miss;
 pub use live::lookup::hint_for;
-pub(crate) use live::lookup::{absolute_path, sort_by_path};
+pub(crate) use live::lookup::{absolute_path, sort_by_absolute_path};
 pub use live::source::Inactive;
 pub use receiver::Reshape;
 pub use released::{
@@ -82,15 +84,15 @@ pub use released::{
 };
 pub use request::{BlockWrites, BlockedUntil, ClearInactive, ClearMethod, Labels, Retry};
 pub(crate) use restore::RestoreOperation;
-pub(crate) use restore::drill::{DrillResult, drill_groups};
+pub(crate) use restore::drill::{DrillResult, group_archives_by_references};
 pub(crate) use restore::earlier_options::EarlierRestore;
 pub(crate) use restore::opening::{CommonRestoreOptions, OpenedArchives};
 pub(crate) use restore::triage::{Triage, Triaged};
-pub(crate) use restore::{has_waiting_restore, use_other_archives};
+pub(crate) use restore::{any_job_awaits_other_archive, apply_use_archive_flag};
 pub(crate) use run::jobs::damaged::DamagedJob;
 pub(crate) use run::jobs::{
-    JobOrRun, cancel, cancel_run, describe_run, options_for_rejects, partition_run_id, run_of,
-    status_of_run,
+    JobOrRun, cancel, cancel_run, describe_run, options_to_resend_rejects, partition_run_id,
+    run_id_of_job, status_of_run,
 };
 pub use run::jobs::{Pruned, describe_job, find_job, list_jobs, prune_jobs, state_of_job, status};
 pub(crate) use run::recorded_request::{Endpoint, RecordedCommand, check_resumable};

@@ -49,7 +49,7 @@ impl BatchLimit {
     }
 
     /// Resets the page count and the deadline for the next batch. Call it after a batch was written.
-    pub fn start_batch(&mut self) {
+    pub fn reset_for_next_batch(&mut self) {
         self.earlier_pages += std::mem::take(&mut self.pages);
         self.deadline = Instant::now() + self.longest;
     }
@@ -79,7 +79,7 @@ mod tests {
             limit.deadline = Instant::now();
             assert!(limit.is_reached());
             let before = Instant::now();
-            limit.start_batch();
+            limit.reset_for_next_batch();
             let began = limit.deadline - Duration::from_secs(seconds);
             assert!(before <= began && began <= Instant::now());
         }
@@ -91,7 +91,7 @@ mod tests {
         for read in 1..=10_000 {
             limit.count_page();
             if limit.is_reached() {
-                limit.start_batch();
+                limit.reset_for_next_batch();
                 batches += 1;
             }
             assert!(limit.pages * 8 <= read, "{read}");

@@ -89,7 +89,7 @@ impl Committer {
         let (inbox, messages) = channel();
         std::thread::Builder::new()
             .name("committer".to_owned())
-            .spawn(move || work.run(&messages))
+            .spawn(move || work.process_messages_until_closed(&messages))
             .doing(|| "cannot start the committer".to_owned())?;
         Ok(Committer {
             inbox,
@@ -120,18 +120,20 @@ impl Committer {
     /// Submits a journal entry and the rejected objects of its batch, and returns a handle to wait for the commit. The
     /// entry becomes durable only after all that the sink has written before.
     pub fn submit(&self, entry: Entry, rejects: Vec<Reject>) -> Result<Submitted> {
-        self.send(CommitAction::Entry(entry), rejects)
+        self.send_commit_request(CommitAction::Entry(entry), rejects)
     }
 
     /// Splits a lane and returns both parts; the split is durable on return.
     pub async fn split(&self, parent: LaneId, end: Cursor) -> Result<(Lane, Lane)> {
         let (reply, halves) = oneshot::channel();
         let ask = CommitAction::Split { parent, end, reply };
-        self.send(ask, Vec::new())?.wait_until_durable().await?;
+        self.send_commit_request(ask, Vec::new())?
+            .wait_until_durable()
+            .await?;
         halves.await.map_err(|_| journal_closed_error())
     }
 
-    fn send(&self, ask: CommitAction, rejects: Vec<Reject>) -> Result<Submitted> {
+    fn send_commit_request(&self, ask: CommitAction, rejects: Vec<Reject>) -> Result<Submitted> {
         let (reply, answer) = oneshot::channel();
         self.inbox
             .send(Message::Commit(Request {

@@ -107,14 +107,15 @@ impl Ends {
                 .map(|it| it.accepted + it.rejected)
                 .sum(),
         };
-        self.pair.walk(context, committer, ids, work, self.far)
+        self.pair
+            .run_pending_lanes(context, committer, ids, work, self.far)
     }
 }
 
 trait SourceAndSink: Send + Sync {
     fn lanes(&self) -> Vec<(Member, Bounds)>;
     fn register_sink(&self, committer: &Committer);
-    fn walk<'a>(
+    fn run_pending_lanes<'a>(
         &'a self,
         context: &'a Context,
         committer: &'a Committer,
@@ -133,7 +134,7 @@ impl<S: Source, K: Sink> SourceAndSink for (Arc<S>, Arc<K>) {
         committer.register_sink(&self.1);
     }
 
-    fn walk<'a>(
+    fn run_pending_lanes<'a>(
         &'a self,
         context: &'a Context,
         committer: &'a Committer,

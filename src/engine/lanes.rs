@@ -19,7 +19,7 @@ pub(super) async fn run_all_lanes<S: Source, K: Sink>(shared: Arc<PassState<S, K
     let mut deadline = None;
     loop {
         while tasks.len() < shared.workers.load(Ordering::Relaxed) && !shared.halt.is_cancelled() {
-            let Some(lane) = shared.lock_lane_queue().take() else {
+            let Some(lane) = shared.lock_lane_queue().activate_next_lane() else {
                 break;
             };
             let (shared, member) = (shared.clone(), lane.member);

@@ -44,11 +44,11 @@ const SMALL_PAGE_BYTES: usize = 128 << 10;
 
 /// Returns the most bytes that all pages in memory may have together, under the `--max-memory` in `tuning`.
 pub(super) fn max_bytes_in_flight(tuning: &Tuning) -> usize {
-    BYTES_IN_FLIGHT.min((tuning.max_memory / 4) as usize) + memory_above_default(tuning) / 4
+    BYTES_IN_FLIGHT.min((tuning.max_memory / 4) as usize) + max_memory_above_default(tuning) / 4
 }
 
 /// Returns the number of bytes by which `--max-memory` exceeds its default, or 0.
-fn memory_above_default(tuning: &Tuning) -> usize {
+fn max_memory_above_default(tuning: &Tuning) -> usize {
     tuning
         .max_memory
         .saturating_sub(Tuning::default().max_memory) as usize
@@ -129,13 +129,14 @@ impl PageSize {
         let pages = workers.max(1) * (footprint + ahead - 1);
         let bytes = max_bytes_in_flight(tuning).min(BYTES_IN_FLIGHT) / pages;
         let bytes = bytes.clamp(64 << 10, PAGE_BYTES)
-            + memory_above_default(tuning) / (workers.max(1) * (MOST_PAGES_PER_LANE + ahead - 1));
+            + max_memory_above_default(tuning)
+                / (workers.max(1) * (MOST_PAGES_PER_LANE + ahead - 1));
         let bytes = if tuning.batch_size.is_some() {
             bytes
         } else {
             bytes.min(PAGE_BYTES)
         };
-        let min_objects = batch_size_for(total);
+        let min_objects = default_batch_size(total);
         let max_objects = tuning
             .batch_size
             .unwrap_or(max_objects.max(min_objects))
@@ -169,7 +170,7 @@ impl PageSize {
 
     /// Adapts the page size to a distant server as the sink. No page is read ahead, because the memory is better spent
     /// on more requests in flight.
-    pub fn for_far_sink(self, source: FarSource) -> Self {
+    pub fn for_distant_sink(self, source: FarSource) -> Self {
         PageSize {
             ahead: 0,
             min_objects: 1,
@@ -205,15 +206,15 @@ impl PageSize {
         self.is_settled &= self.objects <= self.writable;
     }
 
-    pub fn budget(&self) -> Budget {
+    pub fn next_page_budget(&self) -> Budget {
         let max_objects = u32::try_from(self.portion.most()).unwrap_or(u32::MAX);
         Budget {
-            is_bounded: self.is_bounded(),
+            is_bounded: self.is_limited_by_time_outs(),
             ..Budget::of(self.objects.min(max_objects).min(self.writable), self.bytes)
         }
     }
 
-    fn is_bounded(&self) -> bool {
+    fn is_limited_by_time_outs(&self) -> bool {
         self.portion.is_below(self.max_objects as usize)
     }
 
@@ -272,7 +273,7 @@ impl PageSize {
         self.objects = timely.min(self.objects as usize).max(1) as u32;
         // A page that is requested ahead does not show how long it takes. So no page is requested ahead while time-outs
         // limit the size.
-        self.is_settled = self.objects == wanted && !self.is_bounded();
+        self.is_settled = self.objects == wanted && !self.is_limited_by_time_outs();
     }
 
     /// The expected size of the next page in bytes; 0 before the first page.
@@ -292,7 +293,7 @@ impl PageSize {
 }
 
 /// Returns the default batch size for small objects, which grows with the `total` number of objects in the pass.
-fn batch_size_for(total: Option<u64>) -> u32 {
+fn default_batch_size(total: Option<u64>) -> u32 {
     match total {
         Some(total) if total < 1_000 => 100,
         Some(total) if total < 100_000 => 500,
@@ -303,7 +304,9 @@ fn batch_size_for(total: Option<u64>) -> u32 {
 /// The number of objects in a batch of small objects: the size that the user chose, or the default for this total.
 /// For callers that must record the batch size before the first batch.
 pub fn usual_batch(tuning: &Tuning, total: Option<u64>) -> u32 {
-    tuning.batch_size.unwrap_or_else(|| batch_size_for(total))
+    tuning
+        .batch_size
+        .unwrap_or_else(|| default_batch_size(total))
 }
 
 /// Estimates the number of objects in a page, for a plan.
@@ -344,12 +347,12 @@ mod tests {
 
     #[test]
     fn pages_for_a_far_sink_grow_to_take_the_small_rest_of_a_frame() {
-        let mut size =
-            PageSize::new(&Tuning::default(), (8, 4), 2_000, None).for_far_sink(FarSource::PAGES);
+        let mut size = PageSize::new(&Tuning::default(), (8, 4), 2_000, None)
+            .for_distant_sink(FarSource::PAGES);
         let mut next_after = |objects| {
             size.adapt_to_page(&page(objects, objects * 4_096));
             size.fit_to_write_request(2.0);
-            size.budget().objects
+            size.next_page_budget().objects
         };
         assert_eq!(next_after(512), 1_024);
         assert_eq!(next_after(500), 1_024);
@@ -362,15 +365,22 @@ mod tests {
             bytes_per_lane: 7 << 20,
             is_decimal: true,
         };
-        let size = PageSize::new(&Tuning::default(), (8, 4), 2_000, None).for_far_sink(source);
-        assert_eq!((source.max_workers(), size.budget().bytes), (8, 5 << 20));
+        let size = PageSize::new(&Tuning::default(), (8, 4), 2_000, None).for_distant_sink(source);
+        assert_eq!(
+            (source.max_workers(), size.next_page_budget().bytes),
+            (8, 5 << 20)
+        );
     }
 
     #[test]
     fn pages_shrink_for_large_objects_and_a_given_size_is_the_upper_bound() {
         let mut size = PageSize::new(&Tuning::default(), (4, 4), 2_000, Some(1_000_000));
         size.adapt_to_page(&page(1_000, 1_000 * 1_000_000));
-        assert!(size.budget().objects <= 8, "{:?}", size.budget());
+        assert!(
+            size.next_page_budget().objects <= 8,
+            "{:?}",
+            size.next_page_budget()
+        );
         let mut given = PageSize::new(
             &Tuning {
                 batch_size: Some(7),
@@ -381,7 +391,7 @@ mod tests {
             None,
         );
         given.adapt_to_page(&page(7, 70));
-        assert_eq!(given.budget().objects, 7);
+        assert_eq!(given.next_page_budget().objects, 7);
     }
 
     #[test]
@@ -390,9 +400,9 @@ mod tests {
             let mut size = PageSize::new(&Tuning::default(), (4, 4), 2_000, Some(total));
             size.adapt_to_page(&page(1_000, 1_000 * 4_000));
             assert!(
-                size.budget().objects >= min_objects,
+                size.next_page_budget().objects >= min_objects,
                 "{total}: {:?}",
-                size.budget()
+                size.next_page_budget()
             );
         }
     }
@@ -401,7 +411,7 @@ mod tests {
     fn a_first_page_that_was_too_large_does_not_reduce_the_number_of_lanes() {
         let mut size = PageSize::new(&Tuning::default(), (4, 4), 2_000, Some(20_000));
         size.adapt_to_page(&page(1_000, 1_000 * 12_500));
-        let best = size.budget().bytes;
+        let best = size.next_page_budget().bytes;
         assert!((best / 2..2 * best).contains(&size.expected_bytes()));
     }
 
@@ -411,19 +421,27 @@ mod tests {
         let look =
             || PageSize::new(&tuning, (4, 4), 2_000, Some(200_000)).with_small_first_page(&tuning);
         let (mut small, mut huge) = (look(), look());
-        assert!(small.budget().objects <= 64);
+        assert!(small.next_page_budget().objects <= 64);
         for _ in 0..2 {
             small.adapt_to_page(&page(32, 32 * 2_000));
             huge.adapt_to_page(&page(32, 32 * 1_000_000));
         }
-        assert!(small.budget().objects >= 1_000, "{:?}", small.budget());
-        assert!(huge.budget().objects <= 4, "{:?}", huge.budget());
+        assert!(
+            small.next_page_budget().objects >= 1_000,
+            "{:?}",
+            small.next_page_budget()
+        );
+        assert!(
+            huge.next_page_budget().objects <= 4,
+            "{:?}",
+            huge.next_page_budget()
+        );
         let chosen = Tuning {
             batch_size: Some(500),
             ..tuning
         };
         let size = PageSize::new(&chosen, (4, 4), 2_000, None).with_small_first_page(&chosen);
-        assert_eq!(size.budget().objects, 500);
+        assert_eq!(size.next_page_budget().objects, 500);
     }
 
     #[test]
@@ -433,7 +451,7 @@ mod tests {
         for (millis, objects) in [(1_000, 128), (60_000, 32), (1, 256)] {
             size.record_read_time(&page(32, 32 << 12), Duration::from_millis(millis));
             size.adapt_to_page(&page(32, 32 << 12));
-            assert_eq!(size.budget().objects, objects);
+            assert_eq!(size.next_page_budget().objects, objects);
         }
     }
 
@@ -441,31 +459,34 @@ mod tests {
     fn after_halving_pages_grow_back() {
         let mut size = PageSize::new(&Tuning::default(), (1, 4), 2_000, None);
         while size.halve() {}
-        assert_eq!(size.budget().objects, 1);
+        assert_eq!(size.next_page_budget().objects, 1);
         for _ in 0..12 {
             size.adapt_to_page(&page(1, 10));
         }
-        assert!(size.budget().objects >= 1_000);
+        assert!(size.next_page_budget().objects >= 1_000);
     }
 
     #[test]
     fn a_page_that_timed_out_stays_half_as_large_while_pages_are_slow() {
         let mut size = PageSize::new(&Tuning::default(), (1, 4), 2_000, None);
         let cut = Duration::from_secs(30);
-        size.record_time_out(size.budget().objects, cut);
-        assert_eq!(size.budget().objects, 500);
+        size.record_time_out(size.next_page_budget().objects, cut);
+        assert_eq!(size.next_page_budget().objects, 500);
         for _ in 0..12 {
             size.adapt_to_page(&page(500, 5_000));
             size.record_read_time(&page(500, 5_000), cut / 3);
         }
-        assert_eq!((size.budget().objects, size.is_settled), (500, false));
-        assert!(size.budget().is_bounded);
+        assert_eq!(
+            (size.next_page_budget().objects, size.is_settled),
+            (500, false)
+        );
+        assert!(size.next_page_budget().is_bounded);
         for _ in 0..12 {
-            let objects = size.budget().objects as usize;
+            let objects = size.next_page_budget().objects as usize;
             size.adapt_to_page(&page(objects, 5_000));
             size.record_read_time(&page(objects, 5_000), cut / 300);
         }
-        assert!(size.budget().objects >= 1_000 && !size.budget().is_bounded);
+        assert!(size.next_page_budget().objects >= 1_000 && !size.next_page_budget().is_bounded);
     }
 
     #[test]
@@ -478,7 +499,7 @@ mod tests {
             };
             let mut size = PageSize::new(&tuning, (16, 8), 2_000, None);
             size.adapt_to_object_size(20_000);
-            size.budget().objects
+            size.next_page_budget().objects
         };
         assert_eq!(objects(Some(1_000), Tuning::default().max_memory), 19);
         assert_eq!(objects(Some(1_000), 4_000_000_000), 1_000);
@@ -491,7 +512,7 @@ mod tests {
         for (selected, objects) in [(100, 50), (10, 500), (0, 1_000)] {
             size.selected = (selected, 100);
             size.limit_selected_objects(50);
-            assert_eq!(size.budget().objects, objects);
+            assert_eq!(size.next_page_budget().objects, objects);
         }
     }
 }

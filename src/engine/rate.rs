@@ -69,7 +69,7 @@ struct Ledger {
 impl Ledger {
     /// Counts a request as running and returns true, if its cost fits into the rate window. A request that costs more
     /// than the whole window is admitted when the window is empty.
-    fn admit(&mut self, now: Instant, cost: Duration) -> bool {
+    fn try_admit_request(&mut self, now: Instant, cost: Duration) -> bool {
         let is_old = |it: &(Instant, Duration)| now.saturating_duration_since(it.0) > WINDOW;
         while self.ended.front().is_some_and(is_old)
             && let Some((_, old)) = self.ended.pop_front()
@@ -92,7 +92,7 @@ impl Ledger {
 
     /// Queues a request's cost behind the earlier ones, and returns the time at which that request may start. Idle time
     /// before `since` gives no credit.
-    fn reserve_turn(&mut self, since: Instant, cost: Duration) -> Instant {
+    fn reserve_start_time(&mut self, since: Instant, cost: Duration) -> Instant {
         let turn = self.paid_at.map_or(since, |it| it.max(since));
         self.paid_at = turn.checked_add(cost);
         turn
@@ -155,15 +155,18 @@ impl RateLimiter {
         }
     }
 
-    /// Waits until the rate allows a read of at most this many objects. After the read, call [`Permit::finish_read`],
-    /// which waits for the actual size of the page.
+    /// Waits until the rate allows a read of at most this many objects. After the read, call
+    /// [`Permit::finish_read_and_throttle`], which waits for the actual size of the page.
     pub async fn acquire_read_permit(
         &self,
         objects: usize,
         stop: &CancellationToken,
     ) -> Result<Permit<'_>> {
-        self.admit(self.cost_at_rate(self.estimate_amount(objects)), stop)
-            .await
+        self.wait_for_permit(
+            self.duration_at_allowed_rate(self.estimate_amount(objects)),
+            stop,
+        )
+        .await
     }
 
     /// Estimates the size of this many objects from the size of those that were read last.
@@ -180,23 +183,23 @@ impl RateLimiter {
         amount: Amount,
         stop: &CancellationToken,
     ) -> Result<Permit<'_>> {
-        let cost = self.cost_at_rate(amount);
+        let cost = self.duration_at_allowed_rate(amount);
         if !cost.is_zero() {
-            let turn = self.ledger.lock().reserve_turn(Instant::now(), cost);
+            let turn = self.ledger.lock().reserve_start_time(Instant::now(), cost);
             self.sleep_until(turn, stop).await?;
         }
-        self.admit(cost, stop).await
+        self.wait_for_permit(cost, stop).await
     }
 
     /// Counts a page that was read without a permit against the rate, and waits for the time that the page costs.
-    pub async fn wait(&self, page: &Page, policy: &Policy) -> Result<()> {
+    pub async fn throttle_after_read(&self, page: &Page, policy: &Policy) -> Result<()> {
         let permit = self
-            .admit(self.cost_at_rate(page.into()), &policy.stop)
+            .wait_for_permit(self.duration_at_allowed_rate(page.into()), &policy.stop)
             .await?;
-        permit.finish_read(page, &policy.stop).await
+        permit.finish_read_and_throttle(page, &policy.stop).await
     }
 
-    fn cost_at_rate(&self, amount: Amount) -> Duration {
+    fn duration_at_allowed_rate(&self, amount: Amount) -> Duration {
         if self.is_unlimited() {
             return Duration::ZERO;
         }
@@ -209,10 +212,14 @@ impl RateLimiter {
             .unwrap_or_default()
     }
 
-    async fn admit(&self, cost: Duration, stop: &CancellationToken) -> Result<Permit<'_>> {
+    async fn wait_for_permit(
+        &self,
+        cost: Duration,
+        stop: &CancellationToken,
+    ) -> Result<Permit<'_>> {
         loop {
             let began = Instant::now();
-            if self.is_unlimited() || self.ledger.lock().admit(began, cost) {
+            if self.is_unlimited() || self.ledger.lock().try_admit_request(began, cost) {
                 return Ok(Permit {
                     limiter: self,
                     began,
@@ -246,18 +253,22 @@ pub(crate) struct Permit<'a> {
 impl Permit<'_> {
     /// Ends a read that has returned `page`, and waits for the rest of the time that the page costs at the allowed
     /// rate.
-    pub async fn finish_read(mut self, page: &Page, stop: &CancellationToken) -> Result<()> {
+    pub async fn finish_read_and_throttle(
+        mut self,
+        page: &Page,
+        stop: &CancellationToken,
+    ) -> Result<()> {
         let limiter = self.limiter;
         if limiter.is_unlimited() {
             return Ok(());
         }
         let amount = Amount::from(page);
-        self.actual = limiter.cost_at_rate(amount);
+        self.actual = limiter.duration_at_allowed_rate(amount);
         let paid_at = {
             let mut ledger = limiter.ledger.lock();
             let size = amount.bytes.checked_div(amount.objects);
             ledger.bytes_per_object = size.or(ledger.bytes_per_object);
-            ledger.reserve_turn(self.began, self.actual);
+            ledger.reserve_start_time(self.began, self.actual);
             ledger.paid_at.unwrap_or(self.began)
         };
         drop(self);
@@ -302,28 +313,30 @@ mod tests {
     #[test]
     fn an_outage_saves_up_no_time_for_a_burst() {
         let (mut ledger, start) = (Ledger::default(), Instant::now());
-        ledger.reserve_turn(start, SECOND);
+        ledger.reserve_start_time(start, SECOND);
         let back = start + 60 * SECOND;
-        let turns = [(); 3].map(|()| ledger.reserve_turn(back, SECOND) - back);
+        let turns = [(); 3].map(|()| ledger.reserve_start_time(back, SECOND) - back);
         assert_eq!(turns, [Duration::ZERO, SECOND, 2 * SECOND]);
     }
 
     #[test]
     fn requests_that_a_server_has_held_count_from_their_end() {
         let (mut ledger, start) = (Ledger::default(), Instant::now());
-        assert!((0..10).all(|_| ledger.admit(start, SECOND)));
+        assert!((0..10).all(|_| ledger.try_admit_request(start, SECOND)));
         let back = start + 60 * SECOND;
-        assert!(!ledger.admit(back, SECOND));
+        assert!(!ledger.try_admit_request(back, SECOND));
         (0..10).for_each(|_| ledger.end_request(back, SECOND, SECOND));
-        assert!(!ledger.admit(back + WINDOW, SECOND));
-        assert!(ledger.admit(back + WINDOW + SECOND, SECOND));
+        assert!(!ledger.try_admit_request(back + WINDOW, SECOND));
+        assert!(ledger.try_admit_request(back + WINDOW + SECOND, SECOND));
     }
 
     #[test]
     fn a_short_page_leaves_its_room_to_others_and_a_huge_one_is_not_stuck() {
         let (mut ledger, now) = (Ledger::default(), Instant::now());
-        assert!(ledger.admit(now, 3 * WINDOW) && !ledger.admit(now, SECOND));
+        assert!(
+            ledger.try_admit_request(now, 3 * WINDOW) && !ledger.try_admit_request(now, SECOND)
+        );
         ledger.end_request(now, 3 * WINDOW, SECOND);
-        assert!(ledger.admit(now, 9 * SECOND));
+        assert!(ledger.try_admit_request(now, 9 * SECOND));
     }
 }

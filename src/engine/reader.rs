@@ -38,7 +38,7 @@ impl Reader {
         let (shared, lane, halt) = (shared.clone(), lane.clone(), shared.halt.clone());
         let readers = shared.readers.clone();
         let task =
-            readers.spawn(async move { read_lane(&shared, lane, &sender, &is_wanted).await });
+            readers.spawn(async move { send_lane_pages(&shared, lane, &sender, &is_wanted).await });
         Reader {
             pages,
             wanted,
@@ -48,7 +48,7 @@ impl Reader {
     }
 
     /// Waits for the next page of the lane. Do not call it again after the last page or an error.
-    pub async fn next(&mut self) -> Result<Page> {
+    pub async fn next_page(&mut self) -> Result<Page> {
         self.wanted.notify_one();
         tokio::select! {
             page = self.pages.recv() => page.unwrap_or_else(|| Err(reader_crash_error())),
@@ -57,7 +57,7 @@ impl Reader {
     }
 }
 
-async fn read_lane<S: Source, K: Sink>(
+async fn send_lane_pages<S: Source, K: Sink>(
     shared: &PassState<S, K>,
     mut lane: Lane,
     sender: &Sender<Result<Page>>,
@@ -75,7 +75,8 @@ async fn read_lane<S: Source, K: Sink>(
         size.limit_selected_objects(shared.max_batch_objects());
         // The following page may be requested ahead if the channel has a free slot for it.
         let prefetch_next = sender.capacity() > 0 && size.is_settled;
-        let read = read_and_split(shared, &mut lane, &cursor, (&mut size, prefetch_next)).await;
+        let read =
+            read_page_then_split_lane(shared, &mut lane, &cursor, (&mut size, prefetch_next)).await;
         let is_end = read.as_ref().map_or(true, |page| page.is_last);
         if let Ok(page) = &read {
             cursor = page.end.clone();
@@ -87,13 +88,13 @@ async fn read_lane<S: Source, K: Sink>(
     }
 }
 
-async fn read_and_split<S: Source, K: Sink>(
+async fn read_page_then_split_lane<S: Source, K: Sink>(
     shared: &PassState<S, K>,
     lane: &mut Lane,
     cursor: &Cursor,
     size: (&mut PageSize, bool),
 ) -> Result<Page> {
-    let page = read_page(shared, lane, cursor, size).await?;
+    let page = read_page_with_retries(shared, lane, cursor, size).await?;
     if !page.is_last {
         split_for_idle_worker(shared, lane, &page).await?;
     }
@@ -102,7 +103,7 @@ async fn read_and_split<S: Source, K: Sink>(
 
 /// Reads the page that follows `cursor`. After a failure it retries, then asks for fewer objects, and finally skips the
 /// one object that cannot be read.
-async fn read_page<S: Source, K: Sink>(
+async fn read_page_with_retries<S: Source, K: Sink>(
     shared: &PassState<S, K>,
     lane: &Lane,
     cursor: &Cursor,
@@ -113,7 +114,7 @@ async fn read_page<S: Source, K: Sink>(
     let (page, permit) = loop {
         let budget = shared.read_rate.limit_page_budget(Budget {
             prefetch_next,
-            ..size.budget()
+            ..size.next_page_budget()
         });
         let permit = shared
             .read_rate
@@ -167,7 +168,7 @@ async fn read_page<S: Source, K: Sink>(
     }
     size.adapt_to_page(&page);
     shared.share_page_size(size);
-    permit.finish_read(&page, &shared.halt).await?;
+    permit.finish_read_and_throttle(&page, &shared.halt).await?;
     Ok(page)
 }
 
@@ -198,7 +199,7 @@ async fn split_for_idle_worker<S: Source, K: Sink>(
         parent: lane.id,
         child: child.id,
     });
-    shared.add(child);
+    shared.enqueue_lane(child);
     Ok(())
 }
 

@@ -117,7 +117,10 @@ impl<V: Verb> Run<'_, V> {
                     self.committer.commit(step.into()).await?;
                 }
                 Ok(None) => {}
-                Err(error) if error.is_object_limit() && self.make_room(&job).await? => {
+                Err(error)
+                    if error.is_object_limit()
+                        && self.make_room_under_object_limit(&job).await? =>
+                {
                     let transient = Reaction::Transient { after: None };
                     let hint = "raise the usage limit of the server";
                     tries
@@ -129,7 +132,7 @@ impl<V: Verb> Run<'_, V> {
         }
     }
 
-    async fn make_room(&self, job: &Job) -> Result<bool> {
+    async fn make_room_under_object_limit(&self, job: &Job) -> Result<bool> {
         if self.own.is_some() || !matches!(job.phase, Phase::Moving(_)) {
             return Ok(false);
         }
@@ -141,7 +144,7 @@ impl<V: Verb> Run<'_, V> {
     /// Records that the job continues without the collection that has failed with `error`, and without those that refer
     /// to it. Returns the error instead if it concerns the whole job, or if no collection would be left.
     async fn set_failed_collection_aside(&mut self, job: &Job, error: Error) -> Result<()> {
-        let is_separable = self.own.is_none() && is_of_one_collection(&error);
+        let is_separable = self.own.is_none() && is_single_collection_error(&error);
         let Some(member) = error.member().filter(|_| is_separable) else {
             return Err(error);
         };
@@ -168,17 +171,17 @@ impl<V: Verb> Run<'_, V> {
     async fn run_next_step(&mut self, job: &Job, facts: V::Facts) -> Result<Option<Step>> {
         match &job.phase {
             Phase::Planned => Ok(Some(Step::Planned)),
-            Phase::Preparing => match next_stage(job, self.verb.before(&facts)?) {
+            Phase::Preparing => match first_unfinished_stage(job, self.verb.before(&facts)?) {
                 Some(stage) => self.run_stage("prepare", stage, job, facts).await.map(Some),
                 None => self
-                    .open_pass(self.next_pass(None), job, &facts)
+                    .build_pass_opening_step(self.next_pass(None), job, &facts)
                     .await
                     .map(Some),
             },
             Phase::Moving(pass) if job.open_lanes().next().is_some() => {
                 let (context, committer, ids) = (self.context, self.committer, self.ids.clone());
                 let commits_early = needs_early_commits(self.resumes);
-                let ends = self.open_ends(*pass, job, &facts).await?;
+                let ends = self.open_source_and_sink(*pass, job, &facts).await?;
                 if *pass == Pass::Objects {
                     context.reporter.notice(Notice::Moving);
                 }
@@ -187,10 +190,13 @@ impl<V: Verb> Run<'_, V> {
                 Ok(None)
             }
             Phase::Moving(pass) => match self.next_pass(Some(*pass)) {
-                Some(next) => self.open_pass(Some(next), job, &facts).await.map(Some),
-                None => self.next_final_step(job, facts).await.map(Some),
+                Some(next) => self
+                    .build_pass_opening_step(Some(next), job, &facts)
+                    .await
+                    .map(Some),
+                None => self.run_finishing_step(job, facts).await.map(Some),
             },
-            Phase::Finishing => self.next_final_step(job, facts).await.map(Some),
+            Phase::Finishing => self.run_finishing_step(job, facts).await.map(Some),
             Phase::Done(_) => Ok(None),
         }
     }
@@ -204,9 +210,14 @@ impl<V: Verb> Run<'_, V> {
         }
     }
 
-    async fn open_pass(&mut self, pass: Option<Pass>, job: &Job, facts: &V::Facts) -> Result<Step> {
+    async fn build_pass_opening_step(
+        &mut self,
+        pass: Option<Pass>,
+        job: &Job,
+        facts: &V::Facts,
+    ) -> Result<Step> {
         let pass = pass.unwrap_or(Pass::Objects);
-        let ends = self.open_ends(pass, job, facts).await?;
+        let ends = self.open_source_and_sink(pass, job, facts).await?;
         let (mut lanes, expected) = (ends.initial_lanes(), ends.expected_object_count());
         // An earlier attempt may have opened lanes already; they are not opened twice.
         lanes.retain(|(member, _)| {
@@ -220,12 +231,12 @@ impl<V: Verb> Run<'_, V> {
         })
     }
 
-    async fn next_final_step(&mut self, job: &Job, facts: V::Facts) -> Result<Step> {
+    async fn run_finishing_step(&mut self, job: &Job, facts: V::Facts) -> Result<Step> {
         // Source and sink hold buffers and counts for each tenant, which the final stages do not need.
         if self.ends.take().is_some() {
             self.committer.release_sink();
         }
-        match next_stage(job, self.verb.after(&facts)?) {
+        match first_unfinished_stage(job, self.verb.after(&facts)?) {
             Some(stage) => self.run_stage("finish", stage, job, facts).await,
             None => match self.set_aside.take() {
                 Some(error) => Err(error),
@@ -260,7 +271,12 @@ impl<V: Verb> Run<'_, V> {
         })
     }
 
-    async fn open_ends(&mut self, pass: Pass, job: &Job, facts: &V::Facts) -> Result<&Ends> {
+    async fn open_source_and_sink(
+        &mut self,
+        pass: Pass,
+        job: &Job,
+        facts: &V::Facts,
+    ) -> Result<&Ends> {
         let open = match self.ends.take() {
             Some((of, ends)) if of == pass => ends,
             _ => {
@@ -279,7 +295,7 @@ impl<V: Verb> Run<'_, V> {
 }
 
 /// True for errors that concern one collection only. An unreachable server or a full disk concerns all.
-fn is_of_one_collection(error: &Error) -> bool {
+fn is_single_collection_error(error: &Error) -> bool {
     matches!(
         error.kind(),
         Kind::SourceRefused
@@ -292,7 +308,7 @@ fn is_of_one_collection(error: &Error) -> bool {
 }
 
 /// Returns the first of these stages that the job has not finished.
-fn next_stage<S: Stage>(job: &Job, stages: Vec<S>) -> Option<S> {
+fn first_unfinished_stage<S: Stage>(job: &Job, stages: Vec<S>) -> Option<S> {
     let is_done = |stage: &S| job.stages.iter().any(|done| done == stage.name());
     stages.into_iter().find(|stage| !is_done(stage))
 }

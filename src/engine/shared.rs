@@ -98,13 +98,13 @@ pub(super) struct LaneQueue {
 }
 
 impl LaneQueue {
-    pub fn take(&mut self) -> Option<Lane> {
+    pub fn activate_next_lane(&mut self) -> Option<Lane> {
         let lane = self.queue.pop_front()?;
         self.active += 1;
         Some(lane)
     }
 
-    fn has_too_few_lanes(&self, workers: usize) -> bool {
+    fn has_fewer_lanes_than_workers(&self, workers: usize) -> bool {
         self.active + self.queue.len() < workers
     }
 }
@@ -119,13 +119,13 @@ impl<S: Source, K: Sink> PassState<S, K> {
         far: Option<FarSource>,
     ) -> Self {
         let total = work.expected;
-        let workers = initial_workers::<K>(context, total);
+        let workers = initial_worker_count::<K>(context, total);
         let size = first_page_size::<S, K>(&context.tuning, workers, total);
         let may_add = workers > 1
             && context.tuning.workers.is_none()
             && !page_size::is_limited_by_memory(&context.tuning);
         let (workers, size) = match far {
-            Some(far) if may_add => (far.max_workers().max(workers), size.for_far_sink(far)),
+            Some(far) if may_add => (far.max_workers().max(workers), size.for_distant_sink(far)),
             _ => (workers, size),
         };
         if page_size::is_limited_by_memory(&context.tuning) {
@@ -173,7 +173,7 @@ impl<S: Source, K: Sink> PassState<S, K> {
     }
 
     /// Adds `objects` to the number that the references pass has handled, and reports the sum to the progress display.
-    pub fn count_linked(&self, objects: u64) {
+    pub fn report_references_progress(&self, objects: u64) {
         let done = self.linked.fetch_add(objects, Ordering::Relaxed) + objects;
         self.context
             .reporter
@@ -193,7 +193,7 @@ impl<S: Source, K: Sink> PassState<S, K> {
 
     /// Counts objects that were added to an unfinished batch, and reports the sum about once a second. It does so only
     /// if each batch becomes a file, because such batches are committed too rarely to show progress.
-    pub fn count_gathered(&self, objects: usize) {
+    pub fn report_uncommitted_objects(&self, objects: usize) {
         if !self.has_file_per_batch() {
             return;
         }
@@ -208,7 +208,7 @@ impl<S: Source, K: Sink> PassState<S, K> {
     /// True if there are more workers than active and waiting lanes, so that a lane should be split.
     pub fn has_idle_worker(&self) -> bool {
         let workers = self.workers.load(Ordering::Relaxed);
-        self.lock_lane_queue().has_too_few_lanes(workers)
+        self.lock_lane_queue().has_fewer_lanes_than_workers(workers)
     }
 
     pub fn lock_lane_queue(&self) -> MutexGuard<'_, LaneQueue> {
@@ -224,11 +224,11 @@ impl<S: Source, K: Sink> PassState<S, K> {
     /// to that size, and reports the load about once a second.
     pub fn share_page_size(&self, size: &PageSize) {
         size.clone_into(&mut self.size.lock());
-        self.limit_workers(size);
-        self.report_load(size);
+        self.fit_workers_to_memory(size);
+        self.emit_load_event_if_due(size);
     }
 
-    fn report_load(&self, size: &PageSize) {
+    fn emit_load_event_if_due(&self, size: &PageSize) {
         let mut reported = self.load_reported.lock();
         if reported.is_some_and(|time| time.elapsed() < LOAD_EVERY) {
             return;
@@ -239,7 +239,7 @@ impl<S: Source, K: Sink> PassState<S, K> {
             workers: self.lock_lane_queue().active as u64,
             batch_size: self
                 .read_rate
-                .limit_page_budget(size.budget())
+                .limit_page_budget(size.next_page_budget())
                 .objects
                 .into(),
             memory_bytes: Memory::now().map(|memory| memory.resident),
@@ -249,12 +249,12 @@ impl<S: Source, K: Sink> PassState<S, K> {
     /// Reduces the number of workers if pages are large, so that all pages in memory stay within `--max-memory`, and
     /// warns the first time. The number grows again when objects become smaller. A number that the user chose is never
     /// changed.
-    fn limit_workers(&self, size: &PageSize) {
+    fn fit_workers_to_memory(&self, size: &PageSize) {
         if self.is_chosen {
             return;
         }
         let page_bytes = size.expected_bytes();
-        let usual_bytes = page_size::PAGE_BYTES.max(size.budget().bytes);
+        let usual_bytes = page_size::PAGE_BYTES.max(size.next_page_budget().bytes);
         let lane = (page_bytes * K::PAGES_PER_LANE).max(1);
         let (tuning, most) = (&self.context.tuning, self.max_workers);
         // Pages of the usual size never reduce the workers, because the limit for pages is only a quarter of
@@ -275,7 +275,7 @@ impl<S: Source, K: Sink> PassState<S, K> {
     }
 
     /// Queues a new lane for the next idle worker.
-    pub fn add(&self, lane: Lane) {
+    pub fn enqueue_lane(&self, lane: Lane) {
         self.lock_lane_queue().queue.push_back(lane);
         self.lane_added.notify_one();
     }
@@ -298,7 +298,7 @@ fn first_page_size<S: Source, K: Sink>(
     }
 }
 
-fn initial_workers<K: Sink>(context: &Context, total: Option<u64>) -> usize {
+fn initial_worker_count<K: Sink>(context: &Context, total: Option<u64>) -> usize {
     let chosen = if total.is_some_and(|total| total < WORTH_SEVERAL_LANES) {
         1
     } else {
@@ -319,9 +319,15 @@ mod tests {
             queue: VecDeque::from([lane]),
             active: 0,
         };
-        assert!(!lane_queue.has_too_few_lanes(1));
-        let _walked = lane_queue.take().unwrap();
-        assert!(!lane_queue.has_too_few_lanes(1) && lane_queue.has_too_few_lanes(2));
-        assert!(lane_queue.take().is_none() && !lane_queue.has_too_few_lanes(1));
+        assert!(!lane_queue.has_fewer_lanes_than_workers(1));
+        let _walked = lane_queue.activate_next_lane().unwrap();
+        assert!(
+            !lane_queue.has_fewer_lanes_than_workers(1)
+                && lane_queue.has_fewer_lanes_than_workers(2)
+        );
+        assert!(
+            lane_queue.activate_next_lane().is_none()
+                && !lane_queue.has_fewer_lanes_than_workers(1)
+        );
     }
 }

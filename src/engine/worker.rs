@@ -61,7 +61,7 @@ pub(super) async fn run_lane<S: Source, K: Sink>(
             let page = tokio::select! {
                 biased;
                 () = limit.wait_until_reached(), if has_moved => break BatchEnd::Open,
-                page = reader.next() => match page {
+                page = reader.next_page() => match page {
                     Ok(page) => page,
                     Err(error) => break BatchEnd::Failed(error),
                 },
@@ -71,13 +71,13 @@ pub(super) async fn run_lane<S: Source, K: Sink>(
             let is_last = page.is_last;
             unselected += page.unselected.len();
             limit.count_page();
-            shared.count_gathered(page.keys.len());
-            gathered.add(page);
+            shared.report_uncommitted_objects(page.keys.len());
+            gathered.add_page(page);
             if is_last {
                 break BatchEnd::Drained;
             }
             let is_full = appetite == Appetite::Full
-                || is_large_enough(&shared, &gathered)
+                || is_batch_large_enough(&shared, &gathered)
                 || unselected >= CHECKPOINT;
             if is_full || shared.halt.is_cancelled() {
                 break BatchEnd::Open;
@@ -97,11 +97,11 @@ pub(super) async fn run_lane<S: Source, K: Sink>(
                     .sink
                     .append(&mut batch, &empty_page(reached.clone()))?;
             }
-            before = Some(intend_and_write(&shared, &mut lane, &mut batch, gathered).await?);
+            before = Some(record_intent_and_write(&shared, &mut lane, &mut batch, gathered).await?);
             unselected = 0;
-            limit.start_batch();
+            limit.reset_for_next_batch();
             if lane.pass == Pass::References {
-                shared.count_linked(objects);
+                shared.report_references_progress(objects);
             }
         }
         if matches!(end, BatchEnd::Open) && !shared.halt.is_cancelled() {
@@ -156,7 +156,7 @@ impl BatchInProgress {
         }
     }
 
-    fn add(&mut self, page: Page) {
+    fn add_page(&mut self, page: Page) {
         let first = self.keys.len();
         self.keys.extend(page.keys);
         self.readable.push(first..self.keys.len());
@@ -168,7 +168,7 @@ impl BatchInProgress {
 
     /// Returns, for each object that the sink received, whether it was written. An object counts as written unless it
     /// is among the `rejects`, or among the objects that the sink has `left` out.
-    fn written_objects(&self, rejects: &[Reject], left: &[Key]) -> Written {
+    fn written_objects_bitmap(&self, rejects: &[Reject], left: &[Key]) -> Written {
         if rejects.is_empty() && left.is_empty() {
             let count = self.readable.iter().map(Range::len).sum::<usize>();
             return Written::all(count as u32);
@@ -216,7 +216,7 @@ fn is_intended_batch(read: &[Key], intent: &Intent, recorded: &[Key]) -> bool {
 
 /// True if a batch should get no further page. With a batch size that the user chose, or a rate for writes to a server,
 /// a batch has only one page, because two pages could exceed that limit.
-fn is_large_enough<S: Source, K: Sink>(
+fn is_batch_large_enough<S: Source, K: Sink>(
     shared: &PassState<S, K>,
     gathered: &BatchInProgress,
 ) -> bool {
@@ -225,7 +225,7 @@ fn is_large_enough<S: Source, K: Sink>(
         || gathered.keys.len() >= shared.max_batch_objects()
 }
 
-async fn intend_and_write<S: Source, K: Sink>(
+async fn record_intent_and_write<S: Source, K: Sink>(
     shared: &PassState<S, K>,
     lane: &mut Lane,
     batch: &mut K::Batch,
@@ -245,10 +245,10 @@ async fn intend_and_write<S: Source, K: Sink>(
             seq: lane.seq,
         });
     }
-    write_and_submit(shared, lane, batch, gathered).await
+    write_batch_and_submit_receipt(shared, lane, batch, gathered).await
 }
 
-async fn write_and_submit<S: Source, K: Sink>(
+async fn write_batch_and_submit_receipt<S: Source, K: Sink>(
     shared: &PassState<S, K>,
     lane: &mut Lane,
     batch: &mut K::Batch,
@@ -288,7 +288,7 @@ async fn write_and_submit<S: Source, K: Sink>(
             (&outcome, &shared.write_size, took, is_repeated)
         {
             size.lock()
-                .record(gathered.keys.len(), took.min(began.elapsed()));
+                .adapt_to_write_time(gathered.keys.len(), took.min(began.elapsed()));
         }
         let error = match outcome {
             Ok(applied) => break applied,
@@ -311,7 +311,7 @@ async fn write_and_submit<S: Source, K: Sink>(
     });
     let mut receipt = applied.receipt;
     *shared.page_multiple.lock() = Some(gathered.bytes as f64 / receipt.bytes.max(1) as f64);
-    receipt.written = gathered.written_objects(&applied.rejects, &applied.left);
+    receipt.written = gathered.written_objects_bitmap(&applied.rejects, &applied.left);
     lane.objects += u64::from(receipt.written.count());
     let BatchInProgress { keys, end, .. } = gathered;
     let step = Step::Committed(lane.id, Box::new(receipt), end.clone());
@@ -340,7 +340,7 @@ fn write_in_pieces<'a, S: Source, K: Sink>(
             BatchInProgress::starting_at(lane.cursor.clone()),
         );
         loop {
-            write_and_submit(shared, lane, &mut batch, gathered)
+            write_batch_and_submit_receipt(shared, lane, &mut batch, gathered)
                 .await?
                 .wait_until_durable()
                 .await?;
@@ -352,11 +352,11 @@ fn write_in_pieces<'a, S: Source, K: Sink>(
                 BatchInProgress::starting_at(lane.cursor.clone()),
             );
             shared.sink.append(&mut batch, &piece)?;
-            gathered.add(piece);
+            gathered.add_page(piece);
             match shared.sink.piece(whole)? {
                 Some(next) => piece = next,
                 None => {
-                    return write_and_submit(
+                    return write_batch_and_submit_receipt(
                         shared,
                         lane,
                         &mut batch,
@@ -388,7 +388,7 @@ async fn repeat_intended_batch<S: Source, K: Sink>(
     let mut gathered = BatchInProgress::starting_at(intent.end.clone());
     let mut batch = shared.sink.begin(lane);
     shared.sink.append(&mut batch, &page)?;
-    gathered.add(page);
+    gathered.add_page(page);
     gathered.end = intent.end.clone();
     if !is_intended_batch(&gathered.keys, intent, &keys) {
         return Err(Error::new(
@@ -399,6 +399,6 @@ async fn repeat_intended_batch<S: Source, K: Sink>(
             Restart::start_over().preceded_by("the source was changed between the attempts; "),
         ));
     }
-    let applied = write_and_submit(shared, lane, &mut batch, gathered).await?;
+    let applied = write_batch_and_submit_receipt(shared, lane, &mut batch, gathered).await?;
     applied.wait_until_durable().await
 }

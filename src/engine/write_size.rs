@@ -71,7 +71,7 @@ impl WriteSize {
 
     /// Adapts the size of later writes to the time that a write of `objects` took. Call it only for a write that has
     /// succeeded at its first try.
-    pub fn record(&mut self, objects: usize, took: Duration) {
+    pub fn adapt_to_write_time(&mut self, objects: usize, took: Duration) {
         if objects == 0 {
             return;
         }
@@ -133,7 +133,7 @@ mod tests {
         let write = |_| {
             let objects = size.max_objects().min(2_000);
             let seconds = overhead + each * objects as f64;
-            size.record(objects, Duration::from_secs_f64(seconds));
+            size.adapt_to_write_time(objects, Duration::from_secs_f64(seconds));
             (objects, seconds)
         };
         (0..count).map(write).collect()

@@ -72,7 +72,7 @@ impl Bounds {
     }
 
     /// True if the key lies within these bounds. Bounds of frames contain every key.
-    pub(crate) fn has(&self, key: &Key) -> bool {
+    pub(crate) fn contains_key(&self, key: &Key) -> bool {
         let Bounds::Keys { after, until } = self else {
             return true;
         };
@@ -90,14 +90,14 @@ impl Bounds {
 
     /// True if these bounds can contain a key of the tenant. Unlike [`Bounds::may_contain_tenant`], it is false if the
     /// bounds begin right after the tenant's last possible key.
-    pub(crate) fn reaches(&self, tenant: &Tenant) -> bool {
+    pub(crate) fn has_keys_left_in_tenant(&self, tenant: &Tenant) -> bool {
         let is_passed = |key: &Key| key.tenant == *tenant && key.id == ObjectId::MAX;
         self.may_contain_tenant(tenant)
             && !matches!(self, Bounds::Keys { after: Some(key), .. } if is_passed(key))
     }
 
     /// Returns bounds with the same range of ids, but in `tenant`. These bounds must lie within one tenant.
-    pub(crate) fn in_tenant(&self, tenant: &Tenant) -> Bounds {
+    pub(crate) fn moved_to_tenant(&self, tenant: &Tenant) -> Bounds {
         let Bounds::Keys { after, until } = self else {
             return self.clone();
         };

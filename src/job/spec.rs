@@ -177,7 +177,7 @@ impl Identity {
     pub(crate) const SCHEMA: &str = "definition";
 
     /// Returns the word for the job in messages, such as "backup", "drill" or "deletion".
-    pub(crate) fn noun(&self) -> String {
+    pub(crate) fn noun_for_messages(&self) -> String {
         if self.kind == JobKind::Clear && self.setting(Identity::SCHEMA).is_some() {
             return "deletion".to_owned();
         }

@@ -99,7 +99,7 @@ pub struct Tally {
 }
 
 impl Tally {
-    pub(super) fn add(&mut self, receipt: &Receipt) {
+    pub(super) fn add_receipt(&mut self, receipt: &Receipt) {
         self.accepted += u64::from(receipt.accepted);
         self.rejected += u64::from(receipt.rejected);
         self.bytes = self.bytes.saturating_add(receipt.bytes);
@@ -158,6 +158,6 @@ impl fmt::Display for IllegalStep {
 
 impl std::error::Error for IllegalStep {}
 
-pub(super) fn illegal_step<T>(why: impl Into<String>) -> Result<T, IllegalStep> {
+pub(super) fn refuse_step<T>(why: impl Into<String>) -> Result<T, IllegalStep> {
     Err(IllegalStep { why: why.into() })
 }

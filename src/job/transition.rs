@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::job::lane::{Bounds, Conflicts, Cursor, Intent, Lane, LaneId, Member, Pass, Receipt};
-use crate::job::step::{Facts, IllegalStep, Phase, Step, Summary, Tally, illegal_step};
+use crate::job::step::{Facts, IllegalStep, Phase, Step, Summary, Tally, refuse_step};
 
 /// The state of a job after all its steps.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,8 +64,8 @@ impl Job {
             Step::Intended(lane, intent) => self.record_intent(lane, intent),
             Step::Committed(lane, receipt, cursor) => self.record_receipt(lane, *receipt, cursor),
             Step::Drained(lane) => self.finish_lane(lane),
-            Step::SetAside { member, message } => self.set_aside(member, message),
-            Step::Reopened => self.reopen(),
+            Step::SetAside { member, message } => self.set_collection_aside(member, message),
+            Step::Reopened => self.reopen_failed_collections(),
             Step::Done(summary) => self.finish_job(summary),
         }?;
         Ok(self)
@@ -108,7 +108,7 @@ impl Job {
         self.receipts
             .iter()
             .filter(is_its)
-            .for_each(|receipt| tally.add(receipt));
+            .for_each(|receipt| tally.add_receipt(receipt));
         tally
     }
 
@@ -128,7 +128,7 @@ impl Job {
 
     fn start_job(&mut self) -> Result<(), IllegalStep> {
         if self.phase != Phase::Planned {
-            return illegal_step("the job is planned already");
+            return refuse_step("the job is planned already");
         }
         self.phase = Phase::Preparing;
         Ok(())
@@ -139,11 +139,11 @@ impl Job {
             Phase::Preparing => Phase::Preparing,
             Phase::Finishing => Phase::Finishing,
             Phase::Moving(_) if self.open_lanes().next().is_none() => Phase::Finishing,
-            Phase::Moving(_) => return illegal_step("some workers have not finished"),
-            phase => return illegal_step(format!("`{stage}` cannot end in {phase:?}")),
+            Phase::Moving(_) => return refuse_step("some workers have not finished"),
+            phase => return refuse_step(format!("`{stage}` cannot end in {phase:?}")),
         };
         if self.stages.contains(&stage) {
-            return illegal_step(format!("`{stage}` has ended already"));
+            return refuse_step(format!("`{stage}` has ended already"));
         }
         self.stages.push(stage);
         self.facts = facts;
@@ -163,7 +163,7 @@ impl Job {
             _ => false,
         };
         if !may_open {
-            return illegal_step(format!("{pass:?} cannot begin in {:?}", self.phase));
+            return refuse_step(format!("{pass:?} cannot begin in {:?}", self.phase));
         }
         self.phase = Phase::Moving(pass);
         self.expected = expected;
@@ -180,12 +180,12 @@ impl Job {
 
     fn unfinished_lane(&mut self, id: LaneId) -> Result<&mut Lane, IllegalStep> {
         let Phase::Moving(pass) = self.phase else {
-            return illegal_step(format!("worker {id} cannot work in {:?}", self.phase));
+            return refuse_step(format!("worker {id} cannot work in {:?}", self.phase));
         };
         match self.lanes.get_mut(id as usize) {
             Some(lane) if lane.pass == pass && !lane.is_drained => Ok(lane),
-            Some(_) => illegal_step(format!("worker {id} has finished")),
-            None => illegal_step(format!("there is no worker {id}")),
+            Some(_) => refuse_step(format!("worker {id} has finished")),
+            None => refuse_step(format!("there is no worker {id}")),
         }
     }
 
@@ -196,7 +196,7 @@ impl Job {
         child: LaneId,
     ) -> Result<(), IllegalStep> {
         if child as usize != self.lanes.len() {
-            return illegal_step(format!(
+            return refuse_step(format!(
                 "the new worker has number {child}, expected {}",
                 self.lanes.len()
             ));
@@ -208,7 +208,7 @@ impl Job {
             .as_ref()
             .map_or(&lane.cursor, |intent| &intent.end);
         let Some((kept, off)) = lane.bounds.cut(taken, end) else {
-            return illegal_step(format!(
+            return refuse_step(format!(
                 "the range of worker {parent} cannot be split at {end:?}"
             ));
         };
@@ -221,7 +221,7 @@ impl Job {
     fn record_intent(&mut self, id: LaneId, intent: Intent) -> Result<(), IllegalStep> {
         let lane = self.unfinished_lane(id)?;
         if intent.seq != lane.seq {
-            return illegal_step(format!(
+            return refuse_step(format!(
                 "worker {id} starts batch {}, expected {}",
                 intent.seq, lane.seq
             ));
@@ -232,7 +232,7 @@ impl Job {
             .as_ref()
             .is_some_and(|pending| *pending != intent)
         {
-            return illegal_step(format!(
+            return refuse_step(format!(
                 "worker {id} starts batch {} again with other objects",
                 intent.seq
             ));
@@ -249,7 +249,7 @@ impl Job {
     ) -> Result<(), IllegalStep> {
         let lane = self.unfinished_lane(id)?;
         if receipt.lane != id || receipt.seq != lane.seq {
-            return illegal_step(format!(
+            return refuse_step(format!(
                 "worker {id} commits batch {} of worker {}, expected {}",
                 receipt.seq, receipt.lane, lane.seq
             ));
@@ -257,7 +257,7 @@ impl Job {
         if let Some(intent) = &lane.intent
             && (intent.count != receipt.count || intent.end != cursor)
         {
-            return illegal_step(format!(
+            return refuse_step(format!(
                 "worker {id} commits batch {} with other objects than it started",
                 receipt.seq
             ));
@@ -265,7 +265,7 @@ impl Job {
         // A batch that was replaced by smaller ones is committed empty, only to use up its sequence number.
         let is_given_up = receipt.count == 0 && receipt.rejected == 0 && lane.cursor == cursor;
         if !is_given_up && !is_cursor_advancing(&lane.cursor, &cursor) {
-            return illegal_step(format!(
+            return refuse_step(format!(
                 "worker {id} would go back from {:?} to {cursor:?}",
                 lane.cursor
             ));
@@ -275,7 +275,7 @@ impl Job {
             .checked_add(receipt.rejected)
             .is_none_or(|sum| sum < receipt.count)
         {
-            return illegal_step(format!(
+            return refuse_step(format!(
                 "batch {} of worker {id} has fewer results than objects",
                 receipt.seq
             ));
@@ -288,11 +288,14 @@ impl Job {
         self.rejects_length = self.rejects_length.max(receipt.rejects_length);
         match pass {
             Pass::Objects => {
-                self.tally.add(&receipt);
+                self.tally.add_receipt(&receipt);
                 self.receipts.push(receipt);
             }
             Pass::References => {
-                self.references.entry(member).or_default().add(&receipt);
+                self.references
+                    .entry(member)
+                    .or_default()
+                    .add_receipt(&receipt);
                 if receipt.conflicts != Conflicts::default() {
                     self.receipts.push(receipt);
                 }
@@ -304,23 +307,23 @@ impl Job {
     fn finish_lane(&mut self, id: LaneId) -> Result<(), IllegalStep> {
         let lane = self.unfinished_lane(id)?;
         if lane.intent.is_some() {
-            return illegal_step(format!("worker {id} finishes before its batch"));
+            return refuse_step(format!("worker {id} finishes before its batch"));
         }
         lane.is_drained = true;
         Ok(())
     }
 
-    fn set_aside(&mut self, member: Member, message: String) -> Result<(), IllegalStep> {
+    fn set_collection_aside(&mut self, member: Member, message: String) -> Result<(), IllegalStep> {
         if matches!(self.phase, Phase::Planned | Phase::Done(_)) {
-            return illegal_step(format!("no collection can fail in {:?}", self.phase));
+            return refuse_step(format!("no collection can fail in {:?}", self.phase));
         }
         self.set_aside.insert(member, message);
         Ok(())
     }
 
-    fn reopen(&mut self) -> Result<(), IllegalStep> {
+    fn reopen_failed_collections(&mut self) -> Result<(), IllegalStep> {
         if self.set_aside.is_empty() {
-            return illegal_step("no collection has failed");
+            return refuse_step("no collection has failed");
         }
         self.set_aside.clear();
         self.stages.clear();
@@ -330,14 +333,14 @@ impl Job {
 
     fn finish_job(&mut self, summary: Summary) -> Result<(), IllegalStep> {
         if !self.set_aside.is_empty() {
-            return illegal_step("a collection has failed");
+            return refuse_step("a collection has failed");
         }
         match self.phase {
             Phase::Finishing => {
                 self.phase = Phase::Done(summary);
                 Ok(())
             }
-            ref phase => illegal_step(format!("a job cannot be done in {phase:?}")),
+            ref phase => refuse_step(format!("a job cannot be done in {phase:?}")),
         }
     }
 }

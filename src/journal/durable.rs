@@ -9,8 +9,8 @@ use crate::disk::SyncFile as _;
 use crate::error::{IoContext, Result};
 use crate::sync::RwLock;
 
-/// The lock that keeps [`write_fast`] from running while a folder is deleted. A file that appears in a folder during
-/// its deletion would make the deletion fail.
+/// The lock that keeps [`write_without_sync`] from running while a folder is deleted. A file that appears in a folder
+/// during its deletion would make the deletion fail.
 static DELETIONS: RwLock<()> = RwLock::new(());
 
 /// A function that writes the content of a file, so that a large file need not be in memory as a whole.
@@ -62,16 +62,16 @@ pub(super) fn write(path: &Path, bytes: &[u8]) -> Result<()> {
 
 /// Replaces the content of a file like [`write`], with what `content` writes.
 pub(super) fn stream(path: &Path, content: Content<'_>) -> Result<()> {
-    write_on(&mut RealDisk::default(), path, content)
+    write_durably_via(&mut RealDisk::default(), path, content)
 }
 
 /// Replaces the content of a file like [`write`], but a crash may bring back the old content until the file's folder is
 /// synced.
-pub(super) fn write_relaxed(path: &Path, bytes: &[u8]) -> Result<()> {
+pub(super) fn write_without_folder_sync(path: &Path, bytes: &[u8]) -> Result<()> {
     stream_relaxed(path, &|file| file.write_all(bytes))
 }
 
-/// Replaces the content of a file like [`write_relaxed`], with what `content` writes.
+/// Replaces the content of a file like [`write_without_folder_sync`], with what `content` writes.
 pub(super) fn stream_relaxed(path: &Path, content: Content<'_>) -> Result<()> {
     let (mut disk, temporary) = (RealDisk::default(), path.with_added_extension("tmp"));
     disk.write_content(&temporary, content)?;
@@ -81,14 +81,14 @@ pub(super) fn stream_relaxed(path: &Path, content: Content<'_>) -> Result<()> {
 
 /// Replaces the content of a file without any sync, so the file may be empty after a power failure. The write fails if
 /// another thread has deleted the folder.
-pub(super) fn write_fast(path: &Path, bytes: &[u8]) -> Result<()> {
+pub(super) fn write_without_sync(path: &Path, bytes: &[u8]) -> Result<()> {
     let _no_deletion = DELETIONS.write();
     let (mut disk, temporary) = (RealDisk::default(), path.with_added_extension("tmp"));
     disk.write_content(&temporary, &|file| file.write_all(bytes))?;
     disk.rename(&temporary, path)
 }
 
-fn write_on(disk: &mut impl Disk, path: &Path, content: Content<'_>) -> Result<()> {
+fn write_durably_via(disk: &mut impl Disk, path: &Path, content: Content<'_>) -> Result<()> {
     let temporary = path.with_added_extension("tmp");
     disk.write_content(&temporary, content)?;
     // The content must be durable before the name points to it.
@@ -137,17 +137,17 @@ pub(super) fn create_folder(path: &Path) -> Result<()> {
 }
 
 /// Creates a folder like [`create_folder`], but does not sync its parent folder. The caller syncs the parent later.
-pub(super) fn create_unsynced_folder(path: &Path) -> Result<()> {
+pub(super) fn create_folder_without_sync(path: &Path) -> Result<()> {
     disk::make_unsynced_folder(path).doing(|| format!("cannot create `{}`", path.display()))
 }
 
 /// Deletes a folder with its content. A missing folder is not an error.
 pub(super) fn delete_folder(path: &Path) -> Result<()> {
-    delete_unsynced_folder(path).and_then(|()| sync_parent(path))
+    delete_folder_without_sync(path).and_then(|()| sync_parent(path))
 }
 
 /// Deletes a folder like [`delete_folder`], but does not sync its parent folder. The caller syncs the parent later.
-pub(super) fn delete_unsynced_folder(path: &Path) -> Result<()> {
+pub(super) fn delete_folder_without_sync(path: &Path) -> Result<()> {
     let _no_new_file = DELETIONS.read();
     match fs::remove_dir_all(path) {
         Err(cause) if cause.kind() != std::io::ErrorKind::NotFound => {
@@ -186,7 +186,7 @@ mod tests {
     #[test]
     fn content_is_durable_before_the_rename_and_the_rename_before_the_return() {
         let mut disk = Recorder::default();
-        write_on(&mut disk, Path::new("/j/state.json"), &|_| Ok(())).unwrap();
+        write_durably_via(&mut disk, Path::new("/j/state.json"), &|_| Ok(())).unwrap();
         assert_eq!(
             disk.0,
             [
@@ -203,16 +203,16 @@ mod tests {
         let temp = tempfile::tempdir().unwrap();
         let folder = temp.path().join("job");
         let fill_and_delete = || {
-            create_unsynced_folder(&folder)?;
+            create_folder_without_sync(&folder)?;
             for name in 0..20 {
                 fs::write(folder.join(name.to_string()), "").unwrap();
             }
-            delete_unsynced_folder(&folder)
+            delete_folder_without_sync(&folder)
         };
         std::thread::scope(|scope| {
             let deleter = scope.spawn(|| (0..200).try_for_each(|_| fill_and_delete()));
             while !deleter.is_finished() {
-                let _ = write_fast(&folder.join("progress.json"), b"{}");
+                let _ = write_without_sync(&folder.join("progress.json"), b"{}");
                 std::thread::yield_now();
             }
             deleter.join().unwrap().unwrap();

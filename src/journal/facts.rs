@@ -22,7 +22,7 @@ impl JobFolder {
             return Ok(Facts::Inline(bytes));
         }
         let hash = *blake3::hash(&bytes).as_bytes();
-        let path = self.facts_file(&hash);
+        let path = self.facts_file_path(&hash);
         durable::create_folder(&self.path().join("facts"))?;
         durable::write(&path, &bytes)?;
         durable::sync_folder(self.path())?;
@@ -37,7 +37,7 @@ impl JobFolder {
             Facts::Inline(bytes) => return Ok(Some(bytes.clone())),
             Facts::File(hash) => hash,
         };
-        let path = self.facts_file(hash);
+        let path = self.facts_file_path(hash);
         match durable::read(&path)? {
             Some(bytes) if blake3::hash(&bytes).as_bytes() == hash => Ok(Some(bytes)),
             found => {
@@ -49,7 +49,7 @@ impl JobFolder {
         }
     }
 
-    fn facts_file(&self, hash: &[u8; 32]) -> PathBuf {
+    fn facts_file_path(&self, hash: &[u8; 32]) -> PathBuf {
         let name = blake3::Hash::from_bytes(*hash).to_hex();
         self.path().join("facts").join(&name[..16])
     }
@@ -74,7 +74,7 @@ mod tests {
             panic!("{long:?}");
         };
         assert_eq!(folder.read_facts(&long).unwrap(), Some(bytes));
-        let path = folder.facts_file(hash);
+        let path = folder.facts_file_path(hash);
         std::fs::write(&path, b"other").unwrap();
         let changed = folder.read_facts(&long).unwrap_err();
         std::fs::remove_file(&path).unwrap();

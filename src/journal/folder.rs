@@ -16,13 +16,13 @@ use super::{Hooks, KeptIds, Obligation, Opened, Rejects, Rollback, State, Store,
 use crate::count::counted;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::job::{Job, JobId, JobKind};
-use crate::journal::store::record::{FirstRelease, damaged_journal};
+use crate::journal::store::record::{FirstRelease, damaged_journal_error};
 use crate::journal::store::{file_store, sled_store};
 use crate::journal::{durable, space, stamp};
 use crate::printed;
 use crate::sync::Mutex;
 pub(super) use obligation_files::is_obligation_file;
-use obligation_files::{ObligationFiles, obligation_file};
+use obligation_files::{ObligationFiles, obligation_file_name};
 use parsed_files::ParsedFiles;
 
 /// The folder of a job that this process has locked. Dropping it releases the lock.
@@ -66,14 +66,14 @@ impl JobFolder {
         }
     }
 
-    pub(super) fn hidden(self) -> Self {
+    pub(super) fn marked_as_hidden(self) -> Self {
         JobFolder {
             is_hidden: true,
             ..self
         }
     }
 
-    pub(super) fn moved_to(self, path: PathBuf) -> Self {
+    pub(super) fn with_final_path(self, path: PathBuf) -> Self {
         JobFolder {
             path,
             is_hidden: false,
@@ -107,7 +107,7 @@ impl JobFolder {
     /// intact but has fewer commits than `state.json` says, [`Opened::rollback`] is set.
     pub fn open_store(&self) -> Result<Opened> {
         self.hooks
-            .tell_checkpoint(|it| it.rebuild_local_journal(&self.path))?;
+            .notify_checkpoint(|it| it.rebuild_local_journal(&self.path))?;
         let state = self.state()?;
         let opened = self.open_checked_journal(&state);
         opened.map_err(|error| match error.kind() {
@@ -155,12 +155,12 @@ impl JobFolder {
 
     /// Reads `state.json`.
     pub fn state(&self) -> Result<State> {
-        self.shared_state().map(Arc::unwrap_or_clone)
+        self.cached_state().map(Arc::unwrap_or_clone)
     }
 
     /// Returns the job's state like [`JobFolder::state`], but shared from a cache instead of copied. The state grows
     /// with the collections of a job, so use this in a step for a single collection.
-    pub(crate) fn shared_state(&self) -> Result<Arc<State>> {
+    pub(crate) fn cached_state(&self) -> Result<Arc<State>> {
         self.read_cached("state.json", || read_state(&self.path, &self.id))
     }
 
@@ -171,7 +171,7 @@ impl JobFolder {
         name: &str,
         parse: impl FnOnce() -> Result<T>,
     ) -> Result<Arc<T>> {
-        self.parsed.get(&self.file_path(name), parse)
+        self.parsed.get_or_parse(&self.file_path(name), parse)
     }
 
     /// Replaces the job's `state.json` and sets its time of writing. The state's `commit_number` may only name a
@@ -183,16 +183,18 @@ impl JobFolder {
     /// Reads, changes and replaces `state.json`, and returns the new content. Durable on return; concurrent callers
     /// wait.
     pub fn update_state(&self, change: impl FnOnce(&mut State)) -> Result<State> {
-        self.change_state(change, |path, bytes| self.write(path, bytes))
+        self.update_state_with_writer(change, |path, bytes| {
+            self.write_and_notify_checkpoint(path, bytes)
+        })
     }
 
     /// Changes `state.json` like [`JobFolder::update_state`], but a crash may bring back the previous state. Use it
     /// only for values that the journal holds, too.
     pub fn note_state(&self, change: impl FnOnce(&mut State)) -> Result<State> {
-        self.change_state(change, durable::write_relaxed)
+        self.update_state_with_writer(change, durable::write_without_folder_sync)
     }
 
-    fn change_state(
+    fn update_state_with_writer(
         &self,
         change: impl FnOnce(&mut State),
         write: impl FnOnce(&Path, &[u8]) -> Result<()>,
@@ -200,7 +202,7 @@ impl JobFolder {
         let _writing = self.lock_for_writing();
         let mut state = self.state()?;
         change(&mut state);
-        state.updated = stamp::now();
+        state.updated = stamp::now_as_rfc3339();
         let path = self.file_path("state.json");
         let written = write(&path, &state.to_json()?);
         self.parsed.forget(&path);
@@ -233,55 +235,57 @@ impl JobFolder {
 
     /// Reads the obligations that the job has not fulfilled yet, in the order in which they were saved.
     pub fn obligations(&self) -> Result<Vec<Obligation>> {
-        self.shared_obligations().map(Arc::unwrap_or_clone)
+        self.cached_obligations().map(Arc::unwrap_or_clone)
     }
 
     /// Returns the job's obligations like [`JobFolder::obligations`], but shared from a cache instead of copied. A job
     /// has one obligation for each collection that it creates.
-    pub(crate) fn shared_obligations(&self) -> Result<Arc<Vec<Obligation>>> {
-        Ok(self.obligation_files()?.all.clone())
+    pub(crate) fn cached_obligations(&self) -> Result<Arc<Vec<Obligation>>> {
+        Ok(self.cached_obligation_files()?.all.clone())
     }
 
-    fn obligation_files(&self) -> Result<Arc<ObligationFiles>> {
-        self.read_cached(&obligation_file(0), || ObligationFiles::read(&self.path))
+    fn cached_obligation_files(&self) -> Result<Arc<ObligationFiles>> {
+        self.read_cached(&obligation_file_name(0), || {
+            ObligationFiles::read(&self.path)
+        })
     }
 
     /// Records an obligation. Call this before the effect that must be undone. Saving the same obligation again
     /// changes nothing.
     pub fn save_obligation(&self, obligation: &Obligation) -> Result<()> {
-        self.exchange_obligations(&[], Some(obligation.clone()))
+        self.replace_obligations(&[], Some(obligation.clone()))
     }
 
     /// Removes a fulfilled obligation from the job's files. An obligation that the job does not have is ignored.
     pub fn discharge(&self, obligation: &Obligation) -> Result<()> {
-        self.exchange_obligations(std::slice::from_ref(obligation), None)
+        self.replace_obligations(std::slice::from_ref(obligation), None)
     }
 
     /// Removes the `fulfilled` obligations from the job's files, and records `left`, the part of them that is still to
     /// do. That is one atomic write unless the obligations lie in different files; `left` is then recorded first.
-    pub(crate) fn exchange_obligations(
+    pub(crate) fn replace_obligations(
         &self,
         fulfilled: &[Obligation],
         left: Option<Obligation>,
     ) -> Result<()> {
         let _writing = self.lock_for_writing();
         let (first, files) = (
-            self.file_path(&obligation_file(0)),
-            self.obligation_files()?,
+            self.file_path(&obligation_file_name(0)),
+            self.cached_obligation_files()?,
         );
         // Without another owner, the list is changed in place.
         self.parsed.forget(&first);
         let mut files = Arc::unwrap_or_clone(files);
-        for number in files.exchange(fulfilled, left) {
-            let written = self.write(
-                &self.file_path(&obligation_file(number)),
-                &files.encode(number)?,
+        for number in files.replace_obligations(fulfilled, left) {
+            let written = self.write_and_notify_checkpoint(
+                &self.file_path(&obligation_file_name(number)),
+                &files.encode_file(number)?,
             );
             // Another thread may have read the files meanwhile.
             self.parsed.forget(&first);
             written?;
         }
-        self.parsed.keep(&first, Arc::new(files));
+        self.parsed.cache_written_content(&first, Arc::new(files));
         Ok(())
     }
 
@@ -289,10 +293,10 @@ impl JobFolder {
     /// record that the job reads again is declared as a [`JobRecord`](super::JobRecord) instead.
     pub(crate) fn save(&self, name: &str, bytes: &[u8]) -> Result<()> {
         let _writing = self.lock_for_writing();
-        self.write(&self.file_path(name), bytes)
+        self.write_and_notify_checkpoint(&self.file_path(name), bytes)
     }
 
-    fn write(&self, path: &Path, bytes: &[u8]) -> Result<()> {
+    fn write_and_notify_checkpoint(&self, path: &Path, bytes: &[u8]) -> Result<()> {
         self.stream(path, &|file| file.write_all(bytes))
     }
 
@@ -307,7 +311,7 @@ impl JobFolder {
             return written;
         }
         self.hooks
-            .tell_checkpoint(|it| it.record_folder_change(&self.path))
+            .notify_checkpoint(|it| it.record_folder_change(&self.path))
     }
 
     /// Writes the schema of the job's collection to `definition.json`. Call this before the collection is deleted.
@@ -327,13 +331,13 @@ impl JobFolder {
 
     /// Records what identifies the live collection of the job; for a job of several collections, one call for each.
     pub fn save_identity(&self, collection: Option<&str>, text: &str) -> Result<()> {
-        self.save(&identity_file(collection), text.as_bytes())
+        self.save(&identity_file_name(collection), text.as_bytes())
     }
 
     /// Reads what identifies the live collection of the job, as [`JobFolder::save_identity`] has written it; `None` if
     /// nothing was saved.
     pub fn identity(&self, collection: Option<&str>) -> Result<Option<String>> {
-        self.read_text(&identity_file(collection))
+        self.read_text(&identity_file_name(collection))
     }
 
     /// Writes `report.json`.
@@ -384,7 +388,7 @@ impl JobFolder {
     /// Renames a damaged journal to `journal.damaged-<time>` and returns its new path; `None` if there is no journal.
     /// The next [`JobFolder::open_store`] creates an empty one. Drop every store of this job before the call.
     pub fn set_journal_aside(&self) -> Result<Option<PathBuf>> {
-        let aside = self.move_journal()?;
+        let aside = self.rename_damaged_journal()?;
         // The state changes after the rename. A crash between the two leaves a job whose journal is missing, which is
         // an error, and not a job that looks new.
         let mut state = self.state()?;
@@ -393,7 +397,7 @@ impl JobFolder {
         Ok(aside)
     }
 
-    fn move_journal(&self) -> Result<Option<PathBuf>> {
+    fn rename_damaged_journal(&self) -> Result<Option<PathBuf>> {
         let from = self.file_path("journal");
         if !from.exists() {
             return Ok(None);
@@ -412,26 +416,26 @@ impl JobFolder {
     /// Deletes the journal of a finished job. Write the final state first. Summary, report and rejects remain.
     pub fn delete_journal(&self) -> Result<()> {
         self.hooks
-            .tell_checkpoint(|it| it.remove_history(&self.path))?;
+            .notify_checkpoint(|it| it.remove_history(&self.path))?;
         for folder in [
             self.file_path("journal"),
             self.file_path("versions"),
-            self.workspace_path(),
+            self.archive_workspace_path(),
             self.file_path("facts"),
         ] {
-            durable::delete_unsynced_folder(&folder)?;
+            durable::delete_folder_without_sync(&folder)?;
         }
         durable::sync_folder(&self.path)
     }
 
     /// The folder for the local files of a backup into an archive of version 2.0. It is deleted with the journal.
-    pub(crate) fn workspace_path(&self) -> PathBuf {
+    pub(crate) fn archive_workspace_path(&self) -> PathBuf {
         self.file_path("archive")
     }
 
     /// Returns the path of the file that records the update times of one collection's objects, and creates its folder.
     /// It is deleted with the journal.
-    pub(crate) fn versions_path(&self, member: crate::job::Member) -> Result<PathBuf> {
+    pub(crate) fn prepare_versions_file_path(&self, member: crate::job::Member) -> Result<PathBuf> {
         let folder = self.file_path("versions");
         durable::create_folder(&folder)?;
         Ok(folder.join(member.to_string()))
@@ -439,7 +443,7 @@ impl JobFolder {
 
     /// Fails with [`Kind::Exhausted`] if the file system is almost full. Call this before each group of batches.
     pub fn check_space(&self) -> Result<()> {
-        space::check(self.hooks.free_bytes(&self.path)?, &self.path)
+        space::check_enough_free(self.hooks.free_bytes(&self.path)?, &self.path)
     }
 
     /// Deletes the folder and its content. Refused while obligations are left, except for changes that may stay.
@@ -460,7 +464,8 @@ impl JobFolder {
                 self.file_path("obligations.json").display()
             )));
         }
-        self.hooks.tell_checkpoint(|it| it.remove(&self.path))?;
+        self.hooks
+            .notify_checkpoint(|it| it.remove_folder_from_log(&self.path))?;
         // Renamed first, so that a crash does not leave an incomplete job.
         let gone = self.path.with_file_name(format!(".removed-{}", self.id));
         durable::delete_folder(&gone)?;
@@ -480,7 +485,7 @@ pub(super) fn open_journal(
     id: &JobId,
 ) -> Result<(Box<dyn Store>, Job, KeptIds)> {
     let dir = folder.join("journal");
-    durable::create_unsynced_folder(&dir)?;
+    durable::create_folder_without_sync(&dir)?;
     match kind {
         StoreKind::Sled => sled_store::open(&dir, id),
         StoreKind::File => file_store::open(&dir, id),
@@ -491,7 +496,7 @@ fn check_journal_exists(is_there: bool, state: &State) -> Result<()> {
     if is_there || state.commit_number == 0 {
         return Ok(());
     }
-    Err(damaged_journal(format!(
+    Err(damaged_journal_error(format!(
         "it lacks {}",
         counted(state.commit_number, "commit")
     )))
@@ -517,7 +522,7 @@ fn with_hint_for_lost_journal(error: Error, state: &State) -> Error {
     }
 }
 
-pub(super) fn identity_file(collection: Option<&str>) -> String {
+pub(super) fn identity_file_name(collection: Option<&str>) -> String {
     match collection {
         None => "identity.json".to_owned(),
         Some(name) => format!("identity-{name}.json"),

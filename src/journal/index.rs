@@ -24,15 +24,15 @@ const FEWEST: usize = 16;
 /// The index's entry for a finished job or run: its start time, and two search terms by which it is found. A year may
 /// have 400,000 entries, so the terms are kept as hashes.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Settled {
+pub(crate) struct IndexEntry {
     /// When the job or the run started, in Unix microseconds.
     started: u64,
     terms: [u32; 2],
 }
 
-impl Settled {
+impl IndexEntry {
     pub fn new(started: Timestamp, terms: [&str; 2]) -> Self {
-        Settled {
+        IndexEntry {
             started: started.as_microsecond().try_into().unwrap_or(0),
             terms: terms.map(short_hash),
         }
@@ -56,7 +56,7 @@ fn job_id_from_number(number: u32) -> Result<JobId> {
 #[derive(Clone, Copy, Debug)]
 struct Line {
     inode: u64,
-    settled: Settled,
+    settled: IndexEntry,
     /// True if the current listing of the directory has found this line's folder.
     is_listed: bool,
 }
@@ -64,7 +64,7 @@ struct Line {
 impl Line {
     fn to_text(self, number: u32) -> String {
         let (
-            Settled {
+            IndexEntry {
                 started,
                 terms: [one, two],
             },
@@ -82,7 +82,7 @@ impl Line {
         let terms = [next()? as u32, next()? as u32];
         let line = Line {
             inode,
-            settled: Settled { started, terms },
+            settled: IndexEntry { started, terms },
             is_listed: false,
         };
         (u32::from_str_radix(sum, 16) == Ok(short_hash(text))).then_some((number, line))
@@ -108,7 +108,7 @@ struct IndexContent {
 }
 
 impl Index {
-    pub(super) fn of(folder: PathBuf, may_write: bool) -> Self {
+    pub(super) fn new(folder: PathBuf, may_write: bool) -> Self {
         Index {
             folder,
             may_write,
@@ -122,15 +122,18 @@ impl Index {
 
     /// Calls `look` for each folder that the index does not know as finished. If `look` returns a value, the folder is
     /// indexed with it and not visited again.
-    pub fn visit_unsettled(&self, mut look: impl FnMut(&JobId) -> Option<Settled>) -> Result<()> {
+    pub fn visit_unindexed_folders(
+        &self,
+        mut look: impl FnMut(&JobId) -> Option<IndexEntry>,
+    ) -> Result<()> {
         let mut known = self.known.lock();
-        let known = known.get_or_insert_with(|| self.read());
+        let known = known.get_or_insert_with(|| self.read_index_file());
         match known.watch.new_names(&self.folder) {
             Some(names) => known
                 .unsettled
                 .extend(names.iter().filter_map(|it| parse_folder_number(it))),
             None => self
-                .list(known)
+                .rescan_directory(known)
                 .doing(|| format!("cannot list `{}`", self.folder.display()))?,
         }
         for number in known.unsettled.clone() {
@@ -156,14 +159,14 @@ impl Index {
         }
         if self.may_write && known.settled.len() >= FEWEST && !known.unwritten.is_empty() {
             // A failure is ignored, because a folder without its line is only opened once more.
-            let _ = self.write(known);
+            let _ = self.write_index_file(known);
         }
         Ok(())
     }
 
     /// Returns the ids of the indexed folders that have this search term, newest first. Terms are compared by their
     /// hashes, so the result may rarely include another folder.
-    pub fn settled_with_term(&self, term: &str) -> Result<Vec<JobId>> {
+    pub fn find_ids_by_term(&self, term: &str) -> Result<Vec<JobId>> {
         let (known, term) = (self.known.lock(), short_hash(term));
         let lines = known.iter().flat_map(|it| &it.settled);
         let lines = lines.filter(|(_, line)| line.settled.terms.contains(&term));
@@ -175,7 +178,7 @@ impl Index {
             .collect()
     }
 
-    fn list(&self, known: &mut IndexContent) -> io::Result<()> {
+    fn rescan_directory(&self, known: &mut IndexContent) -> io::Result<()> {
         let entries = match fs::read_dir(&self.folder) {
             Err(cause) if cause.kind() == ErrorKind::NotFound => None,
             entries => Some(entries?),
@@ -204,7 +207,7 @@ impl Index {
         Ok(())
     }
 
-    fn read(&self) -> IndexContent {
+    fn read_index_file(&self) -> IndexContent {
         let mut known = IndexContent::default();
         let lines = |file: File| BufReader::new(file).split(b'\n').map_while(io::Result::ok);
         for line in disk::open_regular(&self.file_path())
@@ -219,7 +222,7 @@ impl Index {
 
     /// Appends the new lines to the index file, or rewrites the file if most of it is outdated. Processes that write at
     /// the same time may damage each other's lines, which their checksums reveal.
-    fn write(&self, known: &mut IndexContent) -> io::Result<()> {
+    fn write_index_file(&self, known: &mut IndexContent) -> io::Result<()> {
         let mut text = std::mem::take(&mut known.unwritten);
         let mut file = disk::open_private(&self.file_path())?;
         if known.lines_in_file > 2 * known.settled.len() {

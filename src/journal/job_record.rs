@@ -99,19 +99,19 @@ impl Encoding<Vec<String>> {
 impl<T> JobRecord<OneFile, T> {
     /// The file of this record in the folder of a job that this process has locked.
     pub fn in_folder<'a>(&'a self, folder: &'a JobFolder) -> RecordFile<'a, T> {
-        self.file_named(folder, self.file.0.to_owned())
+        self.record_file_named(folder, self.file.0.to_owned())
     }
 
     /// Reads this record of any job, without taking the job's lock; `None` if the job has none.
     pub fn read_unlocked(&self, jobs: &StateDir, job: &JobId) -> Result<Option<T>> {
-        self.read_named(jobs, job, self.file.0)
+        self.read_file_unlocked(jobs, job, self.file.0)
     }
 }
 
 impl<T> JobRecord<FilePerCollection, T> {
     /// The file of this record for one collection, in the folder of a job that this process has locked.
     pub fn in_folder<'a>(&'a self, folder: &'a JobFolder, collection: &str) -> RecordFile<'a, T> {
-        self.file_named(folder, self.file.name(collection))
+        self.record_file_named(folder, self.file.file_name(collection))
     }
 
     /// Reads this record for one collection of any job, without taking the job's lock; `None` if the job has none.
@@ -121,12 +121,12 @@ impl<T> JobRecord<FilePerCollection, T> {
         job: &JobId,
         collection: &str,
     ) -> Result<Option<T>> {
-        self.read_named(jobs, job, &self.file.name(collection))
+        self.read_file_unlocked(jobs, job, &self.file.file_name(collection))
     }
 }
 
 impl<F, T> JobRecord<F, T> {
-    fn file_named<'a>(&'a self, folder: &'a JobFolder, name: String) -> RecordFile<'a, T> {
+    fn record_file_named<'a>(&'a self, folder: &'a JobFolder, name: String) -> RecordFile<'a, T> {
         RecordFile {
             folder,
             name,
@@ -136,18 +136,18 @@ impl<F, T> JobRecord<F, T> {
         }
     }
 
-    fn read_named(&self, jobs: &StateDir, job: &JobId, name: &str) -> Result<Option<T>> {
+    fn read_file_unlocked(&self, jobs: &StateDir, job: &JobId, name: &str) -> Result<Option<T>> {
         let Some(bytes) = jobs.read_about(job, name)? else {
             return Ok(None);
         };
         let decoded = (self.encoding.decode)(&bytes);
         self.on_damage
-            .apply_to_decoded(decoded, &format!("`{name}` of job {job}"))
+            .handle_decode_result(decoded, &format!("`{name}` of job {job}"))
     }
 }
 
 impl FilePerCollection {
-    fn name(&self, collection: &str) -> String {
+    fn file_name(&self, collection: &str) -> String {
         match self {
             FilePerCollection::Topic(topic) => JobFolder::collection_file_name(topic, collection),
             FilePerCollection::TopicAndFullName(topic) => format!("{topic}-{collection}"),
@@ -158,7 +158,11 @@ impl FilePerCollection {
 impl OnDamage {
     /// Returns the decoded content of a record. If decoding has failed, returns `None` or an error with the matching
     /// hint, as this rule says. `described` names the file in that error.
-    fn apply_to_decoded<T>(self, decoded: Result<T, Cause>, described: &str) -> Result<Option<T>> {
+    fn handle_decode_result<T>(
+        self,
+        decoded: Result<T, Cause>,
+        described: &str,
+    ) -> Result<Option<T>> {
         const DELETE: &str = "delete it from the folder of the job";
         let error = match decoded {
             Ok(content) => return Ok(Some(content)),
@@ -197,7 +201,7 @@ impl<T> RecordFile<'_, T> {
         };
         let decoded = (self.encoding.decode)(&bytes);
         self.on_damage
-            .apply_to_decoded(decoded, &format!("`{}`", self.name))
+            .handle_decode_result(decoded, &format!("`{}`", self.name))
     }
 
     /// Writes `content` to the record's file, replacing what the file held. The write is durable on return.

@@ -34,7 +34,7 @@ impl Holder {
         Holder {
             pid: std::process::id(),
             host: stamp::host_name(),
-            since: stamp::now(),
+            since: stamp::now_as_rfc3339(),
         }
     }
 }
@@ -84,7 +84,7 @@ impl Lock {
 
 /// Returns whether any process holds the lock at `path`, together with that process if it has already written its name
 /// into the lock file.
-pub(super) fn lock_holder(path: &Path) -> Result<(bool, Option<Holder>)> {
+pub(super) fn read_lock_status(path: &Path) -> Result<(bool, Option<Holder>)> {
     let mut file = match File::open(path) {
         Ok(file) => file,
         Err(cause) if cause.kind() == std::io::ErrorKind::NotFound => return Ok((false, None)),
@@ -198,9 +198,9 @@ impl Drop for Claim {
     }
 }
 
-pub(super) fn is_held(folder: &Path) -> bool {
+pub(super) fn is_folder_locked(folder: &Path) -> bool {
     // If in doubt, treat the folder as in use and keep it.
-    lock_holder(&folder.join("lock")).map_or(true, |(is_held, _)| is_held)
+    read_lock_status(&folder.join("lock")).map_or(true, |(is_held, _)| is_held)
 }
 
 pub(super) fn is_older_than(path: &Path, age: Duration) -> bool {

@@ -16,13 +16,17 @@ pub(crate) struct MergeFolder(PathBuf);
 
 impl StateDir {
     pub(crate) fn merge_folder(&self, collection: &CollectionName) -> MergeFolder {
-        MergeFolder(self.lasting_path().join("merges").join(collection.as_str()))
+        MergeFolder(
+            self.persistent_dir_path()
+                .join("merges")
+                .join(collection.as_str()),
+        )
     }
 }
 
 impl MergeFolder {
     /// Returns the folders of the recorded merges, oldest first.
-    pub fn recorded_merges(&self) -> Result<Vec<PathBuf>> {
+    pub fn list_merge_folders(&self) -> Result<Vec<PathBuf>> {
         let listed = fs::read_dir(&self.0).and_then(|all| all.map(|it| Ok(it?.path())).collect());
         let mut runs: Vec<PathBuf> = match listed {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
@@ -33,8 +37,8 @@ impl MergeFolder {
     }
 
     /// Creates the folder for a new merge and returns its path. It deletes the oldest folders, so that [`KEPT`] remain.
-    pub fn add_run(&self) -> Result<PathBuf> {
-        for old in self.recorded_merges()?.iter().rev().skip(KEPT - 1) {
+    pub fn create_folder_for_merge(&self) -> Result<PathBuf> {
+        for old in self.list_merge_folders()?.iter().rev().skip(KEPT - 1) {
             // A failure is ignored, because another process may have deleted the folder first.
             let _ = durable::delete_folder(old);
         }

@@ -47,7 +47,7 @@ mod tests;
 
 pub(crate) use checkpoint::Checkpoint;
 pub use folder::JobFolder;
-pub(crate) use index::Settled;
+pub(crate) use index::IndexEntry;
 pub(crate) use job_record::{
     Encoding, FilePerCollection, InheritedFile, JobRecord, OnDamage, OnRestart, OneFile,
 };
@@ -115,7 +115,7 @@ type Wrap = dyn Fn(Box<dyn Store>) -> Box<dyn Store> + Send + Sync;
 
 impl Hooks {
     /// Calls `news` with the checkpoint, to report a change to that checkpoint. Does nothing if there is no checkpoint.
-    fn tell_checkpoint(&self, news: impl FnOnce(&Checkpoint) -> Result<()>) -> Result<()> {
+    fn notify_checkpoint(&self, news: impl FnOnce(&Checkpoint) -> Result<()>) -> Result<()> {
         self.checkpoint.as_deref().map_or(Ok(()), news)
     }
 

@@ -38,7 +38,7 @@ impl<T> Note<T> {
         Note { member, ..self }
     }
 
-    fn key(&self) -> String {
+    fn storage_key(&self) -> String {
         match self.member {
             0 => self.name.to_owned(),
             member => format!("{} {member}", self.name),
@@ -47,11 +47,11 @@ impl<T> Note<T> {
 
     /// True if the job's state has a value for this note.
     pub fn is_in(&self, state: &State) -> bool {
-        state.extra.contains_key(&self.key())
+        state.extra.contains_key(&self.storage_key())
     }
 
     pub(crate) fn remove(&self, state: &mut State) {
-        state.extra.remove(&self.key());
+        state.extra.remove(&self.storage_key());
     }
 }
 
@@ -69,19 +69,19 @@ impl<T: FromStr + Display> Note<T> {
                     .with_restart_hint(Restart::pass_to("start over"))
             })
         };
-        state.extra.get(&self.key()).map(parsed).transpose()
+        state.extra.get(&self.storage_key()).map(parsed).transpose()
     }
 
     /// Stores the value of this note in the job's state, in the place of the previous one.
     pub fn set(&self, state: &mut State, value: &T) {
-        state.extra.insert(self.key(), value.to_string());
+        state.extra.insert(self.storage_key(), value.to_string());
     }
 }
 
 impl State {
     /// Adds to this state the notes that a share has set or changed. `copy` is the share's state now, and `original`
     /// the state from which it started.
-    pub(crate) fn adopt_share_notes(&mut self, copy: &State, original: &State) {
+    pub(crate) fn merge_notes_from_share(&mut self, copy: &State, original: &State) {
         let notes = copy.extra.clone().into_iter();
         let is_changed = |(name, value): &(String, String)| original.extra.get(name) != Some(value);
         self.extra.extend(notes.filter(is_changed));

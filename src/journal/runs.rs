@@ -24,12 +24,13 @@ impl RunFolder {
     pub fn save(&self, name: &str, bytes: &[u8]) -> Result<()> {
         durable::write(&self.path.join(name), bytes)?;
         self.hooks
-            .tell_checkpoint(|it| it.record_folder_change(&self.path))
+            .notify_checkpoint(|it| it.record_folder_change(&self.path))
     }
 
     /// Deletes the folder and its content.
     pub fn remove(self) -> Result<()> {
-        self.hooks.tell_checkpoint(|it| it.remove(&self.path))?;
+        self.hooks
+            .notify_checkpoint(|it| it.remove_folder_from_log(&self.path))?;
         // Renamed first, so that a crash does not leave an incomplete run.
         let gone = self.path.with_file_name(format!(".removed-{}", self.id));
         durable::rename(&self.path, &gone)?;
@@ -39,7 +40,7 @@ impl RunFolder {
 
 impl StateDir {
     /// The path of a run's folder, whether it exists or not.
-    pub(crate) fn run_folder(&self, id: &JobId) -> PathBuf {
+    pub(crate) fn run_folder_path(&self, id: &JobId) -> PathBuf {
         self.path().join("runs").join(id.as_str())
     }
 
@@ -61,29 +62,29 @@ impl StateDir {
     }
 
     /// Reads a file of a run without taking its lock; `None` if there is none.
-    pub(crate) fn read_of_run(&self, id: &JobId, name: &str) -> Result<Option<Vec<u8>>> {
-        durable::read(&self.run_folder(id).join(name))
+    pub(crate) fn read_run_file(&self, id: &JobId, name: &str) -> Result<Option<Vec<u8>>> {
+        durable::read(&self.run_folder_path(id).join(name))
     }
 
     /// True if a process is working on the run.
     pub(crate) fn is_run_locked(&self, id: &JobId) -> Result<bool> {
-        let folder = self.run_folder(id);
-        let (is_held, _) = lock::lock_holder(&folder.join("lock"))?;
-        Ok(is_held || self.holder_elsewhere(&folder).is_some())
+        let folder = self.run_folder_path(id);
+        let (is_held, _) = lock::read_lock_status(&folder.join("lock"))?;
+        Ok(is_held || self.holder_at_checkpoint(&folder).is_some())
     }
 
     /// Creates and locks the empty folder of a new run, with an id that no job has. `key` is equal for runs of the same
     /// command, and chooses their log at a checkpoint.
     pub(crate) fn create_run(&self, key: &str) -> Result<RunFolder> {
         let id = self.unused_id();
-        durable::create_folder(&self.run_folder(&id))?;
-        self.hooks.tell_checkpoint(|it| it.add_run(key, &id))?;
+        durable::create_folder(&self.run_folder_path(&id))?;
+        self.hooks.notify_checkpoint(|it| it.add_run(key, &id))?;
         self.open_run(&id)
     }
 
     /// Locks an existing run.
     pub(crate) fn open_run(&self, id: &JobId) -> Result<RunFolder> {
-        let path = self.run_folder(id);
+        let path = self.run_folder_path(id);
         Ok(RunFolder {
             _lock: Lock::take(&path.join("lock"), &format!("run {id}"))?,
             id: id.clone(),

@@ -15,7 +15,7 @@ pub(super) fn free_bytes(path: &Path) -> Result<u64> {
 }
 
 /// Fails with [`Kind::Exhausted`] if `free`, the number of free bytes for the journal at `path`, is less than 64 MB.
-pub(super) fn check(free: u64, path: &Path) -> Result<()> {
+pub(super) fn check_enough_free(free: u64, path: &Path) -> Result<()> {
     if free >= MIN_FREE_BYTES {
         return Ok(());
     }
@@ -35,8 +35,8 @@ mod tests {
 
     #[test]
     fn less_than_64_mb_of_free_space_is_refused() {
-        assert!(check(64 << 20, Path::new("/s")).is_ok());
-        let error = check((64 << 20) - 1, Path::new("/s")).unwrap_err();
+        assert!(check_enough_free(64 << 20, Path::new("/s")).is_ok());
+        let error = check_enough_free((64 << 20) - 1, Path::new("/s")).unwrap_err();
         assert_eq!(error.kind(), Kind::Exhausted);
         assert!(error.message().contains("63 MB") && error.hint().unwrap().contains("--state-dir"));
     }

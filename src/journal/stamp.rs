@@ -9,11 +9,11 @@ pub(super) fn host_name() -> Option<String> {
 }
 
 /// The current time in RFC 3339, rounded down to a second. Rounded up, it would lie in the future.
-pub(super) fn now() -> String {
-    whole_second(Timestamp::now()).to_string()
+pub(super) fn now_as_rfc3339() -> String {
+    round_down_to_second(Timestamp::now()).to_string()
 }
 
-fn whole_second(time: Timestamp) -> Timestamp {
+fn round_down_to_second(time: Timestamp) -> Timestamp {
     Timestamp::from_second(time.as_millisecond().div_euclid(1000)).unwrap_or(time)
 }
 
@@ -29,7 +29,7 @@ mod tests {
             ("1969-12-31T23:59:59.9Z", "1969-12-31T23:59:59Z"),
         ] {
             let time: Timestamp = time.parse().unwrap();
-            assert_eq!(whole_second(time).to_string(), second);
+            assert_eq!(round_down_to_second(time).to_string(), second);
         }
     }
 }

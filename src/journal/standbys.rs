@@ -22,13 +22,17 @@ pub(crate) struct StandbyFolder {
 
 impl StateDir {
     /// Returns the folder for the record of a standby that `job` creates. The folder is not created yet.
-    pub(crate) fn new_standby(&self, collection: &CollectionName, job: &JobId) -> StandbyFolder {
+    pub(crate) fn folder_for_new_standby(
+        &self,
+        collection: &CollectionName,
+        job: &JobId,
+    ) -> StandbyFolder {
         self.standby_folder(format!("{collection}.{job}"))
     }
 
     /// Returns a new folder for an existing collection that `--adopt` turns into a standby.
-    pub(crate) fn adopted_standby(&self, collection: &CollectionName) -> StandbyFolder {
-        self.new_standby(collection, &self.unused_id())
+    pub(crate) fn folder_for_adopted_standby(&self, collection: &CollectionName) -> StandbyFolder {
+        self.folder_for_new_standby(collection, &self.unused_id())
     }
 
     /// The folders of the standbys with this name, at any server.
@@ -62,7 +66,7 @@ impl StateDir {
 
 impl JobFolder {
     /// Syncs the folder that contains `file`, so that the names of new files in it survive a crash.
-    pub(crate) fn sync_names(file: &Path) -> Result<()> {
+    pub(crate) fn sync_parent_folder(file: &Path) -> Result<()> {
         durable::sync_parent(file)
     }
 }
@@ -79,27 +83,27 @@ impl StandbyFolder {
     }
 
     /// The path of the named file in the standby's folder.
-    pub fn file(&self, name: &str) -> PathBuf {
+    pub fn file_path(&self, name: &str) -> PathBuf {
         self.path.join(name)
     }
 
     /// Reads the standby's `record.json`; `None` if there is none.
-    pub fn read(&self) -> Result<Option<Vec<u8>>> {
-        durable::read(&self.file(RECORD))
+    pub fn read_record(&self) -> Result<Option<Vec<u8>>> {
+        durable::read(&self.file_path(RECORD))
     }
 
     /// Replaces the standby's `record.json`. It is durable on return.
-    pub fn save(&self, text: &[u8]) -> Result<()> {
-        durable::write(&self.file(RECORD), text)
+    pub fn save_record(&self, text: &[u8]) -> Result<()> {
+        durable::write(&self.file_path(RECORD), text)
     }
 
     /// Renames a file in the standby's folder, and replaces any file with the new name. It is durable on return.
-    pub fn rename(&self, from: &str, to: &str) -> Result<()> {
-        durable::rename(&self.file(from), &self.file(to))
+    pub fn rename_file(&self, from: &str, to: &str) -> Result<()> {
+        durable::rename(&self.file_path(from), &self.file_path(to))
     }
 
     /// Creates the standby's folder, and deletes any files that it had before.
-    pub fn create(&self) -> Result<()> {
+    pub fn create_empty(&self) -> Result<()> {
         self.remove()?;
         durable::create_folder(&self.path)
     }

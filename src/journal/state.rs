@@ -81,7 +81,7 @@ impl Stopped {
     /// Describes an attempt that stops now with this error.
     pub fn now(error: &Error) -> Self {
         Stopped {
-            at: stamp::now(),
+            at: stamp::now_as_rfc3339(),
             exit_code: error.kind().exit_code(),
             message: error.message().to_owned(),
         }
@@ -105,8 +105,8 @@ impl State {
             exit_code: None,
             tally: Tally::default(),
             commit_number: 0,
-            started: stamp::now(),
-            updated: stamp::now(),
+            started: stamp::now_as_rfc3339(),
+            updated: stamp::now_as_rfc3339(),
             incarnation: None,
             total: None,
             stopped: None,
@@ -150,7 +150,7 @@ impl State {
 
     pub(super) fn parse(bytes: &[u8], of: &JobId) -> Result<State> {
         check_version(bytes, "state.json")?;
-        check_reached(bytes)?;
+        check_connection_settings_version(bytes)?;
         let state: State = serde_json::from_slice(bytes).map_err(damaged_file_error)?;
         match state.job == *of {
             true => Ok(state),
@@ -183,7 +183,7 @@ pub(super) fn check_version(bytes: &[u8], name: &str) -> Result<()> {
     }
 }
 
-fn check_reached(bytes: &[u8]) -> Result<()> {
+fn check_connection_settings_version(bytes: &[u8]) -> Result<()> {
     #[derive(Deserialize)]
     struct Outer {
         reached: Option<Inner>,

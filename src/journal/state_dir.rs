@@ -10,9 +10,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::folder::{JobFolder, identity_file, read_obligations, read_state};
-use super::index::{Index, Settled};
-use super::lock::{self, Claim, Holder, Lock, is_held, is_older_than};
+use super::folder::{JobFolder, identity_file_name, read_obligations, read_state};
+use super::index::{Index, IndexEntry};
+use super::lock::{self, Claim, Holder, Lock, is_folder_locked, is_older_than};
 use super::note::RUN;
 use super::{Checkpoint, Hooks, Obligation, State, Store, StoreKind, durable, space};
 use crate::disk;
@@ -76,8 +76,8 @@ impl StateDir {
         check_space(&jobs)?;
         let warning = (!can_sync().map_err(refused)?).then(|| disk::unsynced_folder(path));
         let state_dir = StateDir {
-            job_index: Arc::new(Index::of(jobs.clone(), true)),
-            run_index: Arc::new(Index::of(path.join("runs"), true)),
+            job_index: Arc::new(Index::new(jobs.clone(), true)),
+            run_index: Arc::new(Index::new(path.join("runs"), true)),
             jobs,
             hooks: Hooks::default(),
             warning,
@@ -91,8 +91,8 @@ impl StateDir {
         StateDir::inherit_directory_owner(path);
         StateDir {
             jobs: path.join("jobs"),
-            job_index: Arc::new(Index::of(path.join("jobs"), false)),
-            run_index: Arc::new(Index::of(path.join("runs"), false)),
+            job_index: Arc::new(Index::new(path.join("jobs"), false)),
+            run_index: Arc::new(Index::new(path.join("runs"), false)),
             hooks: Hooks::default(),
             warning: None,
         }
@@ -150,13 +150,14 @@ impl StateDir {
 
     /// Returns the directory for files that must outlast the process. With a checkpoint, that is the user's own state
     /// directory and not the scratch one.
-    pub(crate) fn lasting_path(&self) -> &Path {
-        self.checkpoint().map_or(self.path(), |it| it.home())
+    pub(crate) fn persistent_dir_path(&self) -> &Path {
+        self.checkpoint()
+            .map_or(self.path(), |it| it.user_state_dir())
     }
 
     /// The process on any machine that works on the job or the run in this folder, as its checkpoint shows.
-    pub(super) fn holder_elsewhere(&self, folder: &Path) -> Option<Holder> {
-        self.checkpoint()?.holder(folder)
+    pub(super) fn holder_at_checkpoint(&self, folder: &Path) -> Option<Holder> {
+        self.checkpoint()?.active_holder_of_folder(folder)
     }
 
     /// The path of the directory.
@@ -195,9 +196,9 @@ impl StateDir {
         if state.is_err() && !folder.exists() {
             return None;
         }
-        let (is_running, holder) = match lock::lock_holder(&folder.join("lock")) {
+        let (is_running, holder) = match lock::read_lock_status(&folder.join("lock")) {
             Ok((false, _)) if state.as_ref().is_ok_and(|it| !it.is_done) => {
-                let holder = self.holder_elsewhere(&folder);
+                let holder = self.holder_at_checkpoint(&folder);
                 (holder.is_some(), holder)
             }
             Ok(found) => found,
@@ -217,7 +218,7 @@ impl StateDir {
 
     /// Replaces the `progress.json` of a running job. The file is for information only and may be lost in a crash.
     pub fn write_progress(&self, id: &JobId, bytes: &[u8]) -> Result<()> {
-        durable::write_fast(&self.folder(id).join("progress.json"), bytes)
+        durable::write_without_sync(&self.folder(id).join("progress.json"), bytes)
     }
 
     /// Reads the job's `progress.json`, as [`StateDir::write_progress`] wrote it last; `None` if there is none.
@@ -229,25 +230,25 @@ impl StateDir {
     pub fn jobs(&self) -> Result<Vec<Listed>> {
         // A job may be deleted during the listing.
         let ids = self.list_job_ids()?;
-        Ok(oldest_first(
+        Ok(sort_oldest_first(
             ids.iter().filter_map(|id| self.job(id)).collect(),
         ))
     }
 
     /// Lists jobs like [`StateDir::jobs`], but without those that are finished and have nothing to undo. The index
     /// skips such jobs, so their number does not slow the listing down.
-    pub(crate) fn unsettled_jobs(&self) -> Result<Vec<Listed>> {
+    pub(crate) fn jobs_with_work_left(&self) -> Result<Vec<Listed>> {
         let mut jobs = Vec::new();
-        self.job_index.visit_unsettled(|id| {
+        self.job_index.visit_unindexed_folders(|id| {
             let job = self.job(id)?;
-            let settled = self.index_entry_if_settled(&job);
+            let settled = self.index_entry_if_finished(&job);
             jobs.extend(settled.is_none().then_some(job));
             settled
         })?;
-        Ok(oldest_first(jobs))
+        Ok(sort_oldest_first(jobs))
     }
 
-    fn index_entry_if_settled(&self, job: &Listed) -> Option<Settled> {
+    fn index_entry_if_finished(&self, job: &Listed) -> Option<IndexEntry> {
         let state = job.state.as_ref().ok()?;
         // A job at a checkpoint is never indexed, because its folder is replaced. And until the journal is gone, a
         // power cut may bring back an earlier state.
@@ -260,29 +261,29 @@ impl StateDir {
             RUN.of(state).ok()?.unwrap_or_default(),
             state.started_at().ok()?,
         );
-        is_final.then(|| Settled::new(started, [&run, &state.spec.identity.key()]))
+        is_final.then(|| IndexEntry::new(started, [&run, &state.spec.identity.key()]))
     }
 
     /// Lists the jobs that may belong to a run, oldest first. The list has all of them, but also others, so the caller
     /// must filter it.
-    pub(crate) fn jobs_for_run(&self, run: &JobId) -> Result<Vec<Listed>> {
-        let mut jobs = self.unsettled_jobs()?;
-        let mut ids = self.job_index.settled_with_term(run.as_str())?;
+    pub(crate) fn candidate_jobs_for_run(&self, run: &JobId) -> Result<Vec<Listed>> {
+        let mut jobs = self.jobs_with_work_left()?;
+        let mut ids = self.job_index.find_ids_by_term(run.as_str())?;
         // Another thread may have indexed a job just now, which would then be listed twice.
         ids.retain(|id| jobs.iter().all(|job| job.id != *id));
         jobs.extend(ids.iter().filter_map(|id| self.job(id)));
-        Ok(oldest_first(jobs))
+        Ok(sort_oldest_first(jobs))
     }
 
     /// The last finished job with exactly this identity.
-    pub(crate) fn last_finished(&self, identity: &Identity) -> Result<Option<State>> {
+    pub(crate) fn last_finished_job(&self, identity: &Identity) -> Result<Option<State>> {
         let wanted = |job: Listed| {
             job.state
                 .ok()
                 .filter(|it| it.is_done && it.spec.identity == *identity)
         };
-        let unsettled = self.unsettled_jobs()?.into_iter().filter_map(wanted);
-        let ids = self.job_index.settled_with_term(&identity.key())?;
+        let unsettled = self.jobs_with_work_left()?.into_iter().filter_map(wanted);
+        let ids = self.job_index.find_ids_by_term(&identity.key())?;
         let settled = ids.iter().find_map(|id| wanted(self.job(id)?));
         Ok(unsettled
             .chain(settled)
@@ -291,11 +292,11 @@ impl StateDir {
 
     /// Lists the newest finished jobs with this source and target, oldest first. The list also has all unfinished jobs
     /// and may have others, so the caller must filter it.
-    pub(crate) fn last_jobs_about(&self, identity: &Identity) -> Result<Vec<Listed>> {
-        let mut jobs = self.unsettled_jobs()?;
-        let ids = self.job_index.settled_with_term(&identity.key())?;
+    pub(crate) fn candidate_jobs_for_identity(&self, identity: &Identity) -> Result<Vec<Listed>> {
+        let mut jobs = self.jobs_with_work_left()?;
+        let ids = self.job_index.find_ids_by_term(&identity.key())?;
         jobs.extend(ids.iter().take(NEWEST).filter_map(|id| self.job(id)));
-        Ok(oldest_first(jobs))
+        Ok(sort_oldest_first(jobs))
     }
 
     fn list_job_ids(&self) -> Result<Vec<JobId>> {
@@ -332,11 +333,11 @@ impl StateDir {
         store: StoreKind,
         fill: impl FnOnce(&JobFolder) -> Result<()>,
     ) -> Result<JobFolder> {
-        self.create_noting(spec, store, |_| (), fill)
+        self.create_job_with_notes(spec, store, |_| (), fill)
     }
 
     /// Creates a job like [`StateDir::create_with`], and lets `note` change its first state before that is written.
-    pub(crate) fn create_noting(
+    pub(crate) fn create_job_with_notes(
         &self,
         spec: &Spec,
         store: StoreKind,
@@ -345,20 +346,20 @@ impl StateDir {
     ) -> Result<JobFolder> {
         let id = self.unused_id();
         let hidden = self.jobs.join(format!(".new-{id}"));
-        durable::create_unsynced_folder(&hidden)?;
+        durable::create_folder_without_sync(&hidden)?;
         let lock = Lock::take(&hidden.join("lock"), &format!("job {id}"))?;
         let mut state = State::new(id.clone(), spec.clone(), store);
         note(&mut state);
-        durable::write_relaxed(&hidden.join("state.json"), &state.to_json()?)?;
-        let folder =
-            JobFolder::from_lock(id.clone(), hidden.clone(), lock, self.hooks.clone()).hidden();
+        durable::write_without_folder_sync(&hidden.join("state.json"), &state.to_json()?)?;
+        let folder = JobFolder::from_lock(id.clone(), hidden.clone(), lock, self.hooks.clone())
+            .marked_as_hidden();
         fill(&folder)?;
         durable::sync_folder(&hidden)?;
         let path = self.folder(&id);
         durable::rename(&hidden, &path)?;
         self.hooks
-            .tell_checkpoint(|it| it.add_job(&spec.identity.key(), &id))?;
-        Ok(folder.moved_to(path))
+            .notify_checkpoint(|it| it.add_job(&spec.identity.key(), &id))?;
+        Ok(folder.with_final_path(path))
     }
 
     pub(super) fn unused_id(&self) -> JobId {
@@ -387,7 +388,7 @@ impl StateDir {
 
     /// Reads what identifies a job's live collection, like [`JobFolder::identity`], without taking the lock of the job.
     pub fn identity_of(&self, id: &JobId, collection: Option<&str>) -> Result<Option<String>> {
-        let path = self.folder(id).join(identity_file(collection));
+        let path = self.folder(id).join(identity_file_name(collection));
         let text = durable::read(&path)?.map(String::from_utf8).transpose();
         text.map_err(|cause| {
             let what = format!("`{}` is not text", path.display());
@@ -443,9 +444,9 @@ impl StateDir {
     fn delete_abandoned_folders(&self) {
         for name in self.list_folder_names(".").unwrap_or_default() {
             let path = self.jobs.join(&name);
-            let is_left = name.starts_with(".removed-") && !is_held(&path)
+            let is_left = name.starts_with(".removed-") && !is_folder_locked(&path)
                 || name.starts_with(".new-")
-                    && !is_held(&path)
+                    && !is_folder_locked(&path)
                     && is_older_than(&path, ABANDONED_AFTER);
             if is_left {
                 let _ = fs::remove_dir_all(&path);
@@ -454,7 +455,7 @@ impl StateDir {
     }
 }
 
-fn oldest_first(mut jobs: Vec<Listed>) -> Vec<Listed> {
+fn sort_oldest_first(mut jobs: Vec<Listed>) -> Vec<Listed> {
     jobs.sort_by_cached_key(|job| match &job.state {
         Ok(state) => (false, state.started.clone(), job.id.clone()),
         Err(_) => (true, String::new(), job.id.clone()),
@@ -471,5 +472,5 @@ fn check_writable(dir: &Path) -> Result<()> {
 
 /// Fails with [`Kind::Exhausted`] if fewer than 64 MB are free on the file system of `path`.
 fn check_space(path: &Path) -> Result<()> {
-    space::check(space::free_bytes(path)?, path)
+    space::check_enough_free(space::free_bytes(path)?, path)
 }

@@ -44,7 +44,7 @@ pub fn ended(ending: Option<&AttemptEnd>) -> String {
 }
 
 pub fn verification(history: &History) -> &'static str {
-    match history.verify_result() {
+    match history.final_verify_verdict() {
         Some(Verdict::Complete) => "verified, no differences",
         Some(Verdict::Incomplete) => "not everything could be compared",
         Some(Verdict::Different) => "differences found",
@@ -54,7 +54,7 @@ pub fn verification(history: &History) -> &'static str {
 
 /// The names and times of the notable stages.
 pub fn stages(history: &History) -> Vec<[String; 2]> {
-    let least = NOTABLE.min(history.millis() / 100).max(1);
+    let least = NOTABLE.min(history.running_time_millis() / 100).max(1);
     let notable = history
         .millis_by_stage()
         .into_iter()
@@ -70,15 +70,15 @@ pub fn remarks(history: &History) -> Vec<String> {
     let all = [
         (attempts > 1).then(|| counted(attempts, "attempt")),
         (outages > 0).then(|| counted(outages, "outage")),
-        (history.retries() > 0).then(|| retries(history.retries())),
-        (history.verify_result() == Some(Verdict::Complete)).then(|| "verified".to_owned()),
+        (history.retry_count() > 0).then(|| retries(history.retry_count())),
+        (history.final_verify_verdict() == Some(Verdict::Complete)).then(|| "verified".to_owned()),
     ];
     all.into_iter().flatten().collect()
 }
 
 /// Adds the attempts, outages and stages to the description of their job.
 pub fn describe(plan: &mut Plan, history: &History, is_running: bool) {
-    for (name, value) in history.members(is_running) {
+    for (name, value) in history.report_json_members(is_running) {
         plan.member(name, value);
     }
     let mut number = history.dropped_runs;
@@ -99,7 +99,7 @@ pub fn describe(plan: &mut Plan, history: &History, is_running: bool) {
             format!(
                 "{}, {}, {objects}; {end}",
                 time(run.started),
-                span(run.millis())
+                span(run.duration_millis())
             ),
         );
         for it in &run.outages {
@@ -110,7 +110,7 @@ pub fn describe(plan: &mut Plan, history: &History, is_running: bool) {
                     time(it.from),
                     span(it.to - it.from),
                     retries(it.retries),
-                    it.cause()
+                    it.describe_cause()
                 ),
             );
         }

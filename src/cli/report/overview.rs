@@ -22,7 +22,7 @@ pub fn arrange(plan: &mut Plan, jobs: &StateDir, listed: &Listed) {
     let Ok(state) = &listed.state else {
         return;
     };
-    let history = jobs.history(&listed.id);
+    let history = jobs.read_history(&listed.id);
     let described = std::mem::take(&mut plan.fields);
     let keep = |plan: &mut Plan, names: &[&str]| {
         let kept = described.iter().filter(|it| names.contains(&it.0.as_str()));
@@ -59,7 +59,7 @@ pub fn arrange(plan: &mut Plan, jobs: &StateDir, listed: &Listed) {
 }
 
 fn add_result(plan: &mut Plan, listed: &Listed, state: &State, history: &History) {
-    let (id, noun) = (&state.job, state.spec.identity.noun());
+    let (id, noun) = (&state.job, state.spec.identity.noun_for_messages());
     plan.words("job", format!("{id}, {noun} of `{}`", state.collection()));
     let status = commands::status(listed);
     match state.exit_code.filter(|_| state.is_done).map(ExitCode) {
@@ -72,7 +72,7 @@ fn add_result(plan: &mut Plan, listed: &Listed, state: &State, history: &History
     let mut parts = vec![counted_of(tally.accepted, total, "object")];
     parts.extend((tally.rejected > 0).then(|| format!("{} rejected", grouped(tally.rejected))));
     parts.extend((tally.bytes > 0).then(|| numbers::bytes(tally.bytes)));
-    parts.extend((!history.runs.is_empty()).then(|| account::span(history.millis())));
+    parts.extend((!history.runs.is_empty()).then(|| account::span(history.running_time_millis())));
     parts.extend(account::remarks(history));
     plan.words(
         if state.is_done { "result" } else { "so far" },

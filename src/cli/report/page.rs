@@ -41,7 +41,7 @@ pub struct Facts<'a> {
 /// says how an unfinished job goes on.
 pub fn write_page(jobs: &StateDir, state: &State, hint: Option<&str>) -> Result<String> {
     const PAGE: &str = "report.html";
-    let mut history = jobs.history(&state.job);
+    let mut history = jobs.read_history(&state.job);
     if let Some(ending) = history.runs.last_mut().and_then(|it| it.ending.as_mut()) {
         ending.hint = hint.map(str::to_owned);
     }
@@ -66,7 +66,7 @@ pub fn write_page(jobs: &StateDir, state: &State, hint: Option<&str>) -> Result<
 /// The whole page.
 pub fn render(facts: &Facts<'_>) -> String {
     let (state, history) = (facts.state, facts.history);
-    let kind = state.spec.identity.noun();
+    let kind = state.spec.identity.noun_for_messages();
     let title = format!("{} of {}", capitalised(&kind), subject(state));
     let page = html! {
         (DOCTYPE)
@@ -158,7 +158,7 @@ fn verdict(facts: &Facts<'_>) -> Markup {
     let resume = || format!("to continue, run `{}`", printed::jobs_resume(&state.job));
     html! {
         p.verdict.(class) { span.sign aria-hidden="true" { (sign) } " " (meaning) }
-        @if facts.history.verify_result().is_some() { p { "Verification: " (account::verification(facts.history)) } }
+        @if facts.history.final_verify_verdict().is_some() { p { "Verification: " (account::verification(facts.history)) } }
         @if !state.is_done {
             @if let Some(error) = error { p { (clean(error)) } }
             p { (capitalised(&clean(&hint.unwrap_or_else(resume)))) }
@@ -180,9 +180,9 @@ fn figures(facts: &Facts<'_>) -> Markup {
         ("objects", objects),
         ("rejected", grouped(tally.rejected)),
         ("data", numbers::bytes(tally.bytes)),
-        ("running time", account::span(history.millis())),
+        ("running time", account::span(history.running_time_millis())),
         ("attempts", grouped(history.attempt_count())),
-        ("retries", grouped(history.retries())),
+        ("retries", grouped(history.retry_count())),
         ("repeated batches", grouped(state.repeats)),
     ];
     figures.extend(memory.map(|memory| ("highest memory", numbers::bytes(memory))));
@@ -271,7 +271,7 @@ mod tests {
     use super::*;
     use crate::job::{Identity, JobId, Spec, Tuning};
     use crate::journal::StoreKind;
-    use crate::journal::history::{AttemptEnd, RunRecord, ShownPlan};
+    use crate::journal::history::{AttemptEnd, AttemptRecord, ShownPlan};
 
     const HOSTILE: &str = "\"'><script>alert(1)</script><img src=x onerror=alert(1)>\u{202e}\n&lt;";
 
@@ -289,20 +289,20 @@ mod tests {
     }
 
     fn history() -> History {
-        let mut run = RunRecord::starting(0);
-        run.stage(10, HOSTILE);
-        run.retry(20, 1_000, HOSTILE, HOSTILE);
-        run.sample(60_000, true, || None);
+        let mut run = AttemptRecord::starting_at(0);
+        run.record_stage_start(10, HOSTILE);
+        run.record_retry(20, 1_000, HOSTILE, HOSTILE);
+        run.add_sample_if_due(60_000, true, || None);
         run.ending = Some(AttemptEnd {
             exit_code: 5,
             error: Some(HOSTILE.to_owned()),
             hint: Some(HOSTILE.to_owned()),
         });
         let mut history = History::default();
-        history.warn(HOSTILE);
+        history.add_warning(HOSTILE);
         let fields = [(HOSTILE.to_owned(), HOSTILE.to_owned())];
-        ShownPlan::add(&mut history.plans, HOSTILE, &fields);
-        history.with(&run).with(&run)
+        ShownPlan::push_unless_full(&mut history.plans, HOSTILE, &fields);
+        history.with_attempt_added(&run).with_attempt_added(&run)
     }
 
     fn page(state: &State, report: &Value, history: &History) -> String {
@@ -395,8 +395,11 @@ mod tests {
         let Ok(report) = serde_json::from_slice::<Value>(input) else {
             return false;
         };
-        let history = History::parse(input).map(|it| it.with(&RunRecord::starting(0)));
-        history.iter().for_each(|it| drop(it.members(false)));
+        let history =
+            History::parse(input).map(|it| it.with_attempt_added(&AttemptRecord::starting_at(0)));
+        history
+            .iter()
+            .for_each(|it| drop(it.report_json_members(false)));
         !page(&state(), &report, &history.unwrap_or_default()).contains("<script")
     }
 

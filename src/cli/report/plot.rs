@@ -11,7 +11,7 @@ use crate::cli::listeners::activity;
 use crate::cli::numbers;
 use crate::cli::render::clean;
 use crate::count::counted;
-use crate::journal::history::{History, RunRecord, Sample};
+use crate::journal::history::{AttemptRecord, History, Sample};
 
 /// The size of the picture in its own units; the browser scales it.
 const WIDTH: f64 = 960.0;
@@ -43,7 +43,7 @@ const STEPS: [i64; 15] = [
 
 /// A run with its place on the time axis.
 struct Span<'a> {
-    run: &'a RunRecord,
+    run: &'a AttemptRecord,
     left: f64,
     width: f64,
 }
@@ -51,7 +51,7 @@ struct Span<'a> {
 impl Span<'_> {
     /// The place of a time, which is in the run.
     fn x(&self, millis: i64) -> f64 {
-        let share = (millis - self.run.started) as f64 / self.run.millis() as f64;
+        let share = (millis - self.run.started) as f64 / self.run.duration_millis() as f64;
         self.left + self.width * share.clamp(0.0, 1.0)
     }
 
@@ -62,7 +62,7 @@ impl Span<'_> {
 
     /// Start and end of a value, in milliseconds since the start of the run.
     fn bin(&self, at: usize) -> Range<f64> {
-        let length = self.run.millis() as f64 / self.bins() as f64;
+        let length = self.run.duration_millis() as f64 / self.bins() as f64;
         length * at as f64..length * (at + 1) as f64
     }
 
@@ -95,7 +95,7 @@ impl Span<'_> {
 }
 
 /// The number of finished objects at a time, on a straight line between two samples.
-fn objects_at(run: &RunRecord, millis: f64) -> f64 {
+fn objects_at(run: &AttemptRecord, millis: f64) -> f64 {
     let next = run
         .samples
         .partition_point(|sample| (sample.0 as f64) < millis);
@@ -110,13 +110,13 @@ fn objects_at(run: &RunRecord, millis: f64) -> f64 {
     }
 }
 
-fn spans(runs: &[RunRecord]) -> Vec<Span<'_>> {
+fn spans(runs: &[AttemptRecord]) -> Vec<Span<'_>> {
     let gaps = GAP * runs.len().saturating_sub(1) as f64;
     let room = (WIDTH - LEFT - RIGHT - gaps).max(NARROWEST * runs.len() as f64);
-    let total: f64 = runs.iter().map(|run| run.millis() as f64).sum();
+    let total: f64 = runs.iter().map(|run| run.duration_millis() as f64).sum();
     let widths = runs
         .iter()
-        .map(|run| (room * run.millis() as f64 / total).max(NARROWEST));
+        .map(|run| (room * run.duration_millis() as f64 / total).max(NARROWEST));
     let widths: Vec<f64> = widths.collect();
     // Short runs got more than their share.
     let scale = room / widths.iter().sum::<f64>();
@@ -235,7 +235,7 @@ fn outages(span: &Span<'_>) -> Markup {
         @for outage in &span.run.outages {
             @let (from, to) = (span.x(outage.from), span.x(outage.to));
             rect.outage x=(tenths(from)) y=(RATE.0) width=(tenths((to - from).max(1.5))) height=(bottom - RATE.0) {
-                title { (clean(&outage.doing)) ": " (clean(&outage.cause())) " (" (counted(outage.retries, "retry attempt")) ")" }
+                title { (clean(&outage.doing)) ": " (clean(&outage.describe_cause())) " (" (counted(outage.retries, "retry attempt")) ")" }
             }
         }
     }
@@ -303,7 +303,7 @@ fn times(spans: &[Span<'_>]) -> Markup {
 
 /// The time between two marks, so that their labels have room.
 fn step_of(span: &Span<'_>) -> i64 {
-    let least = span.run.millis() as f64 * (LABEL + 10.0) / span.width;
+    let least = span.run.duration_millis() as f64 * (LABEL + 10.0) / span.width;
     let step = STEPS.into_iter().find(|step| *step as f64 >= least);
     step.unwrap_or_else(|| least.ceil() as i64)
 }
@@ -312,11 +312,11 @@ fn step_of(span: &Span<'_>) -> i64 {
 mod tests {
     use super::*;
 
-    fn run(started: i64, seconds: i64, per_second: u64) -> RunRecord {
-        let mut run = RunRecord::starting(started);
+    fn run(started: i64, seconds: i64, per_second: u64) -> AttemptRecord {
+        let mut run = AttemptRecord::starting_at(started);
         for second in 0..=seconds {
-            run.finished(second as u64 * per_second);
-            run.sample(started + second * 1_000, true, || Some(50_000_000));
+            run.raise_objects_done(second as u64 * per_second);
+            run.add_sample_if_due(started + second * 1_000, true, || Some(50_000_000));
         }
         run
     }
@@ -325,9 +325,9 @@ mod tests {
     fn the_rate_is_that_of_the_commits_and_zero_while_nothing_happens() {
         let mut one = run(0, 100, 500);
         // A minute without progress, then the objects of ten seconds.
-        one.sample(160_000, true, || None);
-        one.finished(55_000);
-        one.sample(170_000, true, || None);
+        one.add_sample_if_due(160_000, true, || None);
+        one.raise_objects_done(55_000);
+        one.add_sample_if_due(170_000, true, || None);
         let runs = [one];
         let spans = spans(&runs);
         let rates = spans[0].rates();

@@ -10,7 +10,7 @@ use crate::error::{Error, Kind};
 use crate::event::{Event, Notice};
 use crate::job::JobId;
 use crate::journal::StateDir;
-use crate::journal::history::{AttemptEnd, CLOSE, History, MOVING, RunRecord, ShownPlan};
+use crate::journal::history::{AttemptEnd, AttemptRecord, CLOSE, History, MOVING, ShownPlan};
 
 /// Each record of a checkpoint carries the history, so an attempt has only this many samples there.
 const SAMPLES_AT_CHECKPOINT: usize = 60;
@@ -57,7 +57,7 @@ struct Slot {
 struct Attempt {
     /// `None` until the job is created or found.
     job: Option<JobId>,
-    run: RunRecord,
+    run: AttemptRecord,
     /// The history of the job without this attempt.
     earlier: History,
     gives_up: Option<i64>,
@@ -67,8 +67,8 @@ struct Attempt {
 
 impl Attempt {
     fn starting(now: i64) -> Self {
-        let mut run = RunRecord::starting(now);
-        run.stage(now, "prepare");
+        let mut run = AttemptRecord::starting_at(now);
+        run.record_stage_start(now, "prepare");
         Attempt {
             run,
             ..Attempt::default()
@@ -95,7 +95,7 @@ impl Attempt {
             .replace((done, total))
             .is_some_and(|it| it.0 < done)
         {
-            self.run.end_outage(now);
+            self.run.end_outage_on_progress(now);
         }
     }
 
@@ -103,18 +103,19 @@ impl Attempt {
         let (Some(jobs), Some(job)) = (jobs, &self.job) else {
             return;
         };
-        self.run.advance(now);
+        self.run.advance_clock_to(now);
         // A sample between two batches would show a standstill and a burst in the place of their speed.
         let is_moving = self.run.latest_stage().is_some_and(|it| it == MOVING)
             && self.run.current_outage().is_none();
         if !is_moving || self.run.ending.is_some() {
-            self.run.sample(now, self.run.ending.is_some(), used_memory);
+            self.run
+                .add_sample_if_due(now, self.run.ending.is_some(), used_memory);
         }
         let mut run = self.run.clone();
         if jobs.checkpoint().is_some() {
             run.thin_samples_to(SAMPLES_AT_CHECKPOINT);
         }
-        jobs.write_history(job, &self.earlier.with(&run));
+        jobs.write_history(job, &self.earlier.with_attempt_added(&run));
     }
 }
 
@@ -136,15 +137,15 @@ impl Slot {
     fn take_up(&mut self, jobs: Option<&StateDir>, job: &JobId, now: i64) -> &mut Attempt {
         let attempt = self.take(Some(job)).unwrap_or_else(|| {
             let mut attempt = self.take(None).unwrap_or_else(|| Attempt::starting(now));
-            let mut earlier = jobs.map(|it| it.history(job)).unwrap_or_default();
+            let mut earlier = jobs.map(|it| it.read_history(job)).unwrap_or_default();
             attempt
                 .earlier
                 .warnings
                 .iter()
-                .for_each(|it| earlier.warn(it));
+                .for_each(|it| earlier.add_warning(it));
             attempt
                 .run
-                .begin(earlier.runs.last().map_or(0, |it| it.done));
+                .set_objects_done_earlier(earlier.runs.last().map_or(0, |it| it.done));
             Attempt {
                 job: Some(job.clone()),
                 earlier,
@@ -181,28 +182,32 @@ impl Recorder {
         let slot = self.slots.of(event);
         self.news.extend(slot.attempt(now).recovery(now));
         match event {
-            Event::Planned(plan) => ShownPlan::add(&mut slot.plans, &plan.title, &plan.fields),
+            Event::Planned(plan) => {
+                ShownPlan::push_unless_full(&mut slot.plans, &plan.title, &plan.fields)
+            }
             Event::Started { job, kept, .. } => {
                 let plans = std::mem::take(&mut slot.plans);
                 let attempt = slot.take_up(jobs, job, now);
                 if !plans.is_empty() {
                     attempt.earlier.plans = plans;
                 }
-                attempt.run.begin(kept.accepted + kept.rejected);
-                attempt.run.stage(now, "prepare");
+                attempt
+                    .run
+                    .set_objects_done_earlier(kept.accepted + kept.rejected);
+                attempt.run.record_stage_start(now, "prepare");
                 attempt.save(jobs, now);
                 self.started.push((*job).clone());
             }
-            Event::Stage { doing } => slot.attempt(now).run.stage(now, doing),
+            Event::Stage { doing } => slot.attempt(now).run.record_stage_start(now, doing),
             Event::Compared { objects, total } => slot.attempt(now).count(now, *objects, *total),
             Event::Committed { tally, .. } => {
                 let (run, done) = (&mut slot.attempt(now).run, tally.accepted + tally.rejected);
                 if done > run.done {
-                    run.stage(now, MOVING);
+                    run.record_stage_start(now, MOVING);
                 }
-                run.finished(done);
-                run.end_outage(now);
-                run.sample(now, false, used_memory);
+                run.raise_objects_done(done);
+                run.end_outage_on_progress(now);
+                run.add_sample_if_due(now, false, used_memory);
             }
             Event::Retry {
                 doing,
@@ -213,7 +218,7 @@ impl Recorder {
                 let attempt = slot.attempt(now);
                 attempt
                     .run
-                    .retry(now, millis(*delay), doing, error.message());
+                    .record_retry(now, millis(*delay), doing, error.message());
                 attempt.save(jobs, now);
                 let is_lasting = *tries > 1 || *delay >= BRIEF;
                 if is_lasting && !std::mem::replace(&mut attempt.is_outage_told, true) {
@@ -226,7 +231,7 @@ impl Recorder {
                     });
                 }
             }
-            Event::Warning(text) => slot.attempt(now).earlier.warn(text),
+            Event::Warning(text) => slot.attempt(now).earlier.add_warning(text),
             _ => {}
         }
     }
@@ -243,15 +248,15 @@ impl Recorder {
                 }
                 attempt.save(jobs, now);
             }
-            Notice::Activity(doing) => attempt.run.stage(now, doing),
+            Notice::Activity(doing) => attempt.run.record_stage_start(now, doing),
             Notice::Counted(done, total) => attempt.count(now, done, total),
-            Notice::Moving => attempt.run.stage(now, MOVING),
+            Notice::Moving => attempt.run.record_stage_start(now, MOVING),
             // The history keeps only what a later attempt does not repeat.
             Notice::Gathered(_) => {}
             Notice::GivesUpIn(left) => {
                 attempt.gives_up = left.map(|it| now.saturating_add(millis(it)))
             }
-            Notice::Recovered(ago) => attempt.run.succeeded(now, millis(ago)),
+            Notice::Recovered(ago) => attempt.run.record_retry_success(now, millis(ago)),
             Notice::Verified(verdict) => {
                 attempt.earlier.verification = attempt.earlier.verification.max(Some(verdict));
                 attempt.save(jobs, now);
@@ -263,17 +268,17 @@ impl Recorder {
                 };
                 attempt
                     .run
-                    .finished(summary.tally.accepted + summary.tally.rejected);
+                    .raise_objects_done(summary.tally.accepted + summary.tally.rejected);
                 attempt.run.ending = Some(AttemptEnd::new(summary.verdict.exit_code(), None));
                 self.close(&mut attempt, None);
-                let stored = self.jobs.as_ref().map(|it| it.history(job));
+                let stored = self.jobs.as_ref().map(|it| it.read_history(job));
                 let is_current =
                     |it: &History| it.runs.last().is_some_and(|it| it.last == attempt.run.last);
                 let history = stored
                     .filter(is_current)
-                    .unwrap_or_else(|| attempt.earlier.with(&attempt.run));
+                    .unwrap_or_else(|| attempt.earlier.with_attempt_added(&attempt.run));
                 self.news.push(News::Done {
-                    millis: history.millis(),
+                    millis: history.running_time_millis(),
                     remarks: account::remarks(&history),
                 });
             }
@@ -296,7 +301,7 @@ impl Recorder {
                     Some(error.message()),
                 ))
             }
-            None => attempt.run.succeeded(now, 0),
+            None => attempt.run.record_retry_success(now, 0),
         }
         if attempt.is_outage_told && error.is_some_and(|it| it.kind() == Kind::Exhausted) {
             // The tries that were dropped at the end have not succeeded.

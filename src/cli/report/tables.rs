@@ -10,7 +10,7 @@ use crate::cli::exit::ExitCode;
 use crate::cli::render::clean;
 use crate::cli::report::account::{self, ended, span};
 use crate::count::{counted, grouped};
-use crate::journal::history::{History, Outage, RunRecord};
+use crate::journal::history::{AttemptRecord, History, Outage};
 
 /// The most rows of a table.
 const MAX_ROWS: usize = 50;
@@ -104,10 +104,10 @@ pub fn runs(history: &History) -> Markup {
     if runs.len() < 2 && is_first_known {
         return html! {};
     }
-    let row = |run: &RunRecord| {
+    let row = |run: &AttemptRecord| {
         vec![
             at(run.started),
-            span(run.millis()),
+            span(run.duration_millis()),
             grouped(run.done.saturating_sub(run.kept)),
             ended(run.ending.as_ref()),
         ]
@@ -155,7 +155,7 @@ pub fn outages(history: &History) -> Markup {
             span(outage.to - outage.from),
             grouped(outage.retries),
             clean(&outage.doing),
-            clean(&outage.cause()),
+            clean(&outage.describe_cause()),
         ]
     };
     Table {

@@ -70,7 +70,7 @@ pub(super) async fn restore_of_omitted(
 ) -> Result<Option<PrintedCommand>> {
     let (session, keys) = (session.clone(), args.access.new_keys_to.clone());
     run_on_blocking_thread(move || {
-        commands::restore_of_omitted(&session, &archives, keys.as_deref())
+        commands::command_for_omitted_access(&session, &archives, keys.as_deref())
     })
     .await
 }

@@ -42,10 +42,10 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
     let session = run.session(&args.job.tuning, &args.resume)?;
     if run.from_profile.is_output_implied {
         let folder = archive.folder()?;
-        commands::check_destination_is_there(&session.state, &folder)?;
+        commands::check_destination_not_vanished(&session.state, &folder)?;
         if !args.dry_run {
             // The backup itself reports a folder that it cannot write.
-            let _ = commands::mark_destination(&folder, archive.group_readable);
+            let _ = commands::mark_as_backup_destination(&folder, archive.group_readable);
         }
     }
     let choice = Choice {

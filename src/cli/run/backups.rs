@@ -17,7 +17,7 @@ use crate::cli::flags::retention_time;
 use crate::cli::flags::values::expand_list;
 use crate::commands::{
     self, Archived, CheckedCollection, CheckedScope, Fate, PrunePlan, PruneRequest, PrunedArchives,
-    Scope, Session, Verdict, minute, run_on_blocking_thread,
+    Scope, Session, Verdict, format_to_minute, run_on_blocking_thread,
 };
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
@@ -288,7 +288,7 @@ async fn check(run: &Run, args: &BackupsCheckArgs) -> Result<Done> {
         own_server: run.from_profile.server.clone(),
         exclude,
     };
-    let check = move || commands::check_collections(&session, &from, &scope, age, now);
+    let check = move || commands::check_freshness_of_collections(&session, &from, &scope, age, now);
     let found = run_on_blocking_thread(check).await?;
     let row = |it| [fresh_row(it, now), drills.values(it)].concat();
     let rows = found.iter().map(row).collect();
@@ -561,7 +561,7 @@ fn question(request: &PruneRequest, plan: &PrunePlan) -> Plan {
         let what = format!(
             "{} of {}, {}, {}",
             entry.collection,
-            minute(entry.timestamp),
+            format_to_minute(entry.timestamp),
             counted(entry.object_count, "object"),
             numbers::bytes(entry.size)
         );

@@ -35,7 +35,7 @@ pub(super) async fn run(run: &Run, args: &CheckArgs) -> Result<Done> {
 
 async fn repair(run: &Run, args: &CheckArgs, limits: Limits) -> Result<Done> {
     let ends = Connections::to(run.connect(Purpose::Destroy)?);
-    let mut session = limits.applied_to(&run.changing_session()?);
+    let mut session = limits.session_with_limits(&run.changing_session()?);
     session.unfinished = unfinished(&ResumeArgs {
         resume: args.resume,
         restart: args.restart,
@@ -56,7 +56,7 @@ async fn repair(run: &Run, args: &CheckArgs, limits: Limits) -> Result<Done> {
 
 async fn check(run: &Run, args: &CheckArgs, limits: Limits) -> Result<Done> {
     let ends = Connections::to(run.connect(Purpose::Read)?);
-    let session = limits.applied_to(&run.looking_session()?);
+    let session = limits.session_with_limits(&run.looking_session()?);
     let server = Server {
         replicas: limits.replicas,
         ..ends.servers().main
@@ -143,13 +143,13 @@ fn miss_line(collection: &str, miss: &Miss) -> serde_json::Value {
 }
 
 fn show(run: &Run, name: &str, report: &CheckReport) -> Result<()> {
-    let notes = report.notes();
+    let notes = report.describe_gaps_and_causes();
     let members = json!({
         "collection": name,
         "objects": report.objects,
         "objects_unfindable": report.unfindable,
         "objects_missing_from_index": report.missing,
-        "is_complete": report.is_complete(),
+        "is_complete": report.has_searched_everything(),
         "tenants_not_checked": Vec::from_iter(report.inactive.iter().chain(&report.closed)),
         "notes": Vec::from_iter(notes.iter().map(String::as_str).chain([CheckReport::LIMIT])),
     });
@@ -171,7 +171,7 @@ fn show(run: &Run, name: &str, report: &CheckReport) -> Result<()> {
     run.screen.data_of("index_check", text, members)?;
     for note in &notes {
         let note = &format!("`{name}`: {note}");
-        run.screen.event(&if report.is_complete() {
+        run.screen.event(&if report.has_searched_everything() {
             Event::Note(note)
         } else {
             Event::Warning(note)

@@ -62,7 +62,7 @@ impl JobPlace {
         };
         let id = match &line.command {
             Command::Jobs(JobsCommand::Finish(args)) => {
-                checkpoint.fetch(&commands::whole_job_log_name(&args.run_id))?;
+                checkpoint.fetch_log(&commands::whole_job_log_name(&args.run_id))?;
                 return Ok(Vec::new());
             }
             Command::Jobs(command) => command.id(),
@@ -71,12 +71,12 @@ impl JobPlace {
             _ => {
                 return commands::fetch_checkpoint_logs(
                     checkpoint,
-                    &checkpoint.unpartitioned_logs()?,
+                    &checkpoint.list_unpartitioned_logs()?,
                 );
             }
         };
         let logs = [
-            checkpoint.unpartitioned_logs()?,
+            checkpoint.list_unpartitioned_logs()?,
             commands::list_logs_of_partitioned_jobs(checkpoint)?,
         ];
         let mut unreadable = commands::fetch_checkpoint_logs(checkpoint, &logs.concat())?;

@@ -83,7 +83,8 @@ fn cells(details: &commands::CollectionDetails, is_json: bool) -> [Value; 7] {
 async fn list(run: &Run, args: &LsArgs) -> Result<Done> {
     let connection = run.connect(Purpose::Read)?.connection;
     let session = run.looking_session()?;
-    let (rows, names) = commands::list_details(&session, &connection, &args.names).await?;
+    let (rows, names) =
+        commands::list_collection_details(&session, &connection, &args.names).await?;
     let missing = args.names.iter().find(|pattern| {
         let is_there = |name: &CollectionName| is_meant(pattern, name.as_str());
         !names.iter().any(is_there)
@@ -158,7 +159,7 @@ async fn create(run: &Run, args: &CreateArgs) -> Result<Done> {
         .transpose()?;
     if let Some(name) = name.as_ref().filter(|_| args.file.is_empty()) {
         let wanted = definition_of(name, args)?;
-        commands::create_defined(&session, &connection, wanted, None).await?;
+        commands::create_from_schema(&session, &connection, wanted, None).await?;
         return Ok(Done::default());
     }
     let source = Destination::parse(&args.file)?;

@@ -56,7 +56,7 @@ pub(super) async fn run(run: &Run, args: &DrillArgs) -> Result<Done> {
             commands::choose_archives(&session, &from, &choice).map(|chosen| chosen.paths)
         };
         let paths = latest(names, exclude)?;
-        commands::drill_groups(&session, &from, paths, &settings, |name| {
+        commands::group_archives_by_references(&session, &from, paths, &settings, |name| {
             latest(vec![name.to_string()], Vec::new())
         })
     });

@@ -17,7 +17,7 @@ use crate::cli::confirm::Input;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::setup::InitArgs;
 use crate::cli::flags::{Environment, env_file};
-use crate::commands::{BackupTrial, check_destination_is_there, mark_destination};
+use crate::commands::{BackupTrial, check_destination_not_vanished, mark_as_backup_destination};
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::event::{Event, Reporter as _};
 use crate::journal::KeyFrom;
@@ -68,7 +68,7 @@ pub(super) async fn run(run: &Run, args: &InitArgs) -> Result<Done> {
     let place = Path::new(&output);
     let (trial, starts_over) = try_backup(run, args, &settings, place, is_append_only).await?;
     if starts_over {
-        mark_destination(place, false)?;
+        mark_as_backup_destination(place, false)?;
         run.screen.event(&Event::Warning(&format!(
             "the earlier archives in `{output}` are gone, and the backups start over; if it is a share, check that it is mounted"
         )));
@@ -129,12 +129,12 @@ async fn try_backup(
     trial
         .check_connection_and_key_permissions(&session, connection(run, settings))
         .await;
-    let gone = check_destination_is_there(&session.state, place).err();
+    let gone = check_destination_not_vanished(&session.state, place).err();
     let starts_over =
         gone.as_ref().is_some_and(|it| it.kind() == Kind::NotFound) && args.output.is_some();
     match gone {
         Some(error) if !starts_over => {
-            trial.record_check_outcome("destination", Err(error), "check the access to it")
+            trial.add_finding_for_check("destination", Err(error), "check the access to it")
         }
         _ => {
             trial
@@ -142,7 +142,7 @@ async fn try_backup(
                 .await
         }
     }
-    trial.record_check_outcome(
+    trial.add_finding_for_check(
         "keys",
         try_keys(run),
         "make a key pair with `elysiactl key new FILE`",

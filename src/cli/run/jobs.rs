@@ -47,7 +47,12 @@ pub(super) fn up_to_date(jobs: &StateDir, mut all: Vec<Listed>) -> Vec<Listed> {
         .flat_map(|it| &mut it.state)
         .filter(|it| !it.is_done)
     {
-        if let Some(last) = jobs.history(&job.job).runs.last().filter(|it| !it.is_part) {
+        if let Some(last) = jobs
+            .read_history(&job.job)
+            .runs
+            .last()
+            .filter(|it| !it.is_part)
+        {
             job.tally.accepted = job
                 .tally
                 .accepted
@@ -137,7 +142,7 @@ fn row(jobs: &StateDir, listed: &Listed) -> Vec<String> {
     (row[0], row[3]) = (listed.id.to_string(), status);
     if let Ok(state) = &listed.state {
         let done = state.tally.accepted + state.tally.rejected;
-        row[1] = state.spec.identity.noun();
+        row[1] = state.spec.identity.noun_for_messages();
         row[2] = state.collection().to_owned();
         row[2].extend(commands::partition_run_id(state).map(|id| format!(" ({id})")));
         row[4] = match state.total {
@@ -150,9 +155,9 @@ fn row(jobs: &StateDir, listed: &Listed) -> Vec<String> {
             .last_exit_code()
             .map_or_else(dash, |code| code.to_string());
         row[6] = state.started_at().map_or_else(|_| dash(), minute);
-        let history = jobs.history(&listed.id);
+        let history = jobs.read_history(&listed.id);
         if !history.runs.is_empty() {
-            row[7] = account::span(history.millis());
+            row[7] = account::span(history.running_time_millis());
         }
     }
     row
@@ -192,7 +197,7 @@ pub(super) fn members(listed: &Listed) -> Value {
                 "objects_total": state.total,
                 "exit_code": state.last_exit_code(),
                 "started": state.started,
-                "run": commands::run_of(state),
+                "run": commands::run_id_of_job(state),
                 "run_id": commands::partition_run_id(state),
             })
         }
@@ -288,7 +293,7 @@ async fn run_again(
 async fn resume(run: &Run, args: &JobsResumeArgs) -> Result<Done> {
     let session = later_session(run, &args.later, args.restart)?;
     let mut recorded = JobOrRun::find(&session.state, args.id.as_deref().unwrap_or_default())?
-        .to_resume(&session.state)?;
+        .command_to_resume(&session.state)?;
     let ends = reconnect_for(run, &recorded)?;
     let request = &mut recorded.request;
     if args.restart
@@ -307,7 +312,7 @@ async fn resume(run: &Run, args: &JobsResumeArgs) -> Result<Done> {
     }
     let replacements = run.replacements(&args.use_archive, None).await?;
     if !replacements.is_empty() {
-        commands::use_other_archives(&session, &recorded.main.id, request, &replacements)?;
+        commands::apply_use_archive_flag(&session, &recorded.main.id, request, &replacements)?;
     }
     request.limits.skips_index_wait |= args.no_wait_for_index;
     replace_nodes(&mut request.limits.target_node_urls, &args.target_node_url)?;
@@ -345,7 +350,7 @@ async fn finish(run: &Run, args: &FinishArgs) -> Result<Done> {
             printed::jobs_ls()
         )));
     };
-    let mut recorded = RecordedCommand::of_job(&session.state, &job.state?)?;
+    let mut recorded = RecordedCommand::load_from_job(&session.state, &job.state?)?;
     let ends = reconnect_for(run, &recorded)?;
     let request = &mut recorded.request;
     request
@@ -359,9 +364,9 @@ async fn finish(run: &Run, args: &FinishArgs) -> Result<Done> {
 pub(super) async fn retry_rejects(run: &Run, args: &RestoreArgs, id: &str) -> Result<Done> {
     let session = run.session(&args.job.tuning, &args.resume)?;
     let id = commands::find_job(&session.state, id)?;
-    let options = commands::options_for_rejects(&session, &id, args.definition.force_schema)?;
+    let options = commands::options_to_resend_rejects(&session, &id, args.definition.force_schema)?;
     let job = commands::state_of_job(&session.state, &id)?;
-    let ends = reconnect_for(run, &RecordedCommand::of_job(&session.state, &job)?)?;
+    let ends = reconnect_for(run, &RecordedCommand::load_from_job(&session.state, &job)?)?;
     let mut request = Request::restore(options).limits(run.limits(&args.job, Limits::default())?);
     request.limits.skips_index_wait = args.write.no_wait_for_index;
     run.carry_out(&session, &ends, request).await
@@ -417,7 +422,7 @@ async fn cancel_damaged_job(
             Error::new(Kind::JournalDamaged, message).with_hint("leave --remove-target out")
         );
     }
-    let Some(damaged) = commands::DamagedJob::prepare(session, id)? else {
+    let Some(damaged) = commands::DamagedJob::prepare_for_cancellation(session, id)? else {
         return Ok(());
     };
     let cancelled = cancel_job(run, session, args, id).await;
@@ -440,7 +445,7 @@ async fn cancel_job(run: &Run, session: &Session, args: &JobsCancelArgs, id: &Jo
     };
     let source = Endpoint::of_copy_source(&job)?;
     let source = source.as_ref().map(|source| (source, Purpose::Read));
-    let ends = reconnect(run, &Endpoint::of(&job), purpose, source)?;
+    let ends = reconnect(run, &Endpoint::from_job_state(&job), purpose, source)?;
     for target in job.spec.identity.targets().filter(|_| args.remove_target) {
         let mut plan = Plan::new(format!("cancel job {id} and delete collection `{target}`"));
         plan.field("server", &ends.main.connection.url);

@@ -155,7 +155,8 @@ impl Run {
         request: &Request,
         outcomes: Outcomes,
     ) -> Result<Done> {
-        let results = outcomes.by_collection(request, &session.state, &self.screen.started_jobs());
+        let results =
+            outcomes.results_by_collection(request, &session.state, &self.screen.started_jobs());
         self.screen.add_results(outcomes.run.as_ref(), results);
         for (name, outcome) in outcomes.finished() {
             let path = outcome.archive.as_ref();

@@ -92,7 +92,7 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
         same_selection::hand_over_to_restart(&session, &earlier, &chosen)?;
     }
     let mut opened = requests_for(run, &session, &ends, args, &chosen)?;
-    Box::pin(opened.divide_tenant_patterns(&session, is_continued)).await?;
+    Box::pin(opened.assign_matching_tenant_patterns(&session, is_continued)).await?;
     let server = &ends.servers().main;
     opened.leave_out_dependents(&session, server).await?;
     if is_continued {
@@ -106,11 +106,11 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
         }
         if asks {
             opened
-                .drop_untouched_collections(&session, server, &args.files)
+                .drop_unneeded_tenantless_collections(&session, server, &args.files)
                 .await?;
         }
         if !args.force && (args.choice.run.is_some() || args.choice.at.is_some()) {
-            opened.mark_emptied(&chosen);
+            opened.mark_archives_emptied_by_loss(&chosen);
         }
     }
     run.warn_of_omitted_access(&session, args, &opened.requests)
@@ -155,7 +155,7 @@ pub(super) fn request_of(
     left_out: Vec<LeftOut>,
 ) -> Result<Request> {
     // The order in which the archives are named is no part of the job.
-    commands::sort_by_path(&mut requests, |options| &options.archive)?;
+    commands::sort_by_absolute_path(&mut requests, |options| &options.archive)?;
     if args.choice.from.is_some() {
         requests.iter().for_each(|it| name_archive(run, it));
     }
@@ -224,7 +224,7 @@ pub(super) fn requests_for(
         switch_aliases: &args.switch_alias,
         check_target: &|name| refuse_protected(name.as_str(), protect),
     };
-    wishes.open(session, chosen)
+    wishes.open_chosen_archives(session, chosen)
 }
 
 fn backup_first(run: &Run, args: &RestoreArgs) -> Result<BackupFirst> {

@@ -41,7 +41,7 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
     let (mut requests, mut left_out) = (Vec::new(), Vec::new());
     if !chosen.paths.is_empty() {
         let mut opened = requests_for(run, &session, &ends, args, &chosen)?;
-        Box::pin(opened.divide_tenant_patterns(&session, earlier.is_some())).await?;
+        Box::pin(opened.assign_matching_tenant_patterns(&session, earlier.is_some())).await?;
         OpenedArchives { requests, left_out } = opened;
     }
     run.warn_of_omitted_access(&session, args, &requests)
@@ -70,7 +70,7 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
         .await?;
         // The last error is that of the command, and should be a cause.
         for (name, error) in held.into_iter().rev() {
-            left_out.push(LeftOut::of(&name, &error));
+            left_out.push(LeftOut::from_error(&name, &error));
         }
     }
     let mut done = Done::default();
@@ -112,11 +112,16 @@ async fn archives_of(
     from: &str,
     earlier: &EarlierRestore,
 ) -> Result<ChosenArchives> {
-    let mut paths = Vec::from_iter(earlier.archives().map(|it| it.0.clone()));
+    let mut paths = Vec::from_iter(earlier.archives_with_damage_state().map(|it| it.0.clone()));
     let mut replacements = Vec::new();
-    if earlier.archives().any(|it| it.2) {
+    if earlier.archives_with_damage_state().any(|it| it.2) {
         let now = run.choose_archives(&[], &args.choice, from).await?;
-        let damaged = BTreeSet::from_iter(earlier.archives().filter(|it| it.2).map(|it| it.1));
+        let damaged = BTreeSet::from_iter(
+            earlier
+                .archives_with_damage_state()
+                .filter(|it| it.2)
+                .map(|it| it.1),
+        );
         let named = now.collections.iter().zip(now.paths);
         replacements.extend(
             named
@@ -165,12 +170,13 @@ async fn triage(
     if requests.is_empty() {
         return Ok((requests, false));
     }
-    let operation = RestoreOperation::open(session, &ends.servers().main, requests.clone())?;
+    let operation =
+        RestoreOperation::open_archives(session, &ends.servers().main, requests.clone())?;
     let names = held.iter().map(|it| it.0.clone()).collect();
     let Triaged {
         results,
         lacks_tenants,
-    } = Box::pin(operation.triage(names, restarted)).await?;
+    } = Box::pin(operation.triage_all_collections(names, restarted)).await?;
     let (mut kept, mut waiting, mut without_access) = (Vec::new(), Vec::new(), Vec::new());
     for (mut request, result) in requests.into_iter().zip(results) {
         let name = request

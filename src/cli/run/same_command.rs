@@ -6,7 +6,7 @@ use crate::cli::flags::collections::ColCommand;
 use crate::cli::flags::{Command, CommandLine, Environment, env_file};
 use crate::cli::run::checkpoint::JobPlace;
 use crate::cli::run::{Run, connect};
-use crate::commands::has_waiting_restore;
+use crate::commands::any_job_awaits_other_archive;
 use crate::journal::{KeyFrom, Reached, StateDir};
 use crate::printed::{self, Flag, PlaceFlags, ServerFlags, quoted};
 
@@ -90,7 +90,7 @@ impl Run {
             && !(args.resume.resume || args.resume.restart)
             && self
                 .state_dir()
-                .is_ok_and(|path| has_waiting_restore(&StateDir::look(&path)))
+                .is_ok_and(|path| any_job_awaits_other_archive(&StateDir::look(&path)))
         {
             words.push("--resume".to_owned());
         }

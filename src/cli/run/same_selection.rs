@@ -28,7 +28,7 @@ pub(super) async fn is_continued(
 ) -> Result<bool> {
     let job = &earlier.job;
     if earlier
-        .has_lost_targets(session, &ends.servers().main)
+        .are_all_targets_gone(session, &ends.servers().main)
         .await?
     {
         run.screen
@@ -95,15 +95,19 @@ pub(super) fn hand_over_to_restart(
     chosen: &ChosenArchives,
 ) -> Result<()> {
     let names = |path: &PathBuf| path.file_name().map(ToOwned::to_owned);
-    let has_it = |path: &PathBuf| earlier.archives().any(|it| names(it.0) == names(path));
+    let has_it = |path: &PathBuf| {
+        earlier
+            .archives_with_damage_state()
+            .any(|it| names(it.0) == names(path))
+    };
     if session.is_dry_run
         || chosen.paths.len() != earlier.options.len()
         || chosen.paths.iter().all(has_it)
     {
         return Ok(());
     }
-    let mut request = RecordedCommand::of_job(&session.state, &earlier.job)?.request;
-    commands::use_other_archives(session, &earlier.job.job, &mut request, &chosen.paths)
+    let mut request = RecordedCommand::load_from_job(&session.state, &earlier.job)?.request;
+    commands::apply_use_archive_flag(session, &earlier.job.job, &mut request, &chosen.paths)
 }
 
 /// Names the archives that a new job would take in the place of those of the unfinished one. That job does not depend on
@@ -113,7 +117,10 @@ async fn mention_newer(run: &Run, args: &RestoreArgs, earlier: &EarlierRestore) 
         .await
         .unwrap_or_default();
     for name in today.iter().filter_map(|it| it.file_name()) {
-        if earlier.archives().all(|it| it.0.file_name() != Some(name)) {
+        if earlier
+            .archives_with_damage_state()
+            .all(|it| it.0.file_name() != Some(name))
+        {
             let note = format!(
                 "job {} keeps the archives that it began with; the newer `{}` is not used",
                 earlier.job.job,
@@ -136,7 +143,7 @@ pub(super) fn unfinished_job(run: &Run, args: &RestoreArgs) -> Result<Option<Ear
     );
     let mut all = unfinished::restores_to(&jobs, &server)?.into_iter().rev();
     Ok(all.find_map(|job| {
-        let request = RecordedCommand::of_job(&jobs, &job).ok()?.request;
+        let request = RecordedCommand::load_from_job(&jobs, &job).ok()?.request;
         let recorded: Surroundings = serde_json::from_value(request.caller).ok()?;
         let Work::Restore(options) = request.work else {
             return None;
@@ -148,7 +155,7 @@ pub(super) fn unfinished_job(run: &Run, args: &RestoreArgs) -> Result<Option<Ear
             has_access: request.access.is_some(),
         };
         // A damaged archive is chosen again.
-        let is_intact = earlier.archives().all(|it| !it.2);
+        let is_intact = earlier.archives_with_damage_state().all(|it| !it.2);
         (recorded.selection? == selection && is_intact).then_some(earlier)
     }))
 }

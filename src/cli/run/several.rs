@@ -62,7 +62,7 @@ pub(super) async fn choose(
                 Error::new(Kind::NotFound, format!("no collection matches `{wanted}`")).with_hint(
                     format!("run `{}` for a list of collections", printed::col_ls()),
                 );
-            unmatched.push(LeftOut::of(wanted, &error));
+            unmatched.push(LeftOut::from_error(wanted, &error));
         }
     }
     if choice.all {

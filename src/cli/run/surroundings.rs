@@ -250,7 +250,9 @@ fn named_job(
     };
     let to_resume = |id: &str| {
         let jobs = jobs()?;
-        JobOrRun::find(&jobs, id)?.to_resume(&jobs).map(Some)
+        JobOrRun::find(&jobs, id)?
+            .command_to_resume(&jobs)
+            .map(Some)
     };
     match &line.command {
         Command::Jobs(JobsCommand::Resume(args)) => args.id.as_deref().map_or(Ok(None), to_resume),
@@ -258,11 +260,12 @@ fn named_job(
         Command::Jobs(JobsCommand::Cancel(args)) => {
             let jobs = jobs()?;
             match JobOrRun::find(&jobs, &args.id)? {
-                JobOrRun::Job(id) => {
-                    RecordedCommand::of_job(&jobs, &crate::commands::state_of_job(&jobs, &id)?)
-                        .map(Some)
-                }
-                run => run.to_resume(&jobs).map(Some),
+                JobOrRun::Job(id) => RecordedCommand::load_from_job(
+                    &jobs,
+                    &crate::commands::state_of_job(&jobs, &id)?,
+                )
+                .map(Some),
+                run => run.command_to_resume(&jobs).map(Some),
             }
         }
         _ => Ok(None),

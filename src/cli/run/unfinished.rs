@@ -104,7 +104,7 @@ fn last_job(jobs: &StateDir, all: &[Listed]) -> Option<JobId> {
     let states = || all.iter().flat_map(|it| &it.state);
     let time = states().map(|it| &it.updated).max()?;
     let last = states().filter(|it| it.updated == *time);
-    let last = last.max_by_key(|it| jobs.history(&it.job).runs.last().map(|run| run.last));
+    let last = last.max_by_key(|it| jobs.read_history(&it.job).runs.last().map(|run| run.last));
     last.map(|it| it.job.clone())
 }
 
@@ -120,12 +120,12 @@ fn job_to_resume(
         _ => (
             "job",
             unfinished_at(jobs, &server)?,
-            runs_between_jobs(jobs, &jobs.unsettled_jobs()?)?,
+            runs_between_jobs(jobs, &jobs.jobs_with_work_left()?)?,
         ),
     };
     // Any job of a run continues all of it.
     let mut seen = BTreeSet::new();
-    found.retain(|job| commands::run_of(job).is_none_or(|run| seen.insert(run)));
+    found.retain(|job| commands::run_id_of_job(job).is_none_or(|run| seen.insert(run)));
     let is_here =
         |run: &&RunState| Address::parse(&run.address).is_ok_and(|it| it.is_same_server(&server));
     let count = found.len() + runs.iter().filter(is_here).count();
@@ -215,7 +215,10 @@ pub(super) fn server(line: &CommandLine, environment: &Environment) -> Result<Ad
 
 /// The unfinished jobs at a server, oldest first.
 fn unfinished_at(jobs: &StateDir, server: &Address) -> Result<Vec<State>> {
-    let all = jobs.unsettled_jobs()?.into_iter().flat_map(|it| it.state);
+    let all = jobs
+        .jobs_with_work_left()?
+        .into_iter()
+        .flat_map(|it| it.state);
     Ok(all.filter(|it| !it.is_done && is_at(it, server)).collect())
 }
 
@@ -253,7 +256,7 @@ fn objection(jobs: &StateDir, job: &State) -> Option<&'static str> {
     if !is_recent(job) {
         return Some("was last active over a week ago");
     }
-    let is_own = RecordedCommand::of_job(jobs, job).is_ok_and(|it| it.is_trusted);
+    let is_own = RecordedCommand::load_from_job(jobs, job).is_ok_and(|it| it.is_trusted);
     (!is_own).then_some("may belong to another user")
 }
 
@@ -262,7 +265,7 @@ fn describe(job: &State) -> String {
     let mut text = format!(
         "job {}: {} of `{}`",
         job.job,
-        identity.noun(),
+        identity.noun_for_messages(),
         job.collection()
     );
     if let ([archive], true) = (&job.archives[..], is_restore(job)) {
@@ -286,7 +289,10 @@ pub(super) fn list(run: &Run) -> Result<Done> {
     } else {
         Verb::ResumeJob
     };
-    let (all, mut lines) = (jobs::up_to_date(&jobs, jobs.unsettled_jobs()?), Vec::new());
+    let (all, mut lines) = (
+        jobs::up_to_date(&jobs, jobs.jobs_with_work_left()?),
+        Vec::new(),
+    );
     for listed in &all {
         let verb = if listed.is_running && verb == Verb::ResumeJob {
             Verb::WatchJob

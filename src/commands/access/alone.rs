@@ -37,14 +37,14 @@ pub(crate) async fn restore_access_alone(
 ) -> Result<Verdict> {
     let own = session.clone();
     let wanted = run_on_blocking_thread(move || saved.read_rules(&own)).await?;
-    let transfer = Transfer::prepare_alone(session, target, options, wanted).await?;
+    let transfer = Transfer::prepare_without_collections(session, target, options, wanted).await?;
     if session.is_dry_run {
         return Ok(Verdict::Complete);
     }
     transfer
-        .apply()
+        .add_missing_once()
         .await
-        .map_err(|it| transfer.mention_added_access(it))?;
+        .map_err(|it| transfer.mention_additions_in_error(it))?;
     if transfer.warn_if_incomplete() {
         return Ok(Verdict::Incomplete);
     }
@@ -54,7 +54,8 @@ pub(crate) async fn restore_access_alone(
 impl SavedAccess {
     /// Reads the roles and users of the run from the destination. Does blocking I/O.
     fn read_rules(&self, session: &Session) -> Result<AccessRules> {
-        let storage = inventory::open(Path::new(&self.from), &session.context().policy)?;
+        let storage =
+            inventory::open_existing_destination(Path::new(&self.from), &session.context().policy)?;
         let Runs(runs) = Runs::read(session, &*storage, self.cluster.as_deref())?;
         stored::read_rules_of_run(self.choose_run(&runs)?, &*storage)
     }

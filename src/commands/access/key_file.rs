@@ -74,7 +74,7 @@ impl KeyFile {
     }
 
     /// Removes the entry of a user who was not created, and saves the file.
-    pub fn remove(&mut self, user: &str) -> Result<()> {
+    pub fn forget_user(&mut self, user: &str) -> Result<()> {
         self.keys.remove(user);
         self.save()
     }

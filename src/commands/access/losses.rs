@@ -8,7 +8,7 @@ use std::path::Path;
 use crate::archive::Archive;
 use crate::catalog::{AccessSummary, RunRecord};
 use crate::commands::access::stored;
-use crate::commands::inventory::describe;
+use crate::commands::inventory::describe_run_briefly;
 use crate::commands::inventory::runs::Runs;
 use crate::commands::session::Session;
 use crate::error::Result;
@@ -48,7 +48,7 @@ pub(in crate::commands) fn accept_loss_command(
 
 /// The command that adds the roles and users of `run` to the server, and no collection, tenant or alias. `flags` are
 /// `--with-access` and, if needed, `--new-keys-to`.
-pub(in crate::commands) fn restore_command(
+pub(in crate::commands) fn access_restore_command(
     run: &RunRecord,
     storage: &dyn Storage,
     flags: Vec<Flag>,
@@ -65,12 +65,12 @@ pub(in crate::commands) fn restore_command(
 /// The command that adds the roles and users which a restore of these `archives` without `--with-access` leaves out;
 /// `None` if their backup has none. `new_keys_to` is the file for new keys, if the user has named one. Does blocking
 /// I/O.
-pub(crate) fn restore_of_omitted(
+pub(crate) fn command_for_omitted_access(
     session: &Session,
     archives: &[Archive],
     new_keys_to: Option<&Path>,
 ) -> Result<Option<PrintedCommand>> {
-    let Some(run) = stored::run_of_archives(session, archives)? else {
+    let Some(run) = stored::find_run_with_rules(session, archives)? else {
         return Ok(None);
     };
     let storage = &**stored::newest_archive(archives)?.place().0;
@@ -81,14 +81,14 @@ pub(crate) fn restore_of_omitted(
     if let Some(path) = new_keys_to {
         flags = vec![Flag::WithAccess, Flag::NewKeysTo(printed::absolute(path))];
     }
-    Ok(Some(restore_command(&run, storage, flags)))
+    Ok(Some(access_restore_command(&run, storage, flags)))
 }
 
 /// True if a server that now has the `present` roles and users has lost those that the backup `run` has `saved`.
 ///
 /// `saved` is `None` if the run's roles and users cannot be read. They then count as lost if the server has none at all,
 /// and stay so until somebody accepts that, because nothing can show that they are back.
-pub(in crate::commands) fn has_vanished(
+pub(in crate::commands) fn has_server_lost_access(
     run: &RunRecord,
     saved: Option<&AccessSummary>,
     present: &AccessRules,
@@ -100,8 +100,11 @@ pub(in crate::commands) fn has_vanished(
 }
 
 /// The sentence which says that the server has lost the roles and users that `run` has `saved`.
-pub(in crate::commands) fn loss_sentence(run: &RunRecord, saved: Option<&AccessSummary>) -> String {
-    let run = describe(run);
+pub(in crate::commands) fn describe_access_loss(
+    run: &RunRecord,
+    saved: Option<&AccessSummary>,
+) -> String {
+    let run = describe_run_briefly(run);
     match saved {
         Some(saved) => {
             format!("all roles and users have vanished from the server: {run} has {saved}")
@@ -114,17 +117,17 @@ pub(in crate::commands) fn loss_sentence(run: &RunRecord, saved: Option<&AccessS
 }
 
 /// The sentence which says that the roles and users of `run` cannot be read, and so were not compared with the server's.
-pub(in crate::commands) fn unread_sentence(run: &RunRecord) -> String {
+pub(in crate::commands) fn describe_unreadable_access(run: &RunRecord) -> String {
     format!(
         "the roles and users of {} are encrypted or damaged, and were not compared with the server",
-        describe(run)
+        describe_run_briefly(run)
     )
 }
 
 /// Compares the `present` roles and users, which the run `current` is about to save, with those of the earlier runs of
 /// its cluster. Marks the last run if all of its roles and users have vanished, and warns of each such run until they
 /// are back or the user accepts the loss.
-pub(in crate::commands) fn watch_earlier_runs(
+pub(in crate::commands) fn mark_and_warn_of_losses(
     session: &Session,
     storage: &dyn Storage,
     current: &RunRecord,
@@ -142,11 +145,11 @@ pub(in crate::commands) fn watch_earlier_runs(
             continue;
         }
         let saved = stored::summarise_access(run, storage);
-        if !has_vanished(run, saved.as_ref(), present) {
+        if !has_server_lost_access(run, saved.as_ref(), present) {
             if is_marked {
                 run.mark_access_settled(storage)?;
             } else if saved.is_none() {
-                session.warn(&unread_sentence(run));
+                session.warn(&describe_unreadable_access(run));
             }
             continue;
         }
@@ -156,7 +159,7 @@ pub(in crate::commands) fn watch_earlier_runs(
         session.warn(&format!(
             "{}; `{}` prints the command that brings them back, and the archives of that run are \
              kept until then, or until you run `{}`",
-            loss_sentence(run, saved.as_ref()),
+            describe_access_loss(run, saved.as_ref()),
             PrintedCommand::new(Verb::Status),
             accept_loss_command(run, storage)
         ));

@@ -26,7 +26,10 @@ pub(super) use transfer::Transfer;
 pub(super) use verb::WithAccess;
 
 /// Reads the roles, users and assignments that a backup stores, and tells the user how many there are.
-pub(super) async fn read_for_backup(session: &Session, server: &Server) -> Result<AccessRules> {
+pub(super) async fn read_rules_for_backup(
+    session: &Session,
+    server: &Server,
+) -> Result<AccessRules> {
     let rules = read_source_rules(session, server).await?;
     drop_nameless_permissions(session, &mut rules.clone());
     let note = format!(
@@ -54,12 +57,12 @@ fn drop_nameless_permissions(session: &Session, rules: &mut AccessRules) -> bool
 
 /// Reads the roles, users and assignments of `server`, with a client for a source.
 async fn read_source_rules(session: &Session, server: &Server) -> Result<AccessRules> {
-    read_rules(session, &*server.new_client(Role::Source)?).await
+    read_server_rules(session, &*server.new_client(Role::Source)?).await
 }
 
 /// Reads the roles, users and assignments of a server. Refuses a version of Weaviate whose permissions `--with-access`
 /// cannot carry.
-pub(super) async fn read_rules(session: &Session, client: &Client) -> Result<AccessRules> {
+pub(super) async fn read_server_rules(session: &Session, client: &Client) -> Result<AccessRules> {
     let version = lookup::connect_and_check_version(session, client).await?;
     if !Capability::CurrentPermissions.is_in(version_numbers(&version)) {
         let message = format!(
@@ -78,7 +81,7 @@ pub(crate) struct AccessDifferences(Vec<String>);
 impl AccessDifferences {
     /// Reads and compares the roles, users and assignments of the two ends of a diff. Permissions on the collection of
     /// the first end are compared with those on the collection of the second.
-    pub async fn of(session: &Session, request: &DiffRequest) -> Result<Self> {
+    pub async fn read_and_compare(session: &Session, request: &DiffRequest) -> Result<Self> {
         let (mut one, old) = read_rules_of_end(session, &request.one).await?;
         let (mut two, new) = read_rules_of_end(session, &request.two).await?;
         if old != new {
@@ -98,7 +101,7 @@ impl AccessDifferences {
 
     /// Adds these differences to the comparison `found`, where they count as different settings. At most `limit`
     /// differences are shown in all.
-    pub fn add_to(self, found: &mut Comparison, limit: usize) {
+    pub fn add_to_comparison(self, found: &mut Comparison, limit: usize) {
         found.counts.settings += self.0.len() as u64;
         let settings = self.0.into_iter();
         let settings = settings.map(|detail| Difference::Setting { detail });
@@ -115,7 +118,7 @@ async fn read_rules_of_end(session: &Session, end: &End) -> Result<(AccessRules,
         }
         End::Archive(path) => {
             let archive = Archive::open_by(path, &session.context().policy)?;
-            let rules = stored::read(session, std::slice::from_ref(&archive))?;
+            let rules = stored::read_rules_for_archives(session, std::slice::from_ref(&archive))?;
             Ok((rules, archive.header().collection.clone()))
         }
     }

@@ -26,7 +26,7 @@ struct AccessDocument<T> {
 }
 
 /// Writes the file with the roles and users of `run`. Readers ignore the file until the record of the run is saved.
-pub(in crate::commands) fn write(
+pub(in crate::commands) fn write_rules_of_run(
     run: &mut RunRecord,
     storage: &dyn Storage,
     rules: &AccessRules,
@@ -60,10 +60,13 @@ pub(in crate::commands) fn write(
 
 /// Reads the roles and users that belong to the newest of the `archives`: those of its run, or else of the last run
 /// before it that has any.
-pub(super) fn read(session: &Session, archives: &[Archive]) -> Result<AccessRules> {
+pub(super) fn read_rules_for_archives(
+    session: &Session,
+    archives: &[Archive],
+) -> Result<AccessRules> {
     let newest = newest_archive(archives)?;
     let storage = &**newest.place().0;
-    let Some(run) = run_of_archives(session, archives)? else {
+    let Some(run) = find_run_with_rules(session, archives)? else {
         let path = newest.path();
         let message = format!(
             "no roles and users were backed up with `{}`",
@@ -93,8 +96,8 @@ pub(super) fn newest_archive(archives: &[Archive]) -> Result<&Archive> {
     newest.ok_or_else(|| Error::new(Kind::Usage, "no archive was named"))
 }
 
-/// The run whose roles and users [`read`] takes for these archives, if there is one.
-pub(super) fn run_of_archives(
+/// The run whose roles and users [`read_rules_for_archives`] takes for these archives, if there is one.
+pub(super) fn find_run_with_rules(
     session: &Session,
     archives: &[Archive],
 ) -> Result<Option<RunRecord>> {
@@ -140,10 +143,10 @@ pub(super) fn read_rules_of_run(run: &RunRecord, storage: &dyn Storage) -> Resul
         Some(stored) => Some(keyring::open(&stored).ok_or_else(locked)?),
         None => run.read_attachment(storage, FILE)?,
     };
-    parse(&bytes.unwrap_or_default(), &run.id)
+    parse_access_file(&bytes.unwrap_or_default(), &run.id)
 }
 
-fn parse(bytes: &[u8], run: &str) -> Result<AccessRules> {
+fn parse_access_file(bytes: &[u8], run: &str) -> Result<AccessRules> {
     let found = serde_json::from_slice::<AccessDocument<AccessRules>>(bytes).ok();
     let found = found.filter(|it| it.version == VERSION);
     found.map(|it| it.access).ok_or_else(|| {

@@ -12,7 +12,9 @@ use tokio::sync::OnceCell;
 
 use crate::archive::Archive;
 use crate::commands::access::key_file::KeyFile;
-use crate::commands::access::{drop_nameless_permissions, read_rules, read_source_rules, stored};
+use crate::commands::access::{
+    drop_nameless_permissions, read_server_rules, read_source_rules, stored,
+};
 use crate::commands::request::{AccessOptions, Request, Work};
 use crate::commands::session::server::{Server, Servers};
 use crate::commands::session::{
@@ -56,13 +58,14 @@ impl<'a> Transfer<'a> {
             Work::Restore(all) if !all.is_empty() => {
                 let (policy, mut archives) = (session.context().policy, Vec::new());
                 for it in all {
-                    let open = || Archive::open_with(&it.archive, &policy, &it.reading_options());
+                    let open =
+                        || Archive::open_with(&it.archive, &policy, &it.foreign_file_options());
                     let archive = it.opened.clone().map_or_else(open, Ok)?;
                     let old = &archive.header().collection;
                     renames.extend(it.name.clone().map(|new| (old.clone(), new)));
                     archives.push(archive);
                 }
-                stored::read(session, &archives)?
+                stored::read_rules_for_archives(session, &archives)?
             }
             Work::Copy(all) => {
                 let names = all.iter();
@@ -73,19 +76,22 @@ impl<'a> Transfer<'a> {
         };
         renames.retain(|(old, new)| old != new);
         let transfer = Transfer::new(session, &servers.main, options, wanted, &renames)?;
-        transfer.check().await.map(|()| Some(transfer))
+        transfer
+            .show_and_check_plan()
+            .await
+            .map(|()| Some(transfer))
     }
 
     /// Prepares a transfer of only the `wanted` roles and users, without any collection. Like [`Self::prepare`], it
     /// shows the plan and refuses a target or an API key that cannot take them.
-    pub(super) async fn prepare_alone(
+    pub(super) async fn prepare_without_collections(
         session: &'a Session,
         target: &Server,
         options: &'a AccessOptions,
         wanted: AccessRules,
     ) -> Result<Self> {
         let transfer = Transfer::new(session, target, options, wanted, &[])?;
-        transfer.check().await.map(|()| transfer)
+        transfer.show_and_check_plan().await.map(|()| transfer)
     }
 
     fn new(
@@ -138,9 +144,12 @@ impl<'a> Transfer<'a> {
         (items, left_out)
     }
 
-    async fn check(&self) -> Result<()> {
+    async fn show_and_check_plan(&self) -> Result<()> {
         let (session, client) = (self.session, &self.client);
-        let (keys, there) = (self.open_key_file()?, read_rules(session, client).await?);
+        let (keys, there) = (
+            self.open_key_file()?,
+            read_server_rules(session, client).await?,
+        );
         let (items, left_out) = self.missing_access_items(&there);
         let mut plan = Plan::new("add the missing roles, users and assignments");
         plan.field("server", client.address());
@@ -160,9 +169,14 @@ impl<'a> Transfer<'a> {
             _ => None,
         });
         if let Some(keys) = &keys {
-            self.check_users(&users.collect::<Vec<_>>(), keys).await?;
+            self.check_users_can_be_created(&users.collect::<Vec<_>>(), keys)
+                .await?;
         }
-        let actions: BTreeSet<&str> = items.iter().flat_map(required_actions).copied().collect();
+        let actions: BTreeSet<&str> = items
+            .iter()
+            .flat_map(permissions_needed_to_add)
+            .copied()
+            .collect();
         let actions = Vec::from_iter(actions);
         let lacking = session
             .server_handle(client)
@@ -180,7 +194,7 @@ impl<'a> Transfer<'a> {
 
     /// Fails if the `users` cannot be created: the server has no database users, or the file `keys` already has a key
     /// for one of them.
-    async fn check_users(&self, users: &[&str], keys: &KeyFile) -> Result<()> {
+    async fn check_users_can_be_created(&self, users: &[&str], keys: &KeyFile) -> Result<()> {
         let (address, server) = (
             self.client.address(),
             self.session.server_handle(&self.client),
@@ -201,10 +215,10 @@ impl<'a> Transfer<'a> {
 
     /// Adds the missing roles, users and assignments, and reports what still differs. Does nothing if this attempt has
     /// done so before.
-    pub fn apply(&self) -> OperationFuture<'_, ()> {
+    pub fn add_missing_once(&self) -> OperationFuture<'_, ()> {
         Box::pin(async {
             self.applied
-                .get_or_try_init(|| self.add_missing())
+                .get_or_try_init(|| self.add_missing_items())
                 .await
                 .copied()
         })
@@ -212,7 +226,7 @@ impl<'a> Transfer<'a> {
 
     /// Returns `error` with a remark that roles or users were added. If this attempt has added none, the error is
     /// unchanged.
-    pub fn mention_added_access(&self, error: Error) -> Error {
+    pub fn mention_additions_in_error(&self, error: Error) -> Error {
         if !self.has_added.load(Ordering::Relaxed) {
             return error;
         }
@@ -225,9 +239,12 @@ impl<'a> Transfer<'a> {
         ))
     }
 
-    async fn add_missing(&self) -> Result<()> {
+    async fn add_missing_items(&self) -> Result<()> {
         let (session, client) = (self.session, &self.client);
-        let (mut keys, mut there) = (self.open_key_file()?, read_rules(session, client).await?);
+        let (mut keys, mut there) = (
+            self.open_key_file()?,
+            read_server_rules(session, client).await?,
+        );
         // Users whom an earlier attempt has created, and whose keys it has lost, count as missing.
         let is_awaited = |user: &str| keys.as_ref().is_some_and(|keys| keys.is_key_pending(user));
         there.users.retain(|name, _| !is_awaited(name));
@@ -235,7 +252,7 @@ impl<'a> Transfer<'a> {
         let mut refused = Vec::new();
         for item in &items {
             session.stop.check()?;
-            match self.add(item, keys.as_mut()).await {
+            match self.add_item_to_target(item, keys.as_mut()).await {
                 Err(error)
                     if is_permanent_refusal(&error) || is_missing_permission_error(&error) =>
                 {
@@ -247,7 +264,7 @@ impl<'a> Transfer<'a> {
             }
         }
         // Most replies have no body, so only the lists show what was done.
-        let there = read_rules(session, client).await?;
+        let there = read_server_rules(session, client).await?;
         let (missing, _) = self.missing_access_items(&there);
         for item in missing.iter().filter(|item| !refused.contains(item)) {
             session.warn(&format!(
@@ -257,7 +274,7 @@ impl<'a> Transfer<'a> {
         let is_incomplete = !missing.is_empty() || !left_out.is_empty() || !refused.is_empty();
         self.is_incomplete
             .fetch_or(is_incomplete, Ordering::Relaxed);
-        self.report_differences(&there);
+        self.warn_of_remaining_differences(&there);
         let added = items.iter().filter(|it| !refused.contains(it));
         let added: Vec<&AccessItem> = added.filter(|it| !missing.contains(it)).collect();
         let note = describe_added_items(&added, self.options.new_keys_to.as_deref());
@@ -265,7 +282,11 @@ impl<'a> Transfer<'a> {
         Ok(())
     }
 
-    async fn add(&self, item: &AccessItem, keys: Option<&mut KeyFile>) -> Result<()> {
+    async fn add_item_to_target(
+        &self,
+        item: &AccessItem,
+        keys: Option<&mut KeyFile>,
+    ) -> Result<()> {
         let (client, policy) = (&self.client, self.session.context().policy);
         let doing = &format!("add {item}");
         match (item, keys) {
@@ -276,12 +297,19 @@ impl<'a> Transfer<'a> {
                 policy.run(doing, || client.add_permission(role, it)).await
             }
             (AccessItem::Assignment(it), _) => policy.run(doing, || client.assign(it)).await,
-            (AccessItem::User(name, user), Some(keys)) => self.add_user(name, *user, keys).await,
+            (AccessItem::User(name, user), Some(keys)) => {
+                self.create_user_and_store_key(name, *user, keys).await
+            }
             (AccessItem::User(..), None) => Ok(()),
         }
     }
 
-    async fn add_user(&self, name: &str, user: User, keys: &mut KeyFile) -> Result<()> {
+    async fn create_user_and_store_key(
+        &self,
+        name: &str,
+        user: User,
+        keys: &mut KeyFile,
+    ) -> Result<()> {
         let (client, policy) = (&self.client, self.session.context().policy);
         let (doing, mut may_be_ours) = ("create a user", keys.is_key_pending(name));
         keys.store_key(name, None)?;
@@ -297,7 +325,7 @@ impl<'a> Transfer<'a> {
             };
             may_be_ours |= error.is_transient();
             if !may_be_ours {
-                keys.remove(name)?;
+                keys.forget_user(name)?;
             }
             tries.pause(error).await?;
         };
@@ -312,7 +340,7 @@ impl<'a> Transfer<'a> {
 
     /// Warns of each wanted role or user that has more rights at the target, or is active on only one side. `there` has
     /// the roles and users of the target.
-    fn report_differences(&self, there: &AccessRules) {
+    fn warn_of_remaining_differences(&self, there: &AccessRules) {
         let (session, wanted) = (self.session, &self.wanted);
         for item in there.missing_in(wanted) {
             let is_about_wanted = match &item {
@@ -346,7 +374,7 @@ impl<'a> Transfer<'a> {
     }
 
     /// Marks the `outcome` of the job as incomplete if a role, a user or an assignment could not be added.
-    pub fn mark_if_incomplete(&self, outcome: &mut Outcome) {
+    pub fn mark_outcome_if_incomplete(&self, outcome: &mut Outcome) {
         if self.warn_if_incomplete() {
             outcome.notes.push(INCOMPLETE.to_owned());
             outcome.exit_code = outcome.exit_code.max(Verdict::Incomplete.exit_code());
@@ -355,7 +383,7 @@ impl<'a> Transfer<'a> {
 }
 
 /// The actions that an API key must be permitted in order to add `item`.
-fn required_actions(item: &AccessItem) -> &'static [&'static str] {
+fn permissions_needed_to_add(item: &AccessItem) -> &'static [&'static str] {
     match item {
         AccessItem::Role(..) => &["create_roles"],
         AccessItem::Permission(..) => &["update_roles"],

@@ -14,7 +14,7 @@ pub(in crate::commands) struct WithAccess<'a, V> {
 impl<V: Verb> WithAccess<'_, V> {
     async fn add_access(&self) -> Result<()> {
         match self.access {
-            Some(access) => access.apply().await,
+            Some(access) => access.add_missing_once().await,
             None => Ok(()),
         }
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::catalog::ALIAS_TAG;
-use crate::commands::backup::job_settings::backup_identity;
+use crate::commands::backup::job_settings::backup_job_identity;
 use crate::commands::driver::Driver;
 use crate::commands::request::BackupOptions;
 use crate::commands::session::server::Server;
@@ -31,7 +31,7 @@ pub(in crate::commands) fn requested_collection_name(job: &State) -> &str {
 /// Returns the backup options for the collection that an alias leads to, if a backup has ended with `refusal` because
 /// its name is that alias. Otherwise returns the refusal. So a backup of an ordinary name needs no request about
 /// aliases.
-pub(in crate::commands) async fn follow_alias(
+pub(in crate::commands) async fn options_for_alias_target(
     driver: &Driver<'_>,
     server: &Server,
     mut options: BackupOptions,
@@ -39,7 +39,7 @@ pub(in crate::commands) async fn follow_alias(
 ) -> Result<BackupOptions> {
     // A partitioned job does not follow an alias, because its tasks could meet different collections.
     if refusal.kind() != Kind::Usage
-        || backup_identity(&options).is_err()
+        || backup_job_identity(&options).is_err()
         || driver.request.partition.is_some()
     {
         return Err(refusal);
@@ -52,7 +52,12 @@ pub(in crate::commands) async fn follow_alias(
     let Collection::Alias(real) = session.server_handle(&client).collection(&alias).await? else {
         return Err(refusal);
     };
-    if driver.request.work.members().contains(&&real) {
+    if driver
+        .request
+        .work
+        .collections_with_own_job()
+        .contains(&&real)
+    {
         return Err(refusal.with_hint(format!(
             "`{real}` is selected, too; leave one of the two names out"
         )));

@@ -41,8 +41,8 @@ pub(super) struct Lineage {
 
 /// Returns the job's workspace: the local files from which it builds an archive of version 2.0. The files are deleted
 /// with the journal.
-pub(super) fn workspace(folder: &JobFolder) -> Workspace {
-    Workspace::at(&folder.workspace_path())
+pub(super) fn job_workspace(folder: &JobFolder) -> Workspace {
+    Workspace::at(&folder.archive_workspace_path())
 }
 
 /// The facts about the collection that decide whether an earlier archive can be the base of its backup.
@@ -56,17 +56,17 @@ pub(super) struct BaseRequirements<'a> {
 }
 
 impl Lineage {
-    pub fn is_version_2(&self) -> bool {
+    pub fn needs_archive_version_2(&self) -> bool {
         *self != Lineage::default()
     }
 
-    pub fn of(folder: &JobFolder) -> Result<Self> {
-        Ok(workspace(folder).load(FILE)?.unwrap_or_default())
+    pub fn load_from_job(folder: &JobFolder) -> Result<Self> {
+        Ok(job_workspace(folder).load(FILE)?.unwrap_or_default())
     }
 
-    pub fn save(&self, folder: &JobFolder) -> Result<()> {
-        match self.is_version_2() {
-            true => workspace(folder).save(FILE, self),
+    pub fn save_unless_default(&self, folder: &JobFolder) -> Result<()> {
+        match self.needs_archive_version_2() {
+            true => job_workspace(folder).save(FILE, self),
             false => Ok(()),
         }
     }
@@ -88,14 +88,15 @@ impl Lineage {
             let message = "a differential or encrypted archive is a folder, not a document";
             return Err(Error::new(Kind::Usage, message));
         }
-        let mut earlier = shared.list_collection(storage, request.collection.as_str())?;
+        let mut earlier =
+            shared.list_archives_of_collection(storage, request.collection.as_str())?;
         let archives = &mut earlier.archives;
         archives.retain(|it| it.entry.cluster == origin.cluster);
         if let Some(wanted) = &request.encrypt_to {
             lineage.recipients = Some(choose_recipients(session, wanted, (&earlier, storage))?);
         }
         if let Some(differential) = &request.differential {
-            let series = series_hash(request, origin, lineage.recipients.as_ref());
+            let series = differential_series_hash(request, origin, lineage.recipients.as_ref());
             let found = match find_latest_base(&earlier, &series, differential) {
                 Ok(_) if origin.reads_again => {
                     Err("objects were missed in the last try".to_owned())
@@ -105,7 +106,7 @@ impl Lineage {
                     .pop()
                 {
                     Some((name, _)) => Err(format!("the base `{name}` is in cold storage")),
-                    None => describe_base(storage, base, origin)?,
+                    None => check_base_candidate(storage, base, origin)?,
                 },
                 Err(why) => Err(why),
             };
@@ -115,7 +116,7 @@ impl Lineage {
         Ok(lineage)
     }
 
-    pub fn describe(&self, plan: &mut Plan) {
+    pub fn add_to_plan(&self, plan: &mut Plan) {
         if let Some(base) = &self.base {
             let types = plan.fields.iter_mut().filter(|(name, _)| name == "type");
             types.for_each(|(_, words)| *words = "differential".to_owned());
@@ -143,7 +144,7 @@ impl Lineage {
             Ok(archive) => archive,
             Err(why) => return Ok(Err(why)),
         };
-        let copy = self.index_copy(session, &**storage)?;
+        let copy = self.index_copy_path(session, &**storage)?;
         match archive.index(&copy) {
             Err(error) if error.kind() == Kind::Unauthorised && archive.is_encrypted() => {
                 Ok(Err(format!(
@@ -158,11 +159,15 @@ impl Lineage {
 
     /// The path in the state directory with a copy of the index of the last base of this series. A backup needs the
     /// copy if it cannot decrypt the index in the archive.
-    pub fn index_copy(&self, session: &Session, storage: &dyn Storage) -> Result<PathBuf> {
+    pub fn index_copy_path(&self, session: &Session, storage: &dyn Storage) -> Result<PathBuf> {
         let destination = lookup::absolute_path(&storage.path(""))?;
         let series = self.series.as_deref().unwrap_or_default();
         let name = tenants_hash([destination.as_str(), series]);
-        Ok(session.state.lasting_path().join("indexes").join(name))
+        Ok(session
+            .state
+            .persistent_dir_path()
+            .join("indexes")
+            .join(name))
     }
 }
 
@@ -238,7 +243,7 @@ fn passphrase_opens_key_file(storage: &Arc<dyn Storage>, file: &str) -> Result<b
 }
 
 /// A hash of everything that a base and its differentials must have in common.
-fn series_hash(
+fn differential_series_hash(
     request: &BackupOptions,
     origin: &BaseRequirements<'_>,
     recipients: Option<&Recipients>,
@@ -304,13 +309,13 @@ fn find_latest_base<'a>(
             .base
             .is_some_and(|it| it.name == *name)
     };
-    match related.find(|it| it.has_failed() && (*it == base || is_on_it(it))) {
+    match related.find(|it| it.has_failed_verification() && (*it == base || is_on_it(it))) {
         Some(bad) => Err(format!("`{}` has failed a verification", bad.entry.file)),
         None => Ok(base),
     }
 }
 
-fn describe_base(
+fn check_base_candidate(
     storage: &Arc<dyn Storage>,
     archived: &Archived,
     origin: &BaseRequirements<'_>,

@@ -18,7 +18,7 @@ use crate::commands::live::obligations::blocked_writes::WriteBlock;
 use crate::commands::live::source::InspectedSource;
 use crate::commands::session::Session;
 use crate::commands::session::estimate::{
-    add_block_estimate, check_write_block_within_limit, estimate_read_time,
+    add_write_block_estimate, check_write_block_within_limit, estimate_read_time,
 };
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
@@ -75,7 +75,7 @@ impl Backup<'_> {
         }
     }
 
-    pub(super) fn write_block(&self) -> WriteBlock<'_> {
+    pub(super) fn write_block_handle(&self) -> WriteBlock<'_> {
         WriteBlock {
             session: self.session,
             client: &self.client,
@@ -85,12 +85,12 @@ impl Backup<'_> {
     }
 
     /// Blocks writes to the collection if `--block-writes` asks for it, unless the collection has been read already.
-    pub(super) async fn block_writes(&self) -> Result<()> {
+    pub(super) async fn block_writes_if_requested(&self) -> Result<()> {
         let is_read = READ.is_in(&self.folder.state()?);
         match self.request.block_writes.is_some() && !is_read {
             true => {
-                self.write_block()
-                    .block(&self.session.context().policy)
+                self.write_block_handle()
+                    .block_writes(&self.session.context().policy)
                     .await
             }
             false => Ok(()),
@@ -100,7 +100,7 @@ impl Backup<'_> {
     /// Allows writes again after the collection was read, unless a clear follows. Returns a sentence that says why some
     /// writes may have been accepted, and which new properties the block has left without an index; `None` if there is
     /// nothing to tell.
-    pub(super) async fn unblock_writes(&self) -> Result<Option<String>> {
+    pub(super) async fn unblock_writes_after_reading(&self) -> Result<Option<String>> {
         let Some(until) = self.request.block_writes else {
             return Ok(None);
         };
@@ -108,8 +108,8 @@ impl Backup<'_> {
             Some(why) => why,
             None => {
                 let found = [
-                    self.find_unblocked_shard().await?,
-                    self.write_block()
+                    self.describe_unblocked_shard().await?,
+                    self.write_block_handle()
                         .describe_unindexed_new_properties()
                         .await?,
                 ];
@@ -124,12 +124,12 @@ impl Backup<'_> {
                 obligations::check_identity_and_undo_changes(self.session, folder, client, guard)
                     .await?;
             }
-            BlockedUntil::Cleared => self.write_block().keep_blocked_after_job()?,
+            BlockedUntil::Cleared => self.write_block_handle().keep_blocked_after_job()?,
         }
         Ok(Some(why).filter(|why| !why.is_empty()))
     }
 
-    async fn find_unblocked_shard(&self) -> Result<Option<String>> {
+    async fn describe_unblocked_shard(&self) -> Result<Option<String>> {
         let shards = self.client.shard_states(&self.request.collection).await?;
         let names = |is_wanted: fn(ShardStatus) -> bool| {
             let shards = shards.iter().filter(move |shard| is_wanted(shard.status));
@@ -157,7 +157,7 @@ impl Backup<'_> {
 }
 
 /// True if the unfinished job with this `state` can continue only if its collection has been blocked all the time.
-pub(super) fn needs_block(request: &BackupOptions, state: &State) -> bool {
+pub(super) fn resume_needs_write_block(request: &BackupOptions, state: &State) -> bool {
     match request.block_writes {
         None => false,
         Some(BlockedUntil::Read(_)) => !READ.is_in(state),
@@ -180,14 +180,14 @@ pub(super) async fn is_still_blocked(
     };
     let policy = session.context().policy;
     let ready = policy
-        .run("check the shards", || block.writable_shards())
+        .run("check the shards", || block.fetch_writable_shard_names())
         .await?;
     Ok(ready.is_empty())
 }
 
 /// With `--block-writes`, adds to the plan how long writes will be refused. Fails if the server would lose refused
 /// writes, if a complete read cannot be proven, or if the estimate exceeds `--block-writes-at-most`.
-pub(super) async fn add_block_to_plan(
+pub(super) async fn check_and_plan_write_block(
     session: &Session,
     request: &BackupOptions,
     (client, version): (&Arc<Client>, &str),
@@ -217,7 +217,7 @@ pub(super) async fn add_block_to_plan(
         Some(BlockedUntil::Cleared) => "from the backup until the collection is cleared",
         _ => "while the collection is read",
     };
-    add_block_estimate(plan, time, when);
+    add_write_block_estimate(plan, time, when);
     request.block_time_limit().map_or(Ok(()), |limit| {
         check_write_block_within_limit(&request.collection, time, limit)
     })

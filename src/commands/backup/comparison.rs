@@ -8,7 +8,7 @@ use crate::commands::backup::DECRYPTED;
 use crate::commands::backup::facts::BackupFacts;
 use crate::commands::backup::job::{Backup, open_without_key};
 use crate::commands::compare::diff::{
-    BackupComparison, Comparison, Difference, Inspected, LATE, recreated_source_error,
+    BackupComparison, Comparison, Difference, InspectedCollection, LATE, recreated_source_error,
     verify_backup,
 };
 use crate::commands::compare::verify::stage;
@@ -16,7 +16,7 @@ use crate::commands::compare::verify::stage::Verification;
 use crate::commands::inventory::record;
 use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::identity::{IdentityDoubt, IsSameCollection};
-use crate::commands::live::progress::is_short_stage;
+use crate::commands::live::progress::is_too_short_to_record;
 use crate::commands::live::{lookup, obligations};
 use crate::commands::session::run_on_blocking_thread;
 use crate::error::{Error, Kind, Result};
@@ -38,20 +38,24 @@ impl Backup<'_> {
         // Inactive tenants are not counted, so they may be large.
         let is_short = self.resumed == 0
             && seen.to_activate.is_empty()
-            && is_short_stage(tuning, seen.count, seen.chosen.len());
+            && is_too_short_to_record(tuning, seen.count, seen.chosen.len());
         if is_short || self.is_before_clear {
             return StageProgress::unrecorded();
         }
-        StageProgress::of(&self.folder, self.request.collection.as_str(), stage)
+        StageProgress::for_collection(&self.folder, self.request.collection.as_str(), stage)
     }
 
     /// Opens the recorded progress of `--verify`. Progress that was made with another archive than `archive` does not
     /// count.
     fn open_verify_progress(&self, archive: &Archive) -> Result<StageProgress> {
-        self.open_progress("verify").based_on(&archive.hash())
+        self.open_progress("verify").with_basis(&archive.hash())
     }
 
-    pub(super) async fn verify(&self, job: &Job, facts: &BackupFacts) -> Result<Verification> {
+    pub(super) async fn verify_finished_archive(
+        &self,
+        job: &Job,
+        facts: &BackupFacts,
+    ) -> Result<Verification> {
         // Tenants are compared in their original states, and activated again as for the backup.
         obligations::check_identity_and_undo_changes(
             self.session,
@@ -72,9 +76,9 @@ impl Backup<'_> {
         self.session.reporter.event(&Event::Stage {
             doing: &format!("verify the archive of `{}`", self.request.collection),
         });
-        let (archive, compared) = match self.read_back(job, facts).await {
+        let (archive, compared) = match self.check_and_compare_archive(job, facts).await {
             Err(error) if is_archive_damage(&error) => {
-                return self.damaged_archive_finding(facts, &error);
+                return self.handle_damaged_archive(facts, &error);
             }
             Err(error)
                 if error.kind() == Kind::Unauthorised && self.lineage.recipients.is_some() =>
@@ -97,18 +101,22 @@ impl Backup<'_> {
             stage::run_verification(self.session, &self.folder, std::future::ready(compared)).await
         } else {
             let progress = self.open_verify_progress(&archive)?;
-            let comparison = self.with_identity_checks(self.compare_with_index(job, &progress));
+            let comparison =
+                self.with_identity_checks(self.verify_against_index_hashes(job, &progress));
             self.session.stop.cuts_short(Box::pin(comparison)).await
         };
         if made
             .as_ref()
             .is_ok_and(|it| it.verdict == Verdict::Different)
         {
-            self.request_new_archive(facts, "the archive differs from the collection".to_owned())?;
+            self.mark_failed_and_request_repeat(
+                facts,
+                "the archive differs from the collection".to_owned(),
+            )?;
         }
         made.or_else(|error| match error.kind() {
             _ if error.is_transient() => Err(not_compared_error(error)),
-            Kind::Difference => self.damaged_archive_finding(facts, &error),
+            Kind::Difference => self.handle_damaged_archive(facts, &error),
             // This error becomes a finding, because a later attempt could not compare the archive either.
             Kind::NotFound | Kind::SourceRefused | Kind::Incompatible => {
                 let sentence = not_compared_error(error).to_string();
@@ -123,8 +131,11 @@ impl Backup<'_> {
 
     /// Reads every byte of the finished archive, and compares its objects with the collection if they can be decrypted.
     /// Damage is returned as the error, whatever the comparison has found.
-    async fn read_back(&self, job: &Job, facts: &BackupFacts) -> Result<ReadBack> {
-        let (storage, name) = (self.storage.clone(), facts.created()?.archive.clone());
+    async fn check_and_compare_archive(&self, job: &Job, facts: &BackupFacts) -> Result<ReadBack> {
+        let (storage, name) = (
+            self.storage.clone(),
+            facts.created_archive()?.archive.clone(),
+        );
         let read = async {
             let archive = match self.published.get() {
                 Some(archive) => archive.clone(),
@@ -135,7 +146,8 @@ impl Backup<'_> {
             };
             let mut compared = None;
             if archive.is_readable() {
-                compared = Some(Box::pin(self.compare_with_source(job, facts, &archive)).await);
+                compared =
+                    Some(Box::pin(self.check_identity_and_compare(job, facts, &archive)).await);
             }
             let (progress, stop) = (
                 self.open_verify_progress(&archive)?,
@@ -167,19 +179,23 @@ impl Backup<'_> {
         self.session.stop.cuts_short(Box::pin(read)).await
     }
 
-    async fn compare_with_source(
+    async fn check_identity_and_compare(
         &self,
         job: &Job,
         facts: &BackupFacts,
         archive: &Archive,
     ) -> Result<Comparison> {
-        match self.reuse_inspection(facts).await? {
+        match self.reusable_source_inspection(facts).await? {
             // No check of the identity is needed before: the comparison ends with a check of the shard names, and if
             // these are still those of the job, they have been all the time.
-            Some(source) => Box::pin(self.run_comparison(job, archive, Some(source))).await,
+            Some(source) => {
+                Box::pin(self.compare_archive_with_collection(job, archive, Some(source))).await
+            }
             None => {
-                self.with_identity_checks(Box::pin(self.run_comparison(job, archive, None)))
-                    .await
+                self.with_identity_checks(Box::pin(
+                    self.compare_archive_with_collection(job, archive, None),
+                ))
+                .await
             }
         }
     }
@@ -187,14 +203,17 @@ impl Backup<'_> {
     /// Describes the collection for `--verify` from what this attempt has learnt at the end of its reading, which saves
     /// a second inspection. Returns `None` if the comparison must inspect the collection itself, as after a resume or
     /// with tenants or replicas.
-    async fn reuse_inspection(&self, facts: &BackupFacts) -> Result<Option<Inspected>> {
+    async fn reusable_source_inspection(
+        &self,
+        facts: &BackupFacts,
+    ) -> Result<Option<InspectedCollection>> {
         let (marks, name) = (
             self.guard.current_identity_marks(),
             &self.request.collection,
         );
         if self.resumed > 0
             || self.is_before_clear
-            || marks.need_witnesses()
+            || marks.relies_on_witnesses()
             || self.is_replicated()
         {
             return Ok(None);
@@ -214,21 +233,21 @@ impl Backup<'_> {
         if found.definition.has_tenants()? || self.is_replicated() {
             return Ok(None);
         }
-        Ok(Some(Inspected {
+        Ok(Some(InspectedCollection {
             handle: CollectionHandle::new(self.session, &self.client, name, &found.definition),
             found,
             marks,
-            count: facts.at_end()?.counted,
+            count: facts.final_inspection()?.counted,
         }))
     }
 
-    async fn run_comparison(
+    async fn compare_archive_with_collection(
         &self,
         job: &Job,
         archive: &Archive,
-        source: Option<Inspected>,
+        source: Option<InspectedCollection>,
     ) -> Result<Comparison> {
-        let (session, since) = (self.session, self.late_change_judge()?);
+        let (session, since) = (self.session, self.late_change_evidence()?);
         let mut found = verify_backup(
             session,
             archive.clone(),
@@ -253,7 +272,9 @@ impl Backup<'_> {
         let counts = &mut found.counts;
         if counts.extra > 0
             && counts.extra == counts.objects()
-            && self.were_stored_late(&since, job, Some(archive)).await?
+            && self
+                .were_missed_objects_stored_late(&since, job, Some(archive))
+                .await?
         {
             *counts.explained.entry(LATE).or_default() += std::mem::take(&mut counts.extra);
             found
@@ -265,9 +286,9 @@ impl Backup<'_> {
 
     /// Returns the verification result for a damaged archive. For a differential, it instead ends the job and requests
     /// a full backup if the job may be repeated, because the damage may be in the base.
-    fn damaged_archive_finding(&self, facts: &BackupFacts, error: &Error) -> Result<Verification> {
+    fn handle_damaged_archive(&self, facts: &BackupFacts, error: &Error) -> Result<Verification> {
         if self.differential_counts()?.is_some() {
-            self.request_new_archive(facts, error.to_string())?;
+            self.mark_failed_and_request_repeat(facts, error.to_string())?;
         }
         Ok(Verification::with_one_finding(
             Verdict::Different,
@@ -277,14 +298,14 @@ impl Backup<'_> {
 
     /// Marks the archive as different from its collection, and ends the job with an error that makes another backup
     /// follow. Does nothing if this job may not be repeated.
-    fn request_new_archive(&self, facts: &BackupFacts, why: String) -> Result<()> {
+    fn mark_failed_and_request_repeat(&self, facts: &BackupFacts, why: String) -> Result<()> {
         // An archive that cannot be opened needs no mark.
         if self.may_repeat_backup()
-            && let Ok(archive) = open_without_key(&self.storage, &facts.created()?.archive)
+            && let Ok(archive) = open_without_key(&self.storage, &facts.created_archive()?.archive)
         {
             record::mark_failed_verification(&archive)?;
         }
-        self.request_repeat_backup(why)
+        self.abort_for_repeat_if_allowed(why)
     }
 
     /// Runs `comparison`, and fails unless the collection is still the one that the backup has read. Deleted tenants do
@@ -296,7 +317,7 @@ impl Backup<'_> {
         self.require_same_collection().await?;
         self.refresh_tenant_states().await?;
         let found = comparison.await?;
-        if self.guard.current_identity_marks().need_witnesses() {
+        if self.guard.current_identity_marks().relies_on_witnesses() {
             self.require_same_collection().await?;
         }
         Ok(found)
@@ -305,7 +326,7 @@ impl Backup<'_> {
     /// Fails if the collection is no longer the one that the backup has read. After a re-creation every object is newer
     /// than the backup, so no loss could be detected.
     async fn require_same_collection(&self) -> Result<()> {
-        match self.identify_source().await? {
+        match self.check_source_identity().await? {
             IsSameCollection::Yes(_)
             | IsSameCollection::Unknown(IdentityDoubt::NoMarks(_) | IdentityDoubt::Inactive(_)) => {
                 Ok(())

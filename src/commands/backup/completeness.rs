@@ -58,10 +58,10 @@ impl Backup<'_> {
         .await?;
         replicas::record_missing_replicas(self.session, &self.client, &self.folder)?;
         self.refresh_tenant_states().await?;
-        self.check_identity(&found.definition).await?;
+        self.require_unchanged_identity(&found.definition).await?;
         let presence = &self.seen.presence;
         let counted = presence
-            .object_counts_of_active_tenants(&self.seen.chosen)
+            .count_objects_in_active_tenants(&self.seen.chosen)
             .await?
             .iter()
             .map(|it| it.1)
@@ -69,9 +69,9 @@ impl Backup<'_> {
         let uncounted = TENANTS_WITH_COUNT_MISMATCH
             .of(&self.folder.state()?)?
             .unwrap_or(0)
-            + presence.number_of_state_changes_seen();
-        let is_still = uncounted == 0 && facts.created()?.counted == counted;
-        self.record_read_assurance(is_still.then_some(counted), self.objects_read(job)?)
+            + presence.state_change_count();
+        let is_still = uncounted == 0 && facts.created_archive()?.counted == counted;
+        self.record_read_assurance(is_still.then_some(counted), self.count_objects_read(job)?)
             .await?;
         let at_start = self.definition_at_start()?;
         let now = self
@@ -87,15 +87,15 @@ impl Backup<'_> {
             definition: is_changed.then_some(now),
             aliases,
             unlisted_aliases,
-            interrupted: self.unblock_writes().await?,
+            interrupted: self.unblock_writes_after_reading().await?,
         })
     }
 
     /// Returns the reasons why the archive may lack objects, one sentence each. Any reason marks the archive as
     /// incomplete and gives exit code 3.
     pub(super) fn incompleteness_reasons(&self, facts: &BackupFacts) -> Result<Vec<String>> {
-        let mut doubts = Vec::from_iter(describe_counted_but_unlisted(facts.compared()?));
-        doubts.extend(self.missing_proof_reason()?);
+        let mut doubts = Vec::from_iter(describe_counted_but_unlisted(facts.id_comparison()?));
+        doubts.extend(self.describe_unproven_read()?);
         replicas::verdict_on_missing_replicas(&self.folder, &mut doubts)?;
         doubts.extend(facts.tenants.as_ref().and_then(|it| it.doubt.clone()));
         let filler = FILLER.of(&self.state)?;
@@ -107,21 +107,21 @@ impl Backup<'_> {
 
     /// Fails unless the collection, whose schema is `found`, is still the one with which the job began. All objects of
     /// an archive must come from the same collection.
-    async fn check_identity(&self, found: &Definition) -> Result<()> {
+    async fn require_unchanged_identity(&self, found: &Definition) -> Result<()> {
         let marks = self.guard.current_identity_marks();
-        if !marks.need_witnesses() {
+        if !marks.relies_on_witnesses() {
             let same =
                 identify_existing_collection(&self.client, &self.request.collection, found, &marks)
                     .await?;
-            return self.guard.accept_identity_or_stop(same);
+            return self.guard.accept_identity_or_fail(same);
         }
-        let same = self.identify_source().await?;
-        self.guard.accept_identity_or_stop(same)
+        let same = self.check_source_identity().await?;
+        self.guard.accept_identity_or_fail(same)
     }
 
     /// Asks the server whether the collection is still the one that the backup has read. If all its witnesses were
     /// rewritten meanwhile and the job may be repeated, fails with an error that makes another backup follow.
-    pub(super) async fn identify_source(&self) -> Result<IsSameCollection> {
+    pub(super) async fn check_source_identity(&self) -> Result<IsSameCollection> {
         let look = || Box::pin(self.guard.identify_with_writes_paused());
         let same = self
             .seen
@@ -131,14 +131,14 @@ impl Backup<'_> {
             .await?;
         if self.guard.witness_renewal_count() > 0 {
             let name = &self.request.collection;
-            self.request_repeat_backup(format!(
+            self.abort_for_repeat_if_allowed(format!(
                 "`{name}` was imported again or re-created during the backup"
             ))?;
         }
         Ok(same)
     }
 
-    pub(super) fn started_on_server(&self) -> Result<i64> {
+    pub(super) fn start_millis_on_server(&self) -> Result<i64> {
         job_start_millis(&self.state)
     }
 
@@ -148,26 +148,30 @@ impl Backup<'_> {
 
     /// True if the backup has read a whole collection without tenants, and the server's counts before and after equal
     /// the number of objects read. Every attempt of the job gets the same answer.
-    pub(super) fn is_counted_whole(&self, job: &Job, facts: &BackupFacts) -> Result<bool> {
-        let (read, at_end) = (self.objects_read(job)?, facts.at_end()?);
+    pub(super) fn counts_prove_completeness(&self, job: &Job, facts: &BackupFacts) -> Result<bool> {
+        let (read, at_end) = (self.count_objects_read(job)?, facts.final_inspection()?);
         Ok(!self.selection.selects_objects()
             && !self.seen.live.definition.has_tenants()?
             && at_end.uncounted == 0
-            && [facts.created()?.counted, at_end.counted] == [read; 2])
+            && [facts.created_archive()?.counted, at_end.counted] == [read; 2])
     }
 
     /// Compares the ids in the archive with those in the collection, unless the counts prove that the archive is
     /// complete. A live object that is missing in the archive and older than the backup is a loss; all other
     /// differences are changes during the backup.
-    pub(super) async fn compare_ids(&self, job: &Job, facts: &BackupFacts) -> Result<Compared> {
-        let at_end = facts.at_end()?;
+    pub(super) async fn compare_ids_if_needed(
+        &self,
+        job: &Job,
+        facts: &BackupFacts,
+    ) -> Result<Compared> {
+        let at_end = facts.final_inspection()?;
         let counts = [
-            self.objects_read(job)?,
-            facts.created()?.counted,
+            self.count_objects_read(job)?,
+            facts.created_archive()?.counted,
             at_end.counted,
         ];
         let is_complete = at_end.uncounted == 0 && counts.iter().all(|count| *count == counts[0]);
-        let (name, record) = (&self.request.collection, self.assurance());
+        let (name, record) = (&self.request.collection, self.assurance_record());
         let is_open =
             self.client.replication(name).is_some() && record.recorded_read_assurance()?.is_none();
         if self.request.schema_only || is_complete && !is_open {
@@ -184,16 +188,16 @@ impl Backup<'_> {
         let doing = &format!("compare ids of `{name}`, {why}");
         self.session.reporter.event(&Event::Stage { doing });
         let (all, presence) = (&self.seen.chosen, &self.seen.presence);
-        let progress = self.open_progress("compare ids").based_on(&is_open)?;
+        let progress = self.open_progress("compare ids").with_basis(&is_open)?;
         if !is_open {
             return Box::pin(self.compare_ids_and_counts(job, facts, &progress)).await;
         }
         let waiting = self.session.context().policy.apart();
         let mut check =
             StaleReplicaCheck::new(self.session, &waiting, &self.client, name, all.clone())
-                .with_tenant_presence(presence)
-                .with_recorded_start(progress.clone());
-        if facts.created()?.counted != at_end.counted || !self.client.counts_majority() {
+                .with_tenant_tracker(presence)
+                .with_recorded_read_start(progress.clone());
+        if facts.created_archive()?.counted != at_end.counted || !self.client.counts_majority() {
             check.wait_for_replica_repair_round().await?;
         }
         loop {
@@ -203,7 +207,7 @@ impl Backup<'_> {
                 .await?
                 .census;
             if let ControlFlow::Break(assurance) = check.accept_or_repeat_read().await? {
-                self.ask_for_another_reading(census.lost)?;
+                self.repeat_if_objects_lost(census.lost)?;
                 // An object that was rewritten during the backup counts as added. So an added object may have
                 // existed before, and have been missing on the replica that was read.
                 let may_lack =
@@ -222,20 +226,23 @@ impl Backup<'_> {
 
     /// The number of objects that were read in active tenants, selected or not. What earlier attempts did not select is
     /// not known, so a resumed job compares the ids.
-    fn objects_read(&self, job: &Job) -> Result<u64> {
+    fn count_objects_read(&self, job: &Job) -> Result<u64> {
         if let Some(survey) = self.differential_counts()? {
             return Ok(survey.listed);
         }
         let unselected = self.unselected.load(Ordering::Relaxed);
         Ok(
-            job.tally.accepted + job.tally.rejected - self.objects_in_activated_tenants(job)
+            job.tally.accepted + job.tally.rejected - self.activated_tenants_object_count(job)
                 + unselected,
         )
     }
 
     /// Asks the server for the object count of each active tenant among `tenants`. Returns `None` if only some objects
     /// are selected, or if the read compares replicas, which has its own check.
-    async fn counts_to_compare(&self, tenants: &[Tenant]) -> Result<Option<BTreeMap<Tenant, u64>>> {
+    async fn fetch_comparable_tenant_counts(
+        &self,
+        tenants: &[Tenant],
+    ) -> Result<Option<BTreeMap<Tenant, u64>>> {
         if self.client.checks_replicas(&self.request.collection) || self.selection.selects_objects()
         {
             return Ok(None);
@@ -243,7 +250,7 @@ impl Backup<'_> {
         Ok(Some(BTreeMap::from_iter(
             self.seen
                 .presence
-                .object_counts_of_active_tenants(tenants)
+                .count_objects_in_active_tenants(tenants)
                 .await?,
         )))
     }
@@ -259,14 +266,16 @@ impl Backup<'_> {
         let before = match progress.last_note(COUNTS_BEFORE)? {
             Some(before) => before,
             None => {
-                let before = self.counts_to_compare(&self.seen.chosen).await?;
+                let before = self
+                    .fetch_comparable_tenant_counts(&self.seen.chosen)
+                    .await?;
                 progress
                     .record_note(COUNTS_BEFORE, &before)
                     .map(|()| before)?
             }
         };
         let found = self.compare_all_ids(job, facts, progress).await?;
-        self.ask_for_another_reading(found.census.lost)?;
+        self.repeat_if_objects_lost(found.census.lost)?;
         // An attempt that ends within a window has not counted the tenants of that window.
         let is_uncounted = |it: &&Tenant| {
             let obstacle = self.seen.presence.obstacle_to_reading_tenant(it);
@@ -275,18 +284,18 @@ impl Backup<'_> {
         let mut uncounted = Vec::from_iter(self.seen.chosen.iter().filter(is_uncounted).cloned());
         uncounted.retain(|_| found.is_resumed && before.is_some());
         let mut short = self
-            .find_shortfalls(before, &found.listed, found.counted)
+            .find_underlisted_tenants(before, &found.listed, found.counted)
             .await?;
-        short.extend(self.list_and_count(uncounted).await?);
+        short.extend(self.relist_to_find_shortfalls(uncounted).await?);
         Ok(Compared {
             census: found.census,
-            unlisted: self.count_unlisted(short).await?,
+            unlisted: self.count_unlisted_objects(short).await?,
         })
     }
 
     /// Returns the tenants in which fewer objects were `listed` than the server counts. A count is used only if it is
     /// still the same as `before` the listing, or if it was taken while the listing had `activated` the tenant.
-    async fn find_shortfalls(
+    async fn find_underlisted_tenants(
         &self,
         before: Option<BTreeMap<Tenant, u64>>,
         listed: &ListedObjects,
@@ -300,7 +309,7 @@ impl Backup<'_> {
         let mut counts = self
             .seen
             .presence
-            .object_counts_of_active_tenants(&short)
+            .count_objects_in_active_tenants(&short)
             .await?;
         counts.retain(|(tenant, count)| before.get(tenant) == Some(count));
         counts.extend(activated);
@@ -313,24 +322,30 @@ impl Backup<'_> {
 
     /// Lists the ids in `tenants` once more, and returns the tenants in which the server lists fewer objects than it
     /// counts.
-    async fn list_and_count(&self, tenants: Vec<Tenant>) -> Result<Shortfalls> {
+    async fn relist_to_find_shortfalls(&self, tenants: Vec<Tenant>) -> Result<Shortfalls> {
         if tenants.is_empty() {
             return Ok(Shortfalls::new());
         }
-        let before = self.counts_to_compare(&tenants).await?;
-        let listing = self.id_source(tenants);
+        let before = self.fetch_comparable_tenant_counts(&tenants).await?;
+        let listing = self.id_listing_source(tenants);
         let mut keys = Keys::of(&self.seen.live.policy, &listing);
         while keys.next().await?.is_some() {}
-        let listed = ListedObjects::of(keys.take_listed(), &self.client, &self.request.collection);
-        self.find_shortfalls(before, &listed, listing.take_server_counts())
+        let listed = ListedObjects::from_counts_and_evidence(
+            keys.take_counts_by_tenant(),
+            &self.client,
+            &self.request.collection,
+        );
+        self.find_underlisted_tenants(before, &listed, listing.take_server_counts())
             .await
     }
 
     /// Returns the number of objects that the server counts but does not list in the `short` tenants. The tenants are
     /// listed again to confirm the gap, and a tenant whose count changes meanwhile is left out.
-    async fn count_unlisted(&self, mut short: Shortfalls) -> Result<u64> {
+    async fn count_unlisted_objects(&self, mut short: Shortfalls) -> Result<u64> {
         for _ in 1..LISTINGS {
-            let again = self.list_and_count(short.keys().cloned().collect()).await?;
+            let again = self
+                .relist_to_find_shortfalls(short.keys().cloned().collect())
+                .await?;
             short.retain(|tenant, (count, _)| again.get(tenant).is_some_and(|it| it.0 == *count));
         }
         Ok(short.values().map(|(count, listed)| count - listed).sum())
@@ -338,7 +353,7 @@ impl Backup<'_> {
 
     /// The number of objects that the job has archived from the tenants that it had to activate. Those objects were
     /// counted while their tenants were active.
-    fn objects_in_activated_tenants(&self, job: &Job) -> u64 {
+    fn activated_tenants_object_count(&self, job: &Job) -> u64 {
         let tallies = job.receipts.iter().flat_map(|receipt| &receipt.tenants);
         tallies
             .filter(|tally| self.seen.to_activate.contains(&tally.tenant))
@@ -348,7 +363,7 @@ impl Backup<'_> {
 
     /// Counts how many of the ids that `--ids` selects were found in at least one tenant. Returns `None` if no ids must
     /// exist, or if the collection has no tenants.
-    pub(super) async fn count_found_ids(
+    pub(super) async fn count_selected_ids_found(
         &self,
         job: &Job,
         facts: &BackupFacts,
@@ -358,14 +373,14 @@ impl Backup<'_> {
         {
             return Ok(None);
         }
-        let mut ids = if self.lineage.is_version_2() {
-            let entries = self.index_entries(job)?;
+        let mut ids = if self.lineage.needs_archive_version_2() {
+            let entries = self.archive_index_entries(job)?;
             entries.map(|it| Ok(it?.key.id)).collect::<Result<_>>()?
         } else {
-            let archive = self.unfinished_archive(facts)?.sealed()?;
+            let archive = self.open_unfinished_archive(facts)?.sealed()?;
             reconcile::distinct_ids(&self.session.context().policy, &archive.source()).await?
         };
-        let unreadable = reconcile::read_rejected(&self.folder, 0)?;
+        let unreadable = reconcile::read_rejected_keys(&self.folder, 0)?;
         ids.extend(unreadable.iter().map(|key| key.id));
         Ok(Some(ids.len() as u64))
     }
@@ -383,14 +398,14 @@ fn describe_counted_but_unlisted(compared: &Compared) -> Option<String> {
 }
 
 /// A sentence that says why the aliases are not in the archive; `None` if they are.
-pub(super) fn describe_unlisted_aliases(facts: &BackupFacts) -> Option<String> {
-    let why = facts.at_end().ok()?.unlisted_aliases.as_ref()?;
+pub(super) fn describe_why_aliases_missing(facts: &BackupFacts) -> Option<String> {
+    let why = facts.final_inspection().ok()?.unlisted_aliases.as_ref()?;
     Some(format!("the aliases are not in the archive: {why}"))
 }
 
 /// The sentences for the archive and the report on what was unreadable, lost or changed during the backup. With a
 /// filter (`is_filtered`), an object that seems added or deleted may only have changed whether it matches.
-pub(super) fn notes_on_changes(
+pub(super) fn describe_changes_during_backup(
     job: &Job,
     facts: &BackupFacts,
     census: IdDifferences,
@@ -426,15 +441,15 @@ pub(super) fn notes_on_changes(
         ));
     }
     notes.extend(facts.tenants.iter().flat_map(|it| it.notes.clone()));
-    notes.extend(describe_unlisted_aliases(facts));
+    notes.extend(describe_why_aliases_missing(facts));
     notes.extend(
         facts
-            .at_end()
+            .final_inspection()
             .ok()
             .and_then(|at_end| at_end.interrupted.clone()),
     );
     if facts
-        .at_end()
+        .final_inspection()
         .is_ok_and(|at_end| at_end.definition.is_some())
     {
         notes.push(

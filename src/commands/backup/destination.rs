@@ -21,7 +21,7 @@ const RUNS: &str = ".runs";
 
 /// Fails with [`Kind::NotFound`] if the local `destination` of a profile shows no sign of backups, although a backup of
 /// this state directory has written there. That happens when a network share is not mounted. Changes nothing.
-pub(crate) fn check_destination_is_there(state: &StateDir, destination: &Path) -> Result<()> {
+pub(crate) fn check_destination_not_vanished(state: &StateDir, destination: &Path) -> Result<()> {
     if storage::is_remote(destination) || has_signs_of_backups(&Local::at(destination))? {
         return Ok(());
     }
@@ -51,9 +51,12 @@ pub(crate) fn check_destination_is_there(state: &StateDir, destination: &Path) -
         )))
 }
 
-/// Creates the folder `.runs` in a local `destination`, so that [`check_destination_is_there`] accepts the destination
-/// even when it has no archives.
-pub(crate) fn mark_destination(destination: &Path, is_group_readable: bool) -> Result<()> {
+/// Creates the folder `.runs` in a local `destination`, so that [`check_destination_not_vanished`] accepts the
+/// destination even when it has no archives.
+pub(crate) fn mark_as_backup_destination(
+    destination: &Path,
+    is_group_readable: bool,
+) -> Result<()> {
     let mut folder = Local::at(destination);
     if is_group_readable {
         folder = folder.readable_by_group();
@@ -66,7 +69,7 @@ pub(crate) fn mark_destination(destination: &Path, is_group_readable: bool) -> R
 
 /// Fails if the archive is a single file and the folder cannot change a file in place, as with a mounted object store.
 /// The folder must exist.
-pub(super) fn check_takes_format(request: &BackupOptions) -> Result<()> {
+pub(super) fn check_folder_supports_format(request: &BackupOptions) -> Result<()> {
     let folder = &request.destination;
     if request.format != Format::Json
         || request.is_append_only

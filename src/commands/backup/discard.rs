@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::catalog::{self, Reading};
 use crate::commands::backup::job_settings::{
-    backup_identity, is_append_only, is_piped, open_job_destination,
+    backup_job_identity, has_append_only_destination, is_backup_to_pipe, open_job_destination,
 };
 use crate::commands::backup::{BASE, lease};
 use crate::commands::driver::checkpoint::take_over_log;
@@ -25,13 +25,13 @@ use crate::weaviate::Role;
 pub(super) use crate::commands::session::notes::DISCARDED;
 
 /// Removes an unfinished backup: its hidden archive, its lease and its folder.
-pub(super) fn discard(folder: JobFolder, state: &State) -> Result<()> {
+pub(super) fn discard_unfinished_backup(folder: JobFolder, state: &State) -> Result<()> {
     let identity = &state.spec.identity;
     let storage = open_job_destination(identity)?;
     // The state of a job whose own was damaged does not name the archive.
     let name = match ARCHIVE.of(state)? {
         None if DISCARDED.is_in(state) => {
-            lease::recorded_archive(&*storage, &identity.source, &state.job)?
+            lease::archive_name_in_lease(&*storage, &identity.source, &state.job)?
         }
         name => name,
     };
@@ -50,20 +50,20 @@ pub(super) fn discard(folder: JobFolder, state: &State) -> Result<()> {
     if let Some(base) = BASE.of(state)? {
         Reading::forget(&*storage, &base, &identity.key())?;
     }
-    lease::remove(&storage, &identity.source, &state.job)?;
+    lease::remove_lease_files(&storage, &identity.source, &state.job)?;
     folder.remove()
 }
 
-/// Removes an unfinished backup with [`discard`], and tells the user what has become of its archive.
+/// Removes an unfinished backup with [`discard_unfinished_backup`], and tells the user what has become of its archive.
 pub(super) fn discard_and_report(
     session: &Session,
     folder: JobFolder,
     state: &State,
 ) -> Result<()> {
-    discard(folder, state)?;
+    discard_unfinished_backup(folder, state)?;
     let what = match ARCHIVE.is_in(state) {
         true if has_published_archive(state) => " is deleted; its finished archive is kept",
-        true if is_append_only(&state.spec.identity) => {
+        true if has_append_only_destination(&state.spec.identity) => {
             " is deleted; `backups prune` deletes its unfinished archive"
         }
         true => " and its unfinished archive are deleted",
@@ -93,7 +93,7 @@ pub(in crate::commands) async fn cancel(
 
 /// Removes the unfinished backup of a collection that the server says is deleted. The job's obligations are dropped,
 /// because a deleted collection has nothing left to undo.
-pub(in crate::commands) async fn discard_orphaned_backup(
+pub(in crate::commands) async fn discard_backup_of_deleted_collection(
     session: &Session,
     server: &Server,
     request: &BackupOptions,
@@ -101,7 +101,10 @@ pub(in crate::commands) async fn discard_orphaned_backup(
     if session.is_dry_run {
         return Ok(());
     }
-    let (client, identity) = (server.new_client(Role::Source)?, backup_identity(request)?);
+    let (client, identity) = (
+        server.new_client(Role::Source)?,
+        backup_job_identity(request)?,
+    );
     let _hold = match session.state.checkpoint() {
         Some(it) => take_over_log(session, it, &it.log_name(&identity.key())).await?,
         None => None,
@@ -119,7 +122,7 @@ pub(in crate::commands) async fn discard_orphaned_backup(
 
 /// Cancels the killed jobs that were backing up this collection to a pipe. Such jobs cannot be resumed, and may still
 /// block writes.
-pub(super) async fn cancel_killed_pipes(
+pub(super) async fn cancel_killed_piped_backups(
     session: &Session,
     server: &Server,
     name: &CollectionName,
@@ -127,13 +130,13 @@ pub(super) async fn cancel_killed_pipes(
     let client = server.new_client(Role::Source)?;
     let stopped = session
         .state
-        .unsettled_jobs()?
+        .jobs_with_work_left()?
         .into_iter()
         .filter(|job| !job.is_running);
     for state in stopped.filter_map(|job| job.state.ok()) {
         let is_same = state.collection() == name.as_str()
             && state.address.as_deref() == Some(client.address());
-        if is_same && is_piped(&state) && !state.is_done {
+        if is_same && is_backup_to_pipe(&state) && !state.is_done {
             let cancelled =
                 async { cancel(session, server, session.state.open_job(&state.job)?).await };
             if let Err(error) = cancelled.await {

@@ -126,27 +126,27 @@ pub(super) struct ArchivedTenants {
 }
 
 impl BackupFacts {
-    pub fn set_created(&mut self, created: Created) {
+    pub fn set_created_archive(&mut self, created: Created) {
         self.created = Some(created);
     }
 
-    pub fn created(&self) -> Result<&Created> {
+    pub fn created_archive(&self) -> Result<&Created> {
         require_stage_result(Stage::Create, self.created.as_ref())
     }
 
-    pub fn set_at_end(&mut self, at_end: FinalInspection) {
+    pub fn set_final_inspection(&mut self, at_end: FinalInspection) {
         self.at_end = Some(at_end);
     }
 
-    pub fn at_end(&self) -> Result<&FinalInspection> {
+    pub fn final_inspection(&self) -> Result<&FinalInspection> {
         require_stage_result(Stage::LookAgain, self.at_end.as_ref())
     }
 
-    pub fn set_compared(&mut self, compared: Compared) {
+    pub fn set_id_comparison(&mut self, compared: Compared) {
         self.compared = Some(compared);
     }
 
-    pub fn compared(&self) -> Result<&Compared> {
+    pub fn id_comparison(&self) -> Result<&Compared> {
         require_stage_result(Stage::Compare, self.compared.as_ref())
     }
 
@@ -168,9 +168,9 @@ mod tests {
     fn a_missing_fact_is_damage_and_the_error_contains_its_stage() {
         let facts = BackupFacts::default();
         let missing = [
-            (facts.created().err(), "create archive"),
-            (facts.at_end().err(), "look again"),
-            (facts.compared().err(), "compare"),
+            (facts.created_archive().err(), "create archive"),
+            (facts.final_inspection().err(), "look again"),
+            (facts.id_comparison().err(), "compare"),
             (facts.verification().err(), "verify"),
         ];
         for (error, stage) in missing {

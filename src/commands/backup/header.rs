@@ -10,14 +10,14 @@ use crate::archive::{
     UnfinishedArchive,
 };
 use crate::catalog::{HALF_FILLED_TAG, swap_full_and_diff};
-use crate::commands::backup::base_and_keys::{open_base, workspace};
-use crate::commands::backup::completeness::notes_on_changes;
+use crate::commands::backup::base_and_keys::{job_workspace, open_base};
+use crate::commands::backup::completeness::describe_changes_during_backup;
 use crate::commands::backup::facts::{BackupFacts, Created, IdDifferences};
 use crate::commands::backup::job::{Backup, SEALED_STATE};
 use crate::commands::backup::source_fingerprint::TRAITS;
 use crate::commands::backup::stream::Stream;
 use crate::commands::backup::{ARCHIVE_KEY, BackupOptions, CLUSTER, FILLER, SERVER_VERSION};
-use crate::commands::inventory::note_of_left_out;
+use crate::commands::inventory::encode_left_out_tenants_note;
 use crate::commands::live::quantizers;
 use crate::commands::session::notes::{ARCHIVE, PUBLISHED};
 use crate::error::{Error, IoContext as _, Kind, Restart, Result};
@@ -36,8 +36,8 @@ const MOST_IN_A_SECOND: u32 = 10_000;
 const OPENING: &str = "opening";
 
 /// Refuses to continue an archive that the passphrase of this attempt would not open.
-pub(super) fn check_passphrase(folder: &JobFolder) -> Result<()> {
-    let opening: Option<Opening> = workspace(folder).load(OPENING)?;
+pub(super) fn check_passphrase_unchanged(folder: &JobFolder) -> Result<()> {
+    let opening: Option<Opening> = job_workspace(folder).load(OPENING)?;
     if !opening.is_some_and(|it| it.has_other_passphrase()) {
         return Ok(());
     }
@@ -50,7 +50,7 @@ pub(super) fn check_passphrase(folder: &JobFolder) -> Result<()> {
 impl BackupOptions {
     /// Copies the user's selection of tenants, objects, properties and vectors into the `options` of an archive's
     /// header.
-    pub(super) fn write_selection(&self, options: &mut Options) {
+    pub(super) fn copy_selection_to_header(&self, options: &mut Options) {
         options.tenants.clone_from(&self.tenants);
         options.filter.clone_from(&self.subset.filter);
         options.ids = self.subset.ids_count_and_hash();
@@ -62,16 +62,16 @@ impl BackupOptions {
 impl Backup<'_> {
     /// Chooses a free name for the archive, and returns the archive without creating it. The name contains the second
     /// in which the backup started; later archives of that second get rising numbers.
-    fn choose_archive_name(&self) -> Result<UnfinishedArchive> {
+    fn draft_archive_with_free_name(&self) -> Result<UnfinishedArchive> {
         let state = self.folder.state()?;
-        let header = self.header(state.started_at()?)?;
+        let header = self.build_archive_header(state.started_at()?)?;
         let (format, codec) = match self.request.delivery {
             // With a pipe, only this job reads the local archive, so the user's format does not apply to it.
             Some(_) => (Format::Jsonl, Codec::Zstd),
             None => (self.request.format, self.request.codec),
         };
-        let draft = match self.lineage.is_version_2() {
-            true => self.of_opening(self.load_or_create_opening(&header)?)?,
+        let draft = match self.lineage.needs_archive_version_2() {
+            true => self.unfinished_archive_from_opening(self.load_or_create_opening(&header)?)?,
             false => UnfinishedArchive::new(self.storage.clone(), header, format, codec),
         };
         // An earlier attempt may have chosen a name and created the archive.
@@ -109,7 +109,7 @@ impl Backup<'_> {
     /// Returns the header, the features and the keys with which an archive of version 2.0 begins. The first attempt
     /// creates and stores them, and later attempts read them from the job's workspace.
     fn load_or_create_opening(&self, header: &Header) -> Result<Opening> {
-        let (workspace, lineage) = (workspace(&self.folder), &self.lineage);
+        let (workspace, lineage) = (job_workspace(&self.folder), &self.lineage);
         if let Some(opening) = workspace.load(OPENING)? {
             return Ok(opening);
         }
@@ -125,21 +125,21 @@ impl Backup<'_> {
         };
         let spelling = (self.request.format.name(), self.request.codec);
         let mut opening = Opening::new(header, spelling, features, Vec::from_iter(key_file))?;
-        opening.read_after = self.started_on_server()?;
+        opening.read_after = self.start_millis_on_server()?;
         workspace.save(OPENING, &opening)?;
         Ok(opening)
     }
 
-    fn of_opening(&self, opening: Opening) -> Result<UnfinishedArchive> {
-        let workspace = Some(workspace(&self.folder));
+    fn unfinished_archive_from_opening(&self, opening: Opening) -> Result<UnfinishedArchive> {
+        let workspace = Some(job_workspace(&self.folder));
         UnfinishedArchive::of_opening(self.storage.clone(), opening, workspace)
     }
 
     /// Returns the index of an archive of version 2.0: the key, update time and hash of every object that the archive
     /// restores, including the unchanged objects of a differential's base.
-    pub(super) fn index_entries(&self, job: &Job) -> Result<Entries> {
+    pub(super) fn archive_index_entries(&self, job: &Job) -> Result<Entries> {
         let is_differential = self.differential_counts()?.is_some();
-        workspace(&self.folder).state(&job.receipts_in_order(), is_differential)
+        job_workspace(&self.folder).state(&job.receipts_in_order(), is_differential)
     }
 
     /// The schema of the collection as the job has recorded it at its start.
@@ -154,7 +154,7 @@ impl Backup<'_> {
         Definition::parse(text)
     }
 
-    fn header(&self, started: Timestamp) -> Result<Header> {
+    fn build_archive_header(&self, started: Timestamp) -> Result<Header> {
         let definition = self.definition_at_start()?;
         let contents = if !self.request.schema_only {
             Contents::Full
@@ -168,7 +168,7 @@ impl Backup<'_> {
         if self.request.schema_only {
             header.object_count = self.seen.count;
         }
-        self.request.write_selection(&mut header.options);
+        self.request.copy_selection_to_header(&mut header.options);
         header.options.tenants_hash = self.seen.hash_of_selected_tenant_names();
         header.options.skipped_tenants = self.seen.skipped.clone();
         header.options.group = self
@@ -186,7 +186,9 @@ impl Backup<'_> {
             .extend(traits.split_whitespace().map(str::to_owned));
         // Every attempt must create the same header, also after the server has moved.
         let address = CLUSTER.of(&self.state)?.unwrap_or_default();
-        self.request.labels.write(&mut header.options, &address);
+        self.request
+            .labels
+            .copy_to_header_options(&mut header.options, &address);
         let filler = FILLER.of(&self.state)?;
         header
             .options
@@ -195,21 +197,23 @@ impl Backup<'_> {
         Ok(header)
     }
 
-    pub(super) fn unfinished_archive(&self, facts: &BackupFacts) -> Result<UnfinishedArchive> {
+    pub(super) fn open_unfinished_archive(&self, facts: &BackupFacts) -> Result<UnfinishedArchive> {
         if let Some(held) = self.held.get() {
             return Ok(held.clone());
         }
-        let created = facts.created()?;
-        if self.lineage.is_version_2() {
-            let opening = workspace(&self.folder).require(OPENING)?;
-            return self.of_opening(opening)?.found_as(&created.archive);
+        let created = facts.created_archive()?;
+        if self.lineage.needs_archive_version_2() {
+            let opening = job_workspace(&self.folder).require(OPENING)?;
+            return self
+                .unfinished_archive_from_opening(opening)?
+                .found_as(&created.archive);
         }
         UnfinishedArchive::resume(self.storage.clone(), &created.archive, &created.header)
     }
 
     pub(super) fn create_archive(&self) -> Result<Created> {
-        let archive = self.choose_archive_name()?;
-        let opening: Option<Opening> = workspace(&self.folder).load(OPENING)?;
+        let archive = self.draft_archive_with_free_name()?;
+        let opening: Option<Opening> = job_workspace(&self.folder).load(OPENING)?;
         // Recorded before the file is created, so that a cancelled job can delete it.
         self.folder.update_state(|state| {
             if let Some(encryption) = opening.and_then(|it| it.features.encryption) {
@@ -240,36 +244,40 @@ impl Backup<'_> {
         }
     }
 
-    fn build_ending(
+    fn build_archive_ending(
         &self,
         job: &Job,
         facts: &BackupFacts,
         census: Option<IdDifferences>,
     ) -> Result<Ending> {
-        let at_end = facts.at_end()?;
+        let at_end = facts.final_inspection()?;
 
         let assurance = self
-            .assurance()
+            .assurance_record()
             .recorded_read_assurance()?
             .map(|it| it.to_string());
         let doubts = census.map_or(Ok(Vec::new()), |_| self.incompleteness_reasons(facts))?;
         let is_final = census.is_some();
         let census = census.unwrap_or_default();
-        let mut notes = notes_on_changes(job, facts, census, !self.selection.filters.is_empty());
+        let mut notes =
+            describe_changes_during_backup(job, facts, census, !self.selection.filters.is_empty());
         let states = quantizers::recorded_training_states(
             &self.folder,
             &self.seen.live.name,
             &self.seen.chosen,
         )?;
         notes.extend(Training::of(states).notes());
-        notes.extend(self.note_of_declared_members()?);
+        notes.extend(self.note_if_all_members_declared()?);
         notes.extend(assurance);
         let tenants = facts
             .tenants
             .clone()
-            .unwrap_or_else(|| self.tenants_at_start());
+            .unwrap_or_else(|| self.tenant_states_at_start());
         if !self.request.schema_only {
-            notes.extend(note_of_left_out(&self.seen.skipped, &tenants.states));
+            notes.extend(encode_left_out_tenants_note(
+                &self.seen.skipped,
+                &tenants.states,
+            ));
         }
         if is_final && facts.tenants.is_some() {
             let definition = at_end
@@ -284,7 +292,7 @@ impl Backup<'_> {
             finished: Timestamp::now().max(self.folder.state()?.started_at()?),
             resumed: self.resumed,
             tenants: tenants.states,
-            other_tenants: self.seen.tenants_for_archive().1,
+            other_tenants: self.seen.selected_tenants_and_other_count().1,
             aliases: at_end.aliases.clone(),
             definition_at_end: at_end.definition.clone(),
             notes,
@@ -296,23 +304,23 @@ impl Backup<'_> {
 
     /// Writes the trailer of the archive. `census` is the result of the comparison of the ids, or `None` before that;
     /// an archive of version 2.0 is sealed only after it.
-    pub(super) fn seal(
+    pub(super) fn seal_archive(
         &self,
         job: &Job,
         facts: &BackupFacts,
         census: Option<IdDifferences>,
     ) -> Result<()> {
-        if census.is_none() && self.lineage.is_version_2() {
+        if census.is_none() && self.lineage.needs_archive_version_2() {
             return Ok(());
         }
         // The manifest publishes an append-only archive.
         if self.request.is_append_only {
-            self.check_lease()?;
+            self.check_lease_not_lost()?;
         }
-        self.check_base()?;
-        let ending = self.build_ending(job, facts, census)?;
+        self.check_base_still_usable()?;
+        let ending = self.build_archive_ending(job, facts, census)?;
         let with_digest = self.sink_options().with_digest;
-        let archive = self.unfinished_archive(facts)?;
+        let archive = self.open_unfinished_archive(facts)?;
         let local = self.stream.get().map(|stream| stream.local_receipts.lock());
         let receipts = match &local {
             Some(local) => {
@@ -328,7 +336,7 @@ impl Backup<'_> {
 
     /// Fails if the archive is a differential and its base is gone, replaced or damaged, because it could not be
     /// restored without it.
-    fn check_base(&self) -> Result<()> {
+    fn check_base_still_usable(&self) -> Result<()> {
         let Some(base) = self.differential_counts()?.and(self.lineage.base.as_ref()) else {
             return Ok(());
         };
@@ -341,14 +349,14 @@ impl Backup<'_> {
 
     /// Saves two things of a sealed archive of version 2.0 before the job's workspace is deleted: its trailer, for the
     /// report, and the local copy of its index, for later differentials.
-    fn keep_from_workspace(&self) -> Result<()> {
-        let workspace = workspace(&self.folder);
+    fn keep_trailer_and_index(&self) -> Result<()> {
+        let workspace = job_workspace(&self.folder);
         let mut state = workspace.sealed_state()?;
         state.integrity.frames.clear();
         SEALED_STATE.in_folder(&self.folder).save(&state)?;
         let (index, kept) = (
             workspace.index_copy(),
-            self.lineage.index_copy(self.session, &*self.storage)?,
+            self.lineage.index_copy_path(self.session, &*self.storage)?,
         );
         if !index.exists() || !state.is_complete() {
             return Ok(());
@@ -361,7 +369,7 @@ impl Backup<'_> {
 
     /// The document that is sent to the pipe, which is started on the first call; `None` for a backup to a folder.
     /// `header` is that of the local archive.
-    pub(super) fn open_stream(&self, header: &Header) -> Option<&Arc<Stream>> {
+    pub(super) fn open_pipe_stream(&self, header: &Header) -> Option<&Arc<Stream>> {
         let delivery = self.request.delivery.clone()?;
         Some(
             self.stream
@@ -371,8 +379,9 @@ impl Backup<'_> {
 
     /// Sends the end of the document to the pipe. The end also records a failed verification, because a pipe has no
     /// files beside the archive in which to record it.
-    pub(super) async fn deliver(&self, job: &Job, facts: &BackupFacts) -> Result<()> {
-        let mut ending = self.build_ending(job, facts, Some(facts.compared()?.census))?;
+    pub(super) async fn send_ending_to_pipe(&self, job: &Job, facts: &BackupFacts) -> Result<()> {
+        let mut ending =
+            self.build_archive_ending(job, facts, Some(facts.id_comparison()?.census))?;
         if facts
             .verification()
             .is_ok_and(|found| found.verdict == Verdict::Different)
@@ -385,22 +394,24 @@ impl Backup<'_> {
             .stream
             .get()
             .ok_or_else(|| Error::new(Kind::Failed, "the output was not opened"))?;
-        stream.finish(&job.receipts_in_order(), &ending).await
+        stream
+            .seal_and_send_ending(&job.receipts_in_order(), &ending)
+            .await
     }
 
-    fn check_lease(&self) -> Result<()> {
+    fn check_lease_not_lost(&self) -> Result<()> {
         let lost = self.lease.as_ref().filter(|lease| lease.is_lost());
         lost.map_or(Ok(()), |lease| Err(lease.lost_lease_error()))
     }
 
-    pub(super) fn publish(&self, facts: &BackupFacts) -> Result<()> {
+    pub(super) fn publish_archive(&self, facts: &BackupFacts) -> Result<()> {
         // If the lease is lost, the process that took over may be deleting the archive.
-        self.check_lease()?;
-        if self.lineage.is_version_2() {
-            self.keep_from_workspace()?;
+        self.check_lease_not_lost()?;
+        if self.lineage.needs_archive_version_2() {
+            self.keep_trailer_and_index()?;
         }
-        let opened = self.unfinished_archive(facts)?.publish_and_open()?;
-        if let Some(archive) = opened.filter(|_| !self.lineage.is_version_2()) {
+        let opened = self.open_unfinished_archive(facts)?.publish_and_open()?;
+        if let Some(archive) = opened.filter(|_| !self.lineage.needs_archive_version_2()) {
             self.published.get_or_init(|| archive);
         }
         let published = self.folder.update_state(|state| PUBLISHED.set(state));

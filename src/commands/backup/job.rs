@@ -9,7 +9,7 @@ use crate::commands::backup::base_and_keys::Lineage;
 use crate::commands::backup::lease::{self, Lease};
 use crate::commands::backup::sidecar_files::write_sidecar_file;
 use crate::commands::backup::stream::Stream;
-use crate::commands::backup::{BackupOptions, DECRYPTED, archive_name};
+use crate::commands::backup::{BackupOptions, DECRYPTED, recorded_archive_name};
 use crate::commands::compare::verify::stage;
 use crate::commands::inventory::description::save_summary_file;
 use crate::commands::inventory::new_archives::NewArchives;
@@ -86,18 +86,18 @@ pub(super) struct FinishedBackup<'a> {
 
 /// Writes the report and the catalogue entry of a finished `job` that still has its lease, because its process was
 /// killed at the last moment. Then removes the lease. A failure is only a warning.
-pub(in crate::commands) fn complete_if_killed(
+pub(in crate::commands) fn complete_killed_backup_records(
     session: &Session,
     storage: &Arc<dyn Storage>,
     job: &State,
 ) {
     let (id, collection) = (&job.job, job.collection());
     let complete = || {
-        if !storage.has_file(&lease::key(collection, id))? {
+        if !storage.has_file(&lease::job_lease_file_name(collection, id))? {
             return Ok(());
         }
         let folder = &session.state.open_job(id)?;
-        if has_published_archive(job) && storage.exists(&archive_name(folder)?)? {
+        if has_published_archive(job) && storage.exists(&recorded_archive_name(folder)?)? {
             let finished = FinishedBackup {
                 session,
                 storage,
@@ -107,9 +107,9 @@ pub(in crate::commands) fn complete_if_killed(
                 new_archives: None,
                 is_catalogued_by_run: false,
             };
-            finished.complete(&report::read_summary_of_finished_job(folder)?)?;
+            finished.write_report_and_catalogue(&report::read_summary_of_finished_job(folder)?)?;
         }
-        lease::remove(storage, collection, id)
+        lease::remove_lease_files(storage, collection, id)
     };
     // If the job is locked, its own process is still doing this.
     if let Some(error) = complete().err().filter(|it| it.kind() != Kind::Locked) {
@@ -122,15 +122,15 @@ pub(in crate::commands) fn complete_if_killed(
 impl FinishedBackup<'_> {
     /// Completes the report of the finished backup, writes the hidden files beside its archive, and adds the archive to
     /// the catalogue. It is safe to call again.
-    pub(super) fn complete(&self, summary: &Summary) -> Result<()> {
-        stage::complete_report(self.folder)?;
+    pub(super) fn write_report_and_catalogue(&self, summary: &Summary) -> Result<()> {
+        stage::add_verification_to_report(self.folder)?;
         let is_different = summary.verdict == Verdict::Different;
         let archive = match self.opened.filter(|_| !is_different) {
             Some(archive) => Ok(archive.clone()),
-            None => open_without_key(self.storage, &archive_name(self.folder)?),
+            None => open_without_key(self.storage, &recorded_archive_name(self.folder)?),
         };
         match &archive {
-            Ok(archive) => self.complete_report(summary, archive)?,
+            Ok(archive) => self.add_archive_to_report(summary, archive)?,
             // The verification has already reported that the archive cannot be opened.
             Err(_) if is_different => {}
             Err(_) => return archive.map(drop),
@@ -142,7 +142,7 @@ impl FinishedBackup<'_> {
     /// Writes the report and the list of unreadable objects next to the archive, as hidden files, so that patterns for
     /// archives do not match them.
     fn write_sidecar_files(&self) -> Result<()> {
-        let name = archive_name(self.folder)?;
+        let name = recorded_archive_name(self.folder)?;
         let state = self.folder.state()?;
         let put = |what, bytes: &[u8]| {
             write_sidecar_file(self.storage.as_ref(), &state, (&name, what), bytes)
@@ -178,7 +178,7 @@ impl FinishedBackup<'_> {
             if self.is_catalogued_by_run {
                 return Ok(());
             }
-            record::add(&archive)
+            record::add_to_catalogue(&archive)
         });
         if let Err(error) = recorded {
             let why = format!("the archive is not in the catalogue: {error}");
@@ -188,7 +188,7 @@ impl FinishedBackup<'_> {
     }
 
     /// Adds the parts of the report that depend on the archive.
-    fn complete_report(&self, summary: &Summary, archive: &Archive) -> Result<()> {
+    fn add_archive_to_report(&self, summary: &Summary, archive: &Archive) -> Result<()> {
         let all = Selection::default();
         let mut account = ArchiveDetails::from_archive(archive, &all, summary.notes.clone());
         if let Some((trailer, seal)) = self.stream.and_then(|stream| stream.sealed.get()) {
@@ -208,19 +208,19 @@ impl FinishedBackup<'_> {
 
 impl Backup<'_> {
     /// The source that reads the collection and activates inactive tenants while it reads them.
-    pub(super) fn source(
+    pub(super) fn tenant_activating_source(
         &self,
         tenants: Vec<Tenant>,
         fields: Fields,
         counts: &[(Tenant, u64)],
     ) -> ActivatingSource {
-        let source = self.collection_source(tenants.clone(), fields);
+        let source = self.selected_objects_source(tenants.clone(), fields);
         self.with_tenant_activation(source.counted(counts.iter().cloned()), &tenants)
     }
 
     /// A source that lists the ids in these `tenants`. The source uses REST, so that it is an independent check of what
     /// was read over gRPC.
-    pub(super) fn id_source(&self, tenants: Vec<Tenant>) -> ActivatingSource {
+    pub(super) fn id_listing_source(&self, tenants: Vec<Tenant>) -> ActivatingSource {
         // The count shows whether it is faster to request single ids.
         let is_by_ids = self.selection.ids.is_some() && self.seen.tenants.is_empty();
         let counts = if is_by_ids {
@@ -228,13 +228,13 @@ impl Backup<'_> {
         } else {
             &[]
         };
-        self.source(tenants, Fields::KeysOverRest, counts)
+        self.tenant_activating_source(tenants, Fields::KeysOverRest, counts)
             .with_unreadable_tenant_handling(IfUnreadable::Ignore)
     }
 
     /// A source that reads the selected objects of these `tenants`. It activates none of them, so they must be active
     /// when they are read.
-    pub(super) fn collection_source(
+    pub(super) fn selected_objects_source(
         &self,
         tenants: Vec<Tenant>,
         fields: Fields,
@@ -243,7 +243,7 @@ impl Backup<'_> {
             .live
             .new_object_source(fields, tenants)
             .only(self.selection.clone())
-            .converted(Some(self.new_member_watch()))
+            .converted(Some(self.new_undeclared_member_watch()))
     }
 
     pub(super) fn with_tenant_activation<S: CollectionBackedSource>(
@@ -259,7 +259,7 @@ impl Backup<'_> {
             &self.seen.to_activate,
         )
         .with_identity_guard(Some(self.guard.clone()))
-        .tracking_tenant_changes(&self.seen.presence)
+        .with_tenant_tracker(&self.seen.presence)
         .with_unreadable_tenant_handling(match self.request.inactive {
             Inactive::Refuse => IfUnreadable::Fail,
             Inactive::Skip | Inactive::Activate => IfUnreadable::LeaveOut,

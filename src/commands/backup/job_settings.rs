@@ -40,8 +40,8 @@ const CLUSTER: &str = "cluster label";
 /// contain a comma.
 const COMMA: &str = ",";
 
-pub(in crate::commands) fn backup_identity(request: &BackupOptions) -> Result<Identity> {
-    request.check_append_only()?;
+pub(in crate::commands) fn backup_job_identity(request: &BackupOptions) -> Result<Identity> {
+    request.refuse_append_only_conflicts()?;
     // Every option is named, so that a new one does not compile until it is decided here.
     let BackupOptions {
         collection,
@@ -83,7 +83,7 @@ pub(in crate::commands) fn backup_identity(request: &BackupOptions) -> Result<Id
         format: format.name().to_owned(),
         compression: codec.name().to_owned(),
         settings: inactive
-            .as_setting_in_job_identity()
+            .to_job_setting()
             // The job records which tenants are due, so a later attempt may have another time.
             .map(|(name, word)| (name, word + activate_every.map_or("", |_| " when due")))
             .into_iter()
@@ -105,7 +105,7 @@ pub(in crate::commands) fn backup_identity(request: &BackupOptions) -> Result<Id
 pub(super) fn open_job_destination(identity: &Identity) -> Result<Arc<dyn Storage>> {
     let writing = Writing {
         is_group_readable: identity.setting(READERS).is_some(),
-        is_append_only: is_append_only(identity),
+        is_append_only: has_append_only_destination(identity),
     };
     storage::open_for_backup(Path::new(&identity.target), &storage::hurried(), writing)
 }
@@ -146,7 +146,7 @@ impl EncryptTo {
 
 /// Records `--verify`, `--keep-last` and the limit of a write block in the job's state, so that they hold for whichever
 /// attempt finishes the backup.
-pub(super) fn record_lasting_options(request: &BackupOptions, state: &mut State) {
+pub(super) fn record_options_for_resume(request: &BackupOptions, state: &mut State) {
     if request.verify {
         stage::WANTED.set(state);
     }
@@ -169,12 +169,12 @@ pub(in crate::commands) fn add_recorded_options(
     Ok(())
 }
 
-pub(super) fn is_append_only(identity: &Identity) -> bool {
+pub(super) fn has_append_only_destination(identity: &Identity) -> bool {
     identity.setting(DESTINATION).is_some()
 }
 
 /// True if the job writes to a pipe.
-pub(in crate::commands) fn is_piped(state: &State) -> bool {
+pub(in crate::commands) fn is_backup_to_pipe(state: &State) -> bool {
     state.spec.identity.setting(OUTPUT).is_some()
 }
 
@@ -192,7 +192,7 @@ impl Labels {
 
     /// Adds the labels to the `options` in the header of an archive. `address` is that of the server, which stands in
     /// for a missing cluster label.
-    pub(super) fn write(&self, options: &mut Options, address: &str) {
+    pub(super) fn copy_to_header_options(&self, options: &mut Options, address: &str) {
         options.tags.clone_from(&self.tags);
         options.note.clone_from(&self.note);
         options.cluster = self.label_or_address(address).to_owned();

@@ -32,35 +32,39 @@ const RECENT_OBJECTS: JobRecord<OneFile, Vec<u64>> = JobRecord {
 impl Backup<'_> {
     /// Records which objects were written shortly before the start, if this job repeats a backup that seemed to have
     /// missed objects. It must run before any object is read.
-    pub(super) async fn list_recent_objects(&self) -> Result<()> {
+    pub(super) async fn record_recent_objects(&self) -> Result<()> {
         if !READ_AGAIN.is_in(&self.state) || self.request.block_writes.is_some() {
             return Ok(());
         }
         let progress = self.open_progress("list recent objects");
-        progress.cover_tenants(&self.seen.chosen.iter().cloned().collect())?;
+        progress.declare_covered_tenants(&self.seen.chosen.iter().cloned().collect())?;
         let (mut recent, mut listed) = (Vec::new(), ListedObjects::default());
-        let mut walk = progress.resume(|(step, in_step): (Vec<u64>, ListedObjects)| {
+        let mut walk = progress.resume_key_walk(|(step, in_step): (Vec<u64>, ListedObjects)| {
             recent.extend(step);
-            listed.add(in_step);
+            listed.add_later_part(in_step);
         })?;
-        let source = self.id_source(self.seen.chosen.clone());
+        let source = self.id_listing_source(self.seen.chosen.clone());
         let source = source.with_read_counts(&listed.counts);
-        let rest = Vec::from_iter(walk.rest().cloned());
+        let rest = Vec::from_iter(walk.remaining_keys().cloned());
         let mut keys = Keys::within(&self.seen.live.policy, &source, rest);
-        let (earliest, mut recorded) = (self.started_on_server()? - SLOWEST_WRITE, recent.len());
-        while walk.rest().is_some() {
+        let (earliest, mut recorded) =
+            (self.start_millis_on_server()? - SLOWEST_WRITE, recent.len());
+        while walk.remaining_keys().is_some() {
             self.session.stop.check()?;
             let next = keys.next().await?;
             if let Some((key, times)) = &next {
                 recent.extend((times.updated >= earliest).then(|| LackingObjects::hash_key(key)));
-                walk.count_key(key);
+                walk.count_key_as_work(key);
                 if !walk.is_step_due() {
                     continue;
                 }
             }
-            let listed =
-                ListedObjects::of(keys.take_listed(), &self.client, &self.request.collection);
-            walk.record_until(
+            let listed = ListedObjects::from_counts_and_evidence(
+                keys.take_counts_by_tenant(),
+                &self.client,
+                &self.request.collection,
+            );
+            walk.record_step_until(
                 next.as_ref().map(|it| &it.0),
                 &(&recent[recorded..], listed),
             )?;
@@ -71,21 +75,21 @@ impl Backup<'_> {
 
     /// Returns the facts that a comparison needs to decide whether a difference is a change since the start of the
     /// backup, or an object that the backup has missed.
-    pub(super) fn late_change_judge(&self) -> Result<SinceBackup> {
+    pub(super) fn late_change_evidence(&self) -> Result<SinceBackup> {
         let recent = RECENT_OBJECTS.in_folder(&self.folder).read()?;
         Ok(SinceBackup {
             ids: self.selection.ids.clone(),
             is_filtered: !self.selection.filters.is_empty(),
-            rejected: reconcile::read_rejected(&self.folder, 0)?,
-            started: self.started_on_server()?,
-            has_true_versions: self.reads_true_versions(),
+            rejected: reconcile::read_rejected_keys(&self.folder, 0)?,
+            started: self.start_millis_on_server()?,
+            has_true_versions: self.always_reads_newest_versions(),
             lacking: LackingObjects::new(recent.map(HashSet::from_iter)),
             presence: Some(self.seen.presence.clone()),
         })
     }
 
     /// True if every read returns the newest version of an object; false if a page may come from a stale replica.
-    fn reads_true_versions(&self) -> bool {
+    fn always_reads_newest_versions(&self) -> bool {
         let name = &self.request.collection;
         self.client.replication(name).is_none() || self.client.checks_replicas(name)
     }
@@ -93,7 +97,7 @@ impl Backup<'_> {
     /// True if the objects that seem to be missed by the backup were all stored late: the server dated them before the
     /// start of the backup, but stored them only afterwards. `archive` may be `None` if the job has an index of its
     /// objects.
-    pub(super) async fn were_stored_late(
+    pub(super) async fn were_missed_objects_stored_late(
         &self,
         since: &SinceBackup,
         job: &Job,
@@ -101,7 +105,7 @@ impl Backup<'_> {
     ) -> Result<bool> {
         let undecided = match since
             .lacking
-            .undecided_tenants()
+            .tenants_with_possibly_late_writes()
             .filter(|_| since.has_true_versions)
         {
             Some(undecided) if !undecided.is_empty() => undecided,
@@ -109,7 +113,7 @@ impl Backup<'_> {
         };
         let is_counted = self.client.replication(&self.request.collection).is_none()
             || self.client.counts_majority();
-        let Some(roster) = TenantRoster::of(&self.folder)?
+        let Some(roster) = TenantRoster::load_from_job(&self.folder)?
             .filter(|_| is_counted && !self.selection.selects_objects())
         else {
             return Ok(false);
@@ -124,12 +128,12 @@ impl Backup<'_> {
                 add(key.tenant, times.created);
             }
         } else {
-            for entry in self.index_entries(job)? {
+            for entry in self.archive_index_entries(job)? {
                 entry.map(|it| add(it.key.tenant, it.updated))?;
             }
         }
-        Ok(undecided
-            .iter()
-            .all(|it| roster.count(it) == Some(older.get(it).copied().unwrap_or(0))))
+        Ok(undecided.iter().all(|it| {
+            roster.object_count_at_start(it) == Some(older.get(it).copied().unwrap_or(0))
+        }))
     }
 }

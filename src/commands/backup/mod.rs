@@ -65,16 +65,16 @@ use crate::pipe::Selection;
 use crate::storage::{Places, Storage, Writing};
 use crate::weaviate::{Client, Role};
 use base_and_keys::{BaseRequirements, Lineage};
-pub(crate) use destination::{check_destination_is_there, mark_destination};
-use discard::discard;
-pub(super) use discard::{cancel, discard_orphaned_backup};
-pub(super) use job::complete_if_killed;
+pub(crate) use destination::{check_destination_not_vanished, mark_as_backup_destination};
+use discard::discard_unfinished_backup;
+pub(super) use discard::{cancel, discard_backup_of_deleted_collection};
+pub(super) use job::complete_killed_backup_records;
 use job::{Backup, FinishedBackup, SEALED_STATE};
 pub use job_settings::put_beside_archive;
-pub(super) use job_settings::{add_recorded_options, backup_identity, is_piped};
+pub(super) use job_settings::{add_recorded_options, backup_job_identity, is_backup_to_pipe};
 use lease::{Lease, LeaseRequest};
-pub(super) use next_backup::{FollowUpBackup, is_recent};
-use plan::{describe_size, plan};
+pub(super) use next_backup::{FollowUpBackup, is_recent_enough_to_reuse};
+use plan::{add_size_estimate_to_plan, build_backup_plan};
 use point::EarlierArchives;
 use point_start::PointStart;
 use second_attempt::READ_AGAIN;
@@ -116,7 +116,7 @@ impl BackupOptions {
     }
 
     /// Opens the destination of the backup as a storage.
-    pub(super) fn storage(&self, session: &Session) -> Result<Arc<dyn Storage>> {
+    pub(super) fn open_destination_storage(&self, session: &Session) -> Result<Arc<dyn Storage>> {
         self.open_shared_storage(session, &Places::default())
     }
 
@@ -155,7 +155,7 @@ pub(super) fn back_up<'a>(
             request,
             client: server.new_client(Role::Source)?,
             storage: storage.clone(),
-            identity: backup_identity(request)?,
+            identity: backup_job_identity(request)?,
             destination_flag: driver
                 .enclosing_work
                 .as_ref()
@@ -171,7 +171,8 @@ pub(super) fn back_up<'a>(
     };
     Box::pin(async move {
         if request.delivery.is_some() && !driver.session.is_dry_run {
-            discard::cancel_killed_pipes(driver.session, server, &request.collection).await?;
+            discard::cancel_killed_piped_backups(driver.session, server, &request.collection)
+                .await?;
         }
         let (mut driver, mut job) = (driver.clone(), operation(follow)?);
         let (mut earlier, mut replaced) = (None, None);
@@ -187,7 +188,7 @@ pub(super) fn back_up<'a>(
             job.is_repeated = is_repeated;
         };
         if let Some(archive) = replaced.filter(|_| outcome.exit_code == 0 && request.verify) {
-            second_attempt::remove_replaced(driver.session, &*destination, &archive);
+            second_attempt::delete_superseded_archive(driver.session, &*destination, &archive);
         }
         // Before a clear, only the archive of the current state counts.
         Ok(match earlier.filter(|_| !is_before_clear) {
@@ -243,19 +244,24 @@ struct BackupPlan {
 impl BackupOperation<'_> {
     /// Builds the plan that both a backup and its dry run show. `selected` is the number of objects that match the
     /// selection, if they were counted.
-    async fn describe_backup(&self, planned: &BackupPlan, selected: Option<u64>) -> Result<Plan> {
+    async fn build_displayed_plan(
+        &self,
+        planned: &BackupPlan,
+        selected: Option<u64>,
+    ) -> Result<Plan> {
         let (session, request, client) = (self.session, self.request, &self.client);
         let BackupPlan { found, seen, .. } = planned;
-        let mut plan = plan(request, client, found, (seen, selected));
-        planned.lineage.describe(&mut plan);
+        let mut plan = build_backup_plan(request, client, found, (seen, selected));
+        planned.lineage.add_to_plan(&mut plan);
         let server = (client, found.version.as_str());
-        blocked_writes::add_block_to_plan(session, request, server, seen, &mut plan).await?;
+        blocked_writes::check_and_plan_write_block(session, request, server, seen, &mut plan)
+            .await?;
         Ok(plan)
     }
 
     /// True if the user has selected tenants, and every unfinished job that writes to the collection is a restore of
     /// other tenants only.
-    async fn is_spared_by_writers(&self, seen: &InspectedSource) -> Result<bool> {
+    async fn jobs_write_only_other_tenants(&self, seen: &InspectedSource) -> Result<bool> {
         let Some(selected) = &seen.selected else {
             return Ok(false);
         };
@@ -306,7 +312,7 @@ impl BackupOperation<'_> {
     }
 
     /// True if the job would have to activate tenants, and the server is in read-only mode, in which it activates none.
-    async fn is_activation_refused(&self, seen: &InspectedSource) -> Result<bool> {
+    async fn server_refuses_tenant_activation(&self, seen: &InspectedSource) -> Result<bool> {
         let server = self.session.server_handle(&self.client);
         Ok(!seen.to_activate.is_empty()
             && !self.request.schema_only
@@ -315,14 +321,14 @@ impl BackupOperation<'_> {
 
     /// Chooses the base and the recipients of a new archive, or reads the earlier choice from the job that is
     /// `continued`.
-    fn decide_lineage(
+    fn choose_or_load_lineage(
         &self,
         continued: Option<&Earlier>,
         seen: &InspectedSource,
         reads_again: bool,
     ) -> Result<Lineage> {
         if let Some(earlier) = continued {
-            return Lineage::of(&earlier.folder);
+            return Lineage::load_from_job(&earlier.folder);
         }
         let origin = BaseRequirements {
             cluster: self.request.labels.label_or_address(self.client.address()),
@@ -335,7 +341,7 @@ impl BackupOperation<'_> {
     }
 
     /// The guard that stops the `claimed` job if its collection is replaced. The plan has just checked the collection.
-    fn identity_guard(&self, claimed: &ClaimedJob) -> Result<IdentityGuard> {
+    fn new_identity_guard(&self, claimed: &ClaimedJob) -> Result<IdentityGuard> {
         let (client, name) = (self.client.clone(), self.request.collection.clone());
         let guard = IdentityGuard::new(client, name, claimed.folder.clone(), &claimed.state)?;
         let renewal = second_attempt::witness_renewal_rule(
@@ -349,7 +355,7 @@ impl BackupOperation<'_> {
     }
 
     /// Writes the report, the catalogue entry and the files beside the archive of the finished `backup`.
-    fn complete_backup(&self, backup: &Backup<'_>, summary: &Summary) -> Result<()> {
+    fn write_finished_backup_records(&self, backup: &Backup<'_>, summary: &Summary) -> Result<()> {
         let finished = FinishedBackup {
             session: self.session,
             storage: &self.storage,
@@ -359,15 +365,15 @@ impl BackupOperation<'_> {
             new_archives: self.new_archives,
             is_catalogued_by_run: self.is_catalogued_by_run,
         };
-        finished.complete(summary)
+        finished.write_report_and_catalogue(summary)
     }
 
     /// Removes the records that a finished job no longer needs, from its folder and from the destination. A failure
     /// does not fail the backup: it costs only space, or causes a false alarm whose message says how to clear it.
-    fn remove_spent_records(&self, folder: &JobFolder, summary: &Summary, had_marks: bool) {
-        let _ = TenantRoster::clear(folder);
+    fn remove_obsolete_records(&self, folder: &JobFolder, summary: &Summary, had_marks: bool) {
+        let _ = TenantRoster::clear_stored_record(folder);
         let _ = SEALED_STATE.in_folder(folder).clear();
-        if had_marks && let Err(error) = self.earlier_archives().remove_spent_marks() {
+        if had_marks && let Err(error) = self.earlier_archives().remove_obsolete_restore_marks() {
             self.session
                 .warn(&format!("the marks of old restores are kept: {error}"));
         }
@@ -394,11 +400,11 @@ impl Operation for BackupOperation<'_> {
     }
 
     fn reason_to_replace(&self, job: &State) -> Option<String> {
-        self.other_tenant_treatment(job)
+        self.describe_inactive_tenant_mismatch(job)
     }
 
     async fn check_source_and_undo_changes(&self, earlier: &mut Earlier) -> Result<()> {
-        self.decide_and_undo_changes(earlier).await
+        self.decide_resume_and_undo_changes(earlier).await
     }
 
     async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<BackupPlan> {
@@ -409,26 +415,27 @@ impl Operation for BackupOperation<'_> {
         let selection = request.subset.selection_for_schema(&found.definition)?;
         let (mut activated, mut reads_again) = (BTreeSet::new(), self.is_repeated);
         let mut roster = None;
-        if let Some(earlier) = earlier.filter(|it| !it.is_refused() && !session.is_dry_run) {
-            activated = earlier.activated_tenants(&request.collection)?;
-            reads_again |= self.is_read_again(earlier)?;
-            if earlier.continues()
+        if let Some(earlier) = earlier.filter(|it| !it.blocks_new_command() && !session.is_dry_run)
+        {
+            activated = earlier.tenants_left_active(&request.collection)?;
+            reads_again |= self.earlier_job_requests_repeat(earlier)?;
+            if earlier.will_be_resumed()
                 && found.definition.has_tenants()?
                 && !unfinished_job::was_archive_deleted(&*self.storage, &earlier.state)?
             {
-                roster = TenantRoster::of(&earlier.folder)?;
+                roster = TenantRoster::load_from_job(&earlier.folder)?;
             }
         }
-        let ranges = earlier.map(ranges_of_share).transpose()?.flatten();
+        let ranges = earlier.map(key_ranges_of_share).transpose()?.flatten();
         let reads = request.read_scope(ranges.as_deref());
-        let continued = earlier.filter(|it| it.continues() && !session.is_dry_run);
+        let continued = earlier.filter(|it| it.will_be_resumed() && !session.is_dry_run);
         let definition =
             (request.subset).schema_with_only_selected_properties(found.definition.clone())?;
         let is_first_look = roster.is_none();
         let mut marks = None;
         if is_first_look && request.records_restore_point(&definition)? {
-            let read = self.earlier_archives().read_marks();
-            marks = Some(check_destination(read, self.destination_flag)?);
+            let read = self.earlier_archives().read_restore_marks();
+            marks = Some(map_destination_error(read, self.destination_flag)?);
         }
         let inspect = |reads| {
             Box::pin(InspectedSource::inspect(
@@ -441,7 +448,7 @@ impl Operation for BackupOperation<'_> {
             }
             None => (inspect(reads).await?, None),
         };
-        let lineage = self.decide_lineage(continued, &seen, reads_again)?;
+        let lineage = self.choose_or_load_lineage(continued, &seen, reads_again)?;
         if let Some(marks) = &marks {
             point = Some(self.earlier_archives().prepare_restore_point(
                 &seen,
@@ -451,14 +458,15 @@ impl Operation for BackupOperation<'_> {
             )?);
         }
         if let Some(due) = point.as_ref().and_then(|it| it.due.as_ref()) {
-            seen.activate_only(due);
+            seen.skip_inactive_tenants_except(due);
         }
         // If the server refuses to activate tenants, a new job archives the active ones, and ends incomplete.
-        if is_first_look && self.is_activation_refused(&seen).await? {
+        if is_first_look && self.server_refuses_tenant_activation(&seen).await? {
             let inactive = Inactive::Skip;
             seen = inspect(ReadScope { inactive, ..reads }).await?;
         }
-        let is_spared = filler.is_some() && Box::pin(self.is_spared_by_writers(&seen)).await?;
+        let is_spared =
+            filler.is_some() && Box::pin(self.jobs_write_only_other_tenants(&seen)).await?;
         Ok(BackupPlan {
             seen,
             lineage,
@@ -483,19 +491,19 @@ impl Operation for BackupOperation<'_> {
             selection,
             ..
         } = planned;
-        plan::warn_of_missing_targets(session, client, &found.definition).await?;
+        plan::warn_of_missing_reference_targets(session, client, &found.definition).await?;
         let mut selected = None;
         if !request.schema_only {
             selected = seen.count_matching_objects(session, selection).await?;
         }
-        let mut plan = self.describe_backup(planned, selected).await?;
+        let mut plan = self.build_displayed_plan(planned, selected).await?;
         let (name, fate) = (&request.collection, "named in the archive");
         super::live::source::add_aliases_to_plan(session, client, name, fate, &mut plan).await?;
-        let stored = differential::preview(self, planned, &mut plan).await?;
+        let stored = differential::add_changes_to_plan(self, planned, &mut plan).await?;
         let sampled = (stored.or(selected), selection.of_each_object());
-        describe_size(session, request, seen, sampled, &mut plan).await;
+        add_size_estimate_to_plan(session, request, seen, sampled, &mut plan).await;
         session.show_plan(&plan);
-        check_destination(self.storage.check_permitted(), self.destination_flag)
+        map_destination_error(self.storage.check_permitted(), self.destination_flag)
     }
 
     async fn show_and_check_plan(
@@ -508,14 +516,14 @@ impl Operation for BackupOperation<'_> {
             return Ok(());
         }
         let (session, request, client) = (self.session, self.request, &self.client);
-        plan::warn_of_missing_targets(session, client, &planned.found.definition).await?;
-        session.show_plan(&self.describe_backup(planned, None).await?);
+        plan::warn_of_missing_reference_targets(session, client, &planned.found.definition).await?;
+        session.show_plan(&self.build_displayed_plan(planned, None).await?);
         let writable = self.storage.check_writable();
-        if let Some(warning) = check_destination(writable, self.destination_flag)? {
+        if let Some(warning) = map_destination_error(writable, self.destination_flag)? {
             session.warn(&warning);
         }
-        check_destination(
-            destination::check_takes_format(request),
+        map_destination_error(
+            destination::check_folder_supports_format(request),
             self.destination_flag,
         )?;
         let lease = LeaseRequest {
@@ -524,7 +532,7 @@ impl Operation for BackupOperation<'_> {
             collection: &request.collection,
             label: &request.labels.cluster,
         };
-        lease.wait_until_free().await
+        lease.wait_until_no_rival().await
     }
 
     async fn decide_fate_of_earlier_job(
@@ -539,11 +547,11 @@ impl Operation for BackupOperation<'_> {
                 state.job
             ))));
         }
-        header::check_passphrase(&earlier.folder)?;
+        header::check_passphrase_unchanged(&earlier.folder)?;
         if !has_published_archive(state) {
             plan.seen.check_tenant_selection_unchanged(state)?;
         }
-        let note = |state: &mut State| job_settings::record_lasting_options(self.request, state);
+        let note = |state: &mut State| job_settings::record_options_for_resume(self.request, state);
         earlier.folder.update_state(note)?;
         Ok(Fate::Continues)
     }
@@ -558,7 +566,7 @@ impl Operation for BackupOperation<'_> {
         let Some(earlier) = earlier else {
             return Ok(Vec::new());
         };
-        self.record_if_dropped(earlier)?;
+        self.record_dropped_activating_backup(earlier)?;
         earlier.folder.obligations()
     }
 
@@ -582,7 +590,7 @@ impl Operation for BackupOperation<'_> {
         let marks = seen.collect_identity_marks().await?;
         let fill = |folder: &JobFolder| {
             marks.save(folder)?;
-            lineage.save(folder)?;
+            lineage.save_unless_default(folder)?;
             TenantRoster::save(seen, plan.point.as_ref(), folder)?;
             // The schema is recorded because every attempt must create the same header, even if the server's answers
             // change.
@@ -590,10 +598,16 @@ impl Operation for BackupOperation<'_> {
         };
         new.create(self.identity.clone(), fill, |state| {
             state.incarnation = Some(seen.incarnation.shards.clone());
-            source_fingerprint::record_traits(state, self.session, client.address(), seen, &marks);
-            unrestorable_parts::start_undeclared_note(state);
+            source_fingerprint::record_source_fingerprint(
+                state,
+                self.session,
+                client.address(),
+                seen,
+                &marks,
+            );
+            unrestorable_parts::init_undeclared_members_note(state);
             seen.record_tenant_selection(state);
-            job_settings::record_lasting_options(request, state);
+            job_settings::record_options_for_resume(request, state);
             if let Some(job) = &plan.filler {
                 FILLER.set(state, &job.to_string());
             }
@@ -621,9 +635,9 @@ impl Operation for BackupOperation<'_> {
         let before = claimed.state.clone();
         let is_followed = claimed.is_resumed && self.follow.is_due(session, &before)?;
         let (claimed, lease) = take_lease(session, storage, request, claimed).await?;
-        let guard = self.identity_guard(&claimed)?;
+        let guard = self.new_identity_guard(&claimed)?;
         let base = plan.lineage.base.iter().map(|base| base.name.as_str());
-        let mut in_use = ArchivesInUse::of_backup(&self.identity, storage, base);
+        let mut in_use = ArchivesInUse::mark_bases_for_backup(&self.identity, storage, base);
         let had_marks = plan
             .point
             .as_ref()
@@ -631,7 +645,7 @@ impl Operation for BackupOperation<'_> {
         let verb = Backup {
             due: plan.point.and_then(|it| it.due),
             lineage: plan.lineage,
-            guard: Arc::new(guard.with_tenant_presence(&plan.seen.presence)),
+            guard: Arc::new(guard.with_tenant_tracker(&plan.seen.presence)),
             is_before_clear: self.is_before_clear,
             storage: storage.clone(),
             lease,
@@ -656,7 +670,7 @@ impl Operation for BackupOperation<'_> {
         in_use.is_kept = !is_done;
         let put_back = verb.undo_temporary_changes(&outcome).await;
         if let Ok(Some(summary)) = &outcome {
-            self.complete_backup(&verb, summary)?;
+            self.write_finished_backup_records(&verb, summary)?;
         }
         let Backup {
             lease,
@@ -674,14 +688,14 @@ impl Operation for BackupOperation<'_> {
             _ => error,
         });
         // If the attempt failed, its error is returned instead of a failure to end the lease.
-        let ended = lease.map_or(Ok(()), |lease| lease.end(is_done));
+        let ended = lease.map_or(Ok(()), |lease| lease.release(is_done));
         put_back?;
         let summary = match outcome {
             Ok(Some(summary)) => summary,
             Ok(None) => return ended.map(|()| Outcome::default()),
-            Err(error) if must_read_again(&folder, &error)? => {
+            Err(error) if error_requests_repeat_backup(&folder, &error)? => {
                 let archive = (is_replaceable && has_published_archive(&folder.state()?))
-                    .then(|| archive_name(&folder));
+                    .then(|| recorded_archive_name(&folder));
                 self.sequel = Some(RepeatReason::ReadAgain(archive.transpose()?));
                 return Err(error);
             }
@@ -689,15 +703,15 @@ impl Operation for BackupOperation<'_> {
                 return Err(close_undelivered_job(&folder, error)?);
             }
             Err(error) => {
-                return Err(session.discard_refused_job(folder, error, discard));
+                return Err(session.discard_refused_job(folder, error, discard_unfinished_backup));
             }
         };
         ended?;
-        self.remove_spent_records(&folder, &summary, had_marks);
-        next_backup::announce_earlier_archive(session, &before, is_followed);
+        self.remove_obsolete_records(&folder, &summary, had_marks);
+        next_backup::announce_earlier_job_completed(session, &before, is_followed);
         let outcome = Outcome {
-            archive: Some(storage.path(&archive_name(&folder)?)),
-            unarchived: stage::count_unarchived(&folder)?,
+            archive: Some(storage.path(&recorded_archive_name(&folder)?)),
+            unarchived: stage::count_objects_newer_than_archive(&folder)?,
             ..Outcome::from(summary)
         };
         self.sequel = is_followed.then_some(RepeatReason::NewBackup);
@@ -705,7 +719,7 @@ impl Operation for BackupOperation<'_> {
     }
 }
 
-fn must_read_again(folder: &JobFolder, error: &Error) -> Result<bool> {
+fn error_requests_repeat_backup(folder: &JobFolder, error: &Error) -> Result<bool> {
     Ok(error.kind() == Kind::Exhausted
         && second_attempt::reason_to_repeat(&folder.state()?)?.is_some())
 }
@@ -723,7 +737,7 @@ fn close_undelivered_job(folder: &JobFolder, error: Error) -> Result<Error> {
 }
 
 /// The name of the job's archive at its destination.
-fn archive_name(folder: &JobFolder) -> Result<String> {
+fn recorded_archive_name(folder: &JobFolder) -> Result<String> {
     let archives = folder.state()?.archives;
     let name = archives
         .first()
@@ -732,7 +746,7 @@ fn archive_name(folder: &JobFolder) -> Result<String> {
 }
 
 /// The ranges of keys that the `earlier` job reads if it is a share of a partitioned job; otherwise `None`.
-fn ranges_of_share(earlier: &Earlier) -> Result<Option<Vec<Bounds>>> {
+fn key_ranges_of_share(earlier: &Earlier) -> Result<Option<Vec<Bounds>>> {
     let Some(share @ PartOfPartitionedJob::Share { .. }) =
         PartOfPartitionedJob::from_job_state(&earlier.state)?
     else {
@@ -756,11 +770,11 @@ async fn take_lease(
         return Ok((claimed, None));
     }
     let archive = ARCHIVE.of(state)?;
-    match Lease::take(session, storage, request, &state.job, archive.as_ref()).await {
+    match Lease::acquire(session, storage, request, &state.job, archive.as_ref()).await {
         Ok(lease) => Ok((claimed, Some(lease))),
         Err(error) => {
             let folder = Arc::into_inner(claimed.folder).filter(|_| !claimed.is_resumed);
-            folder.map_or(Ok(()), |folder| discard(folder, state))?;
+            folder.map_or(Ok(()), |folder| discard_unfinished_backup(folder, state))?;
             Err(error)
         }
     }
@@ -768,7 +782,7 @@ async fn take_lease(
 
 /// Turns the error of a `checked` destination into the refusal to start a job. `flag` is the flag that names the
 /// destination. A full disk keeps its kind of error, because a resume can overcome it.
-pub(super) fn check_destination<T>(checked: Result<T>, flag: &str) -> Result<T> {
+pub(super) fn map_destination_error<T>(checked: Result<T>, flag: &str) -> Result<T> {
     checked.map_err(|error| match error.kind() {
         Kind::Exhausted | Kind::Unauthorised | Kind::Usage => error,
         _ => {

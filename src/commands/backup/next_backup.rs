@@ -16,7 +16,7 @@ use crate::journal::State;
 pub(in crate::commands) enum FollowUpBackup {
     /// No backup follows, because finishing the earlier job was all that the user asked for.
     Never,
-    /// A new backup follows unless the finished archive is recent, as [`is_recent`] decides.
+    /// A new backup follows unless the finished archive is recent, as [`is_recent_enough_to_reuse`] decides.
     IfOld,
     /// A new backup follows if only the verification of the archive was left, because later changes must be archived,
     /// too.
@@ -28,7 +28,9 @@ impl FollowUpBackup {
     pub fn is_due(self, session: &Session, state: &State) -> Result<bool> {
         Ok(match self {
             FollowUpBackup::Never => false,
-            FollowUpBackup::IfOld => !is_recent(session, time_since(state.started_at()?)),
+            FollowUpBackup::IfOld => {
+                !is_recent_enough_to_reuse(session, time_since(state.started_at()?))
+            }
             FollowUpBackup::Always => has_published_archive(state),
         })
     }
@@ -39,12 +41,12 @@ const MAX_AGE: Duration = Duration::from_hours(12);
 
 /// True if a job or run of this `age` is recent enough to count as the backup that is asked for now, and not as that of
 /// an earlier night.
-pub(in crate::commands) fn is_recent(session: &Session, age: Duration) -> bool {
+pub(in crate::commands) fn is_recent_enough_to_reuse(session: &Session, age: Duration) -> bool {
     age <= MAX_AGE.min(session.resume_within / 2)
 }
 
 /// Tells the user that an earlier job was only completed, and whether a new backup follows.
-pub(super) fn announce_earlier_archive(session: &Session, state: &State, is_followed: bool) {
+pub(super) fn announce_earlier_job_completed(session: &Session, state: &State, is_followed: bool) {
     if !has_published_archive(state) {
         if is_followed {
             let note = format!(

@@ -17,7 +17,7 @@ use crate::weaviate::{Client, Collection};
 
 /// The plan that is shown before a backup. `selected` is the number of objects that match the selection, if they were
 /// counted.
-pub(super) fn plan(
+pub(super) fn build_backup_plan(
     request: &BackupOptions,
     client: &Client,
     found: &LiveCollection,
@@ -40,7 +40,7 @@ pub(super) fn plan(
     }
     .field("format", request.format.name());
     plan.field("compression", request.codec.name());
-    request.subset.add_partly_counted_selection(
+    request.subset.add_partial_count_to_plan(
         &mut plan,
         seen.count,
         selected,
@@ -68,7 +68,7 @@ pub(super) fn plan(
         plan.typed("tenants", "none", 0);
     }
     plan.field("protocol", seen.live.choose_read_plan(seen.fields));
-    if request.retention().is_some() {
+    if request.retention_policy().is_some() {
         plan.words(
             "afterwards",
             "older archives that the retention does not keep are deleted",
@@ -78,7 +78,7 @@ pub(super) fn plan(
 }
 
 /// Warns of each property that refers to a deleted collection, because a restore will refuse it.
-pub(super) async fn warn_of_missing_targets(
+pub(super) async fn warn_of_missing_reference_targets(
     session: &Session,
     client: &Client,
     definition: &Definition,
@@ -102,7 +102,7 @@ pub(super) async fn warn_of_missing_targets(
 
 /// Adds the estimated size of the archive and the number of requests to `plan`. The estimate comes from the selected
 /// `parts` of a few objects.
-pub(super) async fn describe_size(
+pub(super) async fn add_size_estimate_to_plan(
     session: &Session,
     request: &BackupOptions,
     seen: &InspectedSource,

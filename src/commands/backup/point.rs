@@ -14,7 +14,7 @@ use super::base_and_keys::Lineage;
 use super::facts::ArchivedTenants;
 use super::job::Backup;
 use super::point_start::PointStart;
-use super::source_fingerprint::traits_of_tenants;
+use super::source_fingerprint::tenant_name_fingerprints;
 use super::tenants::TenantRoster;
 use crate::archive::{Options, short_name};
 use crate::catalog::{
@@ -24,7 +24,7 @@ use crate::catalog::{
 use crate::commands::inventory::new_archives::NewArchives;
 use crate::commands::inventory::points::HistoryKey;
 use crate::commands::inventory::{
-    DestinationContents, notes_of_point, selection_by_user, unread_tenants,
+    DestinationContents, encode_restore_point_notes, unread_tenants, user_selection_text,
 };
 use crate::commands::live::source::InspectedSource;
 use crate::commands::request::BackupOptions;
@@ -46,11 +46,11 @@ impl BackupOptions {
     /// The user's selection as the text that the catalogue entry of the archive will have.
     pub(super) fn selection_text(&self) -> String {
         let mut options = Options::default();
-        self.write_selection(&mut options);
+        self.copy_selection_to_header(&mut options);
         if self.encrypt_to.is_some() {
             options = options.as_shown_encrypted();
         }
-        selection_by_user(&options)
+        user_selection_text(&options)
     }
 }
 
@@ -68,7 +68,7 @@ pub(super) struct EarlierArchives<'a> {
 impl EarlierArchives<'_> {
     /// Reads the marks with which restores have recorded the tenants that they changed in the collection. Call this
     /// before the tenants are listed: a tenant that a mark names and that is not listed counts as deleted.
-    pub fn read_marks(&self) -> Result<Vec<RestoreMark>> {
+    pub fn read_restore_marks(&self) -> Result<Vec<RestoreMark>> {
         RestoreMark::read_all(
             &**self.storage,
             &short_name(self.request.collection.as_str()),
@@ -95,15 +95,15 @@ impl EarlierArchives<'_> {
         if every.is_none() && seen.skipped.is_empty() && seen.offloaded.is_empty() {
             return Ok(start);
         }
-        let stock = self.read_stock()?;
-        let earlier = self.last_saved(&stock, seen, marks)?;
+        let stock = self.read_destination_contents()?;
+        let earlier = self.find_tenant_holders(&stock, seen, marks)?;
         if let Some(every) = every {
             let mut reliable = BTreeSet::new();
-            if !self.follows_other_source(&stock, seen) {
+            if !self.is_latest_from_other_cluster(&stock, seen) {
                 let holders = earlier.tenants.values().filter_map(RecordedTenant::holder);
                 reliable.extend(holders.map(|it| &**it));
                 reliable.retain(|it| {
-                    is_holder_recent(it, every) && is_intact(&stock, it, lineage, definition)
+                    is_holder_recent(it, every) && is_holder_usable(&stock, it, lineage, definition)
                 });
             }
             let may_rest = |it: &Tenant| {
@@ -119,22 +119,27 @@ impl EarlierArchives<'_> {
     }
 
     /// Removes from the destination the restore marks whose tenants a backup has since read or found deleted.
-    pub fn remove_spent_marks(&self) -> Result<()> {
-        self.read_stock()?.remove_spent_marks(&self.read_marks()?)
+    pub fn remove_obsolete_restore_marks(&self) -> Result<()> {
+        self.read_destination_contents()?
+            .remove_obsolete_marks(&self.read_restore_marks()?)
     }
 
-    fn read_stock(&self) -> Result<DestinationContents> {
+    fn read_destination_contents(&self) -> Result<DestinationContents> {
         let own = NewArchives::default();
         let runs = self
             .shared
             .unwrap_or(&own)
             .runs_at_destination(self.session, &**self.storage)?;
-        DestinationContents::of_collection(self.storage, self.request.collection.as_str(), &runs)
+        DestinationContents::read_for_collection(
+            self.storage,
+            self.request.collection.as_str(),
+            &runs,
+        )
     }
 
     /// Finds the archive in which each selected tenant was last saved, and adds what the `marks` of restores say about
     /// that tenant.
-    fn last_saved(
+    fn find_tenant_holders(
         &self,
         stock: &DestinationContents,
         seen: &InspectedSource,
@@ -145,9 +150,9 @@ impl EarlierArchives<'_> {
             cluster: self.request.labels.label_or_address(self.address),
             selection: &self.request.selection_text(),
         };
-        let tenants = seen.tenants_for_archive().0;
+        let tenants = seen.selected_tenants_and_other_count().0;
         let tenants = tenants.iter().map(|it| TenantHash::from_name(&it.name));
-        let mut earlier = stock.last_saved(key, tenants)?;
+        let mut earlier = stock.find_holders_of_tenants(key, tenants)?;
         earlier.apply_marks(marks, self.address, |it| {
             stock.holdings.find_named(it).is_some()
         });
@@ -156,8 +161,12 @@ impl EarlierArchives<'_> {
 
     /// True if the collection's latest archive seems to come from another cluster with the same label or address. The
     /// sign is that only an older archive shares a hash of a tenant's name with the collection.
-    fn follows_other_source(&self, stock: &DestinationContents, seen: &InspectedSource) -> bool {
-        let own = traits_of_tenants(self.session, self.address, seen);
+    fn is_latest_from_other_cluster(
+        &self,
+        stock: &DestinationContents,
+        seen: &InspectedSource,
+    ) -> bool {
+        let own = tenant_name_fingerprints(self.session, self.address, seen);
         let is_own = |at: &usize| {
             stock.holdings.archives[*at]
                 .traits
@@ -181,7 +190,7 @@ fn is_holder_recent(holder: &ArchiveRef, every: Duration) -> bool {
 
 /// True if the `holder` and its base exist, are complete, are not known to be damaged or in cold storage, and have the
 /// recipients of the new archive and a schema that fits its `definition`.
-fn is_intact(
+fn is_holder_usable(
     stock: &DestinationContents,
     holder: &ArchiveRef,
     lineage: &Lineage,
@@ -234,20 +243,24 @@ impl Backup<'_> {
         definition: &Definition,
         is_complete: bool,
     ) -> Result<Vec<String>> {
-        let Some(start) = TenantRoster::of(&self.folder)?.and_then(|it| it.point) else {
+        let Some(start) = TenantRoster::load_from_job(&self.folder)?.and_then(|it| it.point) else {
             return Ok(Vec::new());
         };
         let address = super::CLUSTER.of(&self.state)?.unwrap_or_default();
-        let (read, left_out) = self.read_and_left_out(job, tenants)?;
+        let (read, left_out) = self.split_read_and_skipped_tenants(job, tenants)?;
         let mut record = match start.earlier {
             Some(earlier) => earlier,
             None if left_out.is_empty() => PointRecord::default(),
             // A tenant was deactivated or offloaded before the job could read it.
             None => {
                 let earlier = self.earlier_archives(&address);
-                let mut marks = earlier.read_marks()?;
+                let mut marks = earlier.read_restore_marks()?;
                 marks.retain(|it| start.seen_marks.contains(&it.id));
-                earlier.last_saved(&earlier.read_stock()?, &self.seen, &marks)?
+                earlier.find_tenant_holders(
+                    &earlier.read_destination_contents()?,
+                    &self.seen,
+                    &marks,
+                )?
             }
         };
         record.seen_marks = start.seen_marks;
@@ -274,12 +287,12 @@ impl Backup<'_> {
             activate_every: self.request.activate_every.map(|it| it.as_secs()),
             halved,
         };
-        Ok(notes_of_point(&PointSummary::of(&record, context), &record)?.into())
+        Ok(encode_restore_point_notes(&PointSummary::of(&record, context), &record)?.into())
     }
 
     /// Divides the `tenants` of the archive into two maps: the tenants that the job has read, and the tenants that it
     /// has left out. In the second map, the value is true for an offloaded tenant.
-    fn read_and_left_out(
+    fn split_read_and_skipped_tenants(
         &self,
         job: &Job,
         tenants: &ArchivedTenants,

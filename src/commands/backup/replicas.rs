@@ -4,7 +4,7 @@
 use crate::archive::Assurance;
 use crate::commands::backup::job::Backup;
 use crate::commands::listing::reconcile;
-use crate::commands::live::assurance::{AssuranceRecord, list_until_replicas_agree};
+use crate::commands::live::assurance::{AssuranceRecord, list_ids_until_replicas_agree};
 use crate::commands::live::handle::Fields;
 use crate::commands::live::obligations::blocked_writes::is_write_block;
 use crate::error::Result;
@@ -17,7 +17,7 @@ use crate::weaviate::CollectionSource;
 const CHECKED: Note<bool> = Note::named("pages checked");
 
 impl Backup<'_> {
-    pub(super) fn assurance(&self) -> AssuranceRecord<'_> {
+    pub(super) fn assurance_record(&self) -> AssuranceRecord<'_> {
         AssuranceRecord {
             session: self.session,
             client: &self.client,
@@ -38,14 +38,20 @@ impl Backup<'_> {
         }
         let list = || async move {
             let active = self.seen.active_tenants().cloned().collect();
-            list_until_replicas_agree(self.session, client, name, active, &self.active_id_source())
-                .await
+            list_ids_until_replicas_agree(
+                self.session,
+                client,
+                name,
+                active,
+                &self.active_tenants_id_source(),
+            )
+            .await
         };
-        self.seen.presence.repeat_after_tenant_changes(list).await
+        self.seen.presence.retry_after_tenant_changes(list).await
     }
 
     /// A source that lists the ids of all objects in the active tenants, selected or not.
-    fn active_id_source(&self) -> CollectionSource {
+    fn active_tenants_id_source(&self) -> CollectionSource {
         self.seen
             .live
             .new_object_source(Fields::Keys, self.seen.active_tenants().cloned())
@@ -54,14 +60,15 @@ impl Backup<'_> {
     /// True if this attempt has listed the ids of all objects that the job has `read`, as a first attempt always has. A
     /// resumed attempt with blocked writes lists the ids again if the server's count, `counted`, differs from `read`,
     /// because that count may include deletions that replicas have missed. Any other resumed attempt returns false.
-    async fn has_listed_all(&self, counted: Option<u64>, read: u64) -> Result<bool> {
+    async fn confirm_all_ids_listed(&self, counted: Option<u64>, read: u64) -> Result<bool> {
         if self.resumed == 0 || self.request.block_writes.is_none() || counted == Some(read) {
             return Ok(self.resumed == 0);
         }
         self.client.clear_evidence(&self.request.collection);
         let policy = self.session.context().policy.apart();
         let (listed, _) =
-            reconcile::count_with_examples(&policy, &self.active_id_source(), 0).await?;
+            reconcile::count_objects_with_examples(&policy, &self.active_tenants_id_source(), 0)
+                .await?;
         Ok(listed == read)
     }
 
@@ -69,11 +76,11 @@ impl Backup<'_> {
     /// before the attempt reads its first page. `is_first` is true if nothing that earlier attempts have read counts.
     pub(super) fn reset_replica_evidence(&self, is_first: bool) -> Result<()> {
         self.client.clear_evidence(&self.request.collection);
-        self.record_replica_checks(is_first)
+        self.record_whether_replicas_compared(is_first)
     }
 
     /// Records in the job's state whether this attempt compares its pages with other replicas.
-    pub(super) fn record_replica_checks(&self, is_first: bool) -> Result<()> {
+    pub(super) fn record_whether_replicas_compared(&self, is_first: bool) -> Result<()> {
         let name = &self.request.collection;
         let is_checked = self.client.checks_replicas(name);
         if self.client.replication(name).is_some() && (is_first || !is_checked) {
@@ -95,7 +102,7 @@ impl Backup<'_> {
         read: u64,
     ) -> Result<()> {
         let (client, name) = (&self.client, &self.request.collection);
-        let record = self.assurance();
+        let record = self.assurance_record();
         if client.replication(name).is_none()
             || self.request.schema_only
             || record.recorded_read_assurance()?.is_some()
@@ -105,12 +112,12 @@ impl Backup<'_> {
         if CHECKED.of(&self.folder.state()?)? != Some(true) {
             return record.record_and_warn_if_unproven(Some(Assurance::OneReplica));
         }
-        let has_listed_all = Box::pin(self.has_listed_all(counted, read)).await?;
+        let has_listed_all = Box::pin(self.confirm_all_ids_listed(counted, read)).await?;
         let evidence = client.evidence(name);
         let misses_a_node = counted.is_some_and(|count| evidence.misses_a_node(read, count));
         let has_all_ids = !evidence.needs_count && has_listed_all && !misses_a_node;
         let is_old = self.request.block_writes.is_some()
-            || self.resumed == 0 && evidence.newest < self.started_on_server()?;
+            || self.resumed == 0 && evidence.newest < self.start_millis_on_server()?;
         let is_counted = counted == Some(read)
             && is_old
             && client.counts_majority()
@@ -121,19 +128,19 @@ impl Backup<'_> {
         if self.request.block_writes.is_none() {
             return Ok(());
         }
-        self.ask_for_another_reading(counted.map_or(1, |counted| counted.abs_diff(read).max(1)))?;
+        self.repeat_if_objects_lost(counted.map_or(1, |counted| counted.abs_diff(read).max(1)))?;
         record.record_and_warn_if_unproven(Some(Assurance::Unproven))
     }
 
     /// Returns a sentence that says that the archive is not proven to have the objects of all replicas. Returns `None`
     /// if that is proven, or if this backup needs no such proof to be complete.
-    pub(super) fn missing_proof_reason(&self) -> Result<Option<String>> {
-        let record = self.assurance();
+    pub(super) fn describe_unproven_read(&self) -> Result<Option<String>> {
+        let record = self.assurance_record();
         let is_needed = self.request.block_writes.is_some()
             || record.verdict_on_read_completeness()? != Verdict::Complete;
         let why = "it is not proven that the archive has the objects of all replicas";
         Ok(record
-            .summary_if_unproven()?
+            .unproven_read_message()?
             .filter(|_| is_needed)
             .map(|_| why.to_owned()))
     }

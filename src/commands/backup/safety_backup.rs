@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use crate::archive::{Archive, Assurance, Format};
-use crate::commands::backup::{FollowUpBackup, back_up, check_destination};
+use crate::commands::backup::{FollowUpBackup, back_up, map_destination_error};
 use crate::commands::driver::Driver;
 use crate::commands::listing::reconcile;
 use crate::commands::live::assurance::check_complete_read_is_provable;
@@ -47,7 +47,7 @@ impl SafetyBackup {
         };
         wanted.verify = true;
         check_complete_read_is_provable(session, client, &wanted.collection, "--backup-to").await?;
-        let storage = wanted.storage(session).map_err(unsaved)?;
+        let storage = wanted.open_destination_storage(session).map_err(unsaved)?;
         let outcome = back_up(driver, server, &wanted, storage, FollowUpBackup::Always).await;
         let outcome = outcome.map_err(unsaved)?;
         let (0, Some(path)) = (outcome.exit_code, &outcome.archive) else {
@@ -77,13 +77,13 @@ impl SafetyBackup {
     }
 
     /// Lowers `last_update` to just before the earliest change in the `live` collection that the archive lacks.
-    pub async fn lower_to_first_change(
+    pub async fn cap_last_update_before_changes(
         &mut self,
         session: &Session,
         live: &CollectionSource,
     ) -> Result<()> {
         let policy = session.context().policy;
-        let unarchived = reconcile::count_unarchived(&policy, live, &self.archive).await?;
+        let unarchived = reconcile::count_unarchived_objects(&policy, live, &self.archive).await?;
         let first = unarchived.earliest.unwrap_or(i64::MAX);
         self.last_update = self.last_update.min(first - 1);
         Ok(())
@@ -91,21 +91,21 @@ impl SafetyBackup {
 
     /// The names of the tenants that the archive holds, or `None` if it has left no tenant out. A restore that does not
     /// select exactly these tenants reports the others as missing.
-    pub fn tenants_to_select(&self) -> Option<Vec<&str>> {
+    pub fn archived_tenants_if_partial(&self) -> Option<Vec<&str>> {
         let skipped = self.archive.skipped_tenants();
         let names = self.archive.tenants().iter().map(|it| &it.name);
         let held = names.filter(|it| !skipped.contains(it)).map(String::as_str);
         (!skipped.is_empty()).then(|| held.collect())
     }
 
-    pub fn announce(&self, session: &Session) {
+    pub fn announce_archive_path(&self, session: &Session) {
         let note = format!("backed up and verified: {}", self.path);
         session.reporter.event(&Event::Note(&note));
     }
 
     /// Fails if the user has no permission to write to the `destination` of `--backup-to`. It writes nothing, so a dry
     /// run can call it.
-    pub fn check_permitted(
+    pub fn check_destination_permissions(
         session: &Session,
         destination: Option<&Path>,
         verb: &str,
@@ -114,7 +114,7 @@ impl SafetyBackup {
             return Ok(());
         };
         let storage = storage::open(destination, &session.context().policy)?;
-        check_destination(storage.check_permitted(), "--backup-to")
+        map_destination_error(storage.check_permitted(), "--backup-to")
             .map_err(|error| backup_failed_error(error, verb))
     }
 }

@@ -40,7 +40,7 @@ fn missed_objects_reason(lost: u64) -> String {
 
 /// True if another job can repeat this backup. A backup to a pipe cannot be repeated, because what was sent cannot be
 /// taken back; nor can a partitioned backup, whose tasks have ended.
-fn can_start_over(request: &BackupOptions, state: &State) -> bool {
+fn is_backup_repeatable(request: &BackupOptions, state: &State) -> bool {
     request.delivery.is_none() && !SHARES.is_in(state)
 }
 
@@ -51,7 +51,7 @@ pub(super) fn witness_renewal_rule(
     state: &State,
     is_before_clear: bool,
 ) -> WitnessRenewalRule {
-    if is_before_clear || !can_start_over(request, state) {
+    if is_before_clear || !is_backup_repeatable(request, state) {
         WitnessRenewalRule::Never
     } else if READ_AGAIN.is_in(state) {
         WitnessRenewalRule::IfAllExist
@@ -62,12 +62,12 @@ pub(super) fn witness_renewal_rule(
 
 impl Backup<'_> {
     pub(super) fn may_repeat_backup(&self) -> bool {
-        can_start_over(&self.request, &self.state) && !READ_AGAIN.is_in(&self.state)
+        is_backup_repeatable(&self.request, &self.state) && !READ_AGAIN.is_in(&self.state)
     }
 
     /// Returns an error that ends the job and makes another backup follow, for the reason `why`. Does nothing if this
     /// job may not be repeated.
-    pub(super) fn request_repeat_backup(&self, why: String) -> Result<()> {
+    pub(super) fn abort_for_repeat_if_allowed(&self, why: String) -> Result<()> {
         if !self.may_repeat_backup() {
             return Ok(());
         }
@@ -82,16 +82,16 @@ impl Backup<'_> {
     }
 
     /// Ends the job so that another backup follows, if any objects are `lost` and this job may be repeated.
-    pub(super) fn ask_for_another_reading(&self, lost: u64) -> Result<()> {
+    pub(super) fn repeat_if_objects_lost(&self, lost: u64) -> Result<()> {
         if lost == 0 {
             return Ok(());
         }
-        self.request_repeat_backup(missed_objects_reason(lost))
+        self.abort_for_repeat_if_allowed(missed_objects_reason(lost))
     }
 }
 
 /// Deletes the `archive` of a backup that was repeated, once the archive of the repetition is verified.
-pub(super) fn remove_replaced(session: &Session, storage: &dyn Storage, archive: &str) {
+pub(super) fn delete_superseded_archive(session: &Session, storage: &dyn Storage, archive: &str) {
     if storage.is_append_only() {
         return;
     }

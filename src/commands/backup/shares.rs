@@ -3,7 +3,7 @@
 //! An inactive tenant is never cut, because one share would deactivate it while another reads it.
 
 use crate::archive::List;
-use crate::commands::backup::base_and_keys::workspace;
+use crate::commands::backup::base_and_keys::job_workspace;
 use crate::commands::backup::job::Backup;
 use crate::commands::live::handle::Fields;
 use crate::commands::session::shares::planned_lanes_and_shares;
@@ -15,7 +15,7 @@ use crate::model::ObjectId;
 impl Backup<'_> {
     /// The ranges of keys into which the backup is divided for its shares; `None` unless this attempt plans a
     /// partitioned job.
-    pub(super) async fn lanes_of_shares(&self) -> Result<Option<Vec<(Member, Bounds)>>> {
+    pub(super) async fn plan_lanes_for_shares(&self) -> Result<Option<Vec<(Member, Bounds)>>> {
         let wanted = self.differential_counts()?.map(|survey| survey.wanted);
         let objects = wanted.unwrap_or(self.seen.count);
         let Some(numbers) = planned_lanes_and_shares(&self.state, &self.session.tuning, objects)?
@@ -26,10 +26,10 @@ impl Backup<'_> {
         self.session.reporter.event(&Event::Stage { doing });
         let ranges = match wanted {
             _ if self.request.schema_only => vec![Bounds::ALL_KEYS],
-            Some(wanted) => self.divide_wanted_keys(wanted, numbers.0)?,
+            Some(wanted) => self.divide_changed_keys_into_ranges(wanted, numbers.0)?,
             None => {
                 let seen = &self.seen;
-                let ranges = seen.presence.repeat_after_tenant_changes(|| async move {
+                let ranges = seen.presence.retry_after_tenant_changes(|| async move {
                     let mut counts = seen.counts.clone();
                     counts.retain(|it| seen.presence.is_active(&it.0));
                     let source = seen
@@ -45,10 +45,10 @@ impl Backup<'_> {
     }
 
     /// Divides the `count` objects that a differential reads into about `lanes` ranges of equal size.
-    fn divide_wanted_keys(&self, count: u64, lanes: u32) -> Result<Vec<Bounds>> {
+    fn divide_changed_keys_into_ranges(&self, count: u64, lanes: u32) -> Result<Vec<Bounds>> {
         let lane_of = |at: u64| u128::from(at) * u128::from(lanes) / u128::from(count.max(1));
         let mut cuts = Vec::new();
-        for (at, entry) in (0..).zip(workspace(&self.folder).list(List::Wanted)?.after(None)) {
+        for (at, entry) in (0..).zip(job_workspace(&self.folder).list(List::Wanted)?.after(None)) {
             let mut key = entry?.key;
             if self.seen.to_activate.contains(&key.tenant) {
                 key.id = ObjectId::MAX;

@@ -23,7 +23,7 @@ const MOST: usize = 8;
 
 /// Records in the job's state the short hashes of witnesses and tenant names that tell a collection with tenants from
 /// one of the same name in another cluster. Does nothing for a collection without tenants.
-pub(super) fn record_traits(
+pub(super) fn record_source_fingerprint(
     state: &mut State,
     session: &Session,
     address: &str,
@@ -36,7 +36,7 @@ pub(super) fn record_traits(
     let objects = marks.witnesses.iter();
     let objects = objects.map(|it| format!("{} {}", it.key, it.created));
     let traits = [
-        traits_of_tenants(session, address, seen),
+        tenant_name_fingerprints(session, address, seen),
         lowest_hashes(objects),
     ];
     TRAITS.set(state, &traits.concat().join(" "));
@@ -44,7 +44,7 @@ pub(super) fn record_traits(
 
 /// Returns the lowest short hashes of the collection's tenant names, which help to recognise its archives. If `address`
 /// is a loopback address, the hashes also depend on this host and its state directory.
-pub(super) fn traits_of_tenants(
+pub(super) fn tenant_name_fingerprints(
     session: &Session,
     address: &str,
     seen: &InspectedSource,
@@ -57,7 +57,7 @@ pub(super) fn traits_of_tenants(
     let mut writer = String::new();
     if is_local {
         let host = Holder::this().host.unwrap_or_default();
-        writer = format!("{host} {}", session.state.lasting_path().display());
+        writer = format!("{host} {}", session.state.persistent_dir_path().display());
     }
     let tenants = seen
         .tenants

@@ -38,7 +38,7 @@ impl Stream {
     }
 
     /// Seals the document and sends its end to the pipe.
-    pub async fn finish(&self, receipts: &[&Receipt], ending: &Ending) -> Result<()> {
+    pub async fn seal_and_send_ending(&self, receipts: &[&Receipt], ending: &Ending) -> Result<()> {
         let delivery = self.delivery.lock().await;
         let sealed = self.document.seal(receipts, ending)?;
         delivery.send(self.document.take()).await?;

@@ -9,7 +9,7 @@ use crate::archive::{self, SKIPPED};
 use crate::commands::backup::facts::ArchivedTenants;
 use crate::commands::backup::job::Backup;
 use crate::commands::backup::point_start::PointStart;
-use crate::commands::live::identity::witnesses_across_tenants;
+use crate::commands::live::identity::read_witnesses_across_tenants;
 use crate::commands::live::source::{Inactive, InspectedSource};
 use crate::commands::live::tenants::activation::TENANT_CUT_SHORT;
 use crate::commands::live::tenants::presence::TenantObstacle;
@@ -58,7 +58,7 @@ impl TenantRoster {
         let roster = TenantRoster {
             tenants: seen.tenants.clone(),
             counts: counts.collect(),
-            skips_inactive: skipped_although_due(seen, point.and_then(|it| it.due.as_ref()))
+            skips_inactive: skipped_due_tenants(seen, point.and_then(|it| it.due.as_ref()))
                 .next()
                 .is_some(),
             point: point.cloned(),
@@ -66,23 +66,23 @@ impl TenantRoster {
         ROSTER.in_folder(folder).save(&roster)
     }
 
-    pub fn of(folder: &JobFolder) -> Result<Option<Self>> {
+    pub fn load_from_job(folder: &JobFolder) -> Result<Option<Self>> {
         ROSTER.in_folder(folder).read()
     }
 
     /// Empties the stored list of tenants of a finished job, because that file grows with the number of tenants.
-    pub fn clear(folder: &JobFolder) -> Result<()> {
+    pub fn clear_stored_record(folder: &JobFolder) -> Result<()> {
         ROSTER.in_folder(folder).clear()
     }
 
-    pub fn count(&self, tenant: &Tenant) -> Option<u64> {
+    pub fn object_count_at_start(&self, tenant: &Tenant) -> Option<u64> {
         self.counts.get(tenant.as_str()).copied()
     }
 }
 
 /// Returns the names of the inactive tenants that the job leaves out. With `--activate-every`, it returns only those
 /// that are `due` to be read.
-fn skipped_although_due<'a>(
+fn skipped_due_tenants<'a>(
     seen: &'a InspectedSource,
     due: Option<&'a BTreeSet<String>>,
 ) -> impl Iterator<Item = &'a str> {
@@ -93,10 +93,15 @@ fn skipped_although_due<'a>(
 impl Backup<'_> {
     /// Activates up to two inactive tenants for a moment, and takes further witnesses from them. It does so only if the
     /// present witnesses are in at most one tenant, whose owner may rewrite or delete it.
-    pub(super) async fn add_witnesses(&self) -> Result<()> {
+    pub(super) async fn add_witnesses_from_inactive_tenants(&self) -> Result<()> {
         let some = Vec::from_iter(self.seen.to_activate.iter().rev().take(2).cloned());
         let is_needed = self.seen.chosen.len() > 1
-            && self.guard.current_identity_marks().witness_tenants().len() < 2;
+            && self
+                .guard
+                .current_identity_marks()
+                .witness_tenant_names()
+                .len()
+                < 2;
         if !is_needed || some.is_empty() || self.request.schema_only {
             return Ok(());
         }
@@ -106,7 +111,7 @@ impl Backup<'_> {
         );
         temporary_activation::record_and_activate_tenants(&self.folder, &self.client, name, &names)
             .await?;
-        let witnesses = witnesses_across_tenants(&self.seen.live, &some).await?;
+        let witnesses = read_witnesses_across_tenants(&self.seen.live, &some).await?;
         temporary_activation::undo_tenant_activations_of_job(
             &self.folder,
             &self.client,
@@ -117,7 +122,7 @@ impl Backup<'_> {
         // The witnesses may be from a collection that has just replaced this one.
         self.guard.require_same_collection().await?;
         self.guard
-            .change_and_save_identity_marks(|marks| marks.add_witnesses(witnesses))
+            .update_and_save_marks(|marks| marks.add_witnesses(witnesses))
     }
 
     /// Reads the current states of the tenants from the server. Call it between two passes over the tenants, never
@@ -135,18 +140,21 @@ impl Backup<'_> {
     }
 
     /// The tenants with the states that they had at the start of the job, in the form for the archive.
-    pub(super) fn tenants_at_start(&self) -> ArchivedTenants {
-        let tenants = self.seen.tenants_for_archive().0.into_iter();
+    pub(super) fn tenant_states_at_start(&self) -> ArchivedTenants {
+        let tenants = self.seen.selected_tenants_and_other_count().0.into_iter();
         ArchivedTenants {
             states: tenants
-                .map(|it| archived_state(&it.name, it.status))
+                .map(|it| to_archived_tenant_state(&it.name, it.status))
                 .collect(),
             ..ArchivedTenants::default()
         }
     }
 
     /// Decides what the archive says about its tenants, after all objects were read and checked.
-    pub(super) async fn tenants_at_end(&self, job: &Job) -> Result<Option<ArchivedTenants>> {
+    pub(super) async fn decide_archived_tenant_states(
+        &self,
+        job: &Job,
+    ) -> Result<Option<ArchivedTenants>> {
         if !self.seen.live.definition.has_tenants()? || self.request.schema_only {
             return Ok(None);
         }
@@ -155,18 +163,18 @@ impl Backup<'_> {
             self.archived_counts_by_tenant(job)?,
         );
         let (roster, is_cut) = (
-            TenantRoster::of(&self.folder)?,
+            TenantRoster::load_from_job(&self.folder)?,
             TENANT_CUT_SHORT.is_in(&self.folder.state()?),
         );
         let (mut states, mut deleted, mut changed, mut unfinished) =
             (Vec::new(), Vec::new(), Vec::new(), Vec::new());
         let mut woken = Vec::new();
-        for TenantState { name, status } in self.seen.tenants_for_archive().0 {
+        for TenantState { name, status } in self.seen.selected_tenants_and_other_count().0 {
             let (tenant, now) = (Tenant::named(name), now.remove(name).unwrap_or(*status));
             let objects = held.remove(&tenant).unwrap_or(0);
             let expected = roster
                 .as_ref()
-                .and_then(|it| it.count(&tenant))
+                .and_then(|it| it.object_count_at_start(&tenant))
                 .unwrap_or(1);
             let expected = if self.selection.selects_objects() {
                 expected.min(1)
@@ -175,7 +183,7 @@ impl Backup<'_> {
             };
             // A tenant that was read is archived as active or inactive, because one that an archive calls offloaded is
             // not restored.
-            let mut state = archived_state(
+            let mut state = to_archived_tenant_state(
                 name,
                 if now == TenantStatus::Hot {
                     now
@@ -189,7 +197,7 @@ impl Backup<'_> {
                     state = self.state_of_unread_tenant(name, *status)
                 }
                 Some(TenantObstacle::Deleted) => {
-                    self.check_not_named(name)?;
+                    self.fail_if_deleted_tenant_requested(name)?;
                     deleted.push(name.as_str());
                     // With --tenant, even an empty deleted tenant stays listed, because the header has a hash of the
                     // selected names.
@@ -217,7 +225,7 @@ impl Backup<'_> {
         // only by its objects.
         states.extend(
             held.keys()
-                .map(|it| archived_state(it.as_str(), TenantStatus::Hot)),
+                .map(|it| to_archived_tenant_state(it.as_str(), TenantStatus::Hot)),
         );
         let patterns = &self.request.tenants;
         now.retain(|name, _| {
@@ -226,21 +234,23 @@ impl Backup<'_> {
         let created = Vec::from_iter(now.keys().map(String::as_str));
         // A job that refuses inactive tenants would not even start again.
         if !unfinished.is_empty() && self.request.inactive != Inactive::Refuse {
-            self.request_repeat_backup("a tenant was deactivated while it was read".to_owned())?;
+            self.abort_for_repeat_if_allowed(
+                "a tenant was deactivated while it was read".to_owned(),
+            )?;
         }
         let notes = [
-            tenant_sentence(
+            describe_tenants_if_any(
                 &created,
                 "created while the backup ran, and not in the archive",
             ),
-            tenant_sentence(&deleted, "deleted while the backup ran"),
-            tenant_sentence(&changed, "activated or deactivated while the backup ran"),
+            describe_tenants_if_any(&deleted, "deleted while the backup ran"),
+            describe_tenants_if_any(&changed, "activated or deactivated while the backup ran"),
         ];
         Ok(Some(ArchivedTenants {
             states,
             woken,
             notes: notes.into_iter().flatten().collect(),
-            doubt: tenant_sentence(
+            doubt: describe_tenants_if_any(
                 &unfinished,
                 "deactivated while the backup ran, and possibly incomplete in the archive",
             ),
@@ -251,7 +261,7 @@ impl Backup<'_> {
     /// replace, an offloaded tenant is listed as offloaded and never as skipped, because the clear or replace must know
     /// that.
     fn state_of_unread_tenant(&self, name: &str, status: TenantStatus) -> archive::TenantState {
-        let mut state = archived_state(name, status);
+        let mut state = to_archived_tenant_state(name, status);
         let skips = self.request.skips_offloaded || self.request.inactive == Inactive::Skip;
         if skips
             && !self.is_before_clear
@@ -287,7 +297,7 @@ impl Backup<'_> {
     pub(super) fn archived_counts_by_tenant(&self, job: &Job) -> Result<BTreeMap<Tenant, u64>> {
         let mut counts = BTreeMap::<Tenant, u64>::new();
         if self.differential_counts()?.is_some() {
-            for entry in self.index_entries(job)? {
+            for entry in self.archive_index_entries(job)? {
                 *counts.entry(entry?.key.tenant).or_default() += 1;
             }
         } else {
@@ -304,7 +314,7 @@ impl Backup<'_> {
     }
 
     /// Fails if the user has asked by its exact name for this `tenant`, which was deleted during the backup.
-    fn check_not_named(&self, tenant: &String) -> Result<()> {
+    fn fail_if_deleted_tenant_requested(&self, tenant: &String) -> Result<()> {
         if !self.request.tenants.contains(tenant) {
             return Ok(());
         }
@@ -318,7 +328,7 @@ impl Backup<'_> {
 
     /// Adds the number of inactive tenants that were left out to `notes`. Returns sentences about the missing tenants
     /// that make the archive incomplete.
-    pub(super) fn missing_tenants(
+    pub(super) fn describe_missing_tenants(
         &self,
         tenants: &ArchivedTenants,
         notes: &mut Vec<String>,
@@ -326,8 +336,8 @@ impl Backup<'_> {
         let mut missing = Vec::new();
         let mut skipped = self.seen.skipped.len();
         if self.request.inactive == Inactive::Activate {
-            let refused = Vec::from_iter(skipped_although_due(&self.seen, self.due.as_ref()));
-            missing.extend(tenant_sentence(
+            let refused = Vec::from_iter(skipped_due_tenants(&self.seen, self.due.as_ref()));
+            missing.extend(describe_tenants_if_any(
                 &refused,
                 "inactive and not in the archive, because the server's OPERATIONAL_MODE refuses to activate tenants",
             ));
@@ -365,7 +375,7 @@ impl Backup<'_> {
                 .chosen
                 .iter()
                 .filter(|it| self.seen.presence.is_deleted_or_unreadable(it));
-            missing.extend(tenant_sentence(
+            missing.extend(describe_tenants_if_any(
                 &Vec::from_iter(absent.map(Tenant::as_str)),
                 "not compared with the archive",
             ));
@@ -374,7 +384,7 @@ impl Backup<'_> {
     }
 }
 
-fn tenant_sentence(names: &[&str], what: &str) -> Option<String> {
+fn describe_tenants_if_any(names: &[&str], what: &str) -> Option<String> {
     (!names.is_empty()).then(|| {
         format!(
             "{} {what}: {}",
@@ -384,7 +394,7 @@ fn tenant_sentence(names: &[&str], what: &str) -> Option<String> {
     })
 }
 
-fn archived_state(name: &str, status: TenantStatus) -> archive::TenantState {
+fn to_archived_tenant_state(name: &str, status: TenantStatus) -> archive::TenantState {
     archive::TenantState {
         name: name.to_owned(),
         status: serde_json::json!(status)

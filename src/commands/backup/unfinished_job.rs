@@ -3,7 +3,7 @@
 use crate::archive::short_name;
 use crate::catalog::{DroppedBackup, is_differential_archive_name};
 use crate::commands::backup::base_and_keys::{Lineage, open_base};
-use crate::commands::backup::blocked_writes::{is_still_blocked, needs_block};
+use crate::commands::backup::blocked_writes::{is_still_blocked, resume_needs_write_block};
 use crate::commands::backup::discard::DISCARDED;
 use crate::commands::backup::tenants::TenantRoster;
 use crate::commands::backup::{BackupOperation, lease, second_attempt};
@@ -11,7 +11,7 @@ use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::identity::{
     self, CollectionAge, IdentityDoubt, IdentityMarks, IsSameCollection, Resumption,
     decide_resumption, identify_collection, identify_collection_activating_tenants,
-    is_vouched_in_place, moved_flag_vouches_for_collection, record_server_address_if_moved,
+    moved_flag_vouches_for_collection, record_server_address_if_moved, user_vouches_at_job_address,
 };
 use crate::commands::live::obligations;
 use crate::commands::live::obligations::blocked_writes::mark_blocks_as_temporary;
@@ -27,13 +27,13 @@ use crate::storage::{Staging, Storage};
 impl BackupOperation<'_> {
     /// Decides whether the `earlier` job continues or is replaced, and undoes its temporary changes unless it still
     /// needs them.
-    pub(super) async fn decide_and_undo_changes(&self, earlier: &mut Earlier) -> Result<()> {
-        if earlier.continues()
-            && let Some(why) = self.why_outdated(earlier)?
+    pub(super) async fn decide_resume_and_undo_changes(&self, earlier: &mut Earlier) -> Result<()> {
+        if earlier.will_be_resumed()
+            && let Some(why) = self.reason_to_start_over(earlier)?
         {
             earlier.fate = Fate::Replaced(Some(why));
         }
-        earlier.check_settings(self.session, &self.identity)?;
+        earlier.refuse_changed_settings(self.session, &self.identity)?;
         let (session, request, client) = (self.session, self.request, &self.client);
         let (name, policy) = (&request.collection, session.context().policy);
         let (folder, state) = (&earlier.folder, &earlier.state);
@@ -46,7 +46,7 @@ impl BackupOperation<'_> {
             _ => identify_collection(&policy, client, name, &marks).await?,
         };
         if let IsSameCollection::Unknown(why) = &same
-            && earlier.continues()
+            && earlier.will_be_resumed()
             && !has_published_archive(state)
             && !session.is_moved
             && self.follow.is_due(session, state)?
@@ -54,7 +54,7 @@ impl BackupOperation<'_> {
             // The doubt about the collection need not stop the command, because a new backup would follow anyway.
             earlier.fate = Fate::Replaced(Some(format!("{why}; the backup starts over")));
         }
-        if earlier.continues() && !has_published_archive(state) {
+        if earlier.will_be_resumed() && !has_published_archive(state) {
             let (job, replaced) = (&state.job, |why: String| Fate::Replaced(Some(why)));
             let next = match &same {
                 // No active tenant had an object when the shares were planned.
@@ -72,7 +72,7 @@ impl BackupOperation<'_> {
                 earlier.fate = replaced(format!(
                     "job {job} has read nothing yet; the backup starts over"
                 ));
-            } else if needs_block(request, state) {
+            } else if resume_needs_write_block(request, state) {
                 if is_still_blocked(session, request, client, folder).await? {
                     return record_server_address_if_moved(
                         session, folder, state, client, name, &same,
@@ -84,14 +84,14 @@ impl BackupOperation<'_> {
                 ));
             }
         }
-        self.undo_changes(earlier, &same).await?;
+        self.undo_earlier_temporary_changes(earlier, &same).await?;
         let is_known =
-            same.is_proven() || is_vouched_in_place(session, &earlier.state, client, &same);
-        let starts_anew = !earlier.continues() || has_published_archive(&earlier.state);
+            same.is_proven() || user_vouches_at_job_address(session, &earlier.state, client, &same);
+        let starts_anew = !earlier.will_be_resumed() || has_published_archive(&earlier.state);
         if self.is_confirmed_step && starts_anew && !is_known {
             let may_activate = request.inactive == Inactive::Activate;
             let look = || {
-                Box::pin(identity::check_collection_age(
+                Box::pin(identity::compare_collection_age_with_job(
                     client,
                     name,
                     &earlier.folder,
@@ -110,7 +110,7 @@ impl BackupOperation<'_> {
 
     /// The reason why this backup replaces the stopped `job`, if the two differ only in how they treat inactive
     /// tenants. A nightly and a weekly backup would otherwise block each other.
-    pub(super) fn other_tenant_treatment(&self, job: &State) -> Option<String> {
+    pub(super) fn describe_inactive_tenant_mismatch(&self, job: &State) -> Option<String> {
         let differences = job.spec.identity.differences(&self.identity);
         let is_only = matches!(&differences[..], [(name, ..)] if name == INACTIVE_SETTING);
         (is_only && !self.is_before_clear).then(|| {
@@ -136,9 +136,9 @@ impl BackupOperation<'_> {
 
     /// Writes a file at the destination that tells `status` that the `earlier` job was discarded. It does so only if
     /// that job was to activate tenants, and this backup activates none.
-    pub(super) fn record_if_dropped(&self, earlier: &Earlier) -> Result<()> {
+    pub(super) fn record_dropped_activating_backup(&self, earlier: &Earlier) -> Result<()> {
         let is_dropped = earlier.fate != Fate::Restarts
-            && Inactive::is_activating(&earlier.state.spec.identity)
+            && Inactive::job_activates_tenants(&earlier.state.spec.identity)
             && self.request.inactive != Inactive::Activate;
         match self.dropped_backup_mark().filter(|_| is_dropped) {
             Some(dropped) => dropped.save(&*self.storage, earlier.state.job.as_str()),
@@ -146,9 +146,9 @@ impl BackupOperation<'_> {
         }
     }
 
-    fn why_outdated(&self, earlier: &Earlier) -> Result<Option<String>> {
+    fn reason_to_start_over(&self, earlier: &Earlier) -> Result<Option<String>> {
         let state = &earlier.state;
-        if self.is_too_old(state)? {
+        if self.is_too_old_to_resume(state)? {
             return Ok(Some(format!(
                 "job {} is too old to be resumed (--resume-within); the backup starts over",
                 state.job
@@ -166,7 +166,7 @@ impl BackupOperation<'_> {
                 state.job
             )));
         }
-        if let Some(base) = Lineage::of(&earlier.folder)?
+        if let Some(base) = Lineage::load_from_job(&earlier.folder)?
             .base
             .filter(|_| !has_published_archive(state))
             && ARCHIVE
@@ -179,7 +179,7 @@ impl BackupOperation<'_> {
         if self.request.inactive == Inactive::Skip
             && !has_published_archive(state)
             && !PLANNED.is_in(state)
-            && TenantRoster::of(&earlier.folder)?.is_none()
+            && TenantRoster::load_from_job(&earlier.folder)?.is_none()
             && let Some(text) = earlier.folder.definition()?
             && Definition::parse(text)?.has_tenants()?
         {
@@ -192,25 +192,29 @@ impl BackupOperation<'_> {
             .map(|why| format!("{why}; all objects are read again")))
     }
 
-    fn is_too_old(&self, state: &State) -> Result<bool> {
+    fn is_too_old_to_resume(&self, state: &State) -> Result<bool> {
         Ok(time_since(state.started_at()?) > self.session.resume_within)
     }
 
     /// True if the `earlier` job is replaced because its archive does not hold what it should.
-    pub(super) fn is_read_again(&self, earlier: &Earlier) -> Result<bool> {
+    pub(super) fn earlier_job_requests_repeat(&self, earlier: &Earlier) -> Result<bool> {
         let state = &earlier.state;
         Ok(earlier.fate != Fate::Restarts
             && second_attempt::reason_to_repeat(state)?.is_some()
-            && !self.is_too_old(state)?)
+            && !self.is_too_old_to_resume(state)?)
     }
 
     /// Allows the writes that the `earlier` job has blocked, and deactivates the tenants that it has activated. If the
     /// collection cannot be identified, the job that runs next deactivates them, because it is planned for the
     /// collection that is there now.
-    async fn undo_changes(&self, earlier: &Earlier, same: &IsSameCollection) -> Result<()> {
+    async fn undo_earlier_temporary_changes(
+        &self,
+        earlier: &Earlier,
+        same: &IsSameCollection,
+    ) -> Result<()> {
         let (session, client, name) = (self.session, &self.client, &self.request.collection);
-        let (folder, state) = earlier.job();
-        if !earlier.continues() {
+        let (folder, state) = earlier.folder_and_state();
+        if !earlier.will_be_resumed() {
             mark_blocks_as_temporary(folder)?;
         }
         obligations::release_temporary_write_blocks(session, folder, client).await?;
@@ -236,7 +240,7 @@ impl BackupOperation<'_> {
         }
         match same {
             IsSameCollection::No(why)
-                if owes && !(earlier.continues() && has_published_archive(state)) =>
+                if owes && !(earlier.will_be_resumed() && has_published_archive(state)) =>
             {
                 Err(obligations::cannot_undo_error(state, folder, why))
             }
@@ -251,7 +255,7 @@ pub(super) fn was_archive_deleted(storage: &dyn Storage, state: &State) -> Resul
     let Some(archive) = ARCHIVE.of(state)?.filter(|_| !has_published_archive(state)) else {
         return Ok(false);
     };
-    let lease = lease::key(&state.spec.identity.source, &state.job);
+    let lease = lease::job_lease_file_name(&state.spec.identity.source, &state.job);
     // An append-only archive stays until a prune deletes it.
     let is_kept = !storage.is_append_only() && Staging::of(storage, &archive).is_unfinished()?;
     Ok(!is_kept && !storage.exists(&lease)?)

@@ -31,7 +31,7 @@ const VECTOR: &str = "vector ";
 const MOST_RECORDED: usize = 100;
 
 /// Starts a new job's empty list of the properties and vectors that objects have, and the schema lacks.
-pub(super) fn start_undeclared_note(state: &mut State) {
+pub(super) fn init_undeclared_members_note(state: &mut State) {
     UNDECLARED.set(state, &String::new());
 }
 
@@ -46,7 +46,7 @@ pub(super) struct MemberWatch {
 }
 
 impl MemberWatch {
-    fn record(&self, member: String) -> Result<()> {
+    fn record_undeclared_member(&self, member: String) -> Result<()> {
         let mut recorded = self.recorded.lock();
         if recorded.len() >= MOST_RECORDED || recorded.contains(&member) {
             return Ok(());
@@ -58,7 +58,7 @@ impl MemberWatch {
             }
         })?;
         if let Some(reporter) = &self.reporter {
-            let warning = undeclared_warning(&self.definition, &[&member])?;
+            let warning = undeclared_members_message(&self.definition, &[&member])?;
             reporter.event(&Event::Warning(&warning));
         }
         recorded.insert(member);
@@ -100,9 +100,9 @@ impl Visit for Watching<'_> {
         match self.declared.property(name) {
             Some(property) => {
                 let mut paths = undeclared_members(property, json).into_iter();
-                paths.try_for_each(|path| self.watch.record(path))?;
+                paths.try_for_each(|path| self.watch.record_undeclared_member(path))?;
             }
-            None => self.watch.record(name.to_owned())?,
+            None => self.watch.record_undeclared_member(name.to_owned())?,
         }
         self.visit.property(name, json)
     }
@@ -110,7 +110,8 @@ impl Visit for Watching<'_> {
     fn vector(&mut self, name: Option<&str>, vector: Vector<'_>) -> Result<()> {
         let text = name.unwrap_or_default();
         if !self.declared.has_vector(text) {
-            self.watch.record(format!("{VECTOR}{text}"))?;
+            self.watch
+                .record_undeclared_member(format!("{VECTOR}{text}"))?;
         }
         self.visit.vector(name, vector)
     }
@@ -130,7 +131,7 @@ impl Visit for Watching<'_> {
 
 impl Backup<'_> {
     /// A new [`MemberWatch`], which records the undeclared members that a source of this backup reads.
-    pub(super) fn new_member_watch(&self) -> Arc<MemberWatch> {
+    pub(super) fn new_undeclared_member_watch(&self) -> Arc<MemberWatch> {
         let is_share = SHARE.is_in(&self.state);
         Arc::new(MemberWatch {
             definition: self.seen.live.definition.clone(),
@@ -142,7 +143,7 @@ impl Backup<'_> {
 
     /// Returns the note for the archive's trailer that says that the schema declares all properties and vectors of the
     /// objects. Returns `None` if an undeclared one was found, or if this job has not seen all objects of the archive.
-    pub(super) fn note_of_declared_members(&self) -> Result<Option<String>> {
+    pub(super) fn note_if_all_members_declared(&self) -> Result<Option<String>> {
         let state = self.folder.state()?;
         let has_seen_all = !self.request.schema_only
             && !SHARES.is_in(&state)
@@ -167,7 +168,7 @@ impl Backup<'_> {
         let members = Vec::from_iter(recorded.lines().filter(is_undeclared));
         if !members.is_empty() {
             self.session
-                .warn(&undeclared_warning(definition, &members)?);
+                .warn(&undeclared_members_message(definition, &members)?);
         }
         for name in vectors_of_mixed_dimensions(job, definition)? {
             self.session.warn(&format!(
@@ -203,7 +204,7 @@ fn describe_vector(name: &str) -> String {
     }
 }
 
-fn undeclared_warning(definition: &Definition, members: &[&str]) -> Result<String> {
+fn undeclared_members_message(definition: &Definition, members: &[&str]) -> Result<String> {
     let words = |member: &&str| match member.strip_prefix(VECTOR) {
         Some(name) => describe_vector(name),
         None => format!("`{member}`"),

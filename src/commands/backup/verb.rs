@@ -1,7 +1,9 @@
 //! The stages of a backup, and the source and sink that copy its objects.
 
 use crate::commands::backup::FILLER;
-use crate::commands::backup::completeness::{describe_unlisted_aliases, notes_on_changes};
+use crate::commands::backup::completeness::{
+    describe_changes_during_backup, describe_why_aliases_missing,
+};
 use crate::commands::backup::facts::{BackupFacts, Stage};
 use crate::commands::backup::job::Backup;
 use crate::commands::backup::stream::StreamSink;
@@ -42,9 +44,9 @@ impl Verb for Backup<'_> {
     async fn run(&self, stage: Stage, job: &Job, mut facts: BackupFacts) -> Result<BackupFacts> {
         match stage {
             Stage::Create => {
-                Box::pin(self.add_witnesses()).await?;
+                Box::pin(self.add_witnesses_from_inactive_tenants()).await?;
                 self.await_replica_repair().await?;
-                Box::pin(self.list_recent_objects()).await?;
+                Box::pin(self.record_recent_objects()).await?;
                 if !self.request.schema_only {
                     let (live, tenants) = (&self.seen.live, &self.seen.chosen);
                     Box::pin(quantizers::record_training_states(
@@ -55,12 +57,12 @@ impl Verb for Backup<'_> {
                     .await?;
                 }
                 if self.request.block_writes.is_some() {
-                    self.write_block()
-                        .warn_of_foreign_blocks(&self.session.context().policy)
+                    self.write_block_handle()
+                        .warn_if_blocked_by_others(&self.session.context().policy)
                         .await?;
                 }
-                self.block_writes().await?;
-                Box::pin(self.compare_with_base()).await?;
+                self.block_writes_if_requested().await?;
+                Box::pin(self.compare_with_base_once()).await?;
                 let mut created = self.create_archive()?;
                 if self.request.block_writes.is_some() {
                     // The objects are counted again, because applications may have written until the block began.
@@ -68,21 +70,28 @@ impl Verb for Backup<'_> {
                     let name = &self.request.collection;
                     created.counted = self.client.count_in(name, &active).await?;
                 }
-                facts.set_created(created);
+                facts.set_created_archive(created);
             }
-            Stage::LookAgain => facts.set_at_end(self.inspect_after_reading(job, &facts).await?),
+            Stage::LookAgain => {
+                facts.set_final_inspection(self.inspect_after_reading(job, &facts).await?)
+            }
             // This seal only lets the comparison of the ids read the archive.
-            Stage::Seal if self.is_counted_whole(job, &facts)? && !self.is_replicated() => {}
-            Stage::Seal => self.seal(job, &facts, None)?,
+            Stage::Seal
+                if self.counts_prove_completeness(job, &facts)? && !self.is_replicated() => {}
+            Stage::Seal => self.seal_archive(job, &facts, None)?,
             Stage::Compare => {
-                facts.set_compared(self.compare_ids(job, &facts).await?);
-                facts.tenants = self.tenants_at_end(job).await?;
-                facts.distinct_ids = self.count_found_ids(job, &facts).await?;
+                facts.set_id_comparison(self.compare_ids_if_needed(job, &facts).await?);
+                facts.tenants = self.decide_archived_tenant_states(job).await?;
+                facts.distinct_ids = self.count_selected_ids_found(job, &facts).await?;
             }
-            Stage::SealAgain => self.seal(job, &facts, Some(facts.compared()?.census))?,
-            Stage::Publish => self.publish(&facts)?,
-            Stage::Verify => facts.set_verification(self.verify(job, &facts).await?),
-            Stage::Deliver => self.deliver(job, &facts).await?,
+            Stage::SealAgain => {
+                self.seal_archive(job, &facts, Some(facts.id_comparison()?.census))?
+            }
+            Stage::Publish => self.publish_archive(&facts)?,
+            Stage::Verify => {
+                facts.set_verification(self.verify_finished_archive(job, &facts).await?)
+            }
+            Stage::Deliver => self.send_ending_to_pipe(job, &facts).await?,
         }
         Ok(facts)
     }
@@ -90,14 +99,14 @@ impl Verb for Backup<'_> {
     async fn ends(&self, _: Pass, job: &Job, facts: &BackupFacts) -> Result<Ends> {
         replicas::record_missing_replicas(self.session, &self.client, &self.folder)?;
         // Writes are blocked here, too, because an earlier attempt may have run the stage that creates the archive.
-        self.block_writes().await?;
+        self.block_writes_if_requested().await?;
         if let Some(survey) = self.differential_counts()? {
-            self.record_replica_checks(false)?;
-            let unfinished = self.unfinished_archive(facts)?;
+            self.record_whether_replicas_compared(false)?;
+            let unfinished = self.open_unfinished_archive(facts)?;
             let sink = unfinished.reopen(&job.receipts_in_order(), self.sink_options())?;
             let source = self.wrap_with_block_watch(self.changed_objects_source()?);
             let ends = Ends::new(source, sink).expecting(Some(survey.wanted));
-            return Ok(ends.with_lanes(self.lanes_of_shares().await?));
+            return Ok(ends.with_lanes(self.plan_lanes_for_shares().await?));
         }
         self.reset_replica_evidence(job.receipts.is_empty())?;
         let tenants = if !self.request.schema_only {
@@ -105,34 +114,34 @@ impl Verb for Backup<'_> {
         } else {
             Vec::new()
         };
-        let source = self.source(tenants, self.seen.fields, &self.seen.counts);
-        let source = source.with_counter_of_unselected_objects(self.unselected.clone());
+        let source = self.tenant_activating_source(tenants, self.seen.fields, &self.seen.counts);
+        let source = source.with_unselected_counter(self.unselected.clone());
         let source =
             source.with_read_counts_from_receipts(&job.receipts_in_order(), &self.selection);
         let source = self.wrap_with_block_watch(source);
-        let unfinished = self.unfinished_archive(facts)?;
+        let unfinished = self.open_unfinished_archive(facts)?;
         let sink = unfinished.reopen(&job.receipts_in_order(), self.sink_options())?;
         let watch = source.watch.clone();
-        let ends = match self.open_stream(unfinished.header()) {
+        let ends = match self.open_pipe_stream(unfinished.header()) {
             Some(stream) => Ends::new(
                 source,
                 StreamSink::new(stream, sink, self.request.verify, watch)?,
             ),
             None => Ends::new(source, sink),
         };
-        let ends = ends.expecting(Some(facts.created()?.counted));
-        Ok(ends.with_lanes(self.lanes_of_shares().await?))
+        let ends = ends.expecting(Some(facts.created_archive()?.counted));
+        Ok(ends.with_lanes(self.plan_lanes_for_shares().await?))
     }
 
     fn summary(&self, job: &Job, facts: &BackupFacts) -> Result<Summary> {
-        let compared = facts.compared()?;
+        let compared = facts.id_comparison()?;
         let is_filtered = !self.selection.filters.is_empty();
-        let mut notes = notes_on_changes(job, facts, compared.census, is_filtered);
+        let mut notes = describe_changes_during_backup(job, facts, compared.census, is_filtered);
         let tenants = facts
             .tenants
             .clone()
-            .unwrap_or_else(|| self.tenants_at_start());
-        let missing_tenants = self.missing_tenants(&tenants, &mut notes);
+            .unwrap_or_else(|| self.tenant_states_at_start());
+        let missing_tenants = self.describe_missing_tenants(&tenants, &mut notes);
         let whole = Tally {
             accepted: job.tally.accepted + self.differential_counts()?.map_or(0, |it| it.unchanged),
             ..job.tally
@@ -152,8 +161,8 @@ impl Verb for Backup<'_> {
         left_out.extend(missing_tenants);
         let is_whole = job.tally.rejected == 0
             && left_out.is_empty()
-            && describe_unlisted_aliases(facts).is_none()
-            && facts.at_end()?.interrupted.is_none();
+            && describe_why_aliases_missing(facts).is_none()
+            && facts.final_inspection()?.interrupted.is_none();
         notes.extend(left_out);
         if let Some(job) = FILLER.of(&self.state)? {
             notes.push(format!(
@@ -162,7 +171,7 @@ impl Verb for Backup<'_> {
                 printed::jobs_cancel(&job)
             ));
         }
-        notes.extend(self.assurance().summary_if_unproven()?);
+        notes.extend(self.assurance_record().unproven_read_message()?);
         let mut verdict = match (compared.census.lost, is_whole) {
             (0, true) => Verdict::Complete,
             (0, false) => Verdict::Incomplete,
@@ -173,7 +182,7 @@ impl Verb for Backup<'_> {
             notes.extend(found.findings.iter().cloned());
             verdict = verdict.max(found.verdict);
         }
-        notes.extend(self.sentence_about_base(job)?);
+        notes.extend(self.describe_differential_outcome(job)?);
         Ok(Summary {
             verdict,
             tally: job.tally,

@@ -43,14 +43,14 @@ struct ComparedHashes {
 }
 
 impl ComparedHashes {
-    fn add_hashes(&mut self, hashes: [[u8; 32]; 2]) {
+    fn add_to_digests(&mut self, hashes: [[u8; 32]; 2]) {
         for (sum, hash) in self.digests.iter_mut().zip(hashes) {
             *sum = Digest(*sum).plus(Digest(hash)).0;
         }
     }
 
     fn add(&mut self, later: ComparedHashes) {
-        self.add_hashes(later.digests);
+        self.add_to_digests(later.digests);
         self.objects += later.objects;
         self.differences += later.differences;
         self.lacking += later.lacking;
@@ -59,10 +59,10 @@ impl ComparedHashes {
         for (why, count) in later.explained {
             *self.explained.entry(why).or_default() += count;
         }
-        self.listed.add(later.listed);
+        self.listed.add_later_part(later.listed);
     }
 
-    fn count_difference(
+    fn compare_and_count_object(
         &mut self,
         key: &Key,
         pair: &Pair<Indexed, LiveVersion>,
@@ -74,7 +74,7 @@ impl ComparedHashes {
             Pair::Both(old, now) => (Some(old), Some(now), Change::Different),
         };
         let hashes = [archived.map(|it| it.hash), live.and_then(|it| it.hash)];
-        self.add_hashes(hashes.map(Option::unwrap_or_default));
+        self.add_to_digests(hashes.map(Option::unwrap_or_default));
         self.objects += u64::from(live.is_some());
         if archived.is_some() && hashes[0] == hashes[1] {
             return;
@@ -105,34 +105,35 @@ impl Backup<'_> {
         progress: &StageProgress,
     ) -> Result<ComparedHashes> {
         let mut found = ComparedHashes::default();
-        let mut walk = progress.resume(|(step, lacking): (ComparedHashes, LackingPart)| {
-            found.add(step);
-            since.lacking.add_part(lacking);
-        })?;
-        if walk.rest().is_none() {
+        let mut walk =
+            progress.resume_key_walk(|(step, lacking): (ComparedHashes, LackingPart)| {
+                found.add(step);
+                since.lacking.add_earlier_findings(lacking);
+            })?;
+        if walk.remaining_keys().is_none() {
             return Ok(found);
         }
         let shape = Shape::of(&self.definition_at_start()?)?;
         let live = self.stream_live_versions(Some(shape), &walk, &found.listed)?;
         let mut pairs = KeyMerge::new(
-            Following::after_key(walk.cursor(), self.index_entries(job)?),
+            Following::after_key(walk.cursor(), self.archive_index_entries(job)?),
             live,
         );
         let mut step = ComparedHashes::default();
         loop {
             let next = pairs.next().await?;
             if let Some((key, pair)) = &next {
-                step.count_difference(key, pair, since);
-                walk.count_key(key);
+                step.compare_and_count_object(key, pair, since);
+                walk.count_key_as_work(key);
                 if !(pair.has_second() && walk.is_step_due()) {
                     continue;
                 }
             }
-            step.listed = pairs.streams_mut().1.take_listed();
+            step.listed = pairs.streams_mut().1.take_listed_counts();
             let lacking = since
                 .lacking
                 .findings_for_tenants(step.listed.counts.keys());
-            walk.record_until(next.as_ref().map(|it| &it.0), &(&step, lacking))?;
+            walk.record_step_until(next.as_ref().map(|it| &it.0), &(&step, lacking))?;
             found.add(std::mem::take(&mut step));
             self.session
                 .reporter
@@ -143,12 +144,12 @@ impl Backup<'_> {
         }
     }
 
-    pub(super) async fn compare_with_index(
+    pub(super) async fn verify_against_index_hashes(
         &self,
         job: &Job,
         progress: &StageProgress,
     ) -> Result<Verification> {
-        let since = self.late_change_judge()?;
+        let since = self.late_change_evidence()?;
         let ComparedHashes {
             digests,
             objects,
@@ -161,7 +162,11 @@ impl Backup<'_> {
         let digests = digests.map(Digest);
         let sentence = |key| format!("archive and collection differ in object {key}");
         let mut findings = Vec::from_iter(named.iter().map(sentence));
-        if lacking > 0 && lacking == differences && self.were_stored_late(&since, job, None).await?
+        if lacking > 0
+            && lacking == differences
+            && self
+                .were_missed_objects_stored_late(&since, job, None)
+                .await?
         {
             *explained.entry(LATE.to_owned()).or_default() += std::mem::take(&mut differences);
             findings.clear();

@@ -58,17 +58,20 @@ impl Backup<'_> {
         walk: &KeyWalk,
         listed: &ListedObjects,
     ) -> Result<LiveVersions<'_>> {
-        listed.continue_read(&self.client, &self.request.collection);
+        listed.pass_evidence_to_client(&self.client, &self.request.collection);
         let fields = shape.as_ref().map_or(Fields::Keys, |_| self.seen.fields);
-        let keys = self.collection_source(Vec::new(), fields).keys_at_once();
+        let keys = self
+            .selected_objects_source(Vec::new(), fields)
+            .keys_at_once();
         let most = Budget::of(keys.unwrap_or(PAGE.objects), PAGE.bytes);
-        let mut source = self.source(self.seen.chosen.clone(), fields, &self.seen.counts);
+        let mut source =
+            self.tenant_activating_source(self.seen.chosen.clone(), fields, &self.seen.counts);
         source = source.with_read_counts(&listed.counts);
         if has_published_archive(&self.folder.state()?) {
             source = source.with_unreadable_tenant_handling(IfUnreadable::Ignore);
         }
         let source = self.wrap_with_block_watch(source);
-        let rest = Vec::from_iter(walk.rest().cloned());
+        let rest = Vec::from_iter(walk.remaining_keys().cloned());
         Ok(LiveVersions {
             pages: self
                 .seen
@@ -92,8 +95,12 @@ pub(super) fn hash_objects(page: &Page, shape: &Arc<Shape>) -> Result<Vec<Indexe
 impl LiveVersions<'_> {
     /// Returns the number of objects in each tenant that the stream has listed since the last call, up to the object
     /// that it has handed out last.
-    pub fn take_listed(&mut self) -> ListedObjects {
-        ListedObjects::of(self.page.take_listed(), &self.live.client, &self.live.name)
+    pub fn take_listed_counts(&mut self) -> ListedObjects {
+        ListedObjects::from_counts_and_evidence(
+            self.page.take_counts_by_tenant(),
+            &self.live.client,
+            &self.live.name,
+        )
     }
 
     fn versions_of_page(&self, page: Page) -> Result<Vec<(Key, LiveVersion)>> {

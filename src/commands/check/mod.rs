@@ -14,7 +14,7 @@ use crate::commands::session::{OperationFuture, Session};
 use crate::error::Result;
 use crate::printed;
 use crate::weaviate::Role;
-pub(super) use repair::{cancel, repair};
+pub(super) use repair::{cancel_repair, repair_collection};
 pub(crate) use report::CheckReport;
 use scan::{OnMiss, Scan, ScanPlan};
 
@@ -26,7 +26,8 @@ pub(crate) fn check_indexes<'a>(
     on_miss: OnMiss<'a>,
 ) -> OperationFuture<'a, CheckReport> {
     Box::pin(async move {
-        let plan = ScanPlan::of(session, server.new_client(Role::Source)?, options).await?;
+        let plan = ScanPlan::inspect_collection(session, server.new_client(Role::Source)?, options)
+            .await?;
         warn_of_unfinished_writers(session, &plan.client, &plan.name).await?;
         warn_of_unfinished_repair(session, &plan)?;
         let scan = Scan::new(session, &plan, None, on_miss)?;
@@ -39,7 +40,7 @@ pub(crate) fn check_indexes<'a>(
 fn warn_of_unfinished_repair(session: &Session, plan: &ScanPlan) -> Result<()> {
     for state in session
         .state
-        .unsettled_jobs()?
+        .jobs_with_work_left()?
         .into_iter()
         .filter_map(|it| it.state.ok())
     {

@@ -42,7 +42,7 @@ const LISTED: usize = 10;
 
 /// Runs `col check --repair` for one collection as a job, which has the server index again the objects that searches
 /// miss.
-pub(in crate::commands) fn repair<'a>(
+pub(in crate::commands) fn repair_collection<'a>(
     driver: &'a Driver<'a>,
     server: &'a Server,
     options: &'a CheckOptions,
@@ -73,7 +73,7 @@ pub(in crate::commands) fn repair<'a>(
 }
 
 /// Undoes the temporary changes of an unfinished repair, and deletes the job.
-pub(in crate::commands) async fn cancel(
+pub(in crate::commands) async fn cancel_repair(
     session: &Session,
     server: &Server,
     folder: JobFolder,
@@ -109,8 +109,8 @@ struct RepairOperation<'a> {
 }
 
 impl RepairOperation<'_> {
-    async fn show_and_check(&self, plan: &ScanPlan) -> Result<()> {
-        self.session.show_plan(&describe_repair_plan(plan));
+    async fn show_plan_and_check_permissions(&self, plan: &ScanPlan) -> Result<()> {
+        self.session.show_plan(&build_displayed_plan(plan));
         let activates =
             (!plan.to_activate.is_empty()).then_some(StepNeedingPermission::ActivateTenants);
         let steps = [Some(StepNeedingPermission::UpdateObjects), activates];
@@ -124,7 +124,7 @@ impl RepairOperation<'_> {
     }
 }
 
-fn describe_repair_plan(scan: &ScanPlan) -> Plan {
+fn build_displayed_plan(scan: &ScanPlan) -> Plan {
     let mut plan = Plan::new(format!("repair the indexes of `{}`", scan.name));
     plan.server(scan.client.address(), &scan.version)
         .member("collection", scan.name.as_str())
@@ -163,11 +163,11 @@ impl Operation for RepairOperation<'_> {
 
     async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<ScanPlan> {
         self.follows_another = earlier.is_some();
-        ScanPlan::of(self.session, self.client.clone(), self.options).await
+        ScanPlan::inspect_collection(self.session, self.client.clone(), self.options).await
     }
 
     async fn dry_run(&self, plan: &ScanPlan, _: Option<&Earlier>) -> Result<()> {
-        self.show_and_check(plan).await
+        self.show_plan_and_check_permissions(plan).await
     }
 
     async fn questions_to_confirm(
@@ -175,16 +175,16 @@ impl Operation for RepairOperation<'_> {
         plan: &ScanPlan,
         earlier: Option<&Earlier>,
     ) -> Result<Vec<Question>> {
-        if earlier.is_some_and(Earlier::continues) {
+        if earlier.is_some_and(Earlier::will_be_resumed) {
             return Ok(Vec::new());
         }
         Ok(vec![
-            Risk::DataLoss(plan.name.clone()).into_question(describe_repair_plan(plan)),
+            Risk::DataLoss(plan.name.clone()).into_question(build_displayed_plan(plan)),
         ])
     }
 
     async fn show_and_check_plan(&mut self, plan: &ScanPlan, _: Option<&Earlier>) -> Result<()> {
-        self.show_and_check(plan).await?;
+        self.show_plan_and_check_permissions(plan).await?;
         self.standby = RepairedStandby::open(self.session, &self.client, &plan.definition)?;
         Ok(())
     }
@@ -302,12 +302,12 @@ impl Verb for Repair<'_> {
             let report = scan.await?;
             mended += report.mended;
             self.mending.is_first_scan.store(false, Ordering::Relaxed);
-            if report.mended == 0 || !rounds.continues_after_round(report.mended) {
+            if report.mended == 0 || !rounds.record_round_and_should_continue(report.mended) {
                 break report;
             }
         };
         if report.mended > 0 {
-            report.add_gaps(CheckGaps {
+            report.add_unchecked_parts(CheckGaps {
                 failures: [UNSTABLE_INDEX_MESSAGE.to_owned()].into(),
                 ..CheckGaps::default()
             });
@@ -340,7 +340,12 @@ fn repair_summary(report: &CheckReport) -> Summary {
             counted(report.repairable, "object")
         ));
     }
-    notes.extend(report.describe_misses().take(LISTED).chain(report.notes()));
+    notes.extend(
+        report
+            .describe_misses()
+            .take(LISTED)
+            .chain(report.describe_gaps_and_causes()),
+    );
     notes.push(CheckReport::LIMIT.to_owned());
     Summary {
         verdict: report.verdict(),

@@ -29,7 +29,7 @@ impl Mending<'_> {
         check: &IndexCheck<'_>,
         tenants: &BTreeSet<Tenant>,
     ) -> Result<()> {
-        if self.resolve_doubts(check, tenants).await? || self.follows_another {
+        if self.repair_doubted_writes(check, tenants).await? || self.follows_another {
             check.await_indexing_queue_and_flush(tenants).await?;
         }
         Ok(())
@@ -37,35 +37,39 @@ impl Mending<'_> {
 
     /// Has the server index the objects of the confirmed `misses` again. Returns what searches still miss of these
     /// objects once that is durable.
-    pub async fn mend(&self, check: &IndexCheck<'_>, misses: Vec<Miss>) -> Result<Vec<Miss>> {
+    pub async fn reindex_missed_objects(
+        &self,
+        check: &IndexCheck<'_>,
+        misses: Vec<Miss>,
+    ) -> Result<Vec<Miss>> {
         let keys = keys_of_misses(&misses);
         let tenants: BTreeSet<Tenant> = keys.iter().map(|key| key.tenant.clone()).collect();
-        self.record_in_standby(&keys).await?;
+        self.record_intents_if_standby(&keys).await?;
         let is_first = self.is_first_scan.load(Ordering::Relaxed);
         check
             .reindex_until_found(&self.mender, misses, is_first)
             .await?;
-        self.resolve_doubts(check, &tenants).await?;
+        self.repair_doubted_writes(check, &tenants).await?;
         check.await_indexing_queue_and_flush(&tenants).await?;
         check.await_indexing_and_search_again(&keys).await
     }
 
     /// Repairs the objects in these `tenants` whose last write has an unknown outcome. Returns true if there were any.
-    async fn resolve_doubts(
+    async fn repair_doubted_writes(
         &self,
         check: &IndexCheck<'_>,
         tenants: &BTreeSet<Tenant>,
     ) -> Result<bool> {
         let mut keys = self.mender.doubted();
         keys.retain(|key| tenants.contains(&key.tenant));
-        self.record_in_standby(&keys).await?;
+        self.record_intents_if_standby(&keys).await?;
         check.repair_interrupted_writes(&self.mender, &keys).await?;
         Ok(!keys.is_empty())
     }
 
-    async fn record_in_standby(&self, keys: &[Key]) -> Result<()> {
+    async fn record_intents_if_standby(&self, keys: &[Key]) -> Result<()> {
         match &self.standby {
-            Some(standby) => Box::pin(standby.intend(keys)).await,
+            Some(standby) => Box::pin(standby.record_rewrite_intents(keys)).await,
             None => Ok(()),
         }
     }

@@ -77,13 +77,13 @@ impl CheckReport {
         }
     }
 
-    pub(super) fn add_gaps(&mut self, gaps: CheckGaps) {
-        self.gaps.add(gaps);
+    pub(super) fn add_unchecked_parts(&mut self, gaps: CheckGaps) {
+        self.gaps.merge(gaps);
     }
 
     /// True if the scan could search all that the user asked for: no search was refused or failed, and no inactive
     /// tenant was left out without `--skip-inactive`.
-    pub fn is_complete(&self) -> bool {
+    pub fn has_searched_everything(&self) -> bool {
         self.gaps.refusals.is_empty()
             && self.gaps.failures.is_empty()
             && (self.skips_inactive || self.inactive.is_empty())
@@ -91,7 +91,7 @@ impl CheckReport {
 
     pub fn verdict(&self) -> Verdict {
         match self.unfindable {
-            0 if self.is_complete() => Verdict::Complete,
+            0 if self.has_searched_everything() => Verdict::Complete,
             0 => Verdict::Incomplete,
             _ => Verdict::Different,
         }
@@ -125,7 +125,7 @@ impl CheckReport {
 
     /// Returns one sentence for each part of the collection that was not checked, and one if duplicate vectors make
     /// objects unreachable.
-    pub fn notes(&self) -> Vec<String> {
+    pub fn describe_gaps_and_causes(&self) -> Vec<String> {
         let CheckGaps {
             notes,
             refusals,

@@ -43,7 +43,7 @@ pub(super) struct ScanPlan {
 }
 
 impl ScanPlan {
-    pub async fn of(
+    pub async fn inspect_collection(
         session: &Session,
         client: Arc<Client>,
         options: &CheckOptions,
@@ -60,7 +60,7 @@ impl ScanPlan {
             active.push(Tenant::NONE);
         }
         let names = all.iter().map(|it| it.name.as_str());
-        let chosen = lookup::matching_tenants(&options.tenants, names, name.as_str())?;
+        let chosen = lookup::tenants_matching_patterns(&options.tenants, names, name.as_str())?;
         all.retain(|it| chosen.is_empty() || chosen.contains(&it.name));
         all.sort_by(|one, two| one.name.cmp(&two.name));
         for tenant in all {
@@ -82,7 +82,7 @@ impl ScanPlan {
         })
     }
 
-    fn check<'a>(&self, session: &'a Session) -> Result<IndexCheck<'a>> {
+    fn new_index_check<'a>(&self, session: &'a Session) -> Result<IndexCheck<'a>> {
         IndexCheck::new(session, self.client.clone(), self.definition.clone())
     }
 }
@@ -109,7 +109,7 @@ impl<'a> Scan<'a> {
         on_miss: OnMiss<'a>,
     ) -> Result<Self> {
         Ok(Scan {
-            check: plan.check(session)?,
+            check: plan.new_index_check(session)?,
             report: CheckReport::default(),
             reported: None,
             is_grpc_confirmed: false,
@@ -127,7 +127,7 @@ impl<'a> Scan<'a> {
         self.report.inactive.clone_from(&plan.left_out);
         self.report.skips_inactive = plan.skips_inactive;
         for window in plan.active.chunks(WINDOW) {
-            self.scan_window(window.to_vec()).await?;
+            self.search_window_with_restarts(window.to_vec()).await?;
         }
         for names in plan.to_activate.chunks(tenants::TENANTS_PER_WINDOW) {
             let Some(Mending { folder, .. }) = self.mending else {
@@ -138,7 +138,7 @@ impl<'a> Scan<'a> {
             let scope = TenantScope::new(&policy, folder, &plan.client, &plan.name);
             scope.activate_tenants(names).await?;
             let window = names.iter().map(|it| Tenant::named(it)).collect();
-            self.scan_window(window).await?;
+            self.search_window_with_restarts(window).await?;
             scope.deactivate_tenants_activated_by_job(names).await?;
         }
         Ok(self.report)
@@ -146,32 +146,32 @@ impl<'a> Scan<'a> {
 
     /// Scans the tenants of one `window`. If a request fails because some of them were deleted or deactivated, starts
     /// again without those.
-    async fn scan_window(&mut self, mut window: Vec<Tenant>) -> Result<()> {
+    async fn search_window_with_restarts(&mut self, mut window: Vec<Tenant>) -> Result<()> {
         self.reported = None;
         // A request could activate a tenant that was deactivated since the plan.
-        self.remove_closed(&mut window).await?;
+        self.remove_no_longer_active_tenants(&mut window).await?;
         while !window.is_empty() {
-            match Box::pin(self.search_window(&mut window)).await {
+            match Box::pin(self.search_window_once(&mut window)).await {
                 Ok(true) => break,
                 Ok(false) => {}
                 Err(error) if error.kind() == Kind::Interrupted => return Err(error),
                 Err(error) => {
                     let is_away =
                         error.kind() == Kind::Exhausted && !self.plan.client.is_ready().await;
-                    if is_away || !self.remove_closed(&mut window).await? {
+                    if is_away || !self.remove_no_longer_active_tenants(&mut window).await? {
                         return Err(error);
                     }
                 }
             }
             // A new check is needed, because the old one may have given up an index because of such a tenant.
-            self.check = self.plan.check(self.session)?;
+            self.check = self.plan.new_index_check(self.session)?;
         }
         Ok(())
     }
 
     /// Searches for every object of the tenants in `window`, and adds the misses to the report. Returns false if
     /// searches have failed and the window has lost a tenant, so that it must be scanned again.
-    async fn search_window(&mut self, window: &mut Vec<Tenant>) -> Result<bool> {
+    async fn search_window_once(&mut self, window: &mut Vec<Tenant>) -> Result<bool> {
         let (session, ScanPlan { client, name, .. }) = (self.session, self.plan);
         if let Some(first) = window.first().filter(|_| !self.is_grpc_confirmed) {
             lookup::check_grpc_is_same_server(session, client, name, first).await?;
@@ -193,7 +193,7 @@ impl<'a> Scan<'a> {
         loop {
             let found = Box::pin(
                 self.check
-                    .check_next_portion_of_keys(&mut keys, &mut |_| Ok(())),
+                    .next_portion_of_findings(&mut keys, &mut |_| Ok(())),
             )
             .await?;
             let is_last = found.is_none();
@@ -202,13 +202,13 @@ impl<'a> Scan<'a> {
             misses = Box::pin(self.check.confirm_misses_by_searching_again(misses, GRACE)).await?;
             if let Some(mending) = self.mending.filter(|_| !misses.is_empty()) {
                 let missed = keys_of_misses(&misses).len();
-                let left = Box::pin(mending.mend(&self.check, misses)).await?;
+                let left = Box::pin(mending.reindex_missed_objects(&self.check, misses)).await?;
                 misses =
                     Box::pin(self.check.confirm_misses_by_searching_again(left, GRACE)).await?;
                 self.report.mended += missed.saturating_sub(keys_of_misses(&misses).len()) as u64;
             }
-            let has_failures = !self.check.unchecked_notes().failures.is_empty();
-            if has_failures && self.remove_closed(window).await? {
+            let has_failures = !self.check.describe_unchecked_parts().failures.is_empty();
+            if has_failures && self.remove_no_longer_active_tenants(window).await? {
                 return Ok(false);
             }
             self.report.add_misses(&misses);
@@ -221,14 +221,15 @@ impl<'a> Scan<'a> {
             }
         }
         // The listing skips a tenant that was deleted.
-        self.remove_closed(window).await?;
+        self.remove_no_longer_active_tenants(window).await?;
         self.report.objects += self.check.checked_key_count() - before;
-        self.report.add_gaps(self.check.unchecked_notes());
+        self.report
+            .add_unchecked_parts(self.check.describe_unchecked_parts());
         Ok(true)
     }
 
     /// Removes the tenants that are no longer active from `window`. Returns true if there was one.
-    async fn remove_closed(&mut self, window: &mut Vec<Tenant>) -> Result<bool> {
+    async fn remove_no_longer_active_tenants(&mut self, window: &mut Vec<Tenant>) -> Result<bool> {
         let mut names: Vec<String> = window
             .iter()
             .filter_map(Tenant::name)

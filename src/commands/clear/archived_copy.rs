@@ -38,7 +38,7 @@ pub(in crate::commands) struct ArchivedCopy {
 impl ArchivedCopy {
     /// Returns the archive of `--backup-to` that an earlier attempt has recorded in the job's state; `None` if there is
     /// none.
-    pub fn from_state(
+    pub fn from_job_state(
         state: &State,
         activates: bool,
         live: &CollectionHandle,
@@ -62,7 +62,7 @@ impl ArchivedCopy {
     }
 
     /// Checks right before a deletion that the archive holds every object with the same update time.
-    pub async fn check_holds_all(
+    pub async fn check_holds_all_objects(
         &self,
 
         definition: &Definition,
@@ -96,9 +96,9 @@ impl ArchivedCopy {
         let mut counts =
             ReadCompletenessCheck::new(&policy, client, name, active.cloned().collect());
         counts.reset_and_count_before_read().await?;
-        let unarchived = reconcile::count_unarchived(&policy, &source, &archive).await?;
+        let unarchived = reconcile::count_unarchived_objects(&policy, &source, &archive).await?;
         if unarchived.count > 0 {
-            return Err(changed_since_backup(unarchived.count, &self.path));
+            return Err(changed_since_backup_error(unarchived.count, &self.path));
         }
         counts
             .require_proof_of_complete_read()
@@ -118,7 +118,7 @@ impl ArchivedCopy {
 }
 
 /// The error for a clear whose backup lacks `count` objects, because they have changed since that backup.
-pub(super) fn changed_since_backup(count: u64, archive: &str) -> Error {
+pub(super) fn changed_since_backup_error(count: u64, archive: &str) -> Error {
     let what = format!(
         "the archive lacks {} added or changed after the backup",
         counted(count, "object")

@@ -3,12 +3,12 @@
 use std::path::Path;
 
 use crate::commands::backup::safety_backup::SafetyBackup;
-use crate::commands::clear::archived_copy::{ArchivedCopy, changed_since_backup};
+use crate::commands::clear::archived_copy::{ArchivedCopy, changed_since_backup_error};
 use crate::commands::clear::plan::ClearPlan;
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions};
 use crate::commands::driver::Driver;
 use crate::commands::live::obligations;
-use crate::commands::live::obligations::blocked_writes::open_blocking_backups;
+use crate::commands::live::obligations::blocked_writes::open_backups_still_blocking_writes;
 use crate::commands::live::source::Inactive;
 use crate::commands::request::{BackupOptions, BlockedUntil};
 use crate::commands::session::Session;
@@ -28,21 +28,26 @@ pub(super) async fn back_up_before_clear(
     plan: &ClearPlan,
     destination: &Path,
 ) -> Result<ArchivedCopy> {
-    let (session, wanted) = (driver.session, backup_request(request, destination)?);
+    let (session, wanted) = (
+        driver.session,
+        backup_options_for_clear(request, destination)?,
+    );
     let mut saved =
         SafetyBackup::create_and_verify(driver, server, &plan.client, wanted, "clear").await?;
     if saved.unarchived > 0 {
         // Tenants that were activated for the backup are inactive again, and cannot be compared.
         if plan.method != ClearMethod::ById || request.delete_schema || !plan.to_activate.is_empty()
         {
-            return Err(changed_since_backup(saved.unarchived, &saved.path));
+            return Err(changed_since_backup_error(saved.unarchived, &saved.path));
         }
         saved
-            .lower_to_first_change(session, &plan.id_source(request)?)
+            .cap_last_update_before_changes(session, &plan.source_of_ids_to_delete(request)?)
             .await?;
     }
-    saved.announce(session);
-    if let Some(command) = undo_command(&saved.path, saved.tenants_to_select().as_deref()) {
+    saved.announce_archive_path(session);
+    if let Some(command) =
+        restore_command_for_undo(&saved.path, saved.archived_tenants_if_partial().as_deref())
+    {
         let note = format!("to undo the clear, run `{command}`");
         session.reporter.event(&Event::Note(&note));
     }
@@ -57,7 +62,7 @@ pub(super) async fn back_up_before_clear(
 /// Builds the command that restores these tenants of the archive, or all of it; `None` if there is nothing to restore.
 /// The command names the archive's path, because `--latest` would choose another archive if this one holds only the
 /// deleted part.
-fn undo_command(archive: &str, tenants: Option<&[&str]>) -> Option<PrintedCommand> {
+fn restore_command_for_undo(archive: &str, tenants: Option<&[&str]>) -> Option<PrintedCommand> {
     if tenants.is_some_and(<[_]>::is_empty) {
         return None;
     }
@@ -72,7 +77,7 @@ fn undo_command(archive: &str, tenants: Option<&[&str]>) -> Option<PrintedComman
 
 /// Allows the writes again that the backup has blocked, after the clear could not start. Returns the `error` that
 /// prevented the start.
-pub(super) async fn unblock_after_failure(
+pub(super) async fn unblock_writes_after_failure(
     session: &Session,
     request: &ClearOptions,
     plan: &ClearPlan,
@@ -82,7 +87,9 @@ pub(super) async fn unblock_after_failure(
         return error;
     }
     let unblock = async || {
-        for folder in open_blocking_backups(session, &plan.client, &request.collection)? {
+        for folder in
+            open_backups_still_blocking_writes(session, &plan.client, &request.collection)?
+        {
             let state = folder.state()?;
             obligations::undo_changes_of_cancelled_job(session, (&folder, &state), &plan.client)
                 .await?;
@@ -96,7 +103,7 @@ pub(super) async fn unblock_after_failure(
     error
 }
 
-fn backup_request(request: &ClearOptions, destination: &Path) -> Result<BackupOptions> {
+fn backup_options_for_clear(request: &ClearOptions, destination: &Path) -> Result<BackupOptions> {
     let inactive = match request.inactive {
         ClearInactive::Refuse => Inactive::Refuse,
         ClearInactive::Activate => Inactive::Activate,

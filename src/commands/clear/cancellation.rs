@@ -17,7 +17,7 @@ use crate::weaviate::{Client, Role};
 
 /// Undoes what an unfinished clear has left on the server: deletes its scratch collection, and re-creates a collection
 /// that it has deleted, because only the job has that schema.
-pub(super) async fn undo_deletion(
+pub(super) async fn undo_scratch_and_deletion(
     session: &Session,
     (folder, state): (&Arc<JobFolder>, &State),
     client: &Arc<Client>,
@@ -31,7 +31,7 @@ pub(super) async fn undo_deletion(
         is_vouched_for: session.is_moved,
     };
     let undone = recreation
-        .discharge(&session.first_contact_policy())
+        .fulfil_all_obligations(&session.first_contact_policy())
         .await?;
     if undone == UndoOutcome::Deletion {
         session.reporter.event(&Event::Note(&format!(
@@ -43,7 +43,7 @@ pub(super) async fn undo_deletion(
 
 /// Marks a job as finished instead of deleting it, because its folder has the only copy of a deleted collection's
 /// schema. The folder then stays until `jobs prune`.
-pub(super) fn close_keeping_schema(session: &Session, folder: &JobFolder) -> Result<()> {
+pub(super) fn close_job_keeping_schema(session: &Session, folder: &JobFolder) -> Result<()> {
     folder.update_state(|state| {
         state.is_done = true;
         state.exit_code = Some(Kind::TargetRefused.exit_code());
@@ -68,10 +68,10 @@ pub(in crate::commands) async fn cancel(
     if !folder.obligations()?.is_empty() {
         let client = server.new_client(Role::Target)?;
         check_server_address_unchanged(session, state, &client)?;
-        let undone = undo_deletion(session, (&folder, state), &client).await?;
+        let undone = undo_scratch_and_deletion(session, (&folder, state), &client).await?;
         obligations::undo_changes_of_cancelled_job(session, (&folder, state), &client).await?;
         if undone == UndoOutcome::Replaced {
-            close_keeping_schema(session, &folder)?;
+            close_job_keeping_schema(session, &folder)?;
         }
     }
     let state = &folder.state()?;

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::commands::live::handle::CollectionHandle;
-use crate::commands::live::quantizers::{advice_on_training, fetch_training_states};
+use crate::commands::live::quantizers::{fetch_training_states, manual_training_hint};
 use crate::error::Result;
 use crate::model::{Definition, Tenant};
 use crate::weaviate::{self, Creatable, Quantizers, creatable_as_it_is};
@@ -40,6 +40,6 @@ pub(super) async fn lost_compression_warning(live: &CollectionHandle) -> Result<
     Ok(Some(format!(
         "`{name}` {loses} trained {} compression when it is re-created, and new vectors need their full memory; --method by-id keeps it; otherwise, {}",
         quantizers.names(),
-        advice_on_training(name)
+        manual_training_hint(name)
     )))
 }

@@ -77,7 +77,7 @@ pub(super) struct ObjectsLeft {
 }
 
 impl ClearFacts {
-    pub fn count_inactive(&mut self, objects: u64) {
+    pub fn set_inactive_object_count(&mut self, objects: u64) {
         self.inactive = Some(objects);
     }
 
@@ -85,7 +85,7 @@ impl ClearFacts {
         require_stage_result(Stage::CountInactive, self.inactive.as_ref()).copied()
     }
 
-    pub fn count_left(&mut self, left: ObjectsLeft) {
+    pub fn set_remaining_objects(&mut self, left: ObjectsLeft) {
         self.left = Some(left);
     }
 

@@ -27,7 +27,7 @@ use super::backup::safety_backup::SafetyBackup;
 use super::driver::{Driver, NewJob, Operation};
 use super::earlier::{Earlier, Fate};
 use super::live::identity::{IdentityGuard, check_server_address_unchanged};
-use super::live::obligations::blocked_writes::{self, open_blocking_backups};
+use super::live::obligations::blocked_writes::{self, open_backups_still_blocking_writes};
 use super::live::obligations::definition::SavedSchema;
 use super::request::{ClearInactive, ClearMethod, ClearOptions, Work};
 use super::session::cancel::delete_job_with_note;
@@ -52,7 +52,7 @@ use verb::Clear;
 const LAST_UPDATE: Note<i64> = Note::named("last update to delete");
 
 /// Returns the hint for a collection that has changed since the user confirmed its plan.
-fn new_plan_hint(delete_schema: bool) -> &'static str {
+fn confirm_new_plan_hint(delete_schema: bool) -> &'static str {
     match delete_schema {
         true => {
             "run the command again to see and confirm the new plan; if applications write to the \
@@ -84,7 +84,7 @@ impl ClearInactive {
 }
 
 /// Builds the identity of a clear: the options that a later attempt must match to resume the job.
-pub(super) fn clear_identity(request: &ClearOptions, method: ClearMethod) -> Identity {
+pub(super) fn job_identity_of_clear(request: &ClearOptions, method: ClearMethod) -> Identity {
     // Every option is named, so that a new one does not compile until it is decided here.
     let ClearOptions {
         collection,
@@ -140,7 +140,7 @@ pub(super) fn clear<'a>(
                 Some(plan) => plan.client.clone(),
                 None => server.new_client(Role::Target)?,
             },
-            key: clear_identity(request, ClearMethod::Auto),
+            key: job_identity_of_clear(request, ClearMethod::Auto),
             confirmed,
             is_unloaded: false,
         };
@@ -191,11 +191,16 @@ impl Operation for ClearOperation<'_> {
     }
 
     async fn check_source_and_undo_changes(&self, earlier: &mut Earlier) -> Result<()> {
-        if !earlier.continues() {
+        if !earlier.will_be_resumed() {
             return Ok(());
         }
         let collection = (&*self.client, &self.request.collection);
-        unfinished_job::deactivate_counted_tenants(self.session, collection, earlier.job()).await
+        unfinished_job::deactivate_tenants_activated_for_count(
+            self.session,
+            collection,
+            earlier.folder_and_state(),
+        )
+        .await
     }
 
     async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<ClearPlan> {
@@ -206,7 +211,7 @@ impl Operation for ClearOperation<'_> {
                 {
                     Err(error) if self.request.is_removal && error.unloaded().is_some() => {
                         self.is_unloaded = true;
-                        let plan = unloaded::plan_removal(
+                        let plan = unloaded::plan_unloaded_collection_removal(
                             self.session,
                             &self.client,
                             self.request,
@@ -237,19 +242,23 @@ impl Operation for ClearOperation<'_> {
             }
         };
         // A resumed job uses the archive that it made before it started to delete, whatever this attempt asks for.
-        if let Some(earlier) = earlier.filter(|it| it.continues()) {
+        if let Some(earlier) = earlier.filter(|it| it.will_be_resumed()) {
             let activates = self.request.inactive == ClearInactive::Activate;
-            plan.archived = ArchivedCopy::from_state(&earlier.state, activates, &plan.live)?;
+            plan.archived = ArchivedCopy::from_job_state(&earlier.state, activates, &plan.live)?;
         }
         Ok(plan)
     }
 
     fn job_identity(&self, plan: &ClearPlan) -> Identity {
-        clear_identity(self.request, plan.method)
+        job_identity_of_clear(self.request, plan.method)
     }
 
     async fn dry_run(&self, _: &ClearPlan, _: Option<&Earlier>) -> Result<()> {
-        SafetyBackup::check_permitted(self.session, self.request.backup_to.as_deref(), "clear")
+        SafetyBackup::check_destination_permissions(
+            self.session,
+            self.request.backup_to.as_deref(),
+            "clear",
+        )
     }
 
     async fn questions_to_confirm(
@@ -269,7 +278,7 @@ impl Operation for ClearOperation<'_> {
         earlier: Option<&Earlier>,
     ) -> Result<()> {
         let lacks_backup = self.request.backup_to.is_some() && plan.archived.is_none();
-        match earlier.filter(|it| it.continues() && lacks_backup) {
+        match earlier.filter(|it| it.will_be_resumed() && lacks_backup) {
             Some(earlier) => Err(backup_first::late_backup_error(
                 self.request,
                 &earlier.state,
@@ -287,7 +296,7 @@ impl Operation for ClearOperation<'_> {
             // The user has confirmed a new plan.
             return Ok(Fate::Replaced(None));
         }
-        unfinished_job::decide_earlier_fate(self.session, self.request, plan, earlier).await
+        unfinished_job::decide_earlier_job_fate(self.session, self.request, plan, earlier).await
     }
 
     async fn prepare_for_new_job(
@@ -324,23 +333,27 @@ impl Operation for ClearOperation<'_> {
 
     async fn create_job(&self, plan: &mut ClearPlan, new: NewJob<'_>) -> Result<ClaimedJob> {
         if plan.undone.is_some() {
-            *plan = unfinished_job::plan_again(self.session, self.request, plan).await?;
+            *plan =
+                unfinished_job::replan_within_confirmed_limits(self.session, self.request, plan)
+                    .await?;
         }
-        match self.back_up_and_create(plan, new).await {
+        match self.back_up_and_create_job(plan, new).await {
             Ok(claimed) => Ok(claimed),
-            Err(error) => {
-                Err(
-                    backup_first::unblock_after_failure(self.session, self.request, plan, error)
-                        .await,
-                )
-            }
+            Err(error) => Err(backup_first::unblock_writes_after_failure(
+                self.session,
+                self.request,
+                plan,
+                error,
+            )
+            .await),
         }
     }
 
     async fn run_job(&mut self, plan: ClearPlan, claimed: ClaimedJob) -> Result<Outcome> {
         let (session, request) = (self.session, self.request);
         if request.block_writes {
-            let left = open_blocking_backups(session, &plan.client, &request.collection)?;
+            let left =
+                open_backups_still_blocking_writes(session, &plan.client, &request.collection)?;
             blocked_writes::take_over_blocks_from_backups(&claimed.folder, &left)?;
         }
         let mut verb = build_clear_verb(session, request, plan, &claimed)?;
@@ -351,21 +364,21 @@ impl Operation for ClearOperation<'_> {
         let put_back = verb.undo_temporary_changes(&outcome).await;
         let folder = verb.folder.clone();
         drop(verb);
-        let summary =
-            outcome.map_err(|error| discard_failed_job(session, folder, request, error))?;
+        let summary = outcome
+            .map_err(|error| discard_job_unless_resumable(session, folder, request, error))?;
         put_back?;
         Ok(summary.into())
     }
 }
 
 impl ClearOperation<'_> {
-    async fn back_up_and_create(
+    async fn back_up_and_create_job(
         &self,
         plan: &mut ClearPlan,
         new: NewJob<'_>,
     ) -> Result<ClaimedJob> {
         let (session, request) = (self.session, self.request);
-        unfinished_job::check_may_begin(request, plan)?;
+        unfinished_job::check_plan_fits_new_job(request, plan)?;
         if let (None, Some(destination)) = (&plan.archived, &request.backup_to) {
             // The backup is a job of its own. It records the clear's options, so that resuming the backup also runs the
             // clear.
@@ -381,23 +394,24 @@ impl ClearOperation<'_> {
                 destination,
             );
             let archived = saved.await?;
-            if unfinished_job::has_deactivated_tenants(session, request, plan).await? {
-                *plan = unfinished_job::plan_again(session, request, plan).await?;
+            if unfinished_job::were_tenants_deactivated_since_plan(session, request, plan).await? {
+                *plan =
+                    unfinished_job::replan_within_confirmed_limits(session, request, plan).await?;
             }
             plan.archived = Some(archived);
         }
         if !self.is_unloaded {
-            unfinished_job::check_as_planned(session, request, plan).await?;
+            unfinished_job::check_unchanged_since_plan(session, request, plan).await?;
         }
         let kept =
-            SavedSchema::new(plan.found.definition.clone(), plan.tenants.clone()).to_text()?;
+            SavedSchema::new(plan.found.definition.clone(), plan.tenants.clone()).to_json()?;
         let fill = |folder: &JobFolder| {
             plan.marks.save(folder)?;
             folder.save_definition(&kept)
         };
         new.create(self.job_identity(plan), fill, |state| {
             state.incarnation = Some(plan.incarnation.shards.clone());
-            state.total = Some(plan.object_count());
+            state.total = Some(plan.objects_to_delete_count());
             state.address = Some(plan.client.address().to_owned());
             if let Some(archived) = &plan.archived {
                 archived.record_in_state(state);
@@ -413,13 +427,13 @@ impl ClearOperation<'_> {
 
 /// Deletes a failed job if it cannot be resumed, and returns the error to report. That is so if the collection has
 /// changed since the plan, if the server refused before anything was deleted, or if the collection is deleted for good.
-fn discard_failed_job(
+fn discard_job_unless_resumable(
     session: &Session,
     folder: Arc<JobFolder>,
     request: &ClearOptions,
     error: Error,
 ) -> Error {
-    let may_have_deleted = recreate::may_have_deleted(&folder).unwrap_or(true);
+    let may_have_deleted = recreate::may_have_deleted_collection(&folder).unwrap_or(true);
     let is_over = match may_have_deleted {
         true => request.delete_schema && error.kind() == Kind::TargetRefused,
         false => {
@@ -447,7 +461,7 @@ fn build_clear_verb<'a>(
     plan: ClearPlan,
     claimed: &ClaimedJob,
 ) -> Result<Clear<'a>> {
-    let chosen = unfinished_job::tenants_for_job(request, &plan, claimed)?;
+    let chosen = unfinished_job::tenants_to_clear(request, &plan, claimed)?;
     let guard = IdentityGuard::new(
         plan.client.clone(),
         request.collection.clone(),

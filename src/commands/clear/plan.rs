@@ -12,7 +12,7 @@ use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions, LAST_UPDA
 use crate::commands::earlier::Earlier;
 use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::identity::{
-    IdentityMarks, IsSameCollection, is_vouched_in_place, read_first_objects_as_witnesses,
+    IdentityMarks, IsSameCollection, read_first_objects_as_witnesses, user_vouches_at_job_address,
 };
 use crate::commands::live::lookup::{self, LiveCollection};
 use crate::commands::live::obligations::definition::{self, SavedSchema};
@@ -71,14 +71,17 @@ impl ClearPlan {
     }
 
     /// Returns a source that lists the ids of the objects to delete in the active tenants.
-    pub(super) fn id_source(&self, request: &ClearOptions) -> Result<CollectionSource> {
+    pub(super) fn source_of_ids_to_delete(
+        &self,
+        request: &ClearOptions,
+    ) -> Result<CollectionSource> {
         let chosen = active_selected_tenants(request, &self.found, &self.tenants)?;
         let source = self.live.new_object_source(Fields::Keys, chosen);
         Ok(source.only(self.selected.selection.clone()))
     }
 
     /// Returns the number of objects that the clear will delete in the active tenants.
-    pub(super) fn object_count(&self) -> u64 {
+    pub(super) fn objects_to_delete_count(&self) -> u64 {
         self.selected
             .count
             .unwrap_or_else(|| total_objects(&self.counts))
@@ -87,7 +90,7 @@ impl ClearPlan {
     /// True if this plan deletes nothing beyond the plan that the user was `shown`: it has the same tenants, and no
     /// more objects unless new ones are allowed.
     pub(super) fn deletes_no_more_than(&self, shown: &ClearPlan, request: &ClearOptions) -> bool {
-        let is_more = self.object_count() > shown.object_count();
+        let is_more = self.objects_to_delete_count() > shown.objects_to_delete_count();
         // A tenant that an unfinished job has activated is inactive again after the job was undone.
         let is_as_shown = |(now, shown): (&TenantState, &TenantState)| {
             now == shown || now.name == shown.name && now.status == TenantStatus::Cold
@@ -107,7 +110,7 @@ pub(in crate::commands) async fn plan_clear(
     earlier: Option<&Earlier>,
 ) -> Result<ClearPlan> {
     let client = client.clone();
-    let found = match find_deleted_collection(session, request, &client, earlier).await? {
+    let found = match recall_collection_deleted_by_job(session, request, &client, earlier).await? {
         Some(found) => found,
         None => lookup::connect_and_find_collection(session, &client, &request.collection).await?,
     };
@@ -118,7 +121,7 @@ pub(in crate::commands) async fn plan_clear(
     let inactive = inactive_tenant_names(request, &tenants)?;
     let (method, why) = choose_method(request, &inactive)?;
     if found.is_there {
-        check_tenants(request, &tenants, &inactive, method)?;
+        check_inactive_and_offloaded_tenants(request, &tenants, &inactive, method)?;
     }
     check_permissions(session, &client, request, method, &found, &tenants).await?;
     let to_activate: BTreeSet<Tenant> = match (method, request.inactive) {
@@ -130,14 +133,14 @@ pub(in crate::commands) async fn plan_clear(
     let (incarnation, counts) = match &found.is_there {
         true => (
             lookup::wait_for_shard_names(session, &client, name, &found.definition).await?,
-            count_selected_tenants(session, &client, request, &found, &tenants).await?,
+            count_objects_per_tenant(session, &client, request, &found, &tenants).await?,
         ),
         false => (Incarnation { shards: Vec::new() }, Vec::new()),
     };
     let live = CollectionHandle::new(session, &client, name, &found.definition);
     let seen = (&live, &found);
     let selected =
-        CountedSelection::count_matching(session, request, seen, &counts, server_time).await?;
+        CountedSelection::by_counting_matches(session, request, seen, &counts, server_time).await?;
     let count = selected.count.unwrap_or_else(|| total_objects(&counts));
     let first = active_selected_tenants(request, &found, &tenants)?
         .into_iter()
@@ -161,12 +164,12 @@ pub(in crate::commands) async fn plan_clear(
     }
     if session.is_dry_run {
         let what = (&live, &found, method);
-        describe_size(session, request, what, &tenants, count, &mut plan).await?;
+        add_size_and_time_estimates(session, request, what, &tenants, count, &mut plan).await?;
     }
-    let mut marks = IdentityMarks::of_shards(incarnation.shards.clone());
-    if selected.count.is_some() && marks.need_witnesses() {
+    let mut marks = IdentityMarks::from_shard_names(incarnation.shards.clone());
+    if selected.count.is_some() && marks.relies_on_witnesses() {
         marks.add_witnesses(selected.first.iter().cloned());
-    } else if found.is_there && marks.need_witnesses() {
+    } else if found.is_there && marks.relies_on_witnesses() {
         let chosen = active_selected_tenants(request, &found, &tenants)?;
         let source = live.new_object_source(Fields::Keys, chosen);
         marks.add_witnesses(read_first_objects_as_witnesses(&policy, &source).await?);
@@ -191,7 +194,7 @@ pub(in crate::commands) async fn plan_clear(
         server_time,
         selected,
     };
-    if let Some(earlier) = earlier.filter(|it| it.continues()) {
+    if let Some(earlier) = earlier.filter(|it| it.will_be_resumed()) {
         plan.is_resumed = is_already_confirmed(session, request, earlier, &plan).await?;
     }
     Ok(plan)
@@ -280,7 +283,7 @@ fn build_displayed_plan(
     };
     request
         .subset
-        .add_partly_counted_selection(&mut plan, all, selected, uncounted);
+        .add_partial_count_to_plan(&mut plan, all, selected, uncounted);
     lookup::add_schema_summary_to_plan(&mut plan, &found.definition);
     plan.typed(
         "tenants",
@@ -339,7 +342,7 @@ fn build_displayed_plan(
 }
 
 /// Adds to the plan of a dry run the estimated size of the objects to delete, and the estimated duration of the clear.
-async fn describe_size(
+async fn add_size_and_time_estimates(
     session: &Session,
     request: &ClearOptions,
     (live, found, method): (&CollectionHandle, &LiveCollection, ClearMethod),
@@ -383,7 +386,7 @@ fn no_tenants_unless_transient(error: Error) -> Result<Vec<TenantState>> {
 
 /// Returns the recorded schema of a collection that an interrupted clear has deleted and not yet re-created; `None` in
 /// every other case.
-async fn find_deleted_collection(
+async fn recall_collection_deleted_by_job(
     session: &Session,
     request: &ClearOptions,
     client: &Client,
@@ -432,11 +435,13 @@ fn selected_tenant_names(
     let names = tenants.iter().map(|tenant| tenant.name.as_str());
     match request.tenants.is_empty() {
         true => Ok(names.map(str::to_owned).collect()),
-        false => lookup::matching_tenants(&request.tenants, names, request.collection.as_str()),
+        false => {
+            lookup::tenants_matching_patterns(&request.tenants, names, request.collection.as_str())
+        }
     }
 }
 
-fn check_tenants(
+fn check_inactive_and_offloaded_tenants(
     request: &ClearOptions,
     tenants: &[TenantState],
     inactive: &[String],
@@ -474,12 +479,15 @@ fn check_tenants(
     }
     match method == ClearMethod::Recreate && !request.delete_schema {
         true => recreate::refuse_offloaded_tenants(name, tenants),
-        false => check_offloaded(request, tenants),
+        false => refuse_selected_offloaded_tenants(request, tenants),
     }
 }
 
 /// Refuses an offloaded tenant that was selected by name: its objects cannot be deleted.
-fn check_offloaded(request: &ClearOptions, tenants: &[TenantState]) -> Result<()> {
+fn refuse_selected_offloaded_tenants(
+    request: &ClearOptions,
+    tenants: &[TenantState],
+) -> Result<()> {
     if request.tenants.is_empty() {
         return Ok(());
     }
@@ -502,7 +510,7 @@ fn check_offloaded(request: &ClearOptions, tenants: &[TenantState]) -> Result<()
 }
 
 /// Counts the objects in each active tenant that the clear empties.
-async fn count_selected_tenants(
+async fn count_objects_per_tenant(
     session: &Session,
     client: &Client,
     request: &ClearOptions,
@@ -541,7 +549,7 @@ async fn is_already_confirmed(
     earlier: &Earlier,
     plan: &ClearPlan,
 ) -> Result<bool> {
-    let (folder, state) = earlier.job();
+    let (folder, state) = earlier.folder_and_state();
     let ClearPlan {
         client,
         found,
@@ -553,7 +561,7 @@ async fn is_already_confirmed(
     }
     let same = identify_cleared_collection(session, request, client, (folder, state)).await?;
     // The job may already have re-created the collection, unless it is certain that nothing was deleted.
-    if recreate::may_have_deleted(folder)? && !same.is_proven() {
+    if recreate::may_have_deleted_collection(folder)? && !same.is_proven() {
         return Ok(true);
     }
     // The user confirmed fewer objects than there are now. A deletion by id keeps the new ones.
@@ -563,14 +571,14 @@ async fn is_already_confirmed(
     if !allows_new
         && state
             .total
-            .is_none_or(|agreed| plan.object_count() > agreed)
+            .is_none_or(|agreed| plan.objects_to_delete_count() > agreed)
     {
         return Ok(false);
     }
     Ok(match same {
         IsSameCollection::Unknown(_) => {
             earlier.may_have_committed_batch()?
-                || is_vouched_in_place(session, state, client, &same)
+                || user_vouches_at_job_address(session, state, client, &same)
         }
         // A different collection is refused later.
         IsSameCollection::Yes(_) | IsSameCollection::No(_) => true,

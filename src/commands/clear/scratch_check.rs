@@ -1,6 +1,8 @@
 //! Checks that a server re-creates a schema exactly, with a scratch collection.
 
-use crate::commands::clear::recreate::{Recreation, create_from_schema, not_deleted_error};
+use crate::commands::clear::recreate::{
+    Recreation, create_collection_from_schema, not_deleted_error,
+};
 use crate::commands::live::obligations::definition::SavedSchema;
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::journal::Obligation;
@@ -15,8 +17,8 @@ const SCRATCH: &str = "ELYSIACTL_scratch_";
 impl Recreation {
     /// Checks that the server re-creates the recorded schema exactly: creates a scratch collection with that schema,
     /// compares the two schemas, and deletes the scratch collection.
-    pub async fn check_with_scratch(&self) -> Result<()> {
-        let kept = self.saved_schema()?;
+    pub async fn check_schema_with_scratch(&self) -> Result<()> {
+        let kept = self.read_saved_schema()?;
         let name = CollectionName::parse(&format!("{SCRATCH}{}", self.folder.id()))?;
         let owed = match self.find_scratch_obligation(&name)? {
             // An earlier try created it: a collection with this name is ours.
@@ -75,8 +77,8 @@ impl Recreation {
         kept: &SavedSchema,
         wanted: &Definition,
     ) -> Result<()> {
-        let made = create_from_schema(&self.client, wanted).await?;
-        require_equal_schema(&self.client, kept, wanted, &made)?;
+        let made = create_collection_from_schema(&self.client, wanted).await?;
+        check_schema_recreated_exactly(&self.client, kept, wanted, &made)?;
         // Inactive tenants cost the server next to nothing.
         let inactive = |tenant: &TenantState| TenantState {
             status: TenantStatus::Cold,
@@ -130,7 +132,7 @@ impl Recreation {
     }
 }
 
-fn require_equal_schema(
+fn check_schema_recreated_exactly(
     client: &Client,
     kept: &SavedSchema,
     wanted: &Definition,

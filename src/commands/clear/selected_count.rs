@@ -31,7 +31,7 @@ impl CountedSelection {
 
     /// Builds the selection of a clear, and counts the objects that match it in the tenants of `counts`. Nothing is
     /// read if everything is selected.
-    pub async fn count_matching(
+    pub async fn by_counting_matches(
         session: &Session,
         request: &ClearOptions,
         (live, found): (&CollectionHandle, &LiveCollection),
@@ -57,7 +57,7 @@ impl CountedSelection {
             session.context().policy,
             source.only(selected.selection.clone()),
         );
-        let count = reconcile::count_with_examples(&policy, &source, MAX_FIRST_WITNESSES);
+        let count = reconcile::count_objects_with_examples(&policy, &source, MAX_FIRST_WITNESSES);
         let (count, first) = session.stop.cuts_short(count).await?;
         selected.count = Some(count);
         let witness = |(key, times): (_, crate::model::Times)| Witness {

@@ -3,16 +3,16 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use crate::commands::clear::cancellation::{close_keeping_schema, undo_deletion};
+use crate::commands::clear::cancellation::{close_job_keeping_schema, undo_scratch_and_deletion};
 use crate::commands::clear::collection_identity::identify_cleared_collection;
 use crate::commands::clear::plan::{ClearPlan, active_selected_tenants, plan_clear};
 use crate::commands::clear::recreate::{self, UndoOutcome};
 use crate::commands::clear::selected_count::total_objects;
-use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions, new_plan_hint};
+use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions, confirm_new_plan_hint};
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::identity::{
     IdentityDoubt, IdentityMarks, IsSameCollection, Resumption, decide_resumption,
-    identify_collection, is_vouched_in_place, record_server_address_if_moved,
+    identify_collection, record_server_address_if_moved, user_vouches_at_job_address,
 };
 use crate::commands::live::obligations;
 use crate::commands::live::obligations::definition::SavedSchema;
@@ -34,22 +34,27 @@ pub(super) async fn undo_unfinished_clear(
     earlier: &Earlier,
 ) -> Result<UndoOutcome> {
     let (folder, state, name) = (&earlier.folder, &earlier.state, &request.collection);
-    let undone = undo_deletion(session, (folder, state), client).await?;
+    let undone = undo_scratch_and_deletion(session, (folder, state), client).await?;
     if !folder.obligations()?.is_empty() {
         let marks = IdentityMarks::read(folder, state, name)?;
         let same = identify_collection(&session.context().policy, client, name, &marks).await?;
-        obligations::undo_changes_if_identified(session, earlier.job(), (client, name), &same)
-            .await?;
+        obligations::undo_changes_if_identified(
+            session,
+            earlier.folder_and_state(),
+            (client, name),
+            &same,
+        )
+        .await?;
     }
     if undone == UndoOutcome::Replaced {
-        close_keeping_schema(session, folder)?;
+        close_job_keeping_schema(session, folder)?;
     }
     Ok(undone)
 }
 
 /// Deactivates the tenants that an interrupted attempt has activated to count them, so that the plan sees them as the
 /// user has confirmed them. A clear by id continues with its activated tenants.
-pub(super) async fn deactivate_counted_tenants(
+pub(super) async fn deactivate_tenants_activated_for_count(
     session: &Session,
     (client, name): (&Client, &CollectionName),
     (folder, state): (&JobFolder, &State),
@@ -58,7 +63,7 @@ pub(super) async fn deactivate_counted_tenants(
     let is_by_id = state.spec.identity.setting("method") == Some(ClearMethod::ById.name());
     if is_by_id
         || !folder.obligations()?.iter().any(is_woken)
-        || recreate::may_have_deleted(folder)?
+        || recreate::may_have_deleted_collection(folder)?
     {
         return Ok(());
     }
@@ -74,15 +79,15 @@ pub(super) async fn deactivate_counted_tenants(
 
 /// Plans the clear again after an unfinished job was undone, and returns the new plan. Fails if the collection is no
 /// longer as the user has confirmed it, unless it was just re-created.
-pub(super) async fn plan_again(
+pub(super) async fn replan_within_confirmed_limits(
     session: &Session,
     request: &ClearOptions,
     shown: &ClearPlan,
 ) -> Result<ClearPlan> {
     let now = plan_clear(session, &shown.client, request, None).await?;
     // The plan may have seen the new collection before it had its tenants and its references.
-    let is_completed =
-        shown.undone == Some(UndoOutcome::Deletion) && now.object_count() <= shown.object_count();
+    let is_completed = shown.undone == Some(UndoOutcome::Deletion)
+        && now.objects_to_delete_count() <= shown.objects_to_delete_count();
     if !shown.found.is_there || is_completed {
         return Ok(now);
     }
@@ -103,7 +108,7 @@ pub(super) async fn plan_again(
 
 /// True if a tenant that the plan saw as active is inactive now. That happens if an interrupted backup had activated
 /// it, and the resumed backup has deactivated it.
-pub(super) async fn has_deactivated_tenants(
+pub(super) async fn were_tenants_deactivated_since_plan(
     session: &Session,
     request: &ClearOptions,
     plan: &ClearPlan,
@@ -121,7 +126,7 @@ pub(super) async fn has_deactivated_tenants(
 
 /// Fails if a new job would start with a plan that was made for an unfinished one, or for a collection that does not
 /// exist.
-pub(super) fn check_may_begin(request: &ClearOptions, plan: &ClearPlan) -> Result<()> {
+pub(super) fn check_plan_fits_new_job(request: &ClearOptions, plan: &ClearPlan) -> Result<()> {
     let name = &request.collection;
     if plan.is_resumed {
         let message = format!("the unfinished clear of `{name}` has ended meanwhile");
@@ -140,15 +145,15 @@ pub(super) fn check_may_begin(request: &ClearOptions, plan: &ClearPlan) -> Resul
 
 /// Checks that the collection is still the one of the unfinished clear, and returns whether that job continues,
 /// restarts or is replaced.
-pub(super) async fn decide_earlier_fate(
+pub(super) async fn decide_earlier_job_fate(
     session: &Session,
     request: &ClearOptions,
     plan: &ClearPlan,
     earlier: &Earlier,
 ) -> Result<Fate> {
-    let (folder, state) = earlier.job();
+    let (folder, state) = earlier.folder_and_state();
     let (client, name) = (&plan.client, &request.collection);
-    if !plan.found.is_there || recreate::may_have_deleted(folder)? {
+    if !plan.found.is_there || recreate::may_have_deleted_collection(folder)? {
         // The collection may be the old or the new one; the re-creation checks that itself.
         return Ok(Fate::Continues);
     }
@@ -164,7 +169,7 @@ pub(super) async fn decide_earlier_fate(
             }
             job.tally.batches > 0
                 || JOURNAL_LOST.is_in(state)
-                || is_vouched_in_place(session, state, client, &same)
+                || user_vouches_at_job_address(session, state, client, &same)
         }
         _ => true,
     };
@@ -180,7 +185,7 @@ pub(super) async fn decide_earlier_fate(
 }
 
 /// Fails if the collection was replaced since the plan was made, or has gained objects that the user has not confirmed.
-pub(super) async fn check_as_planned(
+pub(super) async fn check_unchanged_since_plan(
     session: &Session,
     request: &ClearOptions,
     plan: &ClearPlan,
@@ -193,7 +198,7 @@ pub(super) async fn check_as_planned(
             format!("collection `{name}` changed since the plan was made: {why}"),
         )
         .with_kept("nothing was deleted")
-        .with_hint(new_plan_hint(request.delete_schema))
+        .with_hint(confirm_new_plan_hint(request.delete_schema))
     };
     match identify_collection(&policy, client, name, &plan.marks).await? {
         IsSameCollection::Yes(_) => {}
@@ -226,7 +231,7 @@ pub(super) async fn check_as_planned(
 
 /// Returns the active tenants that the job clears. A resumed job gets only tenants that existed when it was created,
 /// even if a pattern of `--tenant` now matches more.
-pub(super) fn tenants_for_job(
+pub(super) fn tenants_to_clear(
     request: &ClearOptions,
     plan: &ClearPlan,
     claimed: &ClaimedJob,

@@ -22,7 +22,7 @@ use crate::weaviate::{Client, Incarnation};
 
 /// Builds the plan to delete a collection that the server has not loaded. `error` is the one with which the usual
 /// planning has failed.
-pub(super) async fn plan_removal(
+pub(super) async fn plan_unloaded_collection_removal(
     session: &Session,
     client: &Arc<Client>,
     request: &ClearOptions,
@@ -88,7 +88,7 @@ pub(super) async fn plan_removal(
         counts: Vec::new(),
         client: client.clone(),
         incarnation: Incarnation { shards: Vec::new() },
-        marks: IdentityMarks::of_shards(Vec::new()),
+        marks: IdentityMarks::from_shard_names(Vec::new()),
         live: CollectionHandle::new(session, client, name, &found.definition),
         server_time: None,
         selected: CountedSelection::without_counting(request, &found)?,

@@ -16,7 +16,7 @@ use crate::commands::live::identity::replicas;
 use crate::commands::live::identity::{LastDeletion, read_first_objects_as_witnesses};
 use crate::commands::live::obligations;
 use crate::commands::live::obligations::definition;
-use crate::commands::live::progress::{is_short_stage, until_restart};
+use crate::commands::live::progress::{is_too_short_to_record, limit_progress_to_server_uptime};
 use crate::commands::live::tenants::TENANTS_PER_WINDOW;
 use crate::commands::live::tenants::temporary_activation;
 use crate::commands::session::Session;
@@ -67,7 +67,7 @@ pub(super) struct Clear<'a> {
 impl Clear<'_> {
     /// True if the objects are deleted by id: the plan has chosen that, or the server does not re-create the schema
     /// exactly.
-    fn is_by_id(&self, facts: &ClearFacts) -> bool {
+    fn deletes_by_id(&self, facts: &ClearFacts) -> bool {
         let is_by_id =
             self.method == ClearMethod::ById || matches!(facts.check, Some(SchemaCheck::Failed(_)));
         is_by_id && !self.request.delete_schema
@@ -77,17 +77,17 @@ impl Clear<'_> {
         self.session.reporter.event(&Event::Stage { doing });
     }
 
-    async fn check_definition(&self) -> Result<SchemaCheck> {
+    async fn run_schema_check(&self) -> Result<SchemaCheck> {
         self.announce_stage("check that the server re-creates this definition exactly");
-        match self.recreation.check_with_scratch().await {
+        match self.recreation.check_schema_with_scratch().await {
             Ok(()) => Ok(SchemaCheck::Passed(self.version.clone())),
-            Err(error) => self.fall_back_to_ids(error),
+            Err(error) => self.fall_back_to_id_deletion(error),
         }
     }
 
     /// Turns the `error` of the schema check into the decision to delete by id, with a warning. Returns the error if it
     /// has another cause, or if the flags or inactive tenants rule that method out.
-    fn fall_back_to_ids(&self, error: Error) -> Result<SchemaCheck> {
+    fn fall_back_to_id_deletion(&self, error: Error) -> Result<SchemaCheck> {
         let is_about_the_definition = match error.kind() {
             Kind::Incompatible | Kind::TargetRefused => true,
             // An API key that is limited to this collection may not create the scratch collection.
@@ -109,8 +109,8 @@ impl Clear<'_> {
         Ok(SchemaCheck::Failed(error.message().to_owned()))
     }
 
-    fn open_source(&self, facts: &ClearFacts, fields: Fields) -> CollectionSource {
-        let tenants = match self.is_by_id(facts) {
+    fn source_of_objects_to_delete(&self, facts: &ClearFacts, fields: Fields) -> CollectionSource {
+        let tenants = match self.deletes_by_id(facts) {
             true => self.tenants_to_clear(),
             false => Vec::new(),
         };
@@ -135,7 +135,10 @@ impl Clear<'_> {
 
     /// Counts the objects that remain after the clear, because they were written since the job started or cannot be
     /// deleted. A clear by id first deletes the witnesses that it has spared.
-    async fn count_left(&self, facts: &ClearFacts) -> Result<ObjectsLeft> {
+    async fn delete_witnesses_and_count_remaining(
+        &self,
+        facts: &ClearFacts,
+    ) -> Result<ObjectsLeft> {
         let name = &self.request.collection;
         if self.request.delete_schema {
             return match self.client.collection(name).await? {
@@ -145,14 +148,14 @@ impl Clear<'_> {
         }
         replicas::record_missing_replicas(self.session, &self.client, &self.folder)?;
         // An earlier attempt may have failed in this stage, and deactivated the tenants again.
-        self.activate(facts).await?;
-        let witnesses = match self.is_by_id(facts) {
+        self.activate_tenants_to_clear(facts).await?;
+        let witnesses = match self.deletes_by_id(facts) {
             true => self.delete_witnesses().await?,
             false => 0,
         };
         let all = self
             .client
-            .count_in(name, &self.tenants_to_count(facts).await?)
+            .count_in(name, &self.tenants_for_final_count(facts).await?)
             .await?;
         let mut left = ObjectsLeft {
             all,
@@ -160,16 +163,22 @@ impl Clear<'_> {
             unread: 0,
             witnesses,
         };
-        if all > 0 && self.is_by_id(facts) {
+        if all > 0 && self.deletes_by_id(facts) {
             let policy = self.session.context().policy;
             let began = job_start_millis(&self.folder.state()?)?;
             // The ids are listed over REST, because the gRPC address may lead to a stale copy that shows other objects.
-            let source = self.open_source(facts, Fields::KeysOverRest);
-            self.wait_for_replicas(facts).await?;
+            let source = self.source_of_objects_to_delete(facts, Fields::KeysOverRest);
+            self.wait_until_replicas_agree(facts).await?;
             let times = (began, self.updated_until);
             let progress = self.open_listing_progress(all).await?;
-            let remains =
-                reconcile::count_remaining(&policy, &self.client, name, &source, times, &progress);
+            let remains = reconcile::retry_deletes_and_count_remaining(
+                &policy,
+                &self.client,
+                name,
+                &source,
+                times,
+                &progress,
+            );
             let remains = remains.await?;
             (left.all, left.stuck) = (remains.stuck + remains.newer, remains.stuck);
             left.unread = remains.unread;
@@ -182,21 +191,22 @@ impl Clear<'_> {
     async fn open_listing_progress(&self, objects: u64) -> Result<StageProgress> {
         let tenants = BTreeSet::from_iter(self.tenants_to_clear());
         let is_resumed = RESUME_COUNT.is_in(&self.folder.state()?);
-        if !is_resumed && is_short_stage(&self.session.tuning, objects, tenants.len()) {
+        if !is_resumed && is_too_short_to_record(&self.session.tuning, objects, tenants.len()) {
             return Ok(StageProgress::unrecorded());
         }
         let name = self.request.collection.as_str();
-        let progress = StageProgress::of(&self.folder, name, Stage::CountLeft.name());
-        let progress = until_restart(self.session, &self.client, progress).await?;
-        progress.based_on(&tenants)
+        let progress = StageProgress::for_collection(&self.folder, name, Stage::CountLeft.name());
+        let progress =
+            limit_progress_to_server_uptime(self.session, &self.client, progress).await?;
+        progress.with_basis(&tenants)
     }
 
     /// Lists the ids to delete until the replicas agree on them. Objects that the answering replica lacks would neither
     /// be deleted nor reported.
-    async fn wait_for_replicas(&self, facts: &ClearFacts) -> Result<()> {
-        let source = self.open_source(facts, Fields::KeysOverRest);
+    async fn wait_until_replicas_agree(&self, facts: &ClearFacts) -> Result<()> {
+        let source = self.source_of_objects_to_delete(facts, Fields::KeysOverRest);
         let (name, tenants) = (&self.request.collection, self.tenants_to_clear());
-        assurance::list_until_replicas_agree(self.session, &self.client, name, tenants, &source)
+        assurance::list_ids_until_replicas_agree(self.session, &self.client, name, tenants, &source)
             .await
     }
 
@@ -218,11 +228,11 @@ impl Clear<'_> {
     async fn delete_witnesses(&self) -> Result<u64> {
         let name = &self.request.collection;
         let marks = self.guard.current_identity_marks();
-        if !marks.need_witnesses() {
+        if !marks.relies_on_witnesses() {
             self.guard.require_same_collection().await?;
             return Ok(0);
         }
-        self.record_last_deletion().await?;
+        self.record_identity_before_witness_deletion().await?;
         let mut deleted = 0;
         for witness in &marks.witnesses {
             let times = self.client.times(name, &witness.key).await?;
@@ -243,7 +253,7 @@ impl Clear<'_> {
 
     /// Checks the collection's identity for the last time, and records its schema and tenants, because its witnesses
     /// are deleted next.
-    async fn record_last_deletion(&self) -> Result<()> {
+    async fn record_identity_before_witness_deletion(&self) -> Result<()> {
         if self.guard.current_identity_marks().last_deletion.is_some() {
             return Ok(());
         }
@@ -257,7 +267,7 @@ impl Clear<'_> {
             false => Vec::new(),
         };
         let tenants = tenants.into_iter().map(|tenant| tenant.name).collect();
-        self.guard.change_and_save_identity_marks(|marks| {
+        self.guard.update_and_save_marks(|marks| {
             marks.last_deletion = Some(LastDeletion {
                 definition,
                 tenants,
@@ -267,17 +277,18 @@ impl Clear<'_> {
 
     /// Activates inactive tenants to count their objects, a few at a time, and deactivates them again. The
     /// count is only for the report, so a later attempt may continue it.
-    async fn count_inactive(&self) -> Result<u64> {
+    async fn count_inactive_tenant_objects(&self) -> Result<u64> {
         let mut count = 0;
         if self.request.inactive == ClearInactive::Activate {
-            let cold = self.recreation.saved_schema()?.tenants.into_iter();
+            let cold = self.recreation.read_saved_schema()?.tenants.into_iter();
             let mut cold: BTreeSet<Tenant> = cold
                 .filter(|tenant| tenant.status == TenantStatus::Cold)
                 .map(|tenant| Tenant::named(&tenant.name))
                 .collect();
             let name = self.request.collection.as_str();
-            let progress = StageProgress::of(&self.folder, name, Stage::CountInactive.name());
-            progress.replay(|_, (tenants, objects): (Vec<Tenant>, u64)| {
+            let progress =
+                StageProgress::for_collection(&self.folder, name, Stage::CountInactive.name());
+            progress.for_each_valid_step(|_, (tenants, objects): (Vec<Tenant>, u64)| {
                 tenants.iter().for_each(|it| drop(cold.take(it)));
                 count += objects;
             })?;
@@ -286,15 +297,15 @@ impl Clear<'_> {
             }
             for some in Vec::from_iter(cold).chunks(TENANTS_PER_WINDOW) {
                 let names = Vec::from_iter(some.iter().map(Tenant::to_string));
-                let objects = self.count_activated(&names).await?;
-                progress.record_tenants(some, &(some, objects))?;
+                let objects = self.activate_and_count_objects(&names).await?;
+                progress.record_finished_tenants(some, &(some, objects))?;
                 count += objects;
             }
         }
         Ok(count)
     }
 
-    async fn count_activated(&self, tenants: &[String]) -> Result<u64> {
+    async fn activate_and_count_objects(&self, tenants: &[String]) -> Result<u64> {
         let name = &self.request.collection;
         temporary_activation::record_and_activate_tenants(
             &self.folder,
@@ -316,8 +327,8 @@ impl Clear<'_> {
     }
 
     /// Activates the tenants whose objects are deleted by id, once in each attempt. Returns false if there are none.
-    async fn activate(&self, facts: &ClearFacts) -> Result<bool> {
-        if !self.is_by_id(facts) || self.to_activate.is_empty() {
+    async fn activate_tenants_to_clear(&self, facts: &ClearFacts) -> Result<bool> {
+        if !self.deletes_by_id(facts) || self.to_activate.is_empty() {
             return Ok(false);
         }
         let tenants: Vec<String> = self.to_activate.iter().map(Tenant::to_string).collect();
@@ -337,7 +348,7 @@ impl Clear<'_> {
     /// Records witnesses in tenants that were just activated and could not be read before.
     async fn record_new_witnesses(&self) -> Result<()> {
         let marks = self.guard.current_identity_marks();
-        if !marks.need_witnesses() || !marks.witnesses.is_empty() {
+        if !marks.relies_on_witnesses() || !marks.witnesses.is_empty() {
             return Ok(());
         }
         let source = self
@@ -347,7 +358,7 @@ impl Clear<'_> {
         let policy = self.session.context().policy.apart();
         let first = read_first_objects_as_witnesses(&policy, &source).await?;
         self.guard
-            .change_and_save_identity_marks(|marks| marks.add_witnesses(first))
+            .update_and_save_marks(|marks| marks.add_witnesses(first))
     }
 
     /// Deactivates the tenants that the job has activated and lifts its block on writes, whether the job succeeded or
@@ -367,8 +378,8 @@ impl Clear<'_> {
     }
 
     /// The tenants whose remaining objects are counted: the cleared ones, or all active ones after a re-creation.
-    async fn tenants_to_count(&self, facts: &ClearFacts) -> Result<Vec<Tenant>> {
-        if self.is_by_id(facts) || self.chosen == [Tenant::NONE] {
+    async fn tenants_for_final_count(&self, facts: &ClearFacts) -> Result<Vec<Tenant>> {
+        if self.deletes_by_id(facts) || self.chosen == [Tenant::NONE] {
             return Ok(self.tenants_to_clear());
         }
         self.client
@@ -390,7 +401,7 @@ impl Verb for Clear<'_> {
             return Ok(Vec::new());
         }
         let mut stages = vec![Stage::CheckDefinition, Stage::CountInactive];
-        if !self.is_by_id(facts) {
+        if !self.deletes_by_id(facts) {
             stages.push(Stage::Recreate);
         }
         Ok(stages)
@@ -410,20 +421,23 @@ impl Verb for Clear<'_> {
             Stage::Delete => {
                 self.announce_stage("delete the collection");
                 if self.is_unloaded {
-                    self.recreation.delete_unloaded().await?;
+                    self.recreation.delete_unloaded_collection().await?;
                 } else {
                     self.recreation.delete_without_recreating().await?;
                 }
             }
-            Stage::CheckDefinition => facts.check = Some(self.check_definition().await?),
-            Stage::CountInactive => facts.count_inactive(self.count_inactive().await?),
+            Stage::CheckDefinition => facts.check = Some(self.run_schema_check().await?),
+            Stage::CountInactive => {
+                facts.set_inactive_object_count(self.count_inactive_tenant_objects().await?)
+            }
             Stage::Recreate => {
                 self.announce_stage("delete and re-create the collection");
                 let passed = SchemaCheck::Passed(self.version.clone());
                 let is_checked = facts.check.as_ref() == Some(&passed);
                 facts.differs = self.recreation.recreate(is_checked).await?;
             }
-            Stage::CountLeft => facts.count_left(self.count_left(&facts).await?),
+            Stage::CountLeft => facts
+                .set_remaining_objects(self.delete_witnesses_and_count_remaining(&facts).await?),
             Stage::Deactivate => {
                 obligations::check_identity_and_undo_changes(
                     self.session,
@@ -439,13 +453,13 @@ impl Verb for Clear<'_> {
 
     async fn ends(&self, _: Pass, _: &Job, facts: &ClearFacts) -> Result<Ends> {
         replicas::record_missing_replicas(self.session, &self.client, &self.folder)?;
-        if self.activate(facts).await? {
+        if self.activate_tenants_to_clear(facts).await? {
             self.record_new_witnesses().await?;
         }
         let (client, name) = (self.client.clone(), self.request.collection.clone());
         let eraser = CollectionEraser::new(client, name, self.guard.clone())
             .sparing_updated_since(self.updated_until);
-        let source = self.open_source(facts, Fields::Keys);
+        let source = self.source_of_objects_to_delete(facts, Fields::Keys);
         let source = source.counted(self.counts.iter().cloned());
         let witnesses = self.guard.current_identity_marks().witnesses.into_iter();
         let source = IdSource::new(source)
@@ -487,7 +501,7 @@ impl Verb for Clear<'_> {
             &mut notes,
         )?);
         let mut tally = job.tally;
-        match self.is_by_id(facts) {
+        match self.deletes_by_id(facts) {
             true => tally.accepted += left.witnesses,
             false => {
                 tally.accepted = self.state.total.unwrap_or(0);

@@ -41,7 +41,7 @@ pub async fn create_collection(
     }
     let client = Client::new(connection, Role::Target)?;
     let names: Vec<CollectionName> = all.iter().map(Definition::name).collect::<Result<_>>()?;
-    check_creatable(session, &client, &names, &all, file).await?;
+    check_schemas_creatable(session, &client, &names, &all, file).await?;
     // A reference to a collection that does not exist yet is added afterwards.
     let (mut postponed, mut made) = (Vec::new(), Vec::new());
     for (index, wanted) in all.iter().enumerate() {
@@ -65,7 +65,7 @@ pub async fn create_collection(
             }
             _ => wanted.clone(),
         };
-        made.push(create_defined(session, connection, first, Some(file)).await?);
+        made.push(create_from_schema(session, connection, first, Some(file)).await?);
     }
     for (name, property) in &postponed {
         session
@@ -79,7 +79,7 @@ pub async fn create_collection(
 /// Checks all schemas of a file before the first collection is created, so that the server does not create only some.
 /// Refuses an invalid schema, missing modules or nodes, a reference that the server would refuse, and, if there are
 /// several schemas, a collection that exists.
-async fn check_creatable(
+async fn check_schemas_creatable(
     session: &Session,
     client: &Client,
     names: &[CollectionName],
@@ -87,12 +87,12 @@ async fn check_creatable(
     file: &Path,
 ) -> Result<()> {
     if all.len() > 1 {
-        refuse_any_existing(session, client, names, file).await?;
+        refuse_any_existing_collection(session, client, names, file).await?;
     }
     let together: Vec<(&CollectionName, &Definition)> = names.iter().zip(all).collect();
     for definition in all {
         check_handwritten_schema(definition)?;
-        check_server(session, client, definition, Some(file)).await?;
+        check_modules_and_nodes(session, client, definition, Some(file)).await?;
         let bad =
             find_reference_property_server_refuses(session, client, definition, &together).await?;
         if let Some((target, message)) = bad {
@@ -107,7 +107,7 @@ async fn check_creatable(
 }
 
 /// Refuses a schema if the server lacks one of its modules, or has fewer nodes than its replication factor.
-async fn check_server(
+async fn check_modules_and_nodes(
     session: &Session,
     client: &Client,
     definition: &Definition,
@@ -115,7 +115,7 @@ async fn check_server(
 ) -> Result<()> {
     let remedy = |flag: Flag, edit: &str| match file {
         None => format!("pass{flag}"),
-        Some(file) => restore_command(file, flag).unwrap_or_else(|| edit.to_owned()),
+        Some(file) => restore_instead_hint(file, flag).unwrap_or_else(|| edit.to_owned()),
     };
     let error = if let Some(lacking) = find_missing_modules(session, client, definition).await? {
         let remedy = remedy(Flag::WithoutVectorizers, "remove it from the file");
@@ -132,7 +132,7 @@ async fn check_server(
 
 /// The advice to create the collections of `file` by a restore, which has more flags; `None` if a restore cannot read
 /// the file.
-fn restore_command(file: &Path, flag: Flag) -> Option<String> {
+fn restore_instead_hint(file: &Path, flag: Flag) -> Option<String> {
     let is_readable = match Archive::open(file) {
         Ok(archive) => archive.foreign().is_none_or(|it| !it.lacks_definition),
         Err(_) => Archive::collections_at(file, &hurried(), &Told::default())
@@ -143,7 +143,7 @@ fn restore_command(file: &Path, flag: Flag) -> Option<String> {
 }
 
 /// Refuses a file with several collections of which one exists, and says how to create the others.
-async fn refuse_any_existing(
+async fn refuse_any_existing_collection(
     session: &Session,
     client: &Client,
     names: &[CollectionName],
@@ -161,7 +161,7 @@ async fn refuse_any_existing(
     };
     let error = already_exists_error(existing).with_kept("nothing was created");
     Err(
-        error.with_hint(match (missing, restore_command(file, Flag::Merge)) {
+        error.with_hint(match (missing, restore_instead_hint(file, Flag::Merge)) {
             (None, _) => format!(
                 "all collections of the file exist; `{}` prints the schema of one",
                 PrintedCommand::of(Verb::Show, "NAME")
@@ -183,7 +183,11 @@ fn already_exists_error(name: &CollectionName) -> Error {
     )
 }
 
-async fn refuse_existing(session: &Session, client: &Client, name: &CollectionName) -> Result<()> {
+async fn refuse_existing_collection(
+    session: &Session,
+    client: &Client,
+    name: &CollectionName,
+) -> Result<()> {
     match session.server_handle(client).collection(name).await? {
         Collection::Missing => Ok(()),
         _ => Err(already_exists_error(name)
@@ -194,7 +198,7 @@ async fn refuse_existing(session: &Session, client: &Client, name: &CollectionNa
 /// Shows the plan, creates a collection with the schema `wanted`, and returns the schema that the server has stored.
 /// Fails if the collection exists, or if the server has changed settings. The plan names the `file` that the schema
 /// comes from, if there is one.
-pub(crate) async fn create_defined(
+pub(crate) async fn create_from_schema(
     session: &Session,
     connection: &Connection,
     wanted: Definition,
@@ -210,10 +214,10 @@ pub(crate) async fn create_defined(
     }
     lookup::add_schema_summary_to_plan(&mut plan, &wanted);
     session.show_plan(&plan);
-    refuse_existing(session, &client, &name).await?;
+    refuse_existing_collection(session, &client, &name).await?;
     // The definitions of a file were checked together, before the first one was created.
     if file.is_none() {
-        check_server(session, &client, &wanted, None).await?;
+        check_modules_and_nodes(session, &client, &wanted, None).await?;
     }
     if session.is_dry_run {
         return Ok(wanted);
@@ -260,7 +264,7 @@ pub fn definitions_in(session: &Session, file: &Path) -> Result<Vec<Definition>>
         notes.iter().for_each(|note| session.warn(note));
         Ok(definition)
     };
-    let all = read_definitions(file)?.into_iter();
+    let all = read_schemas_from_file(file)?.into_iter();
     let all = all.map(|it| strip_exported_objects(session, it));
     all.collect::<Result<Vec<_>>>()?
         .into_iter()
@@ -288,9 +292,9 @@ fn strip_exported_objects(session: &Session, definition: Definition) -> Result<D
     Definition::parse(Value::from_iter(schema).to_string())
 }
 
-fn read_definitions(file: &Path) -> Result<Vec<Definition>> {
+fn read_schemas_from_file(file: &Path) -> Result<Vec<Definition>> {
     let text = if file.is_file() {
-        read_small_file(file)?
+        read_text_if_small(file)?
     } else {
         None
     };
@@ -327,7 +331,7 @@ const ONLY_SCHEMA: &str =
 const LARGEST_DEFINITION: u64 = 16 << 20;
 
 /// The text of a file; `None` if it is too large for a definition, or not text.
-fn read_small_file(file: &Path) -> Result<Option<String>> {
+fn read_text_if_small(file: &Path) -> Result<Option<String>> {
     use std::io::Read as _;
     let doing = || format!("cannot read `{}`", file.display());
     let mut text = Vec::new();

@@ -3,7 +3,7 @@
 
 use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::collection_plan::CollectionPlan;
-use crate::commands::copy::job_settings::vectors_left_out;
+use crate::commands::copy::job_settings::recorded_skipped_vectors;
 use crate::commands::live::identity::{
     check_server_address_unchanged, state_with_source_as_target,
 };
@@ -35,7 +35,7 @@ pub(super) async fn outcome_if_unchanged(
     let mut differing = 0;
     for (member, planned) in (0..).zip(group) {
         let request = &planned.request;
-        if !vectors_left_out(state, member)?.is_superset(&planned.selection.left_out) {
+        if !recorded_skipped_vectors(state, member)?.is_superset(&planned.selection.left_out) {
             return Err(changed_target_error(
                 planned,
                 state,
@@ -50,7 +50,7 @@ pub(super) async fn outcome_if_unchanged(
             ));
         }
         if request.block_writes.is_some_and(|block| block.stays) {
-            check_still_blocked(session, planned, state).await?;
+            check_source_still_blocked(session, planned, state).await?;
         }
         differing += count_differences(session, planned, state).await?;
         if differing > state.tally.rejected {
@@ -69,7 +69,7 @@ pub(super) async fn outcome_if_unchanged(
 
 /// Fails if the source of a finished copy with `--leave-blocked` accepts writes again, as it does after a restart of
 /// its server. With that flag, success promises that the source refuses writes.
-async fn check_still_blocked(
+async fn check_source_still_blocked(
     session: &Session,
     planned: &CollectionPlan,
     state: &State,
@@ -128,12 +128,15 @@ async fn count_differences(
     let compares_all = request.verify && request.switch_alias.is_none() && !request.revectorize;
     let comparison = Comparison {
         began: if compares_all { 0 } else { began },
-        ..comparison.only(&selection)
+        ..comparison.with_selection(&selection)
     };
-    Ok(comparison.count().await?.total())
+    Ok(comparison
+        .count_differences()
+        .await?
+        .differing_object_count())
 }
 
 fn changed_target_error(planned: &CollectionPlan, state: &State, why: &str) -> Error {
-    let in_use = planned.check_not_in_use().err();
+    let in_use = planned.refuse_already_aliased_target().err();
     in_use.unwrap_or_else(|| planned.target.changed_since_job_error(state, why))
 }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::commands::copy::changes::{Changes, Comparison};
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::live::progress::ListedObjects;
-use crate::commands::live::tenants::inactive::group_tenants_to_activate_together;
+use crate::commands::live::tenants::inactive::group_tenants_into_windows;
 use crate::error::Result;
 use crate::journal::{KeyWalk, StageProgress};
 use crate::model::{Key, ObjectId, Tenant};
@@ -32,13 +32,19 @@ pub(super) struct ChangeCount {
 impl ChangeCount {
     /// Counts the differences in what is left of a window of tenants, and records the progress. `last` is the window's
     /// last tenant, by its name in the target.
-    async fn count_window(&mut self, comparison: &Comparison, last: &Tenant) -> Result<()> {
-        let mut differences = comparison.differences_after(self.walk.cursor().cloned());
+    async fn count_differences_in_window(
+        &mut self,
+        comparison: &Comparison,
+        last: &Tenant,
+    ) -> Result<()> {
+        let mut differences = comparison.difference_reader_after(self.walk.cursor().cloned());
         let (source, mut changes) = (&comparison.source.live, Changes::default());
         loop {
-            let group = differences.next_in_walk(Some(&mut self.walk)).await?;
+            let group = differences
+                .next_group_with_progress(Some(&mut self.walk))
+                .await?;
             for (_, change) in group.iter().flat_map(|it| &it.changed) {
-                changes.count(*change);
+                changes.count_change(*change);
             }
             let end = match &group {
                 Some(group) => group.ends_step.clone(),
@@ -47,14 +53,14 @@ impl ChangeCount {
             if let Some(end) = end {
                 let step = CountedStep {
                     changes: std::mem::take(&mut changes),
-                    listed: ListedObjects::of(
-                        differences.take_listed(),
+                    listed: ListedObjects::from_counts_and_evidence(
+                        differences.take_listed_object_counts(),
                         &source.client,
                         &source.name,
                     ),
                 };
-                self.walk.record_until(Some(&end), &step)?;
-                self.changes.add(step.changes);
+                self.walk.record_step_until(Some(&end), &step)?;
+                self.changes.add_object_counts(step.changes);
             }
             if group.is_none() {
                 return Ok(());
@@ -66,23 +72,23 @@ impl ChangeCount {
 impl CollectionCopy<'_> {
     /// Starts to count the differences in these tenants of the source, from the position and the sums that earlier
     /// attempts have recorded in `progress`.
-    pub(super) fn resume_count(
+    pub(super) fn resume_difference_count(
         &self,
         progress: &StageProgress,
         tenants: &[Tenant],
     ) -> Result<ChangeCount> {
-        progress.cover_tenants(&self.request.tenants_in_target(tenants))?;
+        progress.declare_covered_tenants(&self.request.tenants_in_target(tenants))?;
         let (mut changes, mut listed) = (Changes::default(), ListedObjects::default());
-        let walk = progress.resume(|step: CountedStep| {
-            changes.add(step.changes);
-            listed.add(step.listed);
+        let walk = progress.resume_key_walk(|step: CountedStep| {
+            changes.add_object_counts(step.changes);
+            listed.add_later_part(step.listed);
         })?;
-        listed.continue_read(&self.source, &self.request.collection);
+        listed.pass_evidence_to_client(&self.source, &self.request.collection);
         Ok(ChangeCount { changes, walk })
     }
 
     /// True if `count` has not yet compared all keys of these tenants of the source.
-    pub(super) fn is_left_to_count(&self, count: &ChangeCount, tenants: &[Tenant]) -> bool {
+    pub(super) fn has_uncounted_tenants(&self, count: &ChangeCount, tenants: &[Tenant]) -> bool {
         let is_left = |it| {
             count
                 .walk
@@ -93,12 +99,12 @@ impl CollectionCopy<'_> {
 
     /// Divides tenants of the source into windows, each with only a few tenants that must be activated in the target.
     /// Returns each window with its tenants' names in the source and in the target.
-    pub(super) fn divide_into_windows(
+    pub(super) fn divide_tenants_into_windows(
         &self,
         tenants: &[Tenant],
     ) -> Vec<(Vec<Tenant>, Vec<Tenant>)> {
-        let is_borrowed = |it: &Tenant| self.target.inactive.is_borrowed(it);
-        let windows = group_tenants_to_activate_together(tenants.iter(), is_borrowed).into_iter();
+        let is_borrowed = |it: &Tenant| self.target.inactive.is_borrowed_tenant(it);
+        let windows = group_tenants_into_windows(tenants.iter(), is_borrowed).into_iter();
         windows
             .map(|it| {
                 (
@@ -111,18 +117,18 @@ impl CollectionCopy<'_> {
 
     /// Adds the differences in these tenants of the source to `count`, one window at a time. The tenants must sort
     /// after those of earlier calls.
-    pub(super) async fn count_in_windows(
+    pub(super) async fn count_differences_by_window(
         &self,
         count: &mut ChangeCount,
         tenants: &[Tenant],
         comparison: ComparisonOf<'_>,
     ) -> Result<()> {
-        for (window, in_target) in self.divide_into_windows(tenants) {
+        for (window, in_target) in self.divide_tenants_into_windows(tenants) {
             if let Some(last) = in_target.last()
-                && self.is_left_to_count(count, &window)
+                && self.has_uncounted_tenants(count, &window)
             {
                 let comparison = comparison(&window)?;
-                let counted = Box::pin(count.count_window(&comparison, last));
+                let counted = Box::pin(count.count_differences_in_window(&comparison, last));
                 self.target.with_tenants_active(&in_target, counted).await?;
             }
         }

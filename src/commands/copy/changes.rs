@@ -86,12 +86,12 @@ impl Changes {
     }
 
     /// The number of objects that differ.
-    pub fn total(&self) -> u64 {
+    pub fn differing_object_count(&self) -> u64 {
         self.added + self.lost + self.vanished + self.changed + self.removed
     }
 
     /// Adds the counts of differing objects in `more`. Its counts of tenants and properties are ignored.
-    pub fn add(&mut self, more: Changes) {
+    pub fn add_object_counts(&mut self, more: Changes) {
         self.added += more.added;
         self.lost += more.lost;
         self.vanished += more.vanished;
@@ -99,7 +99,7 @@ impl Changes {
         self.removed += more.removed;
     }
 
-    pub fn count(&mut self, change: Change) {
+    pub fn count_change(&mut self, change: Change) {
         let counter = match change {
             Change::Added => &mut self.added,
             Change::Lost => &mut self.lost,
@@ -135,13 +135,13 @@ impl End {
     }
 
     /// Reads the current version of the objects with these keys, which must be sorted.
-    pub async fn read(&self, keys: &[Key]) -> Result<Page> {
+    pub async fn read_objects(&self, keys: &[Key]) -> Result<Page> {
         self.live.read_by_keys(&self.objects, keys).await
     }
 
-    /// Reads objects like [`End::read`], but lists those that the server cannot return as unreadable instead of
+    /// Reads objects like [`End::read_objects`], but lists those that the server cannot return as unreadable instead of
     /// failing.
-    pub async fn read_listing_unreadable(&self, keys: &[Key]) -> Result<Page> {
+    pub async fn read_objects_listing_unreadable(&self, keys: &[Key]) -> Result<Page> {
         self.live
             .read_by_keys_listing_unreadable(&self.objects, keys)
             .await
@@ -183,13 +183,13 @@ impl End {
 
 /// Returns the property types and vectors that the source's objects have once they are written to a target with this
 /// schema.
-pub(super) fn schema_as_written(target: &Definition, renames: &Renames) -> Result<Arc<Shape>> {
+pub(super) fn object_shape_in_target(target: &Definition, renames: &Renames) -> Result<Arc<Shape>> {
     Shape::stored(&with_names(target, &renames.reversed())?, renames.clone())
 }
 
 /// Returns the names of the vectors that the target's server may compute itself. There are none without
 /// `--revectorize`.
-pub(super) fn computed_vectors(
+pub(super) fn vectors_target_may_compute(
     request: &CopyOptions,
     target: &Definition,
 ) -> Result<BTreeSet<String>> {
@@ -240,13 +240,13 @@ impl Comparison {
         let references = request
             .reshape
             .patched_reference_property_names(definition)?;
-        let conversion = request.conversion(definition, made)?;
+        let conversion = request.object_conversion(definition, made)?;
         let hidden = match request.skip_references {
             true => references.clone(),
             false => BTreeSet::new(),
         };
         let selection = request.subset.selection_for_schema(definition)?;
-        let shape = schema_as_written(made, &renames)?;
+        let shape = object_shape_in_target(made, &renames)?;
         let target = CollectionHandle::new(session, target, &request.name, made);
         // Each object counts against `--rate` only once, when it is read from the source.
         target.rate.remove_limits();
@@ -264,7 +264,7 @@ impl Comparison {
             rejected: BTreeSet::new(),
             hidden,
             references,
-            computed: computed_vectors(request, made)?,
+            computed: vectors_target_may_compute(request, made)?,
             copied: None,
             vanished: None,
             is_filtered: !selection.filters.is_empty(),
@@ -272,7 +272,7 @@ impl Comparison {
     }
 
     /// Limits the comparison to the objects, properties and vectors of the source that `selection` selects.
-    pub fn only(self, selection: &Selection) -> Self {
+    pub fn with_selection(self, selection: &Selection) -> Self {
         // The target has its own values for the vectors that are left out.
         let of_target = Selection {
             left_out: selection.left_out.clone(),
@@ -287,26 +287,28 @@ impl Comparison {
     }
 
     /// Reads source and target completely, and counts their differences.
-    pub async fn count(&self) -> Result<Changes> {
-        let (mut changes, mut differences) = (Changes::default(), self.differences());
+    pub async fn count_differences(&self) -> Result<Changes> {
+        let (mut changes, mut differences) = (Changes::default(), self.difference_reader());
         while let Some(some) = differences.next().await? {
             some.changed
                 .iter()
-                .for_each(|(_, change)| changes.count(*change));
+                .for_each(|(_, change)| changes.count_change(*change));
         }
         Ok(changes)
     }
 
     /// Counts the differences between source and target among the objects with these keys, which must be sorted.
-    pub async fn count_among(&self, keys: &[Key]) -> Result<Changes> {
+    pub async fn count_differences_among(&self, keys: &[Key]) -> Result<Changes> {
         let mut changes = Changes::default();
-        let (ours, theirs) = self.read_both_contents(keys).await?;
+        let (ours, theirs) = self.read_hashes_from_both_ends(keys).await?;
         for key in keys {
             match (ours.get(key), theirs.get(key)) {
-                (Some(ours), Some(theirs)) if ours.is_matched_by_existing_object(theirs) => {}
-                (Some(_), Some(_)) => changes.count(Change::Changed),
-                (Some(ours), None) => changes.count(self.classify_missing_object(ours.times)),
-                (None, Some(_)) => changes.count(Change::Removed),
+                (Some(ours), Some(theirs)) if ours.equals_existing_object(theirs) => {}
+                (Some(_), Some(_)) => changes.count_change(Change::Changed),
+                (Some(ours), None) => {
+                    changes.count_change(self.classify_missing_object(ours.times))
+                }
+                (None, Some(_)) => changes.count_change(Change::Removed),
                 (None, None) => {}
             }
         }
@@ -314,19 +316,19 @@ impl Comparison {
     }
 
     /// Reads the objects with these keys from the target, and returns how many of them exist there.
-    pub async fn count_in_target(&self, keys: &[Key]) -> Result<u64> {
-        let there = self.read_contents(&self.target, keys).await?;
+    pub async fn count_present_in_target(&self, keys: &[Key]) -> Result<u64> {
+        let there = self.read_content_hashes(&self.target, keys).await?;
         Ok(there.len() as u64)
     }
 
     /// Returns a reader that finds all differences while it lists source and target.
-    pub fn differences(&self) -> Differences<'_> {
-        self.differences_after(None)
+    pub fn difference_reader(&self) -> Differences<'_> {
+        self.difference_reader_after(None)
     }
 
     /// Returns a reader of the differences after the key `after`, which has the target's tenant. With `None` it finds
     /// all of them.
-    pub fn differences_after(&self, after: Option<Key>) -> Differences<'_> {
+    pub fn difference_reader_after(&self, after: Option<Key>) -> Differences<'_> {
         // A server that was just written to sorts its unflushed objects for each page, so large pages are faster. The
         // source's page size serves both, because only the source has shown how large the objects are.
         let keys = self.source.keys.keys_at_once();
@@ -339,7 +341,10 @@ impl Comparison {
         Differences {
             of: self,
             keys: KeyMerge::new(source, target),
-            copied: self.copied.as_ref().map(|it| it.between(after, None)),
+            copied: self
+                .copied
+                .as_ref()
+                .map(|it| it.reader_for_range(after, None)),
         }
     }
 
@@ -365,7 +370,7 @@ impl Comparison {
     /// Reads these objects from source and target, and adds each to `found`, either as changed or as equal with its
     /// update time.
     async fn compare_objects(&self, keys: &[Key], found: &mut ComparedGroup) -> Result<()> {
-        let (ours, theirs) = self.read_both_contents(keys).await?;
+        let (ours, theirs) = self.read_hashes_from_both_ends(keys).await?;
         for key in keys {
             let Some(content) = ours.get(key) else {
                 // The object was deleted from the source after it was listed.
@@ -374,7 +379,7 @@ impl Comparison {
             };
             if theirs
                 .get(key)
-                .is_some_and(|theirs| content.is_matched_by_existing_object(theirs))
+                .is_some_and(|theirs| content.equals_existing_object(theirs))
             {
                 found.equal.push((key.clone(), content.times.updated));
             } else {
@@ -385,23 +390,23 @@ impl Comparison {
     }
 
     /// Reads these objects from source and target at the same time, and returns their hashed contents in that order.
-    async fn read_both_contents(&self, keys: &[Key]) -> Result<(Contents, Contents)> {
+    async fn read_hashes_from_both_ends(&self, keys: &[Key]) -> Result<(Contents, Contents)> {
         if keys.is_empty() {
             return Ok(Default::default());
         }
         let (ours, theirs) = tokio::join!(
-            self.read_contents(&self.source, keys),
-            self.read_contents(&self.target, keys)
+            self.read_content_hashes(&self.source, keys),
+            self.read_content_hashes(&self.target, keys)
         );
         Ok((ours?, theirs?))
     }
 
-    async fn read_contents(&self, end: &End, keys: &[Key]) -> Result<Contents> {
-        let page = end.read(keys).await?;
-        self.hasher(end).hash_objects(&*page.objects)
+    async fn read_content_hashes(&self, end: &End, keys: &[Key]) -> Result<Contents> {
+        let page = end.read_objects(keys).await?;
+        self.content_hasher(end).hash_objects(&*page.objects)
     }
 
-    pub fn hasher(&self, end: &End) -> ContentHasher {
+    pub fn content_hasher(&self, end: &End) -> ContentHasher {
         ContentHasher {
             computed: self.computed.clone(),
             ..ContentHasher::ignoring_properties(end.shape.clone(), self.hidden.clone())
@@ -416,10 +421,12 @@ impl Comparison {
         written: &[Key],
         may_expire: bool,
     ) -> Result<Vec<Key>> {
-        let ours = self.hasher(&self.source).hash_objects(&*page.objects)?;
-        let theirs = self.read_contents(&self.target, written).await?;
+        let ours = self
+            .content_hasher(&self.source)
+            .hash_objects(&*page.objects)?;
+        let theirs = self.read_content_hashes(&self.target, written).await?;
         let is_altered = |key: &&Key| match (ours.get(key), theirs.get(key)) {
-            (Some(ours), Some(theirs)) => !ours.is_matched_by_existing_object(theirs),
+            (Some(ours), Some(theirs)) => !ours.equals_existing_object(theirs),
             _ => !may_expire,
         };
         Ok(written.iter().filter(is_altered).cloned().collect())
@@ -447,36 +454,41 @@ pub(super) struct Differences<'a> {
 }
 
 impl Differences<'_> {
-    fn is_copied(&mut self, key: &Key, times: Times) -> Result<bool> {
+    fn is_current_version_copied(&mut self, key: &Key, times: Times) -> Result<bool> {
         Ok(match &mut self.copied {
-            Some(copied) => copied.of(key)? == Some(Version::Updated(times.updated)),
+            Some(copied) => copied.version_of_key(key)? == Some(Version::Updated(times.updated)),
             None => times.updated < self.of.began - SKEW,
         })
     }
 
-    fn has_vanished(&mut self, key: &Key) -> Result<bool> {
+    fn has_vanished_from_target(&mut self, key: &Key) -> Result<bool> {
         match &mut self.copied {
-            Some(copied) if self.of.vanished.is_some() => Ok(copied.of(key)?.is_some()),
+            Some(copied) if self.of.vanished.is_some() => Ok(copied.version_of_key(key)?.is_some()),
             _ => Ok(false),
         }
     }
 
     /// The numbers of objects that the source has listed in each of its tenants since the last call.
-    pub fn take_listed(&mut self) -> Vec<(Tenant, u64)> {
+    pub fn take_listed_object_counts(&mut self) -> Vec<(Tenant, u64)> {
         let source = &self.of.source.keys;
-        let listed = self.keys.streams_mut().0.take_listed().into_iter();
+        let listed = self
+            .keys
+            .streams_mut()
+            .0
+            .take_counts_by_tenant()
+            .into_iter();
         let stored = listed.map(|(tenant, count)| (source.stored_tenant(&tenant).clone(), count));
         stored.collect()
     }
 
     /// Returns the next group of compared objects, which may have no differences; `None` at the end.
     pub async fn next(&mut self) -> Result<Option<ComparedGroup>> {
-        self.next_in_walk(None).await
+        self.next_group_with_progress(None).await
     }
 
     /// Returns the next group of compared objects like [`Differences::next`], and counts its keys in `walk`, which
     /// tracks the stage's progress. The group ends early when that progress is due to be recorded.
-    pub async fn next_in_walk(
+    pub async fn next_group_with_progress(
         &mut self,
         mut walk: Option<&mut KeyWalk>,
     ) -> Result<Option<ComparedGroup>> {
@@ -491,7 +503,7 @@ impl Differences<'_> {
                 break;
             };
             if let Some(walk) = &mut walk {
-                walk.count_key(&key);
+                walk.count_key_as_work(&key);
                 // No step ends at a key that only the target has, because the source has already listed objects beyond
                 // it.
                 let is_due = !matches!(pair, Pair::Second(_)) && walk.is_step_due();
@@ -500,13 +512,15 @@ impl Differences<'_> {
             match pair {
                 Pair::Second(_) => found.changed.push((key, Change::Removed)),
                 _ if self.of.rejected.contains(&key) => {}
-                Pair::First(_) if self.has_vanished(&key)? => {
+                Pair::First(_) if self.has_vanished_from_target(&key)? => {
                     found.changed.push((key, Change::Vanished))
                 }
                 Pair::First(times) => found
                     .changed
                     .push((key, self.of.classify_missing_object(times))),
-                Pair::Both(times, _) if !self.is_copied(&key, times)? => doubtful.push(key),
+                Pair::Both(times, _) if !self.is_current_version_copied(&key, times)? => {
+                    doubtful.push(key)
+                }
                 Pair::Both(..) => {}
             }
         }

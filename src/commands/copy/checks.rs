@@ -16,7 +16,7 @@ use crate::commands::live::assurance::StaleReplicaCheck;
 use crate::commands::live::handle::Fields;
 use crate::commands::live::identity::replicas;
 use crate::commands::live::tenants::activation::TenantsToActivate;
-use crate::commands::live::tenants::inactive::group_tenants_to_activate_together;
+use crate::commands::live::tenants::inactive::group_tenants_into_windows;
 use crate::commands::live::tenants::scope::TenantScope;
 use crate::commands::receiver::{MergeOutcomeCounts, TargetFacts, conflict_error};
 use crate::commands::session::OperationFuture;
@@ -33,20 +33,20 @@ const MAX_LOOKED_UP: usize = 1_000;
 
 impl CollectionCopy<'_> {
     /// True if `--ids` selects objects in a source with tenants, where several tenants may have the same id.
-    pub fn may_repeat_ids(&self) -> bool {
+    pub fn selects_ids_across_tenants(&self) -> bool {
         self.request.subset.selected_ids_that_must_exist().is_some()
             && !self.seen.tenants.is_empty()
     }
 
     /// Counts the ids of `--ids` that exist in at least one copied tenant.
-    pub async fn count_distinct_ids(&self, facts: &MemberFacts) -> Result<u64> {
+    pub async fn count_existing_selected_ids(&self, facts: &MemberFacts) -> Result<u64> {
         let tenants = self.copied_tenants(facts)?;
-        let progress = self.open_progress("find ids", facts).await?;
-        let progress = progress.based_on(&tenants)?;
+        let progress = self.open_stage_progress("find ids", facts).await?;
+        let progress = progress.with_basis(&tenants)?;
         let source = self
             .open_source(&tenants, Fields::KeysOverRest)
             .without_count_checks();
-        reconcile::count_ids(&self.session.context().policy, &source, &progress).await
+        reconcile::count_distinct_ids(&self.session.context().policy, &source, &progress).await
     }
 
     /// Fails if an object exists in the target and differs from the source. `--on-conflict fail` runs this check before
@@ -54,7 +54,7 @@ impl CollectionCopy<'_> {
     pub async fn refuse_conflicts(&self, facts: &MemberFacts) -> Result<()> {
         let (now, made, mut tenants) = (
             self.read_both_schemas().await?,
-            facts.creation_result()?,
+            facts.create_stage_result()?,
             self.copied_tenants(facts)?,
         );
         let existing = &made.active | &made.inactive;
@@ -68,12 +68,15 @@ impl CollectionCopy<'_> {
             comparison.began = 0;
             Ok(comparison)
         };
-        let progress = self.open_progress("check conflicts", facts).await?;
-        let (live, mut count) = (&self.seen.live, self.resume_count(&progress, &tenants)?);
+        let progress = self.open_stage_progress("check conflicts", facts).await?;
+        let (live, mut count) = (
+            &self.seen.live,
+            self.resume_difference_count(&progress, &tenants)?,
+        );
         let scope = TenantScope::new(&live.policy, &self.target.folder, &live.client, &live.name);
         let is_inactive = |it: &Tenant| self.seen.to_activate.contains(it);
-        for window in group_tenants_to_activate_together(tenants.iter(), is_inactive) {
-            if !self.is_left_to_count(&count, &window) {
+        for window in group_tenants_into_windows(tenants.iter(), is_inactive) {
+            if !self.has_uncounted_tenants(&count, &window) {
                 continue;
             }
             let inactive = Vec::from_iter(
@@ -82,13 +85,14 @@ impl CollectionCopy<'_> {
                     .filter(|it| is_inactive(it))
                     .map(Tenant::to_string),
             );
-            let counted = Box::pin(self.count_in_windows(&mut count, &window, &comparison));
+            let counted =
+                Box::pin(self.count_differences_by_window(&mut count, &window, &comparison));
             scope.with_tenants_active(&inactive, counted).await?;
         }
         match count.changes.changed {
             0 => Ok(()),
             count => {
-                self.target.forget_all_progress()?;
+                self.target.forget_all_stage_progress()?;
                 let (name, words) = (&self.target.name, self.target.rules.words);
                 Err(conflict_error(name, words, count, None).with_nothing_written())
             }
@@ -97,7 +101,7 @@ impl CollectionCopy<'_> {
 
     /// Opens the recorded progress of the named stage. Progress from before a catch-up or a cut-over is not used after
     /// it, because those change the target.
-    pub(super) fn open_progress<'s>(
+    pub(super) fn open_stage_progress<'s>(
         &'s self,
         stage: &'s str,
         facts: &'s MemberFacts,
@@ -107,10 +111,13 @@ impl CollectionCopy<'_> {
                 self.source_object_count().unwrap_or(u64::MAX),
                 self.seen.chosen.len(),
             );
-            let progress = self.target.open_progress(stage, objects, tenants).await?;
-            progress.based_on(&(
+            let progress = self
+                .target
+                .open_stage_progress(stage, objects, tenants)
+                .await?;
+            progress.with_basis(&(
                 facts.catch_up_result().is_some(),
-                facts.cut_over_done().is_some(),
+                facts.cut_over_result().is_some(),
             ))
         })
     }
@@ -129,16 +136,19 @@ impl CollectionCopy<'_> {
         self.target.guard.require_same_collection().await?;
         replicas::record_missing_replicas(self.session, &self.source, &self.target.folder)?;
         replicas::record_missing_replicas(self.session, &self.target.client, &self.target.folder)?;
-        let followed = facts.followed_tenants();
-        let mut tenants = self.source_tenants(facts, &followed).await?;
+        let followed = facts.tenant_changes_of_catch_up();
+        let mut tenants = self.compare_and_activate_tenants(facts, &followed).await?;
         let now = self.read_both_schemas().await?;
         let mut changes = loop {
-            let error = match self.count_changes(facts, &now, &tenants.active).await {
+            let error = match self
+                .count_differences_copying_unlisted(facts, &now, &tenants.active)
+                .await
+            {
                 Err(error) if error.kind() == Kind::SourceRefused => error,
                 counted => break counted?,
             };
             let compared = tenants.active;
-            tenants = self.source_tenants(facts, &followed).await?;
+            tenants = self.compare_and_activate_tenants(facts, &followed).await?;
             if compared
                 .iter()
                 .all(|it| tenants.active.binary_search(it).is_ok())
@@ -157,9 +167,12 @@ impl CollectionCopy<'_> {
                         || seen.presence.is_deleted_or_unreadable(&it);
                     is_left_out || verifies && !seen.presence.may_activate
                 });
-        changes.new_properties = self.new_properties(facts, &now)?.names().len() as u64;
-        self.target.record_final_counts().await?;
-        if !self.owns_target(facts)? && !CATCH_UP.is_in(&self.target.folder.state()?) {
+        changes.new_properties = self
+            .properties_missing_in_target(facts, &now)?
+            .names()
+            .len() as u64;
+        self.target.count_objects_and_record().await?;
+        if !self.is_target_created_by_job(facts)? && !CATCH_UP.is_in(&self.target.folder.state()?) {
             // The target of a merge may hold other objects, unless `--catch-up` is meant to make it equal to the
             // source.
             changes.removed = 0;
@@ -167,17 +180,17 @@ impl CollectionCopy<'_> {
         // Objects that `--on-conflict` has kept differ as the user asked, so they do not count.
         let kept = MergeOutcomeCounts::from_receipts(job, self.number).kept;
         changes.changed = changes.changed.saturating_sub(kept);
-        changes.uncounted = self.mismatched_tenant_count()?;
+        changes.uncounted = self.count_tenants_changed_while_read()?;
         if self.source_guard.witness_renewal_count() > 0 {
             // Inactive tenants are not compared, and may have been read from another collection.
             let settled = tenants.active.len() + tenants.deleted.len();
             let inactive = self.copied_tenants(facts)?.len().saturating_sub(settled);
             changes.uncounted = changes.uncounted.max(inactive as u64);
         }
-        tenants.count_uncompared_tenants(&mut changes);
+        tenants.set_tenant_counts_in_changes(&mut changes);
         if facts.catch_up_result().is_none() {
             changes.gone = self
-                .count_deleted_rejects(&self.rejected_keys(facts)?, &tenants)
+                .count_rejects_gone_from_source(&self.rejected_keys(facts)?, &tenants)
                 .await?;
         }
         Ok(changes)
@@ -186,18 +199,18 @@ impl CollectionCopy<'_> {
     /// Counts the objects that differ between source and target in these tenants, and counts again while a replica of
     /// the source is stale. Objects that a cluster had left out of its listing are copied first, but only once in a
     /// job.
-    async fn count_changes(
+    async fn count_differences_copying_unlisted(
         &self,
         facts: &MemberFacts,
         now: &Definitions,
         tenants: &[Tenant],
     ) -> Result<Changes> {
         let versions = Arc::new(self.open_source_versions()?);
-        let has_other_vectors = now.has_other_vectors_than(&self.source_definition)?;
+        let has_other_vectors = now.source_vector_names_differ_from(&self.source_definition)?;
         if has_other_vectors {
             versions.clear()?;
         }
-        let is_in_use = !self.owns_target(facts)?;
+        let is_in_use = !self.is_target_created_by_job(facts)?;
         let mut tenants = tenants.to_vec();
         tenants.retain(|it| {
             !facts
@@ -209,13 +222,13 @@ impl CollectionCopy<'_> {
             let mut comparison = self.build_comparison(now, tenants)?;
             comparison.hidden.extend(
                 self.target
-                    .target_only_properties(facts.creation_result()?)?,
+                    .target_only_properties(facts.create_stage_result()?)?,
             );
             Ok::<_, Error>(Comparison {
                 rejected: self.rejected_keys(facts)?,
                 copied: Some(versions.clone()),
                 vanished: is_in_use
-                    .then(|| self.target.open_missing_keys())
+                    .then(|| self.target.open_missing_keys_file())
                     .transpose()?,
                 ..comparison
             })
@@ -224,21 +237,21 @@ impl CollectionCopy<'_> {
             &self.request.collection,
             self.session.context().policy.apart(),
         );
-        let stage = self.open_progress("compare", facts).await?;
+        let stage = self.open_stage_progress("compare", facts).await?;
         let mut late = self
-            .resume_late_copy(&stage, now, &tenants, &comparison)
+            .resume_copying_missing_objects(&stage, now, &tenants, &comparison)
             .await?;
-        let progress = stage.based_on(&has_other_vectors)?;
+        let progress = stage.with_basis(&has_other_vectors)?;
         let mut check =
             StaleReplicaCheck::new(self.session, &policy, &self.source, name, tenants.to_vec())
-                .with_recorded_start(progress.clone());
+                .with_recorded_read_start(progress.clone());
         if !self.source.counts_majority() {
             check.wait_for_replica_repair_round().await?;
         }
         loop {
             check.prepare_for_read().await?;
-            let mut count = self.resume_count(&progress, &tenants)?;
-            self.count_in_windows(&mut count, &tenants, &comparison)
+            let mut count = self.resume_difference_count(&progress, &tenants)?;
+            self.count_differences_by_window(&mut count, &tenants, &comparison)
                 .await?;
             let ControlFlow::Break(assurance) = check.accept_or_repeat_read().await? else {
                 progress.start_over()?;
@@ -247,9 +260,9 @@ impl CollectionCopy<'_> {
             let changes = count.changes;
             if changes.added + changes.lost == 0
                 || late.is_some()
-                || !self.may_copy_missing().await?
+                || !self.may_copy_missing_objects().await?
             {
-                self.assurance_record()
+                self.source_assurance_record()
                     .record_and_warn_if_unproven(assurance)?;
                 return Ok(Changes {
                     copied_late: late.unwrap_or(0),
@@ -265,7 +278,7 @@ impl CollectionCopy<'_> {
     }
 
     /// Counts the rejected objects that the source has deleted since. Only the first [`MAX_LOOKED_UP`] are looked up.
-    async fn count_deleted_rejects(
+    async fn count_rejects_gone_from_source(
         &self,
         rejected: &BTreeSet<Key>,
         tenants: &SourceTenants,
@@ -290,7 +303,7 @@ impl CollectionCopy<'_> {
     }
 
     /// Runs `--verify`: compares the contents of every copied object with the source, and returns the result.
-    pub async fn verify(&self, facts: &MemberFacts) -> Result<Verification> {
+    pub async fn verify_contents(&self, facts: &MemberFacts) -> Result<Verification> {
         let (presence, mut copied) = (&self.seen.presence, self.copied_tenants(facts)?);
         presence.track_tenants(&copied);
         presence.refresh_deactivations_and_deletions().await?;
@@ -299,12 +312,15 @@ impl CollectionCopy<'_> {
         let tenants = has_tenants.then(|| copied.into_iter().collect());
         let mut skipped = self
             .target
-            .target_only_properties(facts.creation_result()?)?;
+            .target_only_properties(facts.create_stage_result()?)?;
         if self.request.skip_references {
             skipped.extend(self.source_definition.reference_names()?);
         }
         let mut excused = self.rejected_keys(facts)?;
-        if facts.changes().is_ok_and(|it| it.vanished > 0) {
+        if facts
+            .remaining_differences()
+            .is_ok_and(|it| it.vanished > 0)
+        {
             self.target.add_missing_object_keys_to(&mut excused).await?;
         }
         let part = CopiedPart {
@@ -322,15 +338,15 @@ impl CollectionCopy<'_> {
             moved: self.request.moved.clone(),
             conversion: self.conversion.clone(),
             rejected: excused,
-            merged: !self.owns_target(facts)?,
+            merged: !self.is_target_created_by_job(facts)?,
             keeps: self.target.rules.may_keep_existing(),
             began: self.began,
-            progress: self.open_progress("verify", facts).await?,
+            progress: self.open_stage_progress("verify", facts).await?,
             presence: Some(presence).filter(|it| has_tenants && it.may_activate),
             cut_over: facts
-                .cut_over_done()
+                .cut_over_result()
                 .map(|done| (done.target_time, done.source_time)),
-            to_activate_in_target: self.target.tenants_reader_must_activate().await?,
+            to_activate_in_target: self.target.deactivate_tenants_for_reader().await?,
             to_activate: TenantsToActivate {
                 tenants: self.seen.to_activate.clone(),
                 folder: self.target.folder.clone(),

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::commands::copy::CopyOptions;
-use crate::commands::copy::changes::{Comparison, schema_as_written};
+use crate::commands::copy::changes::{Comparison, object_shape_in_target};
 use crate::commands::copy::facts::{Created, MemberFacts, Settled};
 use crate::commands::copy::first_sync_writes::SentObjects;
-use crate::commands::copy::job_settings::{has_changed_schema, switches_aliases};
+use crate::commands::copy::job_settings::{has_user_schema_changes, switches_aliases};
 use crate::commands::copy::source::{OnRead, PassSource, PatternSource, VersionRecorder};
 use crate::commands::listing::reconcile;
 use crate::commands::listing::versions::Versions;
@@ -45,7 +45,7 @@ pub(super) struct Definitions {
 
 impl Definitions {
     /// Returns the selected properties of the source that the target lacks, except those that the user has `removed`.
-    pub fn new_properties(
+    pub fn properties_missing_in_target(
         &self,
         request: &CopyOptions,
         renames: &Renames,
@@ -74,7 +74,7 @@ impl Definitions {
 
     /// True if the source has gained or dropped a named vector since it had the schema `before`. Dropping a vector
     /// changes objects without giving them a new update time.
-    pub fn has_other_vectors_than(&self, before: &Definition) -> Result<bool> {
+    pub fn source_vector_names_differ_from(&self, before: &Definition) -> Result<bool> {
         let names = |it: &Definition| Ok::<_, Error>((it.vectors()?.named, dropped_vectors(it)?));
         Ok(names(&self.source)? != names(before)?)
     }
@@ -111,14 +111,14 @@ impl CollectionCopy<'_> {
     /// the properties that the user has removed.
     pub fn creation_stage_result(&self, made: PreparedCollection) -> Result<Created> {
         let mut removed = BTreeSet::new();
-        if has_changed_schema(&self.target.folder.state()?) {
+        if has_user_schema_changes(&self.target.folder.state()?) {
             let lacking =
                 MissingProperties::between_schemas(&self.source_definition, &made.definition)?;
             removed.extend(lacking.names().into_iter().map(str::to_owned));
         }
         Ok(Created {
             made,
-            tenants: self.chosen_tenants(),
+            tenants: self.initial_target_tenants(),
             known: self.seen.tenants.iter().map(|it| it.name.clone()).collect(),
             removed,
         })
@@ -139,20 +139,20 @@ impl CollectionCopy<'_> {
     }
 
     /// The selected properties that the source has gained during the copy and the target lacks.
-    pub fn new_properties(
+    pub fn properties_missing_in_target(
         &self,
         facts: &MemberFacts,
         now: &Definitions,
     ) -> Result<MissingProperties> {
-        now.new_properties(
+        now.properties_missing_in_target(
             &self.request,
             &self.target.renames,
-            &facts.created()?.removed,
+            &facts.recorded_copy_setup()?.removed,
         )
     }
 
     /// Adds properties to the target, and returns its new schema.
-    pub async fn add_properties(&self, new: &MissingProperties) -> Result<Definition> {
+    pub async fn add_properties_to_target(&self, new: &MissingProperties) -> Result<Definition> {
         self.source_guard.require_same_collection().await?;
         let policy = self.session.context().policy;
         let made = policy
@@ -170,7 +170,7 @@ impl CollectionCopy<'_> {
     pub fn rejected_keys(&self, facts: &MemberFacts) -> Result<BTreeSet<Key>> {
         match facts.catch_up_result() {
             Some(done) => Ok(done.rejects.iter().map(|it| it.key.clone()).collect()),
-            None => reconcile::read_rejected(&self.target.folder, self.number),
+            None => reconcile::read_rejected_keys(&self.target.folder, self.number),
         }
     }
 
@@ -214,7 +214,7 @@ impl CollectionCopy<'_> {
     }
 
     /// Returns the recorded number of activated source tenants whose objects changed while the copy read them.
-    pub fn mismatched_tenant_count(&self) -> Result<u64> {
+    pub fn count_tenants_changed_while_read(&self) -> Result<u64> {
         let noted = TENANTS_WITH_COUNT_MISMATCH
             .of_member(self.number)
             .of(&self.target.folder.state()?)?;
@@ -222,7 +222,7 @@ impl CollectionCopy<'_> {
     }
 
     /// Returns the tenants to create in the target, each with the state that it should have at the end.
-    fn chosen_tenants(&self) -> Vec<TenantState> {
+    fn initial_target_tenants(&self) -> Vec<TenantState> {
         let is_chosen = |state: &&TenantState| {
             let tenant = Tenant::named(&state.name);
             self.seen.chosen.binary_search(&tenant).is_ok()
@@ -237,9 +237,10 @@ impl CollectionCopy<'_> {
     }
 
     /// True if the job has created the collection or the tenant that it writes, so that every object there is its own.
-    pub fn owns_target(&self, facts: &MemberFacts) -> Result<bool> {
-        let existing = &facts.creation_result()?.active | &facts.creation_result()?.inactive;
-        let tenant = self.request.added_tenant();
+    pub fn is_target_created_by_job(&self, facts: &MemberFacts) -> Result<bool> {
+        let existing =
+            &facts.create_stage_result()?.active | &facts.create_stage_result()?.inactive;
+        let tenant = self.request.single_target_tenant();
         Ok(!self.request.merge || tenant.is_some_and(|tenant| !existing.contains(&tenant)))
     }
 
@@ -249,11 +250,14 @@ impl CollectionCopy<'_> {
         if let Some(moved) = &self.request.moved {
             return Ok(vec![moved.from.clone()]);
         }
-        let (tenants, followed) = (&facts.created()?.tenants, facts.followed_tenants());
+        let (tenants, followed) = (
+            &facts.recorded_copy_setup()?.tenants,
+            facts.tenant_changes_of_catch_up(),
+        );
         let created: BTreeSet<&str> = tenants.iter().map(|it| it.name.as_str()).collect();
         let is_copied = |tenant: &&Tenant| {
             let was_copied = created.contains(tenant.as_str());
-            **tenant == Tenant::NONE || followed.has(tenant.as_str(), was_copied)
+            **tenant == Tenant::NONE || followed.target_has_tenant(tenant.as_str(), was_copied)
         };
         let new = followed.created.iter().map(|name| Tenant::named(name));
         let copied = self.seen.chosen.iter().filter(is_copied).cloned();
@@ -277,7 +281,7 @@ impl CollectionCopy<'_> {
             tenants,
             &self.seen.to_activate,
         )
-        .tracking_tenant_changes(&self.seen.presence)
+        .with_tenant_tracker(&self.seen.presence)
         .with_unreadable_tenant_handling(match self.request.inactive {
             Inactive::Skip => IfUnreadable::LeaveOut,
             _ => IfUnreadable::Fail,
@@ -291,7 +295,7 @@ impl CollectionCopy<'_> {
         source: &Definition,
         made: &'s Definition,
     ) -> Result<SinkFactory<'s>> {
-        let shape = schema_as_written(made, &self.target.renames)?;
+        let shape = object_shape_in_target(made, &self.target.renames)?;
         Ok(SinkFactory {
             known_equal: None,
             target: &self.target,
@@ -305,7 +309,7 @@ impl CollectionCopy<'_> {
                 hidden_vectors: self.selection.left_out.clone(),
                 ..ContentHasher::ignoring_properties(shape, BTreeSet::new())
             },
-            is_stored_as_read: !has_changed_schema(&self.target.folder.state()?),
+            is_stored_as_read: !has_user_schema_changes(&self.target.folder.state()?),
             has_repeated_ids: false,
             updated_until: None,
         })
@@ -330,10 +334,10 @@ impl CollectionCopy<'_> {
         receipts.retain(|receipt| job.lane(receipt.lane).is_some_and(is_own));
         let source = source.with_read_counts_from_receipts(&receipts, &self.selection);
         let versions = self.version_recorder()?;
-        let sink = self.open_first_pass_sink(job, facts, versions.file.clone())?;
+        let sink = self.open_objects_pass_sink(job, facts, versions.file.clone())?;
         let now = Definitions {
             source: self.source_definition.clone(),
-            target: facts.created()?.made.definition.clone(),
+            target: facts.recorded_copy_setup()?.made.definition.clone(),
         };
         let sent = SentObjects::open(
             &target.folder,
@@ -342,7 +346,7 @@ impl CollectionCopy<'_> {
         )?;
         let source = PassSource {
             on_read: OnRead::Record(versions, sent.map(Box::new)),
-            matched: self.source_matched_by_pattern()?,
+            matched: self.deletable_pattern_source()?,
             source,
         };
         Ok((source, sink))
@@ -355,7 +359,7 @@ impl CollectionCopy<'_> {
         Ok(CATCH_UP.is_in(&state) || switches_aliases(&state))
     }
 
-    pub fn source_matched_by_pattern(&self) -> Result<PatternSource> {
+    pub fn deletable_pattern_source(&self) -> Result<PatternSource> {
         let may_go = self.request.is_matched && !self.is_live_migration()?;
         Ok(PatternSource(may_go.then(|| self.seen.live.clone())))
     }
@@ -382,7 +386,7 @@ impl CollectionCopy<'_> {
 
     /// Opens the file that records, for each copied object, its update time in the source.
     pub fn open_source_versions(&self) -> Result<Versions> {
-        Versions::open(&self.target.folder.versions_path(self.number)?)
+        Versions::open(&self.target.folder.prepare_versions_file_path(self.number)?)
     }
 
     pub fn version_recorder(&self) -> Result<VersionRecorder> {
@@ -401,7 +405,7 @@ impl CollectionCopy<'_> {
             (&self.target.client, &now.target),
             (tenants, self.target.renames.clone()),
         )?
-        .only(&self.selection);
+        .with_selection(&self.selection);
         Ok(Comparison {
             source: comparison.source.with_object_count(self.seen.count),
             began: self.began,
@@ -411,7 +415,7 @@ impl CollectionCopy<'_> {
 
     /// Creates the source's aliases for the target if both have the same name, and counts the objects that were left
     /// out because they had expired.
-    pub async fn run_settle_stage(&self, facts: &MemberFacts) -> Result<Settled> {
+    pub async fn create_aliases_and_count_expired(&self, facts: &MemberFacts) -> Result<Settled> {
         let (aliases, unlisted) = match self.request.name == self.request.collection {
             true => {
                 self.source
@@ -422,14 +426,14 @@ impl CollectionCopy<'_> {
             false => (Vec::new(), None),
         };
         Ok(Settled {
-            expired: self.count_expired(facts).await?,
+            expired: self.count_expired_source_objects(facts).await?,
             aliases: self.target.create_missing_aliases(&aliases).await?,
             unlisted,
         })
     }
 
     /// The number of selected objects in active tenants that were left out because they had expired.
-    async fn count_expired(&self, facts: &MemberFacts) -> Result<u64> {
+    async fn count_expired_source_objects(&self, facts: &MemberFacts) -> Result<u64> {
         let Some(expiry) =
             TimeToLiveRule::from_schema_at_time(self.began, &self.source_definition)?
         else {
@@ -441,7 +445,7 @@ impl CollectionCopy<'_> {
                 .selection_for_schema(&self.source_definition)?,
         )?;
         let tenants = self
-            .compare_tenants(facts, &facts.followed_tenants())
+            .compare_source_and_target_tenants(facts, &facts.tenant_changes_of_catch_up())
             .await?
             .active;
         let source = self
@@ -450,7 +454,8 @@ impl CollectionCopy<'_> {
             .new_object_source(Fields::Properties, tenants)
             .only(selection);
         let (count, _) =
-            reconcile::count_with_examples(&self.session.context().policy, &source, 0).await?;
+            reconcile::count_objects_with_examples(&self.session.context().policy, &source, 0)
+                .await?;
         Ok(count)
     }
 

@@ -134,7 +134,7 @@ impl CollectionPlan {
         for (member, (request, ends)) in (0..).zip(requests.iter().zip(ends)) {
             let known = known.next().unwrap_or_default();
             group.push(
-                CollectionPlan::inspect_collection(
+                CollectionPlan::plan_one_collection(
                     session,
                     member,
                     request,
@@ -148,7 +148,7 @@ impl CollectionPlan {
         Ok(group)
     }
 
-    async fn inspect_collection(
+    async fn plan_one_collection(
         session: &Session,
         member: job::Member,
         request: &CopyOptions,
@@ -164,7 +164,10 @@ impl CollectionPlan {
         let reads = request.read_scope();
         let seen =
             InspectedSource::inspect(session, &ends.source, &ends.found, reads, activated).await?;
-        if let Some(tenant) = request.moved_tenant().filter(|_| seen.chosen.is_empty()) {
+        if let Some(tenant) = request
+            .moved_source_tenant()
+            .filter(|_| seen.chosen.is_empty())
+        {
             let message = format!(
                 "tenant `{tenant}` of `{}` is not active",
                 request.collection
@@ -212,7 +215,7 @@ impl CollectionPlan {
             target.cautions.extend(
                 target
                     .rules
-                    .caution_about_new_timestamps(&target.wanted.definition)?,
+                    .new_timestamps_warning(&target.wanted.definition)?,
             );
         }
         if let Some(alias) = &request.switch_alias {
@@ -233,7 +236,7 @@ impl CollectionPlan {
 
     /// Fails if the alias of `--switch-alias` already leads to the target, because applications then use that
     /// collection.
-    pub fn check_not_in_use(&self) -> Result<()> {
+    pub fn refuse_already_aliased_target(&self) -> Result<()> {
         let alias = self
             .request
             .switch_alias
@@ -251,15 +254,19 @@ impl CollectionPlan {
         let mut tenants = self
             .target
             .handle_for_existing_collection(session, found)
-            .active_tenants()
+            .fetch_active_tenants()
             .await?;
-        if let Some(own) = self.request.added_tenant().filter(|_| self.request.merge) {
+        if let Some(own) = self
+            .request
+            .single_target_tenant()
+            .filter(|_| self.request.merge)
+        {
             tenants.retain(|tenant| *tenant == own);
         }
         Ok(tenants)
     }
 
-    fn warn_of_partial_move(&self, session: &Session) {
+    fn warn_if_aliasing_partial_copy(&self, session: &Session) {
         let CopyOptions {
             subset,
             collection,
@@ -286,7 +293,11 @@ impl CollectionPlan {
 
     /// Fails if the target is one of the job's sources, reached under another address. The copy would overwrite new
     /// writes with what it has read before.
-    async fn check_is_no_source(&self, session: &Session, group: &[CollectionPlan]) -> Result<()> {
+    async fn check_target_is_not_source(
+        &self,
+        session: &Session,
+        group: &[CollectionPlan],
+    ) -> Result<()> {
         let (name, Ends { source, target, .. }) = (&self.request.name, &self.ends);
         let Some(namesake) = group.iter().find(|it| it.request.collection == *name) else {
             return Ok(());
@@ -308,7 +319,7 @@ impl CollectionPlan {
 
     /// Fails if a copied tenant refers to a new collection of the job in which the same tenant is skipped as inactive.
     /// References stay within their tenant, so the server would refuse them.
-    fn check_skipped_tenants(&self, group: &[CollectionPlan]) -> Result<()> {
+    fn refuse_references_to_skipped_tenants(&self, group: &[CollectionPlan]) -> Result<()> {
         let references = self.target.fitted.definition.references()?;
         let is_referenced = |other: &&CollectionPlan| {
             references
@@ -335,7 +346,7 @@ impl CollectionPlan {
     }
 
     /// Fails if the target would have tenants and the copied objects have none, or the reverse.
-    fn check_tenancy(&self) -> Result<()> {
+    fn check_multi_tenancy_matches(&self) -> Result<()> {
         let (source, name) = (&self.request.collection, &self.request.name);
         let objects_have_tenants = match &self.request.moved {
             Some(moved) => moved.to != Tenant::NONE,
@@ -360,17 +371,17 @@ impl CollectionPlan {
 
     /// Fails if the servers or the API keys do not allow this copy, or if the user has not confirmed the cost of
     /// computing vectors.
-    pub async fn check(
+    pub async fn run_checks_before_copy(
         &self,
         session: &Session,
         group: &[CollectionPlan],
         earlier: Option<&Earlier>,
     ) -> Result<()> {
         let (request, Ends { source, target, .. }) = (&self.request, &self.ends);
-        self.check_estimate()?;
-        self.warn_of_partial_move(session);
+        self.check_block_time_within_limit()?;
+        self.warn_if_aliasing_partial_copy(session);
         identity::warn_of_unfinished_writers(session, source, &request.collection).await?;
-        self.check_tenancy()?;
+        self.check_multi_tenancy_matches()?;
         for (client, name) in [(source, &request.collection), (target, &request.name)] {
             session
                 .server_handle(client)
@@ -388,19 +399,21 @@ impl CollectionPlan {
         )
         .await?;
         let added = Vec::from_iter(request.tenant_for_all.clone());
-        let tenants = request.moved_tenant().map_or(&request.tenants, |_| &added);
+        let tenants = request
+            .moved_source_tenant()
+            .map_or(&request.tenants, |_| &added);
         let follows = block.is_some() || request.catch_up || request.sync.is_some();
         self.target
             .check_server_and_permissions(session, tenants, true, follows)
             .await?;
-        self.check_skipped_tenants(group)?;
+        self.refuse_references_to_skipped_tenants(group)?;
         if request.sync.is_some() && !self.is_standby {
-            record::warn_of_failback(session, request, [source, target])?;
+            record::warn_if_source_was_standby(session, request, [source, target])?;
         }
         if request.merge || request.adopts {
-            self.check_is_no_source(session, group).await?;
+            self.check_target_is_not_source(session, group).await?;
         }
-        if follows || !earlier.is_some_and(Earlier::continues) {
+        if follows || !earlier.is_some_and(Earlier::will_be_resumed) {
             let active = self.seen.counts.iter().map(|it| it.0.clone());
             let keys = self
                 .seen
@@ -416,8 +429,8 @@ impl CollectionPlan {
             .await?;
         }
         if earlier.is_none() {
-            self.check_not_in_use()?;
-            refuse_unconfirmed_vectorization(self.unconfirmed_vector_cost()?)?;
+            self.refuse_already_aliased_target()?;
+            refuse_unconfirmed_vectorization(self.describe_unconfirmed_vector_cost()?)?;
         }
         Ok(())
     }

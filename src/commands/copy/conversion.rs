@@ -26,7 +26,7 @@ const PAGE: Budget = Budget::of(200, 4 << 20);
 impl CopyOptions {
     /// Returns the conversion of objects from the schema `source` to the schema `target`; `None` if they stay as they
     /// are.
-    pub(super) fn conversion(
+    pub(super) fn object_conversion(
         &self,
         source: &Definition,
         target: &Definition,
@@ -40,15 +40,15 @@ impl CollectionPlan {
     /// Fails if the changed schema lacks a property or vector that objects have, or if its types fit no object. It
     /// reads the source only until that is decided. A dry run reads all of it, to count the objects that would be
     /// rejected.
-    pub(super) async fn check_conversion(&mut self, session: &Session) -> Result<()> {
+    pub(super) async fn check_objects_fit_new_schema(&mut self, session: &Session) -> Result<()> {
         let (request, source) = (&self.request, &self.ends.found.definition);
         let (reshape, target) = (&request.reshape, &self.target.wanted.definition);
         if self.is_standby || reshape.patch.is_none() && reshape.schema.is_none() {
             return Ok(());
         }
         reshape.check_references_stay_references(source, target)?;
-        let conversion = request.conversion(source, target)?;
-        self.check_vectors(conversion.as_deref())?;
+        let conversion = request.object_conversion(source, target)?;
+        self.check_target_has_source_vectors(conversion.as_deref())?;
         let mut selected = source.properties()?;
         selected.retain(|it| {
             self.selection.has_property(&it.name) && !(request.skip_references && it.is_reference())
@@ -69,7 +69,7 @@ impl CollectionPlan {
         if has_types || !look.omitted.is_empty() {
             session
                 .stop
-                .cuts_short(self.scan_source(
+                .cuts_short(self.collect_conversion_findings(
                     conversion.clone(),
                     &mut look,
                     session.is_dry_run && has_types,
@@ -86,7 +86,7 @@ impl CollectionPlan {
                 "the new schema lacks `{}`, and {who}",
                 look.omitted.join("`, `")
             );
-            let hint = reshape.patch_by_name_hint(source, &look.omitted);
+            let hint = reshape.hint_to_patch_by_name(source, &look.omitted);
             return Err(incompatible_error(
                 message,
                 hint.as_deref().unwrap_or("add them to the schema"),
@@ -107,8 +107,7 @@ impl CollectionPlan {
                 HINT_FOR_TYPES,
             ));
         }
-        let mut cautions =
-            reshape.plan_cautions_about_object_conversion(source, conversion.as_deref())?;
+        let mut cautions = reshape.object_conversion_cautions(source, conversion.as_deref())?;
         if session.is_dry_run && !misfits.is_empty() {
             let text = format!("objects will be rejected: {misfits}");
             cautions.push(Caution::new("rejected", text));
@@ -119,7 +118,7 @@ impl CollectionPlan {
 
     /// Fails if the source has a vector for which the target's schema has no counterpart, unless `--skip-vectors` is
     /// given.
-    fn check_vectors(&self, conversion: Option<&Conversion>) -> Result<()> {
+    fn check_target_has_source_vectors(&self, conversion: Option<&Conversion>) -> Result<()> {
         let (source, target) = (&self.ends.found.definition, &self.target.wanted.definition);
         let mut known = Vec::from_iter(conversion.iter().flat_map(|it| it.vectors.keys().cloned()));
         for vector in vector_names(target)? {
@@ -143,7 +142,7 @@ impl CollectionPlan {
         })
     }
 
-    async fn scan_source(
+    async fn collect_conversion_findings(
         &self,
         conversion: Option<Arc<Conversion>>,
         look: &mut ConversionFindings,

@@ -17,7 +17,7 @@ use crate::model::{Key, Renames};
 impl CollectionCopy<'_> {
     /// Returns the keys of this collection's rejected objects that lack only dangling references. `group` has all
     /// collections of the job.
-    pub(super) async fn find_dangling(
+    pub(super) async fn find_rejects_with_dangling_references(
         &self,
         facts: &MemberFacts,
         group: &[CollectionCopy<'_>],
@@ -30,7 +30,7 @@ impl CollectionCopy<'_> {
             return Ok(found);
         }
         let mut rejected = Vec::from_iter(self.rejected_keys(facts)?);
-        if rejected.is_empty() || self.request.moved_tenant().is_some() {
+        if rejected.is_empty() || self.request.moved_source_tenant().is_some() {
             return Ok(found);
         }
         self.seen
@@ -106,8 +106,8 @@ impl CollectionCopy<'_> {
         let mut found = Vec::new();
         for keys in keys.chunks(comparison.objects_per_request()) {
             let (ours, theirs) = (
-                source.read_listing_unreadable(keys).await?,
-                target.read_listing_unreadable(keys).await?,
+                source.read_objects_listing_unreadable(keys).await?,
+                target.read_objects_listing_unreadable(keys).await?,
             );
             let ours = hasher(source).hash_objects(&*ours.objects)?;
             let theirs = hasher(target).hash_objects(&*theirs.objects)?;

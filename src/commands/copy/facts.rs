@@ -113,18 +113,18 @@ pub(super) struct FollowedTenants {
 
 impl FollowedTenants {
     /// True if the target has the named tenant now. `was_copied` says whether it had the tenant before the catch-up.
-    pub fn has(&self, name: &str, was_copied: bool) -> bool {
+    pub fn target_has_tenant(&self, name: &str, was_copied: bool) -> bool {
         self.created.contains(name) || was_copied && !self.deleted.contains(name)
     }
 
-    pub fn create(&mut self, names: impl Iterator<Item = String>) {
+    pub fn mark_created(&mut self, names: impl Iterator<Item = String>) {
         for name in names {
             self.deleted.remove(&name);
             self.created.insert(name);
         }
     }
 
-    pub fn delete(&mut self, names: &[String]) {
+    pub fn mark_deleted(&mut self, names: &[String]) {
         for name in names {
             self.created.remove(name);
             self.deleted.insert(name.clone());
@@ -172,7 +172,7 @@ pub(super) struct Settled {
 }
 
 impl MemberFacts {
-    pub fn created(&self) -> Result<&Created> {
+    pub fn recorded_copy_setup(&self) -> Result<&Created> {
         require_stage_result(Stage::Create, self.created.as_ref())
     }
 
@@ -181,7 +181,7 @@ impl MemberFacts {
     }
 
     /// The tenants that `--catch-up` has created and deleted in the target.
-    pub fn followed_tenants(&self) -> FollowedTenants {
+    pub fn tenant_changes_of_catch_up(&self) -> FollowedTenants {
         let done = self.caught_up.as_ref();
         done.map(|done| done.tenants.clone()).unwrap_or_default()
     }
@@ -202,7 +202,7 @@ impl MemberFacts {
 
     /// Returns the result of the cut-over, in which `--block-writes` copies the last changes; `None` if no cut-over has
     /// finished.
-    pub fn cut_over_done(&self) -> Option<&CutOver> {
+    pub fn cut_over_result(&self) -> Option<&CutOver> {
         self.cut_over.as_ref()
     }
 
@@ -211,22 +211,22 @@ impl MemberFacts {
     }
 
     /// Returns whether the alias was switched; `None` before that stage or without `--switch-alias`.
-    pub fn is_switched(&self) -> Option<bool> {
+    pub fn is_alias_switched(&self) -> Option<bool> {
         self.is_switched
     }
 
-    pub fn changes(&self) -> Result<&Changes> {
+    pub fn remaining_differences(&self) -> Result<&Changes> {
         require_stage_result(Stage::Compare, self.changes.as_ref())
     }
 
-    pub fn settle_result(&self) -> Result<&Settled> {
+    pub fn settle_stage_result(&self) -> Result<&Settled> {
         require_stage_result(Stage::Settle, self.settled.as_ref())
     }
 }
 
 impl TargetFacts for MemberFacts {
-    fn creation_result(&self) -> Result<&PreparedCollection> {
-        Ok(&self.created()?.made)
+    fn create_stage_result(&self) -> Result<&PreparedCollection> {
+        Ok(&self.recorded_copy_setup()?.made)
     }
 
     fn common_facts(&self) -> &CommonTargetFacts {

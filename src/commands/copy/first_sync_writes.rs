@@ -36,10 +36,10 @@ impl SentObjects {
         if !RECORDS_SENT.is_in(&folder.state()?) {
             return Ok(None);
         }
-        let path = folder.versions_path(member)?;
+        let path = folder.prepare_versions_file_path(member)?;
         let hasher = |end: &End| ContentHasher {
             hidden: comparison.references.clone(),
-            ..comparison.hasher(end)
+            ..comparison.content_hasher(end)
         };
         let is_new = !path.with_extension("found").exists();
         let sent = SentObjects {
@@ -48,13 +48,13 @@ impl SentObjects {
             hashers: [&comparison.source, &comparison.target].map(hasher),
         };
         if is_new {
-            JobFolder::sync_names(&path)?;
+            JobFolder::sync_parent_folder(&path)?;
         }
         Ok(Some(sent))
     }
 
     /// Durably records the hashes of a page's objects. Call it before they are written to the standby.
-    pub fn intend(&self, page: &Page) -> Result<()> {
+    pub fn record_hashes_before_write(&self, page: &Page) -> Result<()> {
         self.intended
             .add(hash_page_objects(&self.hashers[0], page)?)?;
         self.intended.make_durable()
@@ -62,10 +62,10 @@ impl SentObjects {
 
     /// Reads the standby, and returns the key of the first object whose contents the job has not sent; `None` if all
     /// are the job's own.
-    pub async fn first_foreign_object(&self, standby: &End) -> Result<Option<Key>> {
+    pub async fn find_first_unsent_object(&self, standby: &End) -> Result<Option<Key>> {
         let (mut intended, mut found) = (
-            self.intended.between(None, None),
-            self.found.between(None, None),
+            self.intended.reader_for_range(None, None),
+            self.found.reader_for_range(None, None),
         );
         let mut pages =
             standby
@@ -74,10 +74,10 @@ impl SentObjects {
         while let Some(page) = pages.next().await? {
             let mut new = Vec::new();
             for (key, fingerprint) in hash_page_objects(&self.hashers[1], &page)? {
-                if found.of(&key)? == Some(fingerprint) {
+                if found.version_of_key(&key)? == Some(fingerprint) {
                     continue;
                 }
-                if intended.of(&key)? != Some(fingerprint) {
+                if intended.version_of_key(&key)? != Some(fingerprint) {
                     return Ok(Some(key));
                 }
                 new.push((key, fingerprint));
@@ -92,7 +92,7 @@ impl SentObjects {
 fn hash_page_objects(hasher: &ContentHasher, page: &Page) -> Result<Vec<(Key, Version)>> {
     let contents = hasher.hash_objects(&*page.objects)?.into_iter();
     let mut all = Vec::from_iter(
-        contents.map(|(key, it)| (key, Version::Updated(it.hash_without_references_as_i64()))),
+        contents.map(|(key, it)| (key, Version::Updated(it.checksum_without_references()))),
     );
     all.sort_by(|one, two| one.0.cmp(&two.0));
     Ok(all)

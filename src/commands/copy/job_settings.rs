@@ -39,7 +39,7 @@ const REVECTORIZE: Flag = Flag::named("revectorize");
 const VECTORS_LEFT_OUT: Note<String> = Note::named("vectors left out");
 
 /// Builds the identity of a copy: the options that a later attempt must match to resume the job.
-pub(super) fn copy_identity(requests: &[CopyOptions]) -> Result<Identity> {
+pub(super) fn job_identity_of_copy(requests: &[CopyOptions]) -> Result<Identity> {
     let request = first_collection(requests)?;
     // Every option is named, so that a new one does not compile until it is decided here.
     let CopyOptions {
@@ -76,8 +76,7 @@ pub(super) fn copy_identity(requests: &[CopyOptions]) -> Result<Identity> {
         .collect();
     let targets: Vec<&str> = requests.iter().map(|it| it.name.as_str()).collect();
     let plain = Identity::of(JobKind::Copy, &sources.join(", "), &targets.join(", "));
-    let mut settings: Vec<(String, String)> =
-        inactive.as_setting_in_job_identity().into_iter().collect();
+    let mut settings: Vec<(String, String)> = inactive.to_job_setting().into_iter().collect();
     let is_reshaped = requests.iter().any(|it| !it.reshape.is_empty());
     // Each collection may get a different part of the schema patch, so each has its own hash.
     let mut hashes = Vec::from_iter(requests.iter().map(|it| hash_schema_changes(&it.reshape)));
@@ -121,7 +120,7 @@ pub(super) fn first_collection<T>(group: &[T]) -> Result<&T> {
 }
 
 /// True if the job gives its targets a schema that the user has changed.
-pub(super) fn has_changed_schema(state: &State) -> bool {
+pub(super) fn has_user_schema_changes(state: &State) -> bool {
     state.spec.identity.setting(DEFINITION).is_some()
 }
 
@@ -143,7 +142,7 @@ fn hash_schema_changes(reshape: &Reshape) -> String {
 }
 
 /// Records in the job's state the options that a later attempt may add, such as `--verify` and `--catch-up`.
-pub(super) fn record_options(request: &CopyOptions, member: Member, state: &mut State) {
+pub(super) fn record_options_in_state(request: &CopyOptions, member: Member, state: &mut State) {
     if request.verify {
         stage::WANTED.set(state);
     }
@@ -184,14 +183,14 @@ pub(super) fn record_skipped_vectors(
 }
 
 /// Returns the names of the vectors of one collection that the job does not copy, as its state records them.
-pub(super) fn vectors_left_out(state: &State, member: Member) -> Result<BTreeSet<String>> {
+pub(super) fn recorded_skipped_vectors(state: &State, member: Member) -> Result<BTreeSet<String>> {
     let noted = VECTORS_LEFT_OUT.of_member(member).of(state)?;
     let names = noted.iter().flat_map(|names| names.split(','));
     Ok(names.map(str::to_owned).collect())
 }
 
 /// Returns the settings of `--block-writes` from the job's state; `None` if no attempt was given that flag.
-pub(super) fn recorded_block_settings(state: &State) -> Result<Option<BlockWrites>> {
+pub(super) fn recorded_write_block_settings(state: &State) -> Result<Option<BlockWrites>> {
     let (limit, drain) = (BLOCK_WRITES.of(state)?, DRAIN.of(state)?);
     Ok(limit.map(|limit| BlockWrites {
         at_most: Duration::from_millis(limit),
@@ -210,7 +209,7 @@ pub(in crate::commands) fn add_recorded_options(
     request.force_schema |= FORCE_SCHEMA.is_in(state);
     request.revectorize |= REVECTORIZE.is_in(state);
     request.switch_alias = COPY_SWITCH_ALIAS.of_member(member).of(state)?;
-    request.block_writes = recorded_block_settings(state)?;
+    request.block_writes = recorded_write_block_settings(state)?;
     // `--block-writes` sets the flag for catching up too, so the flag alone does not show that `--catch-up` was given.
     request.catch_up |= CATCH_UP.is_in(state) && request.block_writes.is_none();
     Ok(())

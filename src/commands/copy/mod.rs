@@ -59,7 +59,7 @@ use collection_copy::CollectionCopy;
 use collection_plan::{CollectionPlan, Ends};
 pub(super) use job_settings::add_recorded_options;
 use job_settings::first_collection;
-use plan::plan;
+use plan::build_displayed_plan;
 pub(super) use sync::index_repair::RepairedStandby;
 pub(super) use sync::lag::StandbyLag;
 pub(super) use unfinished_job::decode_definitions;
@@ -84,7 +84,7 @@ impl CopyOptions {
     }
 
     /// True if the named collection is neither the source nor the target of this copy.
-    fn is_third_collection(&self, name: &CollectionName) -> bool {
+    fn is_neither_source_nor_target(&self, name: &CollectionName) -> bool {
         *name != self.collection && *name != self.name
     }
 
@@ -112,12 +112,16 @@ pub(super) fn copy<'a>(
     target: &'a Server,
     requests: &'a [CopyOptions],
 ) -> OperationFuture<'a, Outcome> {
-    Box::pin(async move { try_copy(driver, source, target, requests).await.0 })
+    Box::pin(async move {
+        copy_reporting_if_subset_allowed(driver, source, target, requests)
+            .await
+            .0
+    })
 }
 
 /// Runs a copy like [`copy`], and returns its outcome with a flag. The flag is true if the caller may try again with
 /// only some of the collections, because no unfinished job holds the targets.
-async fn try_copy(
+async fn copy_reporting_if_subset_allowed(
     driver: &Driver<'_>,
     source: &Server,
     target: &Server,
@@ -128,7 +132,7 @@ async fn try_copy(
         let mut operation =
             CopyOperation::connect(driver.session, source, target, requests).await?;
         operation.access = driver.access;
-        let (identity, ends) = (&operation.identity, operation.both_clients()?);
+        let (identity, ends) = (&operation.identity, operation.first_collection_ends()?);
         Box::pin(sync::stopped_job::cancel_reverse_sync(
             driver.session,
             identity,
@@ -183,7 +187,7 @@ impl<'a> CopyOperation<'a> {
             ));
         }
         Ok(CopyOperation {
-            identity: job_settings::copy_identity(requests)?,
+            identity: job_settings::job_identity_of_copy(requests)?,
             ends: Ends::connect(session, source, target, requests).await?,
             requests: requests.to_vec(),
             access: None,
@@ -202,18 +206,26 @@ impl<'a> CopyOperation<'a> {
     }
 
     /// Returns the clients of the source's and the target's server, which all collections share.
-    fn both_clients(&self) -> Result<&Ends> {
+    fn first_collection_ends(&self) -> Result<&Ends> {
         first_collection(&self.ends)
     }
 
     /// Fails if a target refers to a collection that will not exist, or if applications already use a target.
-    async fn check_group(&self, group: &[CollectionPlan], earlier: Option<&Earlier>) -> Result<()> {
-        receiver::refuse_targets_in_use(self.session, &self.both_clients()?.target, earlier)
-            .await?;
+    async fn check_references_and_target_use(
+        &self,
+        group: &[CollectionPlan],
+        earlier: Option<&Earlier>,
+    ) -> Result<()> {
+        receiver::refuse_targets_used_through_alias(
+            self.session,
+            &self.first_collection_ends()?.target,
+            earlier,
+        )
+        .await?;
         if earlier.is_some_and(|it| it.fate == Fate::Restarts) {
             group
                 .iter()
-                .try_for_each(CollectionPlan::check_not_in_use)?;
+                .try_for_each(CollectionPlan::refuse_already_aliased_target)?;
         }
         receiver::check_reference_properties_of_targets(self.session, &target_plans(group)).await
     }
@@ -227,11 +239,11 @@ impl Operation for CopyOperation<'_> {
     }
 
     fn check_same_servers(&self, job: &State) -> Result<()> {
-        check_server_address_unchanged(self.session, job, &self.both_clients()?.target)?;
+        check_server_address_unchanged(self.session, job, &self.first_collection_ends()?.target)?;
         check_server_address_unchanged(
             self.session,
             &state_with_source_as_target(job)?,
-            &self.both_clients()?.source,
+            &self.first_collection_ends()?.source,
         )
     }
 
@@ -242,15 +254,19 @@ impl Operation for CopyOperation<'_> {
             && request.block_writes.is_none()
             && receiver::are_all_written_targets_gone(
                 self.session,
-                &self.both_clients()?.target,
+                &self.first_collection_ends()?.target,
                 job,
             )
             .await?)
     }
 
     async fn questions_before_restart(&self, earlier: &Earlier) -> Result<Vec<Question>> {
-        receiver::questions_before_restart(self.session, &self.both_clients()?.target, earlier)
-            .await
+        receiver::restart_confirmation_questions(
+            self.session,
+            &self.first_collection_ends()?.target,
+            earlier,
+        )
+        .await
     }
 
     async fn check_source_and_undo_changes(&self, earlier: &mut Earlier) -> Result<()> {
@@ -259,22 +275,22 @@ impl Operation for CopyOperation<'_> {
         } else {
             self.holds_targets.store(true, Ordering::Relaxed);
         }
-        earlier.check_settings(self.session, &self.identity)?;
+        earlier.refuse_changed_settings(self.session, &self.identity)?;
         for (member, (request, ends)) in (0..).zip(self.requests.iter().zip(&self.ends)) {
-            self.check_resumed_source(member, request, ends, earlier)
+            self.check_source_and_undo_obligations(member, request, ends, earlier)
                 .await?;
         }
         receiver::undo_earlier_nudges_and_activations(
             self.session,
-            &self.both_clients()?.target,
+            &self.first_collection_ends()?.target,
             earlier,
         )
         .await
     }
 
     async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<Vec<CollectionPlan>> {
-        let known = match earlier.filter(|it| !it.is_refused()) {
-            Some(earlier) => unfinished_job::recorded_ends(earlier, &self.requests)?,
+        let known = match earlier.filter(|it| !it.blocks_new_command()) {
+            Some(earlier) => unfinished_job::read_recorded_ends(earlier, &self.requests)?,
             None => Vec::new(),
         };
         let mut group = CollectionPlan::plan_each_collection(
@@ -284,24 +300,25 @@ impl Operation for CopyOperation<'_> {
             known,
         )
         .await?;
-        let continued = earlier.filter(|it| it.continues());
+        let continued = earlier.filter(|it| it.will_be_resumed());
         for (member, planned) in (0..).zip(&mut group) {
-            let recorded = continued.map(|it| job_settings::vectors_left_out(&it.state, member));
-            let lacking = planned.choose_vectors(recorded.transpose()?)?;
+            let recorded =
+                continued.map(|it| job_settings::recorded_skipped_vectors(&it.state, member));
+            let lacking = planned.choose_vectors_to_leave_out(recorded.transpose()?)?;
             planned
                 .target
                 .add_overwrite_cautions(self.session, lacking)
                 .await?;
             if continued.is_none() {
-                planned.warn_of_expired_objects(self.session).await?;
-                Box::pin(planned.check_conversion(self.session)).await?;
+                planned.add_expired_objects_caution(self.session).await?;
+                Box::pin(planned.check_objects_fit_new_schema(self.session)).await?;
             }
         }
         if continued.is_none() {
             let targets = group.iter_mut().map(|it| &mut it.target).collect();
             Box::pin(receiver::plan_all_tenant_activations(self.session, targets)).await?;
         }
-        plan::blocked_writes::estimate_block_time(self.session, &mut group).await?;
+        plan::blocked_writes::set_estimated_block_time(self.session, &mut group).await?;
         Ok(group)
     }
 
@@ -324,9 +341,11 @@ impl Operation for CopyOperation<'_> {
         for planned in group {
             plan::dry_run::dry_run(self.session, planned, group, earlier).await?;
         }
-        self.check_group(group, earlier).await?;
-        match earlier.filter(|it| !it.is_refused()) {
-            Some(earlier) => unfinished_job::check_in_dry_run(self.session, group, earlier).await,
+        self.check_references_and_target_use(group, earlier).await?;
+        match earlier.filter(|it| !it.blocks_new_command()) {
+            Some(earlier) => {
+                unfinished_job::check_resumability_in_dry_run(self.session, group, earlier).await
+            }
             None => Ok(()),
         }
     }
@@ -336,7 +355,7 @@ impl Operation for CopyOperation<'_> {
         group: &Vec<CollectionPlan>,
         earlier: Option<&Earlier>,
     ) -> Result<Vec<Question>> {
-        plan::questions::questions(self.session, group, earlier).await
+        plan::questions::questions_before_copy(self.session, group, earlier).await
     }
 
     fn accept_risk(&mut self, group: &mut Vec<CollectionPlan>, risk: &Risk) {
@@ -353,14 +372,16 @@ impl Operation for CopyOperation<'_> {
     ) -> Result<()> {
         let session = self.session;
         for planned in group {
-            session.show_plan(&plan(planned));
-            planned.check(session, group, earlier).await?;
+            session.show_plan(&build_displayed_plan(planned));
+            planned
+                .run_checks_before_copy(session, group, earlier)
+                .await?;
         }
-        self.check_group(group, earlier).await?;
+        self.check_references_and_target_use(group, earlier).await?;
         // Name both servers, because either address may come from the environment.
         let (source, target) = (
-            self.both_clients()?.source.address(),
-            self.both_clients()?.target.address(),
+            self.first_collection_ends()?.source.address(),
+            self.first_collection_ends()?.target.address(),
         );
         if source != target {
             let note = format!("the copy reads from {source} and writes to {target}");
@@ -374,12 +395,13 @@ impl Operation for CopyOperation<'_> {
         group: &Vec<CollectionPlan>,
         earlier: &Earlier,
     ) -> Result<Fate> {
-        let fate = unfinished_job::check_resumed_targets(self.session, group, earlier).await?;
+        let fate =
+            unfinished_job::decide_job_fate_from_targets(self.session, group, earlier).await?;
         if fate == Fate::Continues {
             migration::target_in_use::check_targets_unused(self.session, group, &earlier.state)
                 .await?;
             if is_sync_job(&earlier.state) {
-                Box::pin(sync::check_not_promoted(
+                Box::pin(sync::refuse_targets_written_by_others(
                     self.session,
                     group,
                     &earlier.folder,
@@ -388,7 +410,7 @@ impl Operation for CopyOperation<'_> {
             }
             earlier
                 .folder
-                .update_state(|state| record_lasting_options(group, state))?;
+                .update_state(|state| record_options_of_all_collections(group, state))?;
         }
         Ok(fate)
     }
@@ -400,16 +422,16 @@ impl Operation for CopyOperation<'_> {
     ) -> Result<Vec<Obligation>> {
         let new = group.iter_mut().filter(|planned| !planned.is_standby);
         let mut targets = Vec::from_iter(new.map(|planned| &mut planned.target));
-        let deletion = receiver::delete_restarted_targets(
+        let deletion = receiver::delete_created_targets_on_restart(
             self.session,
-            &self.both_clients()?.target,
+            &self.first_collection_ends()?.target,
             &mut targets,
             earlier,
         );
         if let Some(inherited) = deletion.await? {
             return Ok(inherited);
         }
-        receiver::check_writable(self.session, &targets, earlier).await?;
+        receiver::check_targets_new_or_mergeable(self.session, &targets, earlier).await?;
         Ok(Vec::new())
     }
 
@@ -422,12 +444,12 @@ impl Operation for CopyOperation<'_> {
         group: &mut Vec<CollectionPlan>,
         new: NewJob<'_>,
     ) -> Result<ClaimedJob> {
-        let (group, ends) = (&*group, self.both_clients()?);
+        let (group, ends) = (&*group, self.first_collection_ends()?);
         let mut marks = Vec::new();
         for planned in group {
             let name = &planned.request.collection;
             let found = planned.seen.collect_identity_marks().await?;
-            marks.push(found.keyed_as_copy_source(&self.identity, name));
+            marks.push(found.with_copy_source_key(&self.identity, name));
         }
         let fill = |folder: &JobFolder| {
             marks.iter().try_for_each(|marks| marks.save(folder))?;
@@ -447,7 +469,7 @@ impl Operation for CopyOperation<'_> {
             state.total = group.iter().all(is_known).then(total);
             note_targets(state);
             record_source_address(state, &ends.source, self.source.reached.as_ref());
-            record_lasting_options(group, state);
+            record_options_of_all_collections(group, state);
             if is_sync_job(state) {
                 first_sync_writes::RECORDS_SENT.set(state);
             }
@@ -476,7 +498,7 @@ impl Operation for CopyOperation<'_> {
             access: self.access.filter(|_| !only_syncs),
         };
         let run = Box::pin(self.session.run_job(&job, claimed, &subject));
-        let outcome = migration::target_in_use::with_heartbeat(
+        let outcome = migration::target_in_use::run_recording_target_time(
             first_collection(&verb.receiver.members)?,
             run,
         )
@@ -485,21 +507,22 @@ impl Operation for CopyOperation<'_> {
             member.undo_temporary_changes(&outcome).await?;
         }
         match outcome {
-            Ok(summary) => verb.complete_report().map(|()| summary.into()),
+            Ok(summary) => verb.add_results_to_report().map(|()| summary.into()),
             Err(error) if verb.is_sync() => {
                 verb.receiver.clean_up_after_failure(&error).await;
                 // A failure is ignored, because the next sync replaces a job that stays unfinished.
-                let _ = sync::stopped_job::close_refused_job(&verb.receiver.folder, &error);
+                let _ =
+                    sync::stopped_job::close_job_if_refused_early(&verb.receiver.folder, &error);
                 Err(error)
             }
-            Err(error) => Err(verb.receiver.close_failed_attempt(error).await),
+            Err(error) => Err(verb.receiver.clean_up_and_annotate_error(error).await),
         }
     }
 }
 
-fn record_lasting_options(group: &[CollectionPlan], state: &mut State) {
+fn record_options_of_all_collections(group: &[CollectionPlan], state: &mut State) {
     for (member, planned) in (0..).zip(group) {
-        job_settings::record_options(&planned.request, member, state);
+        job_settings::record_options_in_state(&planned.request, member, state);
     }
 }
 
@@ -522,7 +545,7 @@ fn build_copy_verb<'a>(
         ),
         moves_together: is_sync_job(state)
             || job_settings::switches_aliases(state)
-            || job_settings::recorded_block_settings(state)?.is_some(),
+            || job_settings::recorded_write_block_settings(state)?.is_some(),
         judged: OnceLock::new(),
     })
 }
@@ -542,7 +565,7 @@ fn open_collection_copy<'a>(
     // New witnesses may replace rewritten ones only if the final comparison would show every foreign object, and no
     // application moves to the target.
     let is_cut_over = job_settings::switches_aliases(state)
-        || job_settings::recorded_block_settings(state)?.is_some();
+        || job_settings::recorded_write_block_settings(state)?.is_some();
     let may_renew = request.sync.is_some() || !request.merge && !is_cut_over;
     let source_guard = source_guard.with_witness_renewal(if may_renew {
         WitnessRenewalRule::IfAnyExists
@@ -561,7 +584,7 @@ fn open_collection_copy<'a>(
         session: target.session,
         request: request.clone(),
         source,
-        conversion: request.conversion(
+        conversion: request.object_conversion(
             &planned.ends.found.definition,
             &planned.target.wanted.definition,
         )?,

@@ -19,7 +19,7 @@ use crate::model::{Key, ObjectId, Tenant};
 const COPIES_LATE: &str = "copies late";
 
 impl CollectionCopy<'_> {
-    pub(super) fn assurance_record(&self) -> AssuranceRecord<'_> {
+    pub(super) fn source_assurance_record(&self) -> AssuranceRecord<'_> {
         AssuranceRecord {
             session: self.session,
             client: &self.source,
@@ -36,10 +36,14 @@ impl CollectionCopy<'_> {
         facts: &MemberFacts,
     ) -> Result<()> {
         let versions = self.open_source_versions()?;
-        let progress = self.open_progress("spread", facts).await?;
+        let progress = self.open_stage_progress("spread", facts).await?;
         // Unlike a listing, the versions include objects that were deleted from the source since.
         self.target
-            .check_replicas_of_written(versions.between(None, None), progress.clone(), true)
+            .replicate_all_written_objects(
+                versions.reader_for_range(None, None),
+                progress.clone(),
+                true,
+            )
             .await?;
         if versions.count().await? >= job.tally_of(self.number).accepted {
             return Ok(());
@@ -50,9 +54,9 @@ impl CollectionCopy<'_> {
             .without_count_checks();
         let policy = self.session.context().policy;
         self.target
-            .check_replicas_of_written(
+            .replicate_all_written_objects(
                 Keys::of(&policy, &source),
-                progress.based_on(&"listed")?,
+                progress.with_basis(&"listed")?,
                 true,
             )
             .await
@@ -62,7 +66,7 @@ impl CollectionCopy<'_> {
     /// and a target that applications do not use yet. A cluster leaves objects out of a listing without an error if a
     /// replica is stale or a node restarts. Their times do not tell them from new objects, because the clocks of nodes
     /// differ.
-    pub(super) async fn may_copy_missing(&self) -> Result<bool> {
+    pub(super) async fn may_copy_missing_objects(&self) -> Result<bool> {
         let may_have_hidden = self.source.checks_replicas(&self.request.collection)
             || self.source.may_be_cluster().await?;
         Ok(may_have_hidden && !self.alias_leads_to_target().await?)
@@ -70,7 +74,7 @@ impl CollectionCopy<'_> {
 
     /// Finishes [`CollectionCopy::copy_missing_objects`] if an earlier attempt has begun it, because a job does that
     /// only once. Returns the number of copied objects, or `None` if there is nothing to finish.
-    pub(super) async fn resume_late_copy(
+    pub(super) async fn resume_copying_missing_objects(
         &self,
         stage: &StageProgress,
         now: &Definitions,
@@ -95,9 +99,9 @@ impl CollectionCopy<'_> {
         let doing = "copy the objects that were not listed before";
         self.session.reporter.event(&Event::Stage { doing });
         stage.record_note(COPIES_LATE, &true)?;
-        let (progress, mut copied) = (stage.based_on(&COPIES_LATE)?.outlasting_writes(), 0);
-        let mut walk = progress.resume(|step: u64| copied += step)?;
-        for (window, in_target) in self.divide_into_windows(tenants) {
+        let (progress, mut copied) = (stage.with_basis(&COPIES_LATE)?.kept_valid_after_writes(), 0);
+        let mut walk = progress.resume_key_walk(|step: u64| copied += step)?;
+        for (window, in_target) in self.divide_tenants_into_windows(tenants) {
             if let Some(last) = in_target.last().filter(|it| walk.has_keys_left_in(it)) {
                 let copier = Copier::new(self, now, comparison(&window)?)?;
                 let copy = Box::pin(self.copy_missing_in_window(&copier, &mut walk, last));
@@ -115,24 +119,26 @@ impl CollectionCopy<'_> {
         walk: &mut KeyWalk,
         last: &Tenant,
     ) -> Result<u64> {
-        let mut differences = copier.comparison.differences_after(walk.cursor().cloned());
+        let mut differences = copier
+            .comparison
+            .difference_reader_after(walk.cursor().cloned());
         let (mut copied, mut recorded) = (0, 0);
-        while let Some(found) = differences.next_in_walk(Some(walk)).await? {
+        while let Some(found) = differences.next_group_with_progress(Some(walk)).await? {
             let missing = found.changed.into_iter();
             let missing =
                 missing.filter(|(_, change)| matches!(change, Change::Added | Change::Lost));
             let missing: Vec<Key> = missing.map(|(key, _)| key).collect();
             if !missing.is_empty() {
                 self.session.stop.check()?;
-                copied += copier.copy(self, &missing).await?.written.len() as u64;
+                copied += copier.copy_objects(self, &missing).await?.written.len() as u64;
             }
             if let Some(end) = &found.ends_step {
-                walk.record_until(Some(end), &(copied - recorded))?;
+                walk.record_step_until(Some(end), &(copied - recorded))?;
                 recorded = copied;
             }
         }
         let end = Key::of(ObjectId::MAX).in_tenant(last);
-        walk.record_until(Some(&end), &(copied - recorded))?;
+        walk.record_step_until(Some(&end), &(copied - recorded))?;
         Ok(copied)
     }
 }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::commands::copy::changes::{ALTERED, Changes};
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::{MemberFacts, Synced};
-use crate::commands::copy::job_settings::recorded_block_settings;
+use crate::commands::copy::job_settings::recorded_write_block_settings;
 use crate::commands::copy::migration::{DAMAGE, left_blocked};
 use crate::commands::live::identity::replicas;
 use crate::commands::live::obligations::drain;
@@ -37,7 +37,7 @@ impl CollectionCopy<'_> {
         facts: &MemberFacts,
     ) -> Result<CollectionOutcome> {
         let (mut summary, rejects) = match &facts.synced {
-            _ if facts.is_source_deleted => (self.summarise_deleted(job), Vec::new()),
+            _ if facts.is_source_deleted => (self.summarise_deleted_source(job), Vec::new()),
             Some(done) => (self.summarise_sync(job, done)?, done.rejects.clone()),
             None => self.summary_and_rejects(job, facts)?,
         };
@@ -54,9 +54,9 @@ impl CollectionCopy<'_> {
             "accepted": tally.accepted,
             "rejected": tally.rejected,
             "passes": facts.catch_up_result().map(|done| &done.passes),
-            "writes_blocked_ms": facts.cut_over_done().map(|done| done.blocked_ms),
+            "writes_blocked_ms": facts.cut_over_result().map(|done| done.blocked_ms),
             "writes_left_blocked_ms": left_blocked.map(|time| time.as_millis()),
-            "alias_switched": facts.is_switched(),
+            "alias_switched": facts.is_alias_switched(),
             "source_digest": digests.map(|[_, source]| source),
             "target_digest": digests.map(|[target, _]| target),
             "notes": summary.notes,
@@ -83,7 +83,7 @@ impl CollectionCopy<'_> {
         facts: &MemberFacts,
     ) -> Result<(Summary, Vec<Reject>)> {
         let mut tally = job.tally_of(self.number);
-        tally.accepted += facts.changes()?.copied_late;
+        tally.accepted += facts.remaining_differences()?.copied_late;
         let rejects = match facts.catch_up_result() {
             Some(done) => {
                 let read = tally.accepted + tally.rejected;
@@ -99,10 +99,10 @@ impl CollectionCopy<'_> {
                     .collect()
             }
         };
-        Ok((self.summarise((job, tally), facts, &rejects)?, rejects))
+        Ok((self.summarise_copy((job, tally), facts, &rejects)?, rejects))
     }
 
-    fn summarise_deleted(&self, job: &Job) -> Summary {
+    fn summarise_deleted_source(&self, job: &Job) -> Summary {
         let (verdict, kept) = if self.is_standby {
             (Verdict::Complete, "the standby stays")
         } else {
@@ -139,13 +139,13 @@ impl CollectionCopy<'_> {
             notes.push(format!("left out: {tenants}"));
         }
         notes.extend(dangling_references_note(done.dangling));
-        let mut verdict = reject_verdict(&done.rejects, 0, &mut notes);
+        let mut verdict = verdict_on_rejects(&done.rejects, 0, &mut notes);
         if !done.left_out.is_empty() {
             verdict = verdict.max(Verdict::Incomplete);
         }
         notes.extend(done.left_out.iter().cloned());
         Ok(Summary {
-            verdict: verdict.max(self.replica_verdict(&mut notes)?),
+            verdict: verdict.max(self.verdict_on_replicas_and_indexes(&mut notes)?),
             tally,
             notes,
         })
@@ -153,23 +153,27 @@ impl CollectionCopy<'_> {
 
     /// Returns the verdict on the replicas of source and target and on the target's indexes, and adds the reasons to
     /// `notes`.
-    fn replica_verdict(&self, notes: &mut Vec<String>) -> Result<Verdict> {
+    fn verdict_on_replicas_and_indexes(&self, notes: &mut Vec<String>) -> Result<Verdict> {
         let verdict = replicas::verdict_on_missing_replicas(&self.target.folder, notes)?
             .max(self.target.search_verdict_with_notes(notes)?);
-        notes.extend(self.assurance_record().summary_if_unproven()?);
-        Ok(verdict.max(self.assurance_record().verdict_on_read_completeness()?))
+        notes.extend(self.source_assurance_record().unproven_read_message()?);
+        Ok(verdict.max(
+            self.source_assurance_record()
+                .verdict_on_read_completeness()?,
+        ))
     }
 
-    fn summarise(
+    fn summarise_copy(
         &self,
         (job, tally): (&Job, Tally),
         facts: &MemberFacts,
         rejects: &[Reject],
     ) -> Result<Summary> {
         let mut notes = Vec::from_iter(dangling_references_note(facts.dangling.len() as u64));
-        let mut verdict = reject_verdict(rejects, facts.changes()?.gone, &mut notes);
-        verdict = verdict.max(difference_verdict(
-            facts.changes()?,
+        let mut verdict =
+            verdict_on_rejects(rejects, facts.remaining_differences()?.gone, &mut notes);
+        verdict = verdict.max(verdict_on_differences(
+            facts.remaining_differences()?,
             self.is_live_migration()?,
             &mut notes,
         ));
@@ -189,20 +193,20 @@ impl CollectionCopy<'_> {
                 counted(self.seen.skipped.len() as u64, "inactive tenant")
             ));
         }
-        if let expired @ 1.. = facts.settle_result()?.expired {
+        if let expired @ 1.. = facts.settle_stage_result()?.expired {
             notes.push(format!("left out: {}", counted(expired, "expired object")));
         }
-        notes.extend(self.target.expected_effect_notes()?);
-        notes.extend(MergeOutcomeCounts::from_receipts(job, self.number).summary_sentence());
-        verdict = verdict.max(self.migration_verdict(job, facts, &mut notes)?);
-        verdict = verdict.max(self.replica_verdict(&mut notes)?);
+        notes.extend(self.target.ttl_and_skipped_reference_notes()?);
+        notes.extend(MergeOutcomeCounts::from_receipts(job, self.number).describe_for_report());
+        verdict = verdict.max(self.verdict_on_live_migration(job, facts, &mut notes)?);
+        verdict = verdict.max(self.verdict_on_replicas_and_indexes(&mut notes)?);
         verdict = verdict.max(
             facts
                 .shared
-                .content_verdict(self.is_to_be_verified()?, &mut notes)?,
+                .content_verdict_with_notes(self.is_to_be_verified()?, &mut notes)?,
         );
-        if facts.is_switched() == Some(true) {
-            notes.extend(self.target.old_aliases_warning()?);
+        if facts.is_alias_switched() == Some(true) {
+            notes.extend(self.target.recorded_new_alias_warning()?);
         }
         Ok(Summary {
             verdict,
@@ -213,7 +217,7 @@ impl CollectionCopy<'_> {
 
     /// Returns the verdict on `--catch-up`, `--block-writes` and `--switch-alias`, and adds what they have done to
     /// `notes`.
-    fn migration_verdict(
+    fn verdict_on_live_migration(
         &self,
         job: &Job,
         facts: &MemberFacts,
@@ -228,9 +232,9 @@ impl CollectionCopy<'_> {
             ));
         }
         let stays = folder.obligations()?.iter().any(Obligation::may_stay);
-        let doubt =
-            drain::reason_writes_may_be_lost(folder)?.filter(|_| facts.is_switched() == Some(true));
-        if let Some(done) = facts.cut_over_done().filter(|done| done.blocked_ms > 0) {
+        let doubt = drain::reason_writes_may_be_lost(folder)?
+            .filter(|_| facts.is_alias_switched() == Some(true));
+        if let Some(done) = facts.cut_over_result().filter(|done| done.blocked_ms > 0) {
             let time = humantime::format_duration(Duration::from_millis(done.blocked_ms));
             let name = &self.request.collection;
             notes.push(format!("writes to `{name}` were refused for {time}"));
@@ -252,8 +256,8 @@ impl CollectionCopy<'_> {
                 printed::jobs_cancel(&folder.id())
             ));
         }
-        if facts.is_switched() == Some(false) {
-            let remedy = match facts.changes()?.removed {
+        if facts.is_alias_switched() == Some(false) {
+            let remedy = match facts.remaining_differences()?.removed {
                 _ if !self.target.has_passed_search_check()? => "copy to a new collection",
                 _ if !self.describe_uncopyable_parts(job, facts)?.is_empty() => {
                     "check what was left out, then copy again or switch the alias yourself"
@@ -273,9 +277,9 @@ impl CollectionCopy<'_> {
             return Ok(Verdict::Incomplete);
         }
         let is_late = CATCH_UP.is_in(&folder.state()?) && facts.catch_up_result().is_none()
-            || recorded_block_settings(&folder.state()?)?.is_some()
-                && facts.cut_over_done().is_none()
-            || self.alias_to_switch()?.is_some() && facts.is_switched().is_none();
+            || recorded_write_block_settings(&folder.state()?)?.is_some()
+                && facts.cut_over_result().is_none()
+            || self.alias_to_switch()?.is_some() && facts.is_alias_switched().is_none();
         if is_late {
             notes.push("an earlier attempt had finished the collection, so the new flags of this attempt were not applied to it".to_owned());
             return Ok(Verdict::Incomplete);
@@ -292,18 +296,18 @@ impl CollectionCopy<'_> {
                 .of_member(self.number)
                 .of(&self.target.folder.state()?)?,
         );
-        let settled = facts.settle_result()?;
+        let settled = facts.settle_stage_result()?;
         if let Some(why) = &settled.unlisted {
             left_out.push(format!("the aliases were not copied: {why}"));
         }
-        left_out.extend(settled.aliases.explanations());
+        left_out.extend(settled.aliases.describe_for_report());
         Ok(left_out)
     }
 }
 
 /// Returns the verdict on the rejected objects, and adds their reasons to `notes`. `gone` is the number of them that
 /// the source has deleted since, which do not count.
-fn reject_verdict(rejects: &[Reject], gone: u64, notes: &mut Vec<String>) -> Verdict {
+fn verdict_on_rejects(rejects: &[Reject], gone: u64, notes: &mut Vec<String>) -> Verdict {
     if gone > 0 {
         notes.push(format!(
             "not copied: {} deleted from the source in the meantime",
@@ -325,7 +329,7 @@ fn reject_verdict(rejects: &[Reject], gone: u64, notes: &mut Vec<String>) -> Ver
 
 /// Returns the verdict on the remaining differences between source and target, and describes them in `notes`.
 /// Differences in tenants and properties alone make only a live migration incomplete.
-fn difference_verdict(changes: &Changes, is_move: bool, notes: &mut Vec<String>) -> Verdict {
+fn verdict_on_differences(changes: &Changes, is_move: bool, notes: &mut Vec<String>) -> Verdict {
     let incomplete = [
         (
             changes.added,
@@ -382,7 +386,8 @@ fn difference_verdict(changes: &Changes, is_move: bool, notes: &mut Vec<String>)
             "deleted from the source in the meantime, perhaps before all objects and references were copied",
         ),
     ];
-    let lacks_objects = changes.total() + changes.uncounted > 0 || changes.has_unread_tenants;
+    let lacks_objects =
+        changes.differing_object_count() + changes.uncounted > 0 || changes.has_unread_tenants;
     let mut verdict = Verdict::Complete;
     for (count, state, noun, what) in incomplete.into_iter().filter(|(count, ..)| *count > 0) {
         notes.push(format!("{state}: {} {what}", counted(count, noun)));

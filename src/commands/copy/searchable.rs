@@ -10,7 +10,7 @@ use crate::archive::Training;
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::MemberFacts;
 use crate::commands::copy::first_sync_writes::SentObjects;
-use crate::commands::copy::job_settings::recorded_block_settings;
+use crate::commands::copy::job_settings::recorded_write_block_settings;
 use crate::commands::copy::migration::batch::Copier;
 use crate::commands::listing::pages::Pages;
 use crate::commands::listing::versions::{Version, Versions};
@@ -33,7 +33,7 @@ impl CollectionCopy<'_> {
     pub(super) async fn make_searchable(&self, job: &Job, facts: &MemberFacts) -> Result<()> {
         let state = self.target.folder.state()?;
         let copied = CopiedObjects {
-            catches_up: CATCH_UP.is_in(&state) || recorded_block_settings(&state)?.is_some(),
+            catches_up: CATCH_UP.is_in(&state) || recorded_write_block_settings(&state)?.is_some(),
             member: self,
             facts,
             accepted: job.tally_of(self.number).accepted,
@@ -57,13 +57,13 @@ struct CopiedObjects<'a> {
 impl CopiedObjects<'_> {
     /// Collects the keys of the objects that the job has written, without the rejected ones. If the recorded keys are
     /// too few, as after a power failure or on another machine, the source is listed too.
-    async fn read_keys(&self) -> Result<Versions> {
+    async fn collect_written_keys(&self) -> Result<Versions> {
         let (member, versions) = (self.member, self.member.open_source_versions()?);
         let keys = member.target.open_emptied_key_file("written")?;
         keys.add_all(&versions)?;
         if keys.count().await? < self.accepted {
             let now = member
-                .source_tenants(self.facts, &self.facts.followed_tenants())
+                .compare_and_activate_tenants(self.facts, &self.facts.tenant_changes_of_catch_up())
                 .await?;
             let mut tenants = member.copied_tenants(self.facts)?;
             tenants.retain(|it| {
@@ -75,12 +75,12 @@ impl CopiedObjects<'_> {
                     .without_count_checks(),
                 member.session.context().policy,
             );
-            let mut pages = Pages::of(&policy, "list ids", &source, vec![Bounds::ALL_KEYS], PAGE);
+            let mut pages = Pages::new(&policy, "list ids", &source, vec![Bounds::ALL_KEYS], PAGE);
             while let Some(page) = pages.next().await? {
-                keys.set(&page.keys, Version::Uncertain)?;
+                keys.set_version_of_keys(&page.keys, Version::Uncertain)?;
             }
         }
-        keys.set(
+        keys.set_version_of_keys(
             &Vec::from_iter(member.rejected_keys(self.facts)?),
             Version::Deleted,
         )?;
@@ -89,7 +89,7 @@ impl CopiedObjects<'_> {
 
     /// Copies the objects with these keys once more, if the source still has them. Returns the objects that the target
     /// has rejected.
-    async fn copy(&self, keys: &[Key]) -> Result<Vec<Reject>> {
+    async fn recopy_and_return_rejects(&self, keys: &[Key]) -> Result<Vec<Reject>> {
         let (member, now, mut results) = (
             self.member,
             self.member.read_both_schemas().await?,
@@ -97,7 +97,7 @@ impl CopiedObjects<'_> {
         );
         let copier = Copier::new(member, &now, member.build_comparison(&now, &[])?)?;
         let active = member
-            .source_tenants(self.facts, &self.facts.followed_tenants())
+            .compare_and_activate_tenants(self.facts, &self.facts.tenant_changes_of_catch_up())
             .await?
             .active;
         let mut readable = keys.to_vec();
@@ -106,12 +106,12 @@ impl CopiedObjects<'_> {
         let sent = SentObjects::open(&member.target.folder, member.number, &copier.comparison)?;
         let intend = |page: Page| {
             sent.as_ref()
-                .map_or(Ok(()), |it| it.intend(&page))
+                .map_or(Ok(()), |it| it.record_hashes_before_write(&page))
                 .map(|()| page)
         };
         for some in readable.chunks(BY_ID) {
-            let page = intend(copier.comparison.source.read(some).await?)?;
-            results.push(Box::pin(copier.write(member, page)).await?);
+            let page = intend(copier.comparison.source.read_objects(some).await?)?;
+            results.push(Box::pin(copier.write_page(member, page)).await?);
         }
         let tenants = BTreeSet::from_iter(keys.iter().map(in_source));
         let inactive = Vec::from_iter(&tenants & &member.seen.to_activate);
@@ -129,7 +129,7 @@ impl CopiedObjects<'_> {
                     .live
                     .page_reader_for_ranges(&source, vec![Bounds::ALL_KEYS], PAGE);
             while let Some(page) = pages.next().await? {
-                results.push(Box::pin(copier.write(member, intend(wanted.of(page)?)?)).await?);
+                results.push(Box::pin(copier.write_page(member, intend(wanted.of(page)?)?)).await?);
             }
         }
         Ok(results
@@ -142,18 +142,18 @@ impl CopiedObjects<'_> {
 
 impl IndexStageJob for CopiedObjects<'_> {
     fn written_keys(&self) -> OperationFuture<'_, &Versions> {
-        Box::pin(self.keys.get_or_try_init(|| self.read_keys()))
+        Box::pin(self.keys.get_or_try_init(|| self.collect_written_keys()))
     }
 
-    fn is_only_writer(&self) -> bool {
-        self.facts.cut_over_done().is_none() && self.facts.is_switched().is_none()
+    fn is_only_writer_of_target(&self) -> bool {
+        self.facts.cut_over_result().is_none() && self.facts.is_alias_switched().is_none()
     }
 
     fn source_training_state(&self) -> Result<Option<Training>> {
-        if !self.is_only_writer() {
+        if !self.is_only_writer_of_target() {
             return Ok(None);
         }
-        self.member.source_training(self.facts)?().map(Some)
+        self.member.source_training_state_reader(self.facts)?().map(Some)
     }
 
     fn copies_missing_objects_itself(&self) -> bool {
@@ -164,15 +164,16 @@ impl IndexStageJob for CopiedObjects<'_> {
         Box::pin(async move {
             // Rejected objects get a second try, because the objects that they refer to may have been written in the
             // first.
-            if self.copy(keys).await?.is_empty() {
+            if self.recopy_and_return_rejects(keys).await?.is_empty() {
                 return Ok(());
             }
-            let Some(Reject { key, reason }) = self.copy(keys).await?.pop() else {
+            let Some(Reject { key, reason }) = self.recopy_and_return_rejects(keys).await?.pop()
+            else {
                 return Ok(());
             };
             self.member
                 .open_source_versions()?
-                .set(keys, Version::Uncertain)?;
+                .set_version_of_keys(keys, Version::Uncertain)?;
             let message = format!("cannot write object {key} again: {reason}");
             Err(Error::new(Kind::Difference, message).with_restart_hint(Restart::start_over()))
         })

@@ -19,24 +19,24 @@ impl<'a> CollectionCopy<'a> {
     /// Returns the path of the file that lists the existing objects which the objects pass has not written. It holds
     /// keys, because positions in a live source change. A merge that an earlier release has begun has no such file, and
     /// overwrites in its objects pass.
-    fn deferred_keys_path(&self) -> Result<PathBuf> {
-        let versions = self.target.folder.versions_path(self.number)?;
+    fn unwritten_keys_file_path(&self) -> Result<PathBuf> {
+        let versions = self.target.folder.prepare_versions_file_path(self.number)?;
         Ok(versions.with_extension("left"))
     }
 
-    pub(super) fn open_first_pass_sink(
+    pub(super) fn open_objects_pass_sink(
         &self,
         job: &Job,
         facts: &MemberFacts,
         versions: Arc<Versions>,
     ) -> Result<ConflictSink> {
-        let (target, path) = (&self.target, self.deferred_keys_path()?);
+        let (target, path) = (&self.target, self.unwritten_keys_file_path()?);
         let is_recorded = self.request.merge
             && self.has_references()
             && (path.exists() || !target.may_have_received_batches(job));
         let sinks = self.sink_factory(
             &self.source_definition,
-            &facts.creation_result()?.definition,
+            &facts.create_stage_result()?.definition,
         )?;
         let sink = sinks.first_pass_sink(job, self.source_object_count(), is_recorded)?;
         if !is_recorded {
@@ -46,29 +46,29 @@ impl<'a> CollectionCopy<'a> {
             Versions::open(&path)?,
             target.rules.may_overwrite_existing(),
         );
-        JobFolder::sync_names(&path)?;
+        JobFolder::sync_parent_folder(&path)?;
         Ok(sink.with_callback_for_unwritten_keys(move |keys| {
             if overwrites {
                 // The target has the version of the source only once the second pass has read the object, too.
-                versions.set(keys, Version::Uncertain)?;
+                versions.set_version_of_keys(keys, Version::Uncertain)?;
             }
-            left.set(keys, Version::Uncertain)?;
+            left.set_version_of_keys(keys, Version::Uncertain)?;
             left.make_durable()
         }))
     }
 
-    pub(super) fn prepare_second_pass(
+    pub(super) fn prepare_references_pass(
         &'a self,
         facts: &'a MemberFacts,
     ) -> Result<SecondPassMember<'a, PassSource>> {
         let (path, rejected, rules) = (
-            self.deferred_keys_path()?,
+            self.unwritten_keys_file_path()?,
             self.rejected_keys(facts)?,
             self.target.rules,
         );
         let sinks = self.sink_factory(
             &self.source_definition,
-            &facts.creation_result()?.definition,
+            &facts.create_stage_result()?.definition,
         )?;
         let left = path.exists().then(|| Versions::open(&path).map(Arc::new));
         let left = left.transpose()?;
@@ -89,18 +89,18 @@ impl<'a> CollectionCopy<'a> {
         Ok(SecondPassMember {
             overwrites: left.is_some() && rules.may_overwrite_existing(),
             source: PassSource {
-                matched: self.source_matched_by_pattern()?,
+                matched: self.deletable_pattern_source()?,
                 source: self
                     .open_source(&self.copied_tenants(facts)?, fields)
                     .without_count_checks(),
                 on_read,
             },
             first_pass: Box::new(move |_, page| {
-                let left = left.as_ref().map(|it| it.versions_of_keys(&page.keys));
+                let left = left.as_ref().map(|it| it.keys_with_version(&page.keys));
                 let left = left.transpose()?.unwrap_or_default();
                 let outcome = |key| {
                     let is_rejected = rejected.contains(key);
-                    FirstPassOutcome::from_written_and_rejected_flags(
+                    FirstPassOutcome::from_written_or_rejected(
                         !is_rejected && !left.contains(key),
                         is_rejected,
                     )

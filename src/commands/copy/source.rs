@@ -22,7 +22,7 @@ pub(super) struct PatternSource(pub Option<CollectionHandle>);
 impl PatternSource {
     /// True if `error` came from the deletion of a source that a pattern has selected. It asks the server whether the
     /// collection still exists.
-    pub async fn is_deleted(&self, error: &Error) -> bool {
+    pub async fn is_error_from_deleted_source(&self, error: &Error) -> bool {
         let Some(live) = self
             .0
             .as_ref()
@@ -40,7 +40,7 @@ impl PatternSource {
     /// that compares source and target reports the deletion.
     async fn end_lane_if_deleted(&self, read: Result<Page>, cursor: &Cursor) -> Result<Page> {
         match read {
-            Err(error) if Box::pin(self.is_deleted(&error)).await => Ok(Page {
+            Err(error) if Box::pin(self.is_error_from_deleted_source(&error)).await => Ok(Page {
                 keys: Vec::new(),
                 unreadable: Vec::new(),
                 unselected: Vec::new(),
@@ -63,9 +63,10 @@ pub(super) struct VersionRecorder {
 }
 
 impl VersionRecorder {
-    fn record(&self, page: &Page) -> Result<()> {
-        let version =
-            |(key, times): (Key, Times)| (key, Version::read_after(times.updated, self.started));
+    fn record_update_times(&self, page: &Page) -> Result<()> {
+        let version = |(key, times): (Key, Times)| {
+            (key, Version::from_update_time(times.updated, self.started))
+        };
         self.file.add(page.times()?.into_iter().map(version))
     }
 }
@@ -91,23 +92,24 @@ pub(super) struct PassSource {
 }
 
 impl PassSource {
-    async fn process_page(&self, mut page: Page) -> Result<Page> {
+    async fn apply_on_read_action(&self, mut page: Page) -> Result<Page> {
         match &self.on_read {
             OnRead::Record(versions, sent) => {
-                versions.record(&page)?;
-                sent.iter().try_for_each(|it| it.intend(&page))?;
+                versions.record_update_times(&page)?;
+                sent.iter()
+                    .try_for_each(|it| it.record_hashes_before_write(&page))?;
             }
             OnRead::RecordLeft(versions, left) => {
-                let left = left.versions_of_keys(&page.keys)?;
-                versions.record(&page.only(|key| left.contains(key)))?;
+                let left = left.keys_with_version(&page.keys)?;
+                versions.record_update_times(&page.only(|key| left.contains(key)))?;
             }
             OnRead::HideKept(existing, inactive) => {
                 let tenants = Vec::from_iter(page.keys.iter().map(|key| key.tenant.clone()));
                 let _in_use = Box::pin(inactive.activate_and_hold_tenants(&tenants))
                     .await
-                    .map_err(as_target_failure)?;
+                    .map_err(plain_error_if_transient)?;
                 let lacking = Box::pin(existing.keys_lacking_references(&page)).await;
-                let lacking = lacking.map_err(as_target_failure)?;
+                let lacking = lacking.map_err(plain_error_if_transient)?;
                 let shown = page.keys.iter().map(|key| lacking.contains(key));
                 page.objects = Arc::new(Masked(page.objects, PropertiesOf(shown.collect())));
             }
@@ -119,7 +121,7 @@ impl PassSource {
 
 /// Replaces a transient error of the target by one that has only its message, so that the engine does not skip an
 /// object of the source as unreadable. Other errors are returned unchanged.
-fn as_target_failure(error: Error) -> Error {
+fn plain_error_if_transient(error: Error) -> Error {
     match error.is_transient() {
         true => Error::transient(error.message()),
         false => error,
@@ -136,12 +138,12 @@ impl Source for PassSource {
     async fn fetch(&self, lane: &Lane, cursor: &Cursor, budget: Budget) -> Result<Page> {
         let read = self.source.fetch(lane, cursor, budget).await;
         let page = self.matched.end_lane_if_deleted(read, cursor).await?;
-        self.process_page(page).await
+        self.apply_on_read_action(page).await
     }
 
     async fn again(&self, lane: &Lane, intent: &Intent, keys: &[Key]) -> Result<Page> {
         let page = self.source.again(lane, intent, keys).await?;
-        self.process_page(page).await
+        self.apply_on_read_action(page).await
     }
 
     async fn split_point(&self, lane: &Lane, page: &Page) -> Result<Option<Cursor>> {

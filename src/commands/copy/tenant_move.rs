@@ -32,7 +32,7 @@ impl CopyOptions {
     }
 
     /// Returns the target's tenant that `--tenant-for-all` names, if that flag was given.
-    pub(super) fn added_tenant(&self) -> Option<Tenant> {
+    pub(super) fn single_target_tenant(&self) -> Option<Tenant> {
         self.tenant_for_all.as_deref().map(Tenant::named)
     }
 
@@ -53,7 +53,7 @@ impl CopyOptions {
 
     /// Returns the source's tenant whose objects go into another tenant or into none; `None` if there is no such
     /// change, or if the source has no tenants.
-    pub(super) fn moved_tenant(&self) -> Option<&Tenant> {
+    pub(super) fn moved_source_tenant(&self) -> Option<&Tenant> {
         self.moved
             .as_ref()
             .map(|it| &it.from)

@@ -26,7 +26,7 @@ pub(super) struct SourceTenants {
 
 impl SourceTenants {
     /// Sets in `changes` the numbers of new, deactivated and deleted tenants, whose objects cannot be compared.
-    pub fn count_uncompared_tenants(&self, changes: &mut Changes) {
+    pub fn set_tenant_counts_in_changes(&self, changes: &mut Changes) {
         changes.new_tenants = self.new.len() as u64;
         changes.closed_tenants = self.closed.len() as u64;
         changes.deleted_tenants = self.deleted.len() as u64;
@@ -36,7 +36,7 @@ impl SourceTenants {
 impl CollectionCopy<'_> {
     /// Returns the current state of the single tenant that is copied under another name. Fails if it was deleted from
     /// the source.
-    async fn renamed_tenant_state(&self, tenant: &Tenant) -> Result<SourceTenants> {
+    async fn fetch_moved_tenant_state(&self, tenant: &Tenant) -> Result<SourceTenants> {
         let (name, mut found) = (&self.request.collection, SourceTenants::default());
         let all = self.source.tenants(name).await?;
         match all
@@ -59,27 +59,28 @@ impl CollectionCopy<'_> {
     /// Compares the source's current tenants with the target's, and activates in the target those that are active in
     /// the source, so that they can be compared. Borrowed tenants stay active only in a live migration, which may write
     /// to any of them while writes are blocked.
-    pub(super) async fn source_tenants(
+    pub(super) async fn compare_and_activate_tenants(
         &self,
         facts: &MemberFacts,
         followed: &FollowedTenants,
     ) -> Result<SourceTenants> {
         let (found, inactive) = (
-            self.compare_tenants(facts, followed).await?,
+            self.compare_source_and_target_tenants(facts, followed)
+                .await?,
             &self.target.inactive,
         );
         let (mut needed, is_move) = (
             self.request.tenants_in_target(&found.active),
             self.is_live_migration()?,
         );
-        needed.retain(|it| is_move || !inactive.is_borrowed(it));
+        needed.retain(|it| is_move || !inactive.is_borrowed_tenant(it));
         inactive
             .activate_for_rest_of_job(&Vec::from_iter(needed))
             .await?;
         Ok(found)
     }
 
-    pub(super) async fn compare_tenants(
+    pub(super) async fn compare_source_and_target_tenants(
         &self,
         facts: &MemberFacts,
         followed: &FollowedTenants,
@@ -90,14 +91,14 @@ impl CollectionCopy<'_> {
                 ..SourceTenants::default()
             });
         }
-        if let Some(tenant) = self.request.moved_tenant() {
-            return self.renamed_tenant_state(tenant).await;
+        if let Some(tenant) = self.request.moved_source_tenant() {
+            return self.fetch_moved_tenant_state(tenant).await;
         }
-        let created = facts.created()?;
+        let created = facts.recorded_copy_setup()?;
         // Each copied tenant, with whether it was active when it was copied.
         let mut copied: BTreeMap<&str, bool> = BTreeMap::new();
         for tenant in &created.tenants {
-            if followed.has(&tenant.name, true) {
+            if followed.target_has_tenant(&tenant.name, true) {
                 copied.insert(&tenant.name, tenant.status == TenantStatus::Hot);
             }
         }
@@ -121,7 +122,8 @@ impl CollectionCopy<'_> {
         // Ask for the unlisted tenants by name, because the list leaves out those that the API key may not see.
         let unlisted = Vec::from_iter(copied.into_keys().map(Tenant::named));
         let deleted =
-            presence::deleted_tenants(&self.source, &self.request.collection, &unlisted).await?;
+            presence::find_deleted_tenants(&self.source, &self.request.collection, &unlisted)
+                .await?;
         if deleted.len() < unlisted.len() {
             return Err(Error::transient(
                 "the list of tenants lacks one that exists",

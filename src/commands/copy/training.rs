@@ -16,16 +16,22 @@ use crate::pipe::Sink;
 
 impl CollectionCopy<'_> {
     /// Records in the job whether the vector compression of each active tenant of the source is trained.
-    pub(super) async fn record_training(&self) -> Result<()> {
+    pub(super) async fn record_source_training_states(&self) -> Result<()> {
         quantizers::record_training_states(&self.seen.live, &self.target.folder, &self.seen.chosen)
             .await
     }
 
     /// Returns a function that reads from the job's record which tenants the source has trained, by their names in the
     /// target.
-    pub(super) fn source_training(&self, facts: &MemberFacts) -> Result<SourceTraining> {
+    pub(super) fn source_training_state_reader(
+        &self,
+        facts: &MemberFacts,
+    ) -> Result<SourceTraining> {
         let (folder, name) = (self.target.folder.clone(), self.request.collection.clone());
-        let (tenants, meaning) = (self.copied_tenants(facts)?, self.training_in_target()?);
+        let (tenants, meaning) = (
+            self.copied_tenants(facts)?,
+            self.compare_target_quantizers_with_source()?,
+        );
         let in_target = Vec::from_iter(tenants.iter().map(|it| self.request.tenant_in_target(it)));
         Ok(Box::new(move || {
             let states = quantizers::recorded_training_states(&folder, &name, &tenants)?;
@@ -34,7 +40,7 @@ impl CollectionCopy<'_> {
         }))
     }
 
-    fn training_in_target(&self) -> Result<QuantizerLikenessToSource> {
+    fn compare_target_quantizers_with_source(&self) -> Result<QuantizerLikenessToSource> {
         let is_selection = self.request.subset.selects_objects();
         self.target
             .compare_quantizers_with_source(&self.source_definition, is_selection)
@@ -42,7 +48,7 @@ impl CollectionCopy<'_> {
 
     /// Wraps the sink of the objects pass, so that it has the server train the target's vector compression once a
     /// tenant has enough objects.
-    pub(super) fn wrap_training_sink<K: Sink>(
+    pub(super) fn wrap_sink_for_compression_training<K: Sink>(
         &self,
         sink: K,
         job: &Job,
@@ -52,16 +58,20 @@ impl CollectionCopy<'_> {
             |(tenant, count): &(Tenant, u64)| (self.request.tenant_in_target(tenant), *count);
         let totals = Vec::from_iter(self.seen.counts.iter().map(in_target));
         let (made, source) = (
-            &facts.created()?.made.definition,
-            self.source_training(facts)?,
+            &facts.recorded_copy_setup()?.made.definition,
+            self.source_training_state_reader(facts)?,
         );
         self.target
-            .wrap_first_pass_sink(sink, job, made, source, &totals)
+            .wrap_with_activation_and_training(sink, job, made, source, &totals)
     }
 
     /// Trains the vector compression in those of these tenants of a standby in which the source has trained it. They
     /// must be active in both.
-    pub(super) async fn train_standby(&self, now: &Definition, tenants: Vec<Tenant>) -> Result<()> {
+    pub(super) async fn train_standby_compression(
+        &self,
+        now: &Definition,
+        tenants: Vec<Tenant>,
+    ) -> Result<()> {
         let Some(trainer) = self
             .target
             .quantizer_trainer(now)?
@@ -74,10 +84,9 @@ impl CollectionCopy<'_> {
         let states = live.policy.run("ask for the state of the indexes", look);
         let states: BTreeMap<Tenant, Option<bool>> = states.await?;
         let source = self
-            .training_in_target()?
+            .compare_target_quantizers_with_source()?
             .applicable_training(Training::of(states));
-        let outcome =
-            trainer.train_tenants_that_are_due(&source, Some(&tenants), FillProgress::Earlier);
+        let outcome = trainer.train_due_tenants(&source, Some(&tenants), FillProgress::Earlier);
         for note in Box::pin(outcome).await?.notes {
             self.session.reporter.event(&Event::Note(&note));
         }

@@ -19,19 +19,23 @@ use crate::model::{CollectionName, Definition};
 use crate::weaviate::Client;
 
 /// Returns what the unfinished job has recorded about the source and the target of each request.
-pub(super) fn recorded_ends(
+pub(super) fn read_recorded_ends(
     earlier: &Earlier,
     requests: &[CopyOptions],
 ) -> Result<Vec<RecordedEnds>> {
-    let mut definitions = match earlier.folder.definition()?.filter(|_| earlier.continues()) {
+    let mut definitions = match earlier
+        .folder
+        .definition()?
+        .filter(|_| earlier.will_be_resumed())
+    {
         Some(text) => decode_definitions(text, &earlier.state.spec.identity)?.into_iter(),
         None => Vec::new().into_iter(),
     };
     let owed = earlier.folder.obligations()?;
     let known = |request: &CopyOptions| {
         Ok(RecordedEnds {
-            is_claimed: CreatedCollection::find_record_of_creation(&owed, &request.name).is_some(),
-            activated: earlier.activated_tenants(&request.collection)?,
+            is_claimed: CreatedCollection::find_creation_obligation(&owed, &request.name).is_some(),
+            activated: earlier.tenants_left_active(&request.collection)?,
             definition: definitions.next().map(Definition::parse).transpose()?,
         })
     };
@@ -41,15 +45,15 @@ pub(super) fn recorded_ends(
 impl CopyOperation<'_> {
     /// Checks that one source is still the collection of the unfinished job, and undoes the job's temporary changes in
     /// it, such as blocked writes and activated tenants.
-    pub(super) async fn check_resumed_source(
+    pub(super) async fn check_source_and_undo_obligations(
         &self,
         member: Member,
         request: &CopyOptions,
         ends: &Ends,
         earlier: &Earlier,
     ) -> Result<()> {
-        let (session, is_continued) = (self.session, earlier.continues());
-        let (folder, state) = earlier.job();
+        let (session, is_continued) = (self.session, earlier.will_be_resumed());
+        let (folder, state) = earlier.folder_and_state();
         let (client, name) = (&ends.source, &request.collection);
         if !is_continued {
             blocked_writes::mark_blocks_as_temporary(folder)?;
@@ -114,13 +118,13 @@ impl CopyOperation<'_> {
 
 /// Fails in a dry run, as the real run would, if the collections of the unfinished job were replaced or applications
 /// already use a target.
-pub(super) async fn check_in_dry_run(
+pub(super) async fn check_resumability_in_dry_run(
     session: &Session,
     group: &[CollectionPlan],
     earlier: &Earlier,
 ) -> Result<()> {
-    let (policy, is_continued) = (session.context().policy, earlier.continues());
-    let (folder, state) = earlier.job();
+    let (policy, is_continued) = (session.context().policy, earlier.will_be_resumed());
+    let (folder, state) = earlier.folder_and_state();
     let check = async |client: &Client, name: &CollectionName, marks: IdentityMarks| {
         match identify_collection(&policy, client, name, &marks).await? {
             IsSameCollection::No(why) if marks.has_shards_witnesses_or_schema() => {
@@ -158,7 +162,7 @@ pub(super) async fn check_in_dry_run(
 
 /// Checks that each target is still the collection of the unfinished job, and returns whether that job continues or is
 /// replaced.
-pub(super) async fn check_resumed_targets(
+pub(super) async fn decide_job_fate_from_targets(
     session: &Session,
     group: &[CollectionPlan],
     earlier: &Earlier,
@@ -175,7 +179,7 @@ pub(super) async fn check_resumed_targets(
 
         if let replaced @ Fate::Replaced(_) = planned
             .target
-            .decide_whether_earlier_job_continues(session, earlier, holds_nothing_of_others)
+            .decide_earlier_job_fate(session, earlier, holds_nothing_of_others)
             .await?
         {
             fate = replaced;

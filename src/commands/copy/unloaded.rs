@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::commands::copy::{CopyOptions, try_copy};
+use crate::commands::copy::{CopyOptions, copy_reporting_if_subset_allowed};
 use crate::commands::driver::Driver;
 use crate::commands::live::lookup;
 use crate::commands::request::{LeftOut, Work};
@@ -32,17 +32,18 @@ pub(in crate::commands) async fn copy_loaded_collections(
             request: &request,
             ..driver.clone()
         };
-        let error = match try_copy(&driver, source, target, &all).await {
+        let error = match copy_reporting_if_subset_allowed(&driver, source, target, &all).await {
             (Err(error), true) if is_divisible && all.len() > 1 && error.unloaded().is_some() => {
                 error
             }
             (outcome, _) => return (outcome, left_out),
         };
-        let more = match find_left_out(&driver, [source, target], &all, &error).await {
-            Ok(more) if (1..all.len()).contains(&more.len()) => more,
-            Ok(_) => return (Err(error), left_out),
-            Err(other) => return (Err(other), left_out),
-        };
+        let more =
+            match find_collections_to_leave_out(&driver, [source, target], &all, &error).await {
+                Ok(more) if (1..all.len()).contains(&more.len()) => more,
+                Ok(_) => return (Err(error), left_out),
+                Err(other) => return (Err(other), left_out),
+            };
         all.retain(|it| {
             more.iter()
                 .all(|part| part.subject != it.collection.as_str())
@@ -55,7 +56,7 @@ pub(in crate::commands) async fn copy_loaded_collections(
 
 /// Returns the collections to leave out: those that the source's or the target's server has not loaded, preceded by
 /// those that refer to them. `first` is the error that has revealed one of them.
-async fn find_left_out(
+async fn find_collections_to_leave_out(
     driver: &Driver<'_>,
     [source, target]: [&Server; 2],
     all: &[CopyOptions],
@@ -73,10 +74,10 @@ async fn find_left_out(
                 .unloaded()
                 .is_some_and(|it| it.server == client.address() && it.collection == name.as_str());
             if is_first {
-                found = Some(left_out_part(request, first));
+                found = Some(left_out_entry_for_collection(request, first));
             } else if found.is_none() {
-                let error = unloaded_error(client, name, request).await;
-                found = error.map(|it| left_out_part(request, &it));
+                let error = fetch_error_if_unloaded(client, name, request).await;
+                found = error.map(|it| left_out_entry_for_collection(request, &it));
             }
         }
         match found {
@@ -108,14 +109,14 @@ async fn find_left_out(
         );
         // Insert it at the front, because the last error becomes that of the command and should name a collection that
         // is not loaded.
-        left_out.insert(0, LeftOut::of(name.as_str(), &error));
+        left_out.insert(0, LeftOut::from_error(name.as_str(), &error));
     }
     Ok(left_out)
 }
 
 /// Returns the error if the server has not loaded the selected part of a collection. Any other error gives `None`,
 /// because the job will report it.
-async fn unloaded_error(
+async fn fetch_error_if_unloaded(
     client: &Client,
     name: &CollectionName,
     request: &CopyOptions,
@@ -130,7 +131,7 @@ async fn unloaded_error(
     error.unloaded().is_some().then_some(error)
 }
 
-fn left_out_part(request: &CopyOptions, error: &Error) -> LeftOut {
+fn left_out_entry_for_collection(request: &CopyOptions, error: &Error) -> LeftOut {
     let name = request.collection.as_str();
     let next = match request.sync {
         Some(_) => format!("until it is back, --exclude {name} spares each sync the wait"),
@@ -142,5 +143,5 @@ fn left_out_part(request: &CopyOptions, error: &Error) -> LeftOut {
             "`{name}` is left out, and the others were not stopped by it"
         ))
         .with_hint(hint);
-    LeftOut::of(name, &error)
+    LeftOut::from_error(name, &error)
 }

@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::commands::compare::verify::stage;
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::{CopyFacts, MemberFacts};
-use crate::commands::copy::job_settings::{recorded_block_settings, switches_aliases};
+use crate::commands::copy::job_settings::{recorded_write_block_settings, switches_aliases};
 use crate::commands::copy::migration::{self, Participant};
 use crate::commands::copy::report::CollectionOutcome;
 use crate::commands::copy::sync;
@@ -48,14 +48,14 @@ impl Copy<'_> {
     async fn run_stage(&self, stage: Stage, job: &Job, facts: &mut CopyFacts) -> Result<()> {
         let mut group = self
             .receiver
-            .prepare_stage_collections(stage, job, &mut facts.members)
+            .prepare_collections_for_stage(stage, job, &mut facts.members)
             .await?;
         group.retain(|(_, facts)| !facts.is_source_deleted);
         match stage {
             Stage::Create => create_targets(group).await?,
-            Stage::CheckStandbys => sync::check_standbys(&group).await?,
+            Stage::CheckStandbys => sync::check_standbys_may_be_synced(&group).await?,
             Stage::Sync => {
-                sync::sync(&mut group).await?;
+                sync::sync_standbys(&mut group).await?;
                 self.receiver.deactivate_borrowed_tenants().await?;
             }
             Stage::CatchUp => {
@@ -90,7 +90,11 @@ impl Copy<'_> {
     }
 
     /// Returns the outcome of each collection that the job has finished and handed over to the user.
-    fn finished_outcomes(&self, job: &Job, facts: &CopyFacts) -> Result<Vec<CollectionOutcome>> {
+    fn judge_finished_collections(
+        &self,
+        job: &Job,
+        facts: &CopyFacts,
+    ) -> Result<Vec<CollectionOutcome>> {
         let (mut finished, mut all) = (Vec::new(), Vec::new());
         for (member, facts) in self.receiver.members.iter().zip(&facts.members) {
             if facts.shared.is_released {
@@ -107,23 +111,27 @@ impl Copy<'_> {
         Ok(all)
     }
 
-    fn stages(&self, facts: &CopyFacts) -> Result<(Vec<Stage>, Vec<Stage>)> {
+    fn stages_before_and_after_passes(
+        &self,
+        facts: &CopyFacts,
+    ) -> Result<(Vec<Stage>, Vec<Stage>)> {
         let (state, is_sync) = (self.receiver.folder.state()?, self.is_sync());
         let any = |is: fn(&CollectionCopy<'_>) -> bool| self.receiver.members.iter().any(is);
         // Once an alias was switched, applications write to the target, and nothing may be copied any more.
-        let may_block =
-            |facts: &MemberFacts| facts.is_switched().is_none() || facts.cut_over_done().is_some();
+        let may_block = |facts: &MemberFacts| {
+            facts.is_alias_switched().is_none() || facts.cut_over_result().is_some()
+        };
         let is_blocking =
-            recorded_block_settings(&state)?.is_some() && facts.members.iter().all(may_block);
+            recorded_write_block_settings(&state)?.is_some() && facts.members.iter().all(may_block);
         let is_switched = facts
             .members
             .iter()
-            .any(|it| it.is_switched() == Some(true));
+            .any(|it| it.is_alias_switched() == Some(true));
         let is_growing = any(|it| it.is_standby) && any(|it| !it.is_standby);
         let catches_up = CATCH_UP.is_in(&state) && !is_blocking && !is_switched;
         Ok(self.receiver.stages_before_and_after_passes(&[
             (Stage::CheckStandbys, is_growing),
-            (Stage::FindIds, any(|it| it.may_repeat_ids())),
+            (Stage::FindIds, any(|it| it.selects_ids_across_tenants())),
             (Stage::CheckReplicas, any(|it| it.target.has_replicas())),
             (Stage::CatchUp, catches_up),
             (Stage::CutOver, is_blocking),
@@ -137,7 +145,7 @@ impl Copy<'_> {
 
     /// Adds to the job's report the result of each collection, the rejected objects by reason, and the result of
     /// `--verify`.
-    pub fn complete_report(&self) -> Result<()> {
+    pub fn add_results_to_report(&self) -> Result<()> {
         let folder = &self.receiver.folder;
         if let Some(judged) = self.judged.get() {
             let mut file = folder.rejects()?;
@@ -151,7 +159,7 @@ impl Copy<'_> {
             add_to_report(folder, "collections", Vec::from_iter(reports))?;
         }
         if self.receiver.members.len() == 1 {
-            stage::complete_report(folder)?;
+            stage::add_verification_to_report(folder)?;
         }
         let reasons = rejects::read_grouped_by_reason(folder, None)?;
         let reasons: Vec<_> = reasons.iter().map(RejectGroup::to_report_json).collect();
@@ -164,11 +172,11 @@ impl Verb for Copy<'_> {
     type Facts = CopyFacts;
 
     fn before(&self, facts: &CopyFacts) -> Result<Vec<Stage>> {
-        Ok(self.stages(facts)?.0)
+        Ok(self.stages_before_and_after_passes(facts)?.0)
     }
 
     fn after(&self, facts: &CopyFacts) -> Result<Vec<Stage>> {
-        Ok(self.stages(facts)?.1)
+        Ok(self.stages_before_and_after_passes(facts)?.1)
     }
 
     fn passes(&self) -> Vec<Pass> {
@@ -194,7 +202,10 @@ impl Verb for Copy<'_> {
             let mut has_lost = false;
             for (member, facts) in self.receiver.members.iter().zip(&mut facts.members) {
                 if !facts.is_source_deleted
-                    && member.source_matched_by_pattern()?.is_deleted(&error).await
+                    && member
+                        .deletable_pattern_source()?
+                        .is_error_from_deleted_source(&error)
+                        .await
                 {
                     member.abandon_deleted_source(facts).await?;
                     has_lost = true;
@@ -205,7 +216,7 @@ impl Verb for Copy<'_> {
             }
         }
         if matches!(stage, Stage::Release) && !self.is_sync() {
-            self.finished_outcomes(job, &facts)?;
+            self.judge_finished_collections(job, &facts)?;
         }
         Ok(facts)
     }
@@ -213,14 +224,14 @@ impl Verb for Copy<'_> {
     async fn ends(&self, pass: Pass, job: &Job, facts: &CopyFacts) -> Result<Ends> {
         let open = self
             .receiver
-            .prepare_pass_collections(pass, job, &facts.members)
+            .prepare_collections_for_pass(pass, job, &facts.members)
             .await?;
         if pass == Pass::Objects {
             let mut ends = Vec::new();
             for (member, facts) in &open {
                 let opened = member.open_objects_pass(job, facts).await;
                 let (source, sink) = opened.map_err(|error| error.of_member(member.number))?;
-                let sink = member.wrap_training_sink(sink, job, facts)?;
+                let sink = member.wrap_sink_for_compression_training(sink, job, facts)?;
 
                 ends.push((member.number, (source, sink)));
             }
@@ -237,13 +248,13 @@ impl Verb for Copy<'_> {
         sync::sync_referenced_standbys(&self.receiver.members).await?;
         let mut all = Vec::new();
         for (member, facts) in open {
-            all.push(member.prepare_second_pass(facts)?);
+            all.push(member.prepare_references_pass(facts)?);
         }
         second_pass_source_and_sink(all).await
     }
 
     fn summary(&self, job: &Job, facts: &CopyFacts) -> Result<Summary> {
-        let all = self.finished_outcomes(job, facts)?;
+        let all = self.judge_finished_collections(job, facts)?;
         let tally = Tally {
             accepted: all.iter().map(|it| it.summary.tally.accepted).sum(),
             rejected: all.iter().map(|it| it.summary.tally.rejected).sum(),
@@ -259,10 +270,10 @@ async fn create_targets(mut group: Vec<Participant<'_>>) -> Result<()> {
     for (member, facts) in &mut group {
         facts.shared.is_released = member.is_standby;
     }
-    group.retain(|(_, facts)| !facts.shared.is_released && facts.created().is_err());
+    group.retain(|(_, facts)| !facts.shared.is_released && facts.recorded_copy_setup().is_err());
     let mut targets = Vec::new();
     for (member, _) in &group {
-        let recorded = Box::pin(member.record_training()).await;
+        let recorded = Box::pin(member.record_source_training_states()).await;
         recorded.map_err(|error| error.of_member(member.number))?;
         targets.push((
             &member.target,
@@ -288,8 +299,11 @@ impl Supplier for CollectionCopy<'_> {
     }
 
     fn tenants_to_create(&self, facts: &MemberFacts) -> Result<Vec<TenantState>> {
-        let (mut tenants, followed) = (facts.created()?.tenants.clone(), facts.followed_tenants());
-        tenants.retain(|tenant| followed.has(&tenant.name, true));
+        let (mut tenants, followed) = (
+            facts.recorded_copy_setup()?.tenants.clone(),
+            facts.tenant_changes_of_catch_up(),
+        );
+        tenants.retain(|tenant| followed.target_has_tenant(&tenant.name, true));
         Ok(tenants)
     }
 
@@ -331,8 +345,8 @@ impl Supplier for CollectionCopy<'_> {
                 .any(|it| it == Stage::RecordStandby.name());
             match stage {
                 Stage::CheckConflicts => self.refuse_conflicts(facts).await?,
-                Stage::FindIds if self.may_repeat_ids() => {
-                    facts.distinct_ids = Some(self.count_distinct_ids(facts).await?);
+                Stage::FindIds if self.selects_ids_across_tenants() => {
+                    facts.distinct_ids = Some(self.count_existing_selected_ids(facts).await?);
                 }
                 Stage::CheckReplicas if self.target.has_replicas() => {
                     self.replicate_copied_objects(job, facts).await?;
@@ -343,11 +357,16 @@ impl Supplier for CollectionCopy<'_> {
                     // Check the indexes again, because the comparison may have copied objects that a stale replica had
                     // not listed.
                     self.make_searchable(job, facts).await?;
-                    facts.dangling = Box::pin(self.find_dangling(facts, group)).await?;
+                    facts.dangling =
+                        Box::pin(self.find_rejects_with_dangling_references(facts, group)).await?;
                 }
-                Stage::Verify => facts.shared.verification = Some(self.verify(facts).await?),
-                Stage::RecordStandby => sync::record_standby(self, job, facts).await?,
-                Stage::Settle => facts.settled = Some(self.run_settle_stage(facts).await?),
+                Stage::Verify => {
+                    facts.shared.verification = Some(self.verify_contents(facts).await?)
+                }
+                Stage::RecordStandby => sync::create_standby_record(self, job, facts).await?,
+                Stage::Settle => {
+                    facts.settled = Some(self.create_aliases_and_count_expired(facts).await?)
+                }
                 Stage::CheckStandbys
                 | Stage::Create
                 | Stage::CreateTenants

@@ -17,7 +17,7 @@ use crate::commands::session::shares::{PLANNED, SHARES};
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::{Identity, JobKind};
-use crate::journal::checkpoint::{Cipher, Hold, KeyName, Keys, is_of_one_log};
+use crate::journal::checkpoint::{Cipher, Hold, KeyName, Keys, affects_only_one_log};
 use crate::journal::{Checkpoint, Holder};
 
 /// Encrypts and decrypts the files of a checkpoint with age, using the key that `--index-key` names.
@@ -67,7 +67,7 @@ pub(crate) fn set_checkpoint_encryption_key(
             file: file.display().to_string(),
         })
     };
-    checkpoint.use_keys(Keys {
+    checkpoint.set_encryption_keys(Keys {
         cipher: &IndexKeyCipher,
         own: file.map(name).transpose()?,
         starts_jobs,
@@ -78,7 +78,7 @@ pub(crate) fn set_checkpoint_encryption_key(
 /// Gives the checkpoint the protection that the request asks for its archives, as far as possible. The checkpoint
 /// becomes append-only if it lies at an append-only destination, and the user is warned if the archives are encrypted
 /// but the checkpoint is not.
-pub(crate) fn protect_checkpoint(session: &Session, request: &Request) -> Result<()> {
+pub(crate) fn match_protection_of_archives(session: &Session, request: &Request) -> Result<()> {
     let Some(checkpoint) = session.state.checkpoint() else {
         return Ok(());
     };
@@ -106,7 +106,7 @@ pub(crate) fn protect_checkpoint(session: &Session, request: &Request) -> Result
     if let Some(destination) = append_only {
         checkpoint.inherit_append_only(lookup::absolute_path(destination)?.as_ref());
     }
-    if is_encrypted && !checkpoint.has_key() {
+    if is_encrypted && !checkpoint.has_encryption_key() {
         session.warn(&format!(
             "the checkpoint `{}` is not encrypted, and shows schemas, tenants and ids; \
              pass --index-key FILE to encrypt it",
@@ -125,8 +125,8 @@ pub(crate) fn fetch_checkpoint_logs(
 ) -> Result<Vec<Error>> {
     let mut unreadable = Vec::new();
     for log in logs {
-        match checkpoint.fetch(log) {
-            Err(error) if is_of_one_log(&error) => unreadable.push(error),
+        match checkpoint.fetch_log(log) {
+            Err(error) if affects_only_one_log(&error) => unreadable.push(error),
             fetched => fetched?,
         }
     }
@@ -157,7 +157,7 @@ pub(crate) fn server_checking_lease_before_writes(
     let stop = session.stop.clone();
     let timeout = server.connection.write_timeout;
     let policy = session.context().policy.apart();
-    checkpoint.prepare_for_jobs(&policy, timeout, Arc::new(move || stop.ask()))?;
+    checkpoint.set_retries_and_takeover_callback(&policy, timeout, Arc::new(move || stop.ask()))?;
     let gate = move || match checkpoint.check_leases(false) {
         Err(error) if error.kind() == Kind::Exhausted => Err(Error::transient(error.message())),
         checked => checked,
@@ -172,7 +172,7 @@ pub(crate) async fn take_over_log(
     checkpoint: &Checkpoint,
     log: &str,
 ) -> Result<Option<Hold>> {
-    if checkpoint.holds(log) {
+    if checkpoint.holds_log(log) {
         return Ok(None);
     }
     if let Some(holder) = checkpoint.active_holder(log) {
@@ -187,11 +187,11 @@ pub(crate) async fn take_over_log(
 /// no conditional write that would stop that process. There is no wait if the previous owner had nothing to write. An
 /// unfinished restore that may have written objects is also marked to be verified.
 pub(crate) async fn wait_for_previous_owner(session: &Session, hold: &Hold) -> Result<()> {
-    let Some(time) = hold.previous_owner_write_time() else {
+    let Some(time) = hold.previous_owner_grace_period() else {
         return Ok(());
     };
     let mut may_write = false;
-    for id in hold.ids() {
+    for id in hold.job_and_run_ids() {
         let Some(state) = session.state.job(&id).and_then(|it| it.state.ok()) else {
             continue;
         };
@@ -218,7 +218,7 @@ pub(crate) async fn wait_for_previous_owner(session: &Session, hold: &Hold) -> R
         };
         session.stop.cuts_short(wait).await?;
     }
-    hold.dismiss_previous_owner();
+    hold.mark_previous_owner_stopped();
     Ok(())
 }
 
@@ -246,5 +246,5 @@ pub(crate) fn explain_lost_ownership(session: &Session, error: Error) -> Error {
 /// The error which says that another process has taken this process's job over, or that its checkpoint is lost. `None`
 /// if neither is known to have happened.
 pub(crate) fn lost_ownership_error(session: &Session) -> Option<Error> {
-    session.state.checkpoint()?.check_not_fenced().err()
+    session.state.checkpoint()?.check_no_takeover_known().err()
 }

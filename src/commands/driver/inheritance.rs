@@ -21,7 +21,7 @@ pub(super) fn read_inherited_files(earlier: &Earlier) -> Result<Vec<InheritedFil
             files.extend(DOUBTS.in_folder(folder, target).inherited_copy()?);
             // A merge that is interrupted during the check of its archive knows no target yet, so it is replaced.
             if earlier.fate == Fate::Replaced(None) {
-                files.extend(StageProgress::copy_archive_log(folder, target)?);
+                files.extend(StageProgress::archive_progress_files(folder, target)?);
             }
         }
     }

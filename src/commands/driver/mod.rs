@@ -195,7 +195,10 @@ impl<'a> Driver<'a> {
         let _claim = self.session.lock_source_and_target(operation.job_key())?;
         let _hold = self.take_ownership_of_checkpoint_log(operation).await?;
         let earlier = self.find_and_lock_unfinished_job(operation);
-        let unfinished = earlier.iter().flatten().find(|it| it.may_have_written());
+        let unfinished = earlier
+            .iter()
+            .flatten()
+            .find(|it| it.is_resumed_restore_or_copy());
         let unfinished = unfinished.map(|it| it.state.job.clone());
         let mut attempted = Vec::new();
         let outcome =
@@ -231,24 +234,28 @@ impl<'a> Driver<'a> {
             return Ok(None);
         };
         let log = checkpoint.log_name(&key.key());
-        if checkpoint.holds(&log) {
+        if checkpoint.holds_log(&log) {
             return Ok(None);
         }
-        checkpoint.fetch(&log)?;
+        checkpoint.fetch_log(&log)?;
         let holder = checkpoint.active_holder(&log);
         if let (Some(holder), Unfinished::Refuse) = (&holder, self.unfinished) {
-            let what = format!("the {} of {}", key.noun(), describe_source_and_target(key));
+            let what = format!(
+                "the {} of {}",
+                key.noun_for_messages(),
+                describe_source_and_target(key)
+            );
             return Err(checkpoint::job_in_use_error(&what, holder));
         }
-        if let Some(earlier) = Earlier::find(session, key, self.unfinished)? {
-            if earlier.is_refused() {
+        if let Some(earlier) = Earlier::find_and_lock(session, key, self.unfinished)? {
+            if earlier.blocks_new_command() {
                 return Err(earlier.unfinished_job_error(session));
             }
             operation.check_same_servers(&earlier.state)?;
             if holder.is_some() && key.kind != JobKind::Clear {
-                earlier.check_settings(session, key)?;
+                earlier.refuse_changed_settings(session, key)?;
             }
-            if !self.is_resumed_by_id && checkpoint.is_unreleased(&log) {
+            if !self.is_resumed_by_id && checkpoint.is_log_unreleased(&log) {
                 operation.check_takeover_allowed(&earlier.state)?;
             }
         }
@@ -264,14 +271,14 @@ impl<'a> Driver<'a> {
         attempted: &mut Vec<JobId>,
     ) -> Result<Outcome> {
         let session = self.session;
-        if let Some(earlier) = earlier.as_mut().filter(|it| !it.is_refused()) {
+        if let Some(earlier) = earlier.as_mut().filter(|it| !it.blocks_new_command()) {
             operation.check_same_servers(&earlier.state)?;
-            if earlier.continues()
+            if earlier.will_be_resumed()
                 && let Some(why) = operation.reason_to_replace(&earlier.state)
             {
                 earlier.fate = Fate::Replaced(Some(why));
             }
-            if earlier.continues()
+            if earlier.will_be_resumed()
                 && !self.is_resumed_by_id
                 && Box::pin(operation.are_written_targets_gone(&earlier.state)).await?
             {
@@ -281,7 +288,7 @@ impl<'a> Driver<'a> {
                 earlier.fate = Fate::Restarts;
             }
             if !session.is_dry_run {
-                if earlier.continues() {
+                if earlier.will_be_resumed() {
                     let attempts = RESUME_COUNT
                         .of(&earlier.state)?
                         .unwrap_or(0)
@@ -306,7 +313,7 @@ impl<'a> Driver<'a> {
         if earlier.is_none()
             && self.unfinished == Unfinished::Resume
             && identity.kind != JobKind::Backup
-            && let Some(finished) = session.state.last_finished(&identity)?
+            && let Some(finished) = session.state.last_finished_job(&identity)?
             && let Some(outcome) =
                 Box::pin(operation.outcome_if_already_done(&plan, &finished)).await?
         {
@@ -323,16 +330,15 @@ impl<'a> Driver<'a> {
             .await?;
         Box::pin(operation.show_and_check_plan(&plan, earlier.as_ref())).await?;
 
-        if let Some(earlier) = earlier.as_mut().filter(|it| it.continues()) {
+        if let Some(earlier) = earlier.as_mut().filter(|it| it.will_be_resumed()) {
             earlier.fate = Box::pin(operation.decide_fate_of_earlier_job(&plan, earlier)).await?;
         }
         let claimed = match earlier {
-            Some(earlier) if earlier.continues() => {
-                self.reopen_unfinished_job_for_resume(operation.options_to_record(), earlier)?
+            Some(earlier) if earlier.will_be_resumed() => {
+                self.reopen_unfinished_job(operation.options_to_record(), earlier)?
             }
             earlier => {
-                Box::pin(self.create_job_replacing_unfinished_one(operation, &mut plan, earlier))
-                    .await?
+                Box::pin(self.create_job_replacing_earlier(operation, &mut plan, earlier)).await?
             }
         };
         attempted.push(claimed.state.job.clone());
@@ -340,7 +346,7 @@ impl<'a> Driver<'a> {
             Box::pin(operation.run_job(plan, claimed)).await,
             self.access,
         ) {
-            (Err(error), Some(access)) => Err(access.mention_added_access(error)),
+            (Err(error), Some(access)) => Err(access.mention_additions_in_error(error)),
             (Err(error), None) => Err(error),
             // Most jobs have already added the roles and users before their first object.
             (Ok(outcome), _) => self.add_roles_and_users().await.map(|()| outcome),
@@ -352,11 +358,11 @@ impl<'a> Driver<'a> {
     fn find_and_lock_unfinished_job(&self, operation: &impl Operation) -> Result<Option<Earlier>> {
         let session = self.session;
         let key = operation.job_key();
-        let found = Earlier::find(session, key, self.unfinished)?;
+        let found = Earlier::find_and_lock(session, key, self.unfinished)?;
         if found.is_none() || session.is_dry_run {
             return Ok(found);
         }
-        let jobs = session.state.unsettled_jobs()?.into_iter();
+        let jobs = session.state.jobs_with_work_left()?.into_iter();
         let mut jobs = Vec::from_iter(jobs.filter_map(|it| it.state.ok()));
         jobs.retain(|it| !it.is_done && it.spec.identity.is_about_the_same(key));
         let replaced = Vec::from_iter(jobs.iter().filter_map(|it| REPLACED_JOB.of(it).ok()?));
@@ -371,13 +377,13 @@ impl<'a> Driver<'a> {
         drop_obligations_and_delete_job(folder, old, |folder| {
             operation.delete_earlier_job(folder, old)
         })?;
-        Earlier::find(session, key, self.unfinished)
+        Earlier::find_and_lock(session, key, self.unfinished)
     }
 
     /// Adds the requested roles and users to the target server. Does nothing in a dry run.
     async fn add_roles_and_users(&self) -> Result<()> {
         match self.access.filter(|_| !self.session.is_dry_run) {
-            Some(access) => access.apply().await,
+            Some(access) => access.add_missing_once().await,
             None => Ok(()),
         }
     }
@@ -390,10 +396,10 @@ impl<'a> Driver<'a> {
         identity: &Identity,
     ) -> Result<()> {
         match earlier {
-            Some(earlier) if earlier.is_refused() => {
+            Some(earlier) if earlier.blocks_new_command() => {
                 Err(earlier.unfinished_job_error(self.session))
             }
-            Some(earlier) => earlier.check_settings(self.session, identity),
+            Some(earlier) => earlier.refuse_changed_settings(self.session, identity),
             None => Ok(()),
         }
     }
@@ -406,7 +412,7 @@ impl<'a> Driver<'a> {
         plan: &mut O::Plan,
         earlier: Option<&Earlier>,
     ) -> Result<()> {
-        let resumed = earlier.filter(|it| self.is_resumed_by_id && it.continues());
+        let resumed = earlier.filter(|it| self.is_resumed_by_id && it.will_be_resumed());
         if self.confirm.is_none() && resumed.is_none() {
             return Ok(());
         }
@@ -448,7 +454,7 @@ impl<'a> Driver<'a> {
 
     /// Opens the journal of the unfinished job, and counts the resume in the job's state. The request of the current
     /// command replaces the one that the job had recorded.
-    fn reopen_unfinished_job_for_resume(&self, work: Work, earlier: Earlier) -> Result<ClaimedJob> {
+    fn reopen_unfinished_job(&self, work: Work, earlier: Earlier) -> Result<ClaimedJob> {
         let folder = earlier.folder;
         let opened = folder.open_store()?;
         self.save_request_in_job_folder(work, &folder)?;
@@ -461,7 +467,7 @@ impl<'a> Driver<'a> {
         let runs = RESUME_COUNT.of(&folder.state()?)?.unwrap_or(0) + 1;
         let state = folder.update_state(|state| {
             RESUME_COUNT.set(state, &runs);
-            self.record_command_notes(state);
+            self.record_run_and_index_wait(state);
         })?;
         Ok(ClaimedJob {
             folder,
@@ -474,14 +480,14 @@ impl<'a> Driver<'a> {
     /// Creates a new job. An earlier, unfinished job is undone and deleted. The new job inherits its doubts, its record
     /// of inactive tenants, and those of its obligations that the operation takes over. Fails if the earlier job is
     /// partitioned and its shares are planned.
-    async fn create_job_replacing_unfinished_one<O: Operation>(
+    async fn create_job_replacing_earlier<O: Operation>(
         &self,
         operation: &O,
         plan: &mut O::Plan,
         mut earlier: Option<Earlier>,
     ) -> Result<ClaimedJob> {
         if let Some(earlier) = earlier.as_ref().filter(|it| PLANNED.is_in(&it.state)) {
-            return Err(earlier.cannot_start_over());
+            return Err(earlier.partitioned_restart_error());
         }
         if let Some(Fate::Replaced(Some(why))) = earlier.as_ref().map(|it| &it.fate) {
             self.session.warn(why);
@@ -499,7 +505,7 @@ impl<'a> Driver<'a> {
                     earlier.folder.discharge(&owed)?;
                 }
             }
-            operation.delete_earlier_job(unshare_job_folder(earlier.folder)?, &earlier.state)
+            operation.delete_earlier_job(unwrap_job_folder_arc(earlier.folder)?, &earlier.state)
         };
         // What the new job inherits must be recorded in one of the two jobs at all times, so a job with such records is
         // deleted only after the new one exists. Any other job is deleted first, because its files may fill the disk.
@@ -520,7 +526,7 @@ impl<'a> Driver<'a> {
             taken_over: &taken_over,
             replaced: earlier.as_ref().map(|it| it.state.job.to_string()),
             inherited,
-            ..self.describe_job_to_create(operation.options_to_record())
+            ..self.new_job_spec(operation.options_to_record())
         };
         let claimed = operation.create_job(plan, new).await?;
         earlier.map_or(Ok(()), discard)?;
@@ -529,7 +535,7 @@ impl<'a> Driver<'a> {
 
     /// Describes a job that is about to be created with the options `work`, and that inherits nothing from an earlier
     /// job.
-    pub fn describe_job_to_create(&self, work: Work) -> NewJob<'_> {
+    pub fn new_job_spec(&self, work: Work) -> NewJob<'_> {
         NewJob {
             driver: self,
             work,
@@ -549,7 +555,7 @@ impl<'a> Driver<'a> {
 
     /// Records in a job's state which run the job belongs to, and whether the current command has
     /// `--no-wait-for-index`.
-    fn record_command_notes(&self, state: &mut State) {
+    fn record_run_and_index_wait(&self, state: &mut State) {
         SKIPS_INDEX_WAIT.remove(state);
         if self.request.limits.skips_index_wait && self.request.work.may_skip_index_wait() {
             SKIPS_INDEX_WAIT.set(state, &true);
@@ -591,7 +597,7 @@ impl NewJob<'_> {
         let note = |state: &mut State| {
             state.reached.clone_from(&session.reached);
             LOCAL_START_TIME.set(state, &jiff::Timestamp::now().as_millisecond());
-            self.driver.record_command_notes(state);
+            self.driver.record_run_and_index_wait(state);
             if let Some(partition) = &self.driver.request.partition {
                 RUN_ID.set(state, &partition.run_id);
                 SHARES.set(state, &partition.count);
@@ -606,7 +612,7 @@ impl NewJob<'_> {
         };
         let folder = session
             .state
-            .create_noting(&spec, session.store, note, |folder| {
+            .create_job_with_notes(&spec, session.store, note, |folder| {
                 self.driver.save_request_in_job_folder(self.work, folder)?;
                 for owed in self.taken_over {
                     folder.save_obligation(owed)?;
@@ -634,7 +640,7 @@ pub(crate) fn starting_over_message(job: &State) -> String {
 
 /// Takes a job's folder out of its `Arc`, so that the job can be deleted. Fails if another part of this process still
 /// uses the folder.
-pub(super) fn unshare_job_folder(folder: Arc<JobFolder>) -> Result<JobFolder> {
+pub(super) fn unwrap_job_folder_arc(folder: Arc<JobFolder>) -> Result<JobFolder> {
     Arc::try_unwrap(folder)
         .map_err(|folder| Error::new(Kind::Locked, format!("job {} is still in use", folder.id())))
 }
@@ -682,7 +688,7 @@ mod tests {
             };
             earlier.folder.save_obligation(&owed).unwrap();
         }
-        let activated = earlier.activated_tenants(&CollectionName::parse("Article").unwrap());
+        let activated = earlier.tenants_left_active(&CollectionName::parse("Article").unwrap());
         assert_eq!(Vec::from_iter(activated.unwrap()), ["a", "c"]);
     }
 }

@@ -54,7 +54,7 @@ pub(crate) fn delete_checkpoint_logs_without_jobs(checkpoint: &Checkpoint) -> Re
         let folder = log.strip_suffix("/whole").unwrap_or(log);
         checkpoint.storage().remove(folder)
     };
-    checkpoint.empty_logs().iter().try_for_each(delete)
+    checkpoint.empty_log_names().iter().try_for_each(delete)
 }
 
 /// The shares of one partitioned job, as they are stored at its checkpoint. A share is the part of the job that one
@@ -81,19 +81,19 @@ impl<'a> PartitionedJobShares<'a> {
     }
 
     /// The storage key of `name` in the checkpoint folder that holds the shares of this job.
-    fn path_in_checkpoint_shares_folder(&self, name: &str) -> String {
+    fn key_in_shares_folder(&self, name: &str) -> String {
         format!("{PARTITIONED_FOLDER}/{}/{}/{name}", self.run_id, self.job)
     }
 
     /// The name of the checkpoint log of the share with the number `index`.
     pub fn checkpoint_log_name_of_share(&self, index: u32) -> String {
-        self.path_in_checkpoint_shares_folder(&format!("share-{index}"))
+        self.key_in_shares_folder(&format!("share-{index}"))
     }
 
     /// Lists a subfolder of the job's folder at the checkpoint, and returns the share numbers in the names that consist
     /// of `prefix` and a number. An empty `folder` means the job's folder itself.
     fn list_share_numbers_in_folder(&self, folder: &str, prefix: &str) -> Result<BTreeSet<u32>> {
-        let key = self.path_in_checkpoint_shares_folder(folder);
+        let key = self.key_in_shares_folder(folder);
         let listed = self.checkpoint.storage().list(key.trim_end_matches('/'))?;
         let number = |(name, _): &(String, u64)| name.strip_prefix(prefix)?.parse().ok();
         Ok(listed.iter().filter_map(number).collect())
@@ -109,8 +109,8 @@ impl<'a> PartitionedJobShares<'a> {
     /// the share's own log has the proof.
     pub fn mark_share_done_at_checkpoint(&self, index: u32) -> Result<()> {
         let storage = self.checkpoint.storage();
-        storage.make_folder(&self.path_in_checkpoint_shares_folder("done"))?;
-        let key = self.path_in_checkpoint_shares_folder(&format!("done/{index}"));
+        storage.make_folder(&self.key_in_shares_folder("done"))?;
+        let key = self.key_in_shares_folder(&format!("done/{index}"));
         storage.create(&key, b"").map(drop)
     }
 
@@ -118,14 +118,14 @@ impl<'a> PartitionedJobShares<'a> {
     /// begun.
     pub fn read_share_record(&self, index: u32) -> Result<Option<ShareRecord<'a>>> {
         self.checkpoint
-            .read_share(&self.checkpoint_log_name_of_share(index))
+            .read_share_record(&self.checkpoint_log_name_of_share(index))
     }
 
     /// Takes a snapshot of the whole job, from which each share starts. It omits the archive's working files that only
     /// the end of the job reads. The log of the whole job must be in focus.
     pub fn snapshot_for_shares(&self) -> JobSnapshot {
         let skipped = Workspace::lists_for_the_end().map(|name| format!("archive/{name}"));
-        self.checkpoint.take_share_snapshot(&skipped)
+        self.checkpoint.snapshot_job_for_shares(&skipped)
     }
 
     /// Starts the share with the number `index` as a copy of `seed`, the snapshot of the whole job. The share's log
@@ -181,13 +181,13 @@ impl<'a> PartitionedJobShares<'a> {
                 return Err(self.missing_share_error(index));
             }
             if job.open_lanes().any(is_in_share) {
-                job = share.add_to(&folder, &mut *store, job)?;
+                job = share.merge_into_whole_job(&folder, &mut *store, job)?;
             }
-            after.adopt_share_notes(&share.state, &before);
+            after.merge_notes_from_share(&share.state, &before);
             after.retries += share.state.retries;
             after.repeats += share.state.repeats;
             for (name, all) in names.iter().zip(&mut witnesses) {
-                let text = share.identity(
+                let text = share.read_collection_identity(
                     IdentityMarks::storage_key_in_job_folder(&before.spec.identity, name)
                         .as_deref(),
                 )?;
@@ -221,7 +221,7 @@ impl<'a> PartitionedJobShares<'a> {
             "share {index} is marked as done, but `{}` does not hold it",
             storage.path(&log).display()
         );
-        let mark = storage.path(&self.path_in_checkpoint_shares_folder(&format!("done/{index}")));
+        let mark = storage.path(&self.key_in_shares_folder(&format!("done/{index}")));
         Error::new(Kind::JournalDamaged, message).with_hint(format!(
             "delete that folder and `{}`, then run the task of that share again",
             mark.display()
@@ -237,7 +237,7 @@ impl<'a> PartitionedJobShares<'a> {
         {
             // A failure is ignored: the files only take up space until `jobs prune`.
             let data = format!("{}/data", self.checkpoint_log_name_of_share(index));
-            let _ = self.checkpoint.discard(&data);
+            let _ = self.checkpoint.delete_unless_append_only(&data);
         }
     }
 
@@ -298,7 +298,7 @@ pub(crate) fn sum_up_share_progress(
         let Some(shares) =
             PartitionedJobShares::of_job(checkpoint, &whole)?.filter(|_| is_in_shares)
         else {
-            checkpoint.note_share_worker(&whole.job, None);
+            checkpoint.set_share_worker(&whole.job, None);
             continue;
         };
         let mut tally = Tally::default();
@@ -317,9 +317,9 @@ pub(crate) fn sum_up_share_progress(
             tally.batches += own.batches;
             retries += share.state.retries;
             done += u32::from(SHARE_DONE.is_in(&share.state));
-            running += u32::from(share.holder().is_some());
+            running += u32::from(share.active_holder().is_some());
             let lately = share.recent_writer(gap).filter(|_| !gap.is_zero());
-            holder = share.holder().or(holder).or(lately);
+            holder = share.active_holder().or(holder).or(lately);
         }
         let stage = format!("{done} of {} shares done, {running} running", shares.count);
         let progress = json!({
@@ -333,7 +333,7 @@ pub(crate) fn sum_up_share_progress(
         local.open_job(&whole.job)?.note_state(|state| {
             (state.tally, state.retries, state.stage) = (tally, retries, stage);
         })?;
-        checkpoint.note_share_worker(&whole.job, holder);
+        checkpoint.set_share_worker(&whole.job, holder);
     }
     Ok(())
 }

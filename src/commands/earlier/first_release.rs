@@ -16,13 +16,13 @@ use crate::weaviate::Incarnation;
 
 /// Converts an unfinished job of elysiactl's first release to today's format, and returns the job's state. Any other
 /// job stays unchanged. Safe to repeat after a crash, because the journal is set aside last.
-pub(in crate::commands) fn convert_job(folder: &JobFolder) -> Result<State> {
+pub(in crate::commands) fn convert_first_release_job(folder: &JobFolder) -> Result<State> {
     let state = folder.state()?;
     // That release did not record its connection, so the journals of most other jobs need not be opened.
     if state.is_done || state.reached.is_some() || !folder.has_journal_of_first_release() {
         return Ok(state);
     }
-    let mut marks = IdentityMarks::of_shards(recorded_shards(folder, &state)?);
+    let mut marks = IdentityMarks::from_shard_names(recorded_shards(folder, &state)?);
     marks.add_witnesses(recorded_witnesses(folder, &state)?);
     marks.save(folder)?;
     let began = job_start_millis(&state)?;
@@ -67,13 +67,15 @@ fn recorded_witnesses(folder: &JobFolder, state: &State) -> Result<Vec<Witness>>
         witnesses: Vec<Witness>,
     }
     match state.spec.identity.kind {
-        JobKind::Backup => decode(Note::named("witnesses").of(state)?),
-        JobKind::Clear => Ok(decode::<ClearedCollection>(folder.definition()?)?.witnesses),
+        JobKind::Backup => parse_json_or_default(Note::named("witnesses").of(state)?),
+        JobKind::Clear => {
+            Ok(parse_json_or_default::<ClearedCollection>(folder.definition()?)?.witnesses)
+        }
         JobKind::Restore | JobKind::Copy => Ok(Vec::new()),
     }
 }
 
-fn decode<T: Default + DeserializeOwned>(text: Option<String>) -> Result<T> {
+fn parse_json_or_default<T: Default + DeserializeOwned>(text: Option<String>) -> Result<T> {
     let decoded = text.map_or(Ok(T::default()), |text| serde_json::from_str(&text));
     decoded.map_err(|cause| {
         let message = "cannot read the objects that identify the job's collection";

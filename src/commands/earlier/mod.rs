@@ -40,7 +40,11 @@ pub(super) enum Fate {
 impl Earlier {
     /// Finds and locks the unfinished job with the identity `key`; `None` if there is none. The user's `wish` decides
     /// its fate. A job of the first release is converted, unless the command is refused or is a dry run.
-    pub fn find(session: &Session, key: &Identity, wish: Unfinished) -> Result<Option<Self>> {
+    pub fn find_and_lock(
+        session: &Session,
+        key: &Identity,
+        wish: Unfinished,
+    ) -> Result<Option<Self>> {
         let fate = match wish {
             Unfinished::Refuse => Fate::Refused,
             Unfinished::Resume => Fate::Continues,
@@ -50,7 +54,7 @@ impl Earlier {
             return Ok(None);
         };
         if fate != Fate::Refused && !session.is_dry_run {
-            state = first_release::convert_job(&folder)?;
+            state = first_release::convert_first_release_job(&folder)?;
         }
         Ok(Some(Earlier {
             folder: Arc::new(folder),
@@ -59,26 +63,26 @@ impl Earlier {
         }))
     }
 
-    pub fn continues(&self) -> bool {
+    pub fn will_be_resumed(&self) -> bool {
         self.fate == Fate::Continues
     }
 
     /// True if the job is a restore or a copy that is being resumed. Such a job may have written to its target even if
     /// its state shows no batch, because the state may lack the last ones.
-    pub fn may_have_written(&self) -> bool {
-        self.continues()
+    pub fn is_resumed_restore_or_copy(&self) -> bool {
+        self.will_be_resumed()
             && matches!(
                 self.state.spec.identity.kind,
                 JobKind::Restore | JobKind::Copy
             )
     }
 
-    pub fn is_refused(&self) -> bool {
+    pub fn blocks_new_command(&self) -> bool {
         self.fate == Fate::Refused
     }
 
     /// The folder and the state of the unfinished job.
-    pub fn job(&self) -> (&JobFolder, &State) {
+    pub fn folder_and_state(&self) -> (&JobFolder, &State) {
         (&self.folder, &self.state)
     }
 
@@ -88,7 +92,7 @@ impl Earlier {
     }
 
     /// The tenants of a collection that the job has activated and not deactivated again.
-    pub fn activated_tenants(&self, name: &CollectionName) -> Result<BTreeSet<String>> {
+    pub fn tenants_left_active(&self, name: &CollectionName) -> Result<BTreeSet<String>> {
         let owed = self.folder.obligations()?.into_iter();
         let activated = owed.filter_map(|owed| match owed {
             Obligation::WokenTenants {
@@ -103,9 +107,9 @@ impl Earlier {
 
     /// Refuses to resume the job if the settings that the new command has `asked` for differ from those that the job
     /// was started with, and reports the differences. Limits, such as the rate, may differ.
-    pub fn check_settings(&self, session: &Session, asked: &Identity) -> Result<()> {
+    pub fn refuse_changed_settings(&self, session: &Session, asked: &Identity) -> Result<()> {
         let differences = self.state.spec.identity.differences(asked);
-        if differences.is_empty() || !self.continues() {
+        if differences.is_empty() || !self.will_be_resumed() {
             return Ok(());
         }
         session.reporter.event(&Event::Differences(&differences));
@@ -132,7 +136,7 @@ impl Earlier {
         let why = stopped.as_ref().map(|it| format!(": {}", it.message));
         let message = format!(
             "an earlier {} of {} is unfinished (job {job}){}",
-            self.state.spec.identity.noun(),
+            self.state.spec.identity.noun_for_messages(),
             describe_source_and_target(&self.state.spec.identity),
             why.unwrap_or_default()
         );
@@ -153,7 +157,7 @@ impl Earlier {
     }
 
     /// The error for a partitioned job that cannot continue. One task cannot start over for all.
-    pub fn cannot_start_over(&self) -> Error {
+    pub fn partitioned_restart_error(&self) -> Error {
         let (job, mut message) = (&self.state.job, String::new());
         if let Fate::Replaced(Some(why)) = &self.fate {
             // The text after the last semicolon says that the job starts over, which a partitioned one does not.

@@ -7,7 +7,7 @@ use crate::archive::{Archive, Assurance, Contents, Options, Trailer, short_name,
 use crate::catalog::{
     AliasesAndReferences, Entry, HALF_FILLED_TAG, Verification, describe_left_out_tenants,
 };
-use crate::commands::inventory::tenants::left_out;
+use crate::commands::inventory::tenants::left_out_tenant_names;
 use crate::error::{Error, Kind, Result};
 use crate::storage::Storage;
 
@@ -52,13 +52,13 @@ impl Status {
 
 impl Archived {
     /// The catalogue entry of the archive `name`; `None` for files of other programs and for unfinished archives.
-    pub(super) fn open(storage: &Arc<dyn Storage>, name: &str) -> Result<Option<Entry>> {
+    pub(super) fn read_entry(storage: &Arc<dyn Storage>, name: &str) -> Result<Option<Entry>> {
         let found = Archive::find_ours(storage, name)?;
-        Ok(found.map(|archive| entry(&archive)))
+        Ok(found.map(|archive| entry_from_archive(&archive)))
     }
 
     /// True if the archive's last verification found damage or a difference.
-    pub(crate) fn has_failed(&self) -> bool {
+    pub(crate) fn has_failed_verification(&self) -> bool {
         self.verification.as_ref().is_some_and(|it| !it.is_good)
     }
 
@@ -75,9 +75,9 @@ impl Archived {
 }
 
 /// Opens the archive at `path`, which lies in the root of `storage`, and returns its catalogue entry.
-pub(in crate::commands) fn entry_at(storage: &Arc<dyn Storage>, path: &Path) -> Result<Entry> {
+pub(in crate::commands) fn read_entry_at(storage: &Arc<dyn Storage>, path: &Path) -> Result<Entry> {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let found = match Archived::open(storage, &name) {
+    let found = match Archived::read_entry(storage, &name) {
         Err(error) if error.kind() == Kind::NotFound => None,
         found => found?,
     };
@@ -89,7 +89,7 @@ pub(in crate::commands) fn entry_at(storage: &Arc<dyn Storage>, path: &Path) -> 
 
 /// Returns the start time, with any sequence number, in the name that a backup of this collection has given to its
 /// archive, such as `20260201_103000_2`; `None` for other names.
-pub(super) fn start_from_archive_name<'a>(file: &'a str, collection: &str) -> Option<&'a str> {
+pub(super) fn timestamp_in_archive_name<'a>(file: &'a str, collection: &str) -> Option<&'a str> {
     let rest = file
         .strip_prefix(&short_name(collection))?
         .strip_prefix('_')?;
@@ -99,12 +99,12 @@ pub(super) fn start_from_archive_name<'a>(file: &'a str, collection: &str) -> Op
 }
 
 /// The time `start` as the name of an archive spells it, such as `20260201_103000`.
-pub(super) fn stamp(start: jiff::Timestamp) -> String {
+pub(super) fn archive_name_timestamp(start: jiff::Timestamp) -> String {
     start.strftime("%Y%m%d_%H%M%S").to_string()
 }
 
 /// The catalogue entry of an archive that elysiactl has written.
-pub(super) fn entry(archive: &Archive) -> Entry {
+pub(super) fn entry_from_archive(archive: &Archive) -> Entry {
     let (header, (_, name)) = (archive.header(), archive.place());
     let options = &header.options;
     let mark = archive.assurance().and_then(Assurance::tag);
@@ -129,7 +129,7 @@ pub(super) fn entry(archive: &Archive) -> Entry {
         format: options.format.clone(),
         compression: options.compression.clone(),
         contents: header.contents.name().to_owned(),
-        selection: selection(archive),
+        selection: archive_selection_text(archive),
         cluster: options.cluster.clone(),
         is_complete: archive.is_complete() && !is_half_filled,
         tags: options
@@ -145,7 +145,7 @@ pub(super) fn entry(archive: &Archive) -> Entry {
 }
 
 /// The aliases and references of the archived collection; `None` if the archive is encrypted and its key is missing.
-pub(super) fn links(archive: &Archive) -> Option<AliasesAndReferences> {
+pub(super) fn aliases_and_references(archive: &Archive) -> Option<AliasesAndReferences> {
     if !archive.is_readable() {
         return None;
     }
@@ -159,7 +159,7 @@ pub(super) fn links(archive: &Archive) -> Option<AliasesAndReferences> {
 
 /// Returns one phrase for each limit that the user has put on a backup with these `options`, such as its tenants or its
 /// filter.
-fn describe_user_selection(options: &Options) -> Vec<String> {
+fn user_selection_phrases(options: &Options) -> Vec<String> {
     let mut parts = Vec::new();
     if !options.tenants.is_empty() {
         parts.push(format!("tenants {}", options.tenants.join(", ")));
@@ -181,15 +181,15 @@ fn describe_user_selection(options: &Options) -> Vec<String> {
 
 /// Returns the user's limits on a backup with these `options` as one text. Archives belong to the same group only if
 /// that text is equal.
-pub(in crate::commands) fn selection_by_user(options: &Options) -> String {
-    describe_user_selection(options).join("; ")
+pub(in crate::commands) fn user_selection_text(options: &Options) -> String {
+    user_selection_phrases(options).join("; ")
 }
 
 /// A text that says what the archive is limited to. Two archives with the same text can replace each other.
-fn selection(archive: &Archive) -> String {
+fn archive_selection_text(archive: &Archive) -> String {
     let (mut parts, left_out) = (
-        describe_user_selection(&archive.header().options),
-        left_out(archive),
+        user_selection_phrases(&archive.header().options),
+        left_out_tenant_names(archive),
     );
     if !left_out.is_empty() {
         // The text has a hash of the left-out tenants, because their names may be very many, and an archive that lacks

@@ -8,8 +8,8 @@ use crate::catalog::{self, Absence, Choice, RunMember, RunRecord, runs_not_super
 use crate::commands::inventory::chooser::{
     Chooser, ChosenArchives, Paths, WantedState, cluster_choice_hint, nothing_selected_error,
 };
-use crate::commands::inventory::runs::{ArchiveFate, BySeal};
-use crate::commands::inventory::{describe, minute};
+use crate::commands::inventory::runs::{ArchiveFate, ArchivesBySeal};
+use crate::commands::inventory::{describe_run_briefly, format_to_minute};
 use crate::count::{counted, some_of};
 use crate::error::{Error, Kind, Result};
 use crate::model::is_meant;
@@ -23,26 +23,29 @@ impl<'a> Chooser<'a> {
         point: &WantedState,
     ) -> Result<Option<&'a RunRecord>> {
         Ok(match point {
-            WantedState::Run(id) if id == "latest" => {
-                Some(self.last_run()?.ok_or_else(|| self.no_run_error())?)
-            }
-            WantedState::Run(id) => Some(self.run_with(id)?),
-            WantedState::At(_) => self.last_run()?.filter(|run| !self.has_later_backup(run)),
+            WantedState::Run(id) if id == "latest" => Some(
+                self.choose_last_ended_run()?
+                    .ok_or_else(|| self.no_run_error())?,
+            ),
+            WantedState::Run(id) => Some(self.find_run_by_id_prefix(id)?),
+            WantedState::At(_) => self
+                .choose_last_ended_run()?
+                .filter(|run| !self.has_later_single_backup(run)),
             WantedState::Latest | WantedState::Everything(_) => None,
         })
     }
 
     /// The runs of the server that the user has named, or of all servers, oldest first.
-    fn runs(&self) -> impl DoubleEndedIterator<Item = &'a RunRecord> + use<'a> {
+    fn runs_of_wanted_server(&self) -> impl DoubleEndedIterator<Item = &'a RunRecord> + use<'a> {
         let (all, server) = (self.holdings.runs.iter(), self.server);
         all.filter(move |run| server.is_none_or(|it| run.cluster == it))
     }
 
-    fn choice_for_run(&self, run: &RunRecord) -> Option<&Choice<'a>> {
+    fn choice_for_server_of_run(&self, run: &RunRecord) -> Option<&Choice<'a>> {
         self.choices.iter().find(|it| it.server == run.cluster)
     }
 
-    fn is_selected(&self, member: &RunMember) -> bool {
+    fn is_collection_selected(&self, member: &RunMember) -> bool {
         let is_among = |words: &[String]| {
             let mut names = member.requested_and_saved_names();
             names.any(|name| words.iter().any(|it| is_meant(it, name)))
@@ -50,9 +53,9 @@ impl<'a> Chooser<'a> {
         (self.selector.all || is_among(&self.selector.names)) && !is_among(&self.selector.exclude)
     }
 
-    fn run_with(&self, id: &str) -> Result<&'a RunRecord> {
+    fn find_run_by_id_prefix(&self, id: &str) -> Result<&'a RunRecord> {
         let is_named = |run: &&RunRecord| !id.is_empty() && run.id.starts_with(id);
-        match Vec::from_iter(self.runs().filter(is_named))[..] {
+        match Vec::from_iter(self.runs_of_wanted_server().filter(is_named))[..] {
             [run] => Ok(run),
             [] => Err(
                 Error::new(Kind::NotFound, format!("there is no run `{id}`")).with_hint(format!(
@@ -68,7 +71,10 @@ impl<'a> Chooser<'a> {
     }
 
     fn no_run_error(&self) -> Error {
-        if let Err(error) = self.stock.check_names(&self.choices, &self.selector.names) {
+        if let Err(error) = self
+            .stock
+            .check_names_match_archives(&self.choices, &self.selector.names)
+        {
             return error;
         }
         let path = self.stock.storage.path("");
@@ -96,14 +102,17 @@ impl<'a> Chooser<'a> {
 
     /// Chooses the last ended run that has the wanted collections. A later run that has saved fewer of those
     /// collections is passed over with a note.
-    fn last_run(&self) -> Result<Option<&'a RunRecord>> {
+    fn choose_last_ended_run(&self) -> Result<Option<&'a RunRecord>> {
         let fits = |run: &&RunRecord| {
             !run.is_partial
                 && self.first_unmatched_name(run).is_none()
-                && run.collections.iter().any(|it| self.is_selected(it))
+                && run
+                    .collections
+                    .iter()
+                    .any(|it| self.is_collection_selected(it))
         };
         let (ended, open): (Vec<&RunRecord>, Vec<&RunRecord>) = self
-            .runs()
+            .runs_of_wanted_server()
             .rev()
             .filter(fits)
             .partition(|run| run.end.is_some());
@@ -111,7 +120,7 @@ impl<'a> Chooser<'a> {
         let gone = all.filter(|it| it.absence.is_some() || it.has_lost_alias);
         let gone = BTreeSet::from_iter(gone.map(|it| it.collection));
         let is_wanted = |it: &RunMember| {
-            self.is_selected(it)
+            self.is_collection_selected(it)
                 && it
                     .requested_and_saved_names()
                     .last()
@@ -132,9 +141,9 @@ impl<'a> Chooser<'a> {
         let chosen = chosen.or_else(|| last.iter().find(|it| it.selector.all));
         let chosen = *chosen.ok_or_else(|| several_selections_error(&last))?;
         if newest.id != chosen.id {
-            self.note(&format!(
+            self.print_note(&format!(
                 "the later {} has only `{}`",
-                describe(newest),
+                describe_run_briefly(newest),
                 newest.selector
             ));
         }
@@ -147,19 +156,19 @@ impl<'a> Chooser<'a> {
             });
             self.session.warn(&format!(
                 "the later {} is not used, because it {why}",
-                describe(run)
+                describe_run_briefly(run)
             ));
         }
         Ok(Some(chosen))
     }
 
     /// True if only one collection is wanted, and that collection was backed up on its own after the run.
-    fn has_later_backup(&self, run: &RunRecord) -> bool {
+    fn has_later_single_backup(&self, run: &RunRecord) -> bool {
         let ([_], false) = (&self.selector.names[..], self.selector.has_pattern()) else {
             return false;
         };
         let selected = self
-            .choice_for_run(run)
+            .choice_for_server_of_run(run)
             .map(|it| it.selected_collections(&self.selector));
         let last = selected.and_then(|it| it.first()?.1.newest);
         last.is_some_and(|at| {
@@ -170,28 +179,33 @@ impl<'a> Chooser<'a> {
 
     /// The paths of the archives that `run` has made of the selected collections. Fails if one of them is missing or
     /// damaged, unless `--use-archive` replaces it.
-    pub(super) fn archives_of(
+    pub(super) fn choose_archives_of_run(
         &self,
         run: &RunRecord,
         chosen: &mut ChosenArchives,
     ) -> Result<Paths> {
         if let Some(name) = self.first_unmatched_name(run) {
-            let message = format!("{} has no collection `{name}`", describe(run));
+            let message = format!("{} has no collection `{name}`", describe_run_briefly(run));
             return Err(Error::new(Kind::NotFound, message).with_hint(format!(
                 "run `{}` with this name for the runs that have it",
                 printed::backups_ls().with([Flag::Runs])
             )));
         }
-        let archives = BySeal::of(&self.stock.listing);
+        let archives = ArchivesBySeal::from_listing(&self.stock.listing);
         let (mut paths, mut gaps) = (Paths::new(), Vec::new());
-        for member in run.collections.iter().filter(|it| self.is_selected(it)) {
+        for member in run
+            .collections
+            .iter()
+            .filter(|it| self.is_collection_selected(it))
+        {
             let path = match (
-                self.replacement(member.requested_and_saved_names()),
-                archives.remains(member),
+                self.replacement_archive_path(member.requested_and_saved_names()),
+                archives.fate_of_run_member(member),
             ) {
                 (Some(path), _) => path,
                 (None, ArchiveFate::Archive(it))
-                    if !it.has_failed() && it.entry.job_still_filling_collection().is_none() =>
+                    if !it.has_failed_verification()
+                        && it.entry.job_still_filling_collection().is_none() =>
                 {
                     self.stock.storage.path(&it.entry.file)
                 }
@@ -203,24 +217,27 @@ impl<'a> Chooser<'a> {
             paths.insert(member.name.clone(), path);
         }
         if !gaps.is_empty() {
-            return Err(self.refuse_gaps(run, &gaps, !paths.is_empty()));
+            return Err(self.missing_archives_error(run, &gaps, !paths.is_empty()));
         }
         if paths.is_empty() {
             return Err(nothing_selected_error());
         }
         let count = counted(paths.len() as u64, "collection");
-        self.note(&format!(
+        self.print_note(&format!(
             "{} is used: {count} of {}",
-            describe(run),
+            describe_run_briefly(run),
             run.cluster
         ));
-        self.warn_of_other_collections(run, chosen);
+        self.warn_of_collections_outside_run(run, chosen);
         Ok(paths)
     }
 
     /// Adds warnings to `chosen` that name the selected collections which have archives and are not in the run.
-    fn warn_of_other_collections(&self, run: &RunRecord, chosen: &mut ChosenArchives) {
-        let Some(choice) = self.choice_for_run(run).filter(|_| !run.is_partial) else {
+    fn warn_of_collections_outside_run(&self, run: &RunRecord, chosen: &mut ChosenArchives) {
+        let Some(choice) = self
+            .choice_for_server_of_run(run)
+            .filter(|_| !run.is_partial)
+        else {
             return;
         };
         let saved = BTreeSet::from_iter(
@@ -237,7 +254,7 @@ impl<'a> Chooser<'a> {
             .map(|it| it.1)
             .partition(|it| matches!(it.absence, Some(Absence::Deleted { .. })));
         present.retain(|it| it.absence.is_none() && !choice.has_name_moved(it));
-        let left_out = format!("not in {}", describe(run));
+        let left_out = format!("not in {}", describe_run_briefly(run));
         chosen
             .warnings
             .extend(self.not_restored_warning(choice, &present, &left_out));
@@ -250,7 +267,7 @@ impl<'a> Chooser<'a> {
 
     /// The error for a run that lacks usable archives of some collections. Its hint has the command that restores them
     /// from the archives nearest in time.
-    fn refuse_gaps(
+    fn missing_archives_error(
         &self,
         run: &RunRecord,
         gaps: &[(&RunMember, ArchiveFate)],
@@ -268,10 +285,14 @@ impl<'a> Chooser<'a> {
                 remains.name(),
                 code.unwrap_or_default()
             ));
-            match nearest_archive(&choice, run, name).map(|at| choice.holdings.entry_of_archive(at))
+            match archive_nearest_to_run(&choice, run, name)
+                .map(|at| choice.holdings.entry_of_archive(at))
             {
                 Some(entry) => {
-                    remedies.push(format!("`{name}` as of {}", minute(entry.timestamp)));
+                    remedies.push(format!(
+                        "`{name}` as of {}",
+                        format_to_minute(entry.timestamp)
+                    ));
                     flags.push(Flag::use_archive(&self.stock.storage.path(&entry.file)));
                     can_be_filled = true;
                 }
@@ -288,7 +309,7 @@ impl<'a> Chooser<'a> {
         let list = |texts: &[String]| some_of(&Vec::from_iter(texts.iter().map(String::as_str)));
         let message = format!(
             "{} has no usable archive of {}",
-            describe(run),
+            describe_run_briefly(run),
             list(&reasons)
         );
         let hint = match can_be_filled {
@@ -303,7 +324,7 @@ impl<'a> Chooser<'a> {
 
 /// Returns the index of the last good archive of a collection up to the end of the run, or else of the first one after
 /// the run.
-fn nearest_archive(choice: &Choice<'_>, run: &RunRecord, name: &str) -> Option<usize> {
+fn archive_nearest_to_run(choice: &Choice<'_>, run: &RunRecord, name: &str) -> Option<usize> {
     let holdings = choice.holdings;
     let next = holdings
         .runs
@@ -330,7 +351,7 @@ fn several_clusters_error(last: &str, other: &str) -> Error {
 fn several_selections_error(runs: &[&RunRecord]) -> Error {
     let each = runs
         .iter()
-        .map(|run| format!("{} (`{}`)", describe(run), run.selector));
+        .map(|run| format!("{} (`{}`)", describe_run_briefly(run), run.selector));
     let each: Vec<String> = each.collect();
     let each: Vec<&str> = each.iter().map(String::as_str).collect();
     let message = format!(

@@ -16,7 +16,7 @@ use crate::commands::inventory::listing::no_archives_error;
 use crate::commands::inventory::replacement::Replacement;
 use crate::commands::inventory::source_history::GroupHistory;
 use crate::commands::inventory::stock::DestinationContents;
-use crate::commands::inventory::{describe, minute, record};
+use crate::commands::inventory::{describe_run_briefly, format_to_minute, record};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::model::{Selector, is_meant};
@@ -47,7 +47,7 @@ pub(crate) fn choose_archives(
         WantedState::Latest | WantedState::Run(_) => None,
     };
     let mut stock = DestinationContents::read(session, from)?;
-    stock.listing.warn_of_unusable(session);
+    stock.listing.warn_of_unusable_archives(session);
     for (name, error) in &stock.listing.unreadable {
         if error.kind() == Kind::Difference && !session.is_dry_run {
             record::remove_from_catalogue(&stock.storage.path(name));
@@ -55,8 +55,8 @@ pub(crate) fn choose_archives(
     }
     stock
         .listing
-        .check_cluster(wanted.scope.cluster.as_deref())?;
-    stock.open_links(until, |it| {
+        .check_cluster_has_archives(wanted.scope.cluster.as_deref())?;
+    stock.load_aliases_and_references(until, |it| {
         let mut names = it
             .alias_used_for_backup()
             .into_iter()
@@ -79,22 +79,22 @@ pub(crate) fn choose_archives(
         },
         server,
         selector,
-        replacements: Replacement::at(session, &stock, &wanted.replacements)?,
+        replacements: Replacement::read_all_at_destination(session, &stock, &wanted.replacements)?,
     };
     chooser.warn_of_unmatched_excludes();
-    chooser.warn_of_same_minute();
+    chooser.warn_of_just_missed_backup();
     let mut chosen = ChosenArchives::default();
     let paths = match &wanted.point {
-        WantedState::Everything(_) => chooser.archives_of_server(&mut chosen)?,
+        WantedState::Everything(_) => chooser.choose_archives_of_server(&mut chosen)?,
         point => match chooser.run_for_wanted_state(point)? {
-            Some(run) => chooser.archives_of(run, &mut chosen)?,
-            None => chooser.last_archives()?,
+            Some(run) => chooser.choose_archives_of_run(run, &mut chosen)?,
+            None => chooser.choose_latest_archives()?,
         },
     };
     (chosen.collections, chosen.paths) = paths.into_iter().unzip();
     let mut unused = chooser.replacements.iter();
     if let Some(unused) = unused.find(|it| !chosen.paths.contains(&it.path)) {
-        return Err(unused.not_restored_error());
+        return Err(unused.collection_not_selected_error());
     }
     let files = BTreeSet::from_iter(
         chosen
@@ -102,13 +102,13 @@ pub(crate) fn choose_archives(
             .iter()
             .filter_map(|it| it.file_name()?.to_str()),
     );
-    for group in GroupHistory::all(&stock.listing, &*stock.storage, Timestamp::now()) {
-        if group.has_any(|it| files.contains(it.file.as_str())) {
-            group.warn_of_sources(session);
+    for group in GroupHistory::for_all_groups(&stock.listing, &*stock.storage, Timestamp::now()) {
+        if group.has_matching_archive(|it| files.contains(it.file.as_str())) {
+            group.warn_of_shared_cluster_name(session);
         }
     }
     let is_everything = matches!(wanted.point, WantedState::Everything(_));
-    chooser.add_remarks(&mut chosen, is_everything);
+    chooser.report_on_chosen_archives(&mut chosen, is_everything);
     if !matches!(
         wanted.point,
         WantedState::Latest | WantedState::Everything(None)
@@ -144,11 +144,12 @@ impl Chooser<'_> {
 
     /// Warns if a backup that started in the minute of `--at` is not used. Lists show only that minute, which as the
     /// value of `--at` is a time before the backup.
-    fn warn_of_same_minute(&self) {
+    fn warn_of_just_missed_backup(&self) {
         let Some(until) = self.until else { return };
         let holdings = &self.stock.holdings;
         let is_meant = |cluster: &str, started| {
-            self.server.is_none_or(|it| it == cluster) && minute(started) == minute(until)
+            self.server.is_none_or(|it| it == cluster)
+                && format_to_minute(started) == format_to_minute(until)
         };
         let archives = holdings.archives.iter().filter(|it| {
             it.is_usable_for_restore()
@@ -168,31 +169,35 @@ impl Chooser<'_> {
             .chain(runs.filter_map(|it| Some(it.end.filter(|end| end.exit_code == 0)?.time)));
         let last = ends.max().filter(|end| *end >= until);
         if let Some(after) = last.and_then(|end| Timestamp::from_second(end.as_second() + 1).ok()) {
-            self.session.warn(&format!("the backup of {} is not used, because it had not ended at {until}; to use it, pass --at {after}", minute(until)));
+            self.session.warn(&format!("the backup of {} is not used, because it had not ended at {until}; to use it, pass --at {after}", format_to_minute(until)));
         }
     }
 
     /// Returns the path of the last complete archive of each selected collection, even of a collection that was deleted
     /// since.
-    fn last_archives(&self) -> Result<Paths> {
+    fn choose_latest_archives(&self) -> Result<Paths> {
         let (mut names, mut unsaved) = (BTreeSet::new(), Vec::new());
         for choice in &self.choices {
             for (name, chosen) in choice.selected_collections(&self.selector) {
                 if chosen.archives.is_empty() {
                     unsaved.push(chosen);
                 } else if !(self.selector.all && choice.has_name_moved(chosen)) {
-                    if self.replacement([name].into_iter()).is_none() {
-                        self.stock.check_readable(self.holdings, chosen)?;
+                    if self.replacement_archive_path([name].into_iter()).is_none() {
+                        self.stock
+                            .check_any_archive_readable(self.holdings, chosen)?;
                     }
                     names.insert(name);
                 }
             }
         }
-        if let Some(error) = self.nothing_before_error().filter(|_| names.is_empty()) {
+        if let Some(error) = self
+            .no_archive_before_time_error()
+            .filter(|_| names.is_empty())
+        {
             return Err(error);
         }
         self.stock
-            .check_names(&self.choices, &self.selector.names)?;
+            .check_names_match_archives(&self.choices, &self.selector.names)?;
         if names.is_empty() {
             return Err(match self.selector.exclude.is_empty() {
                 true => no_archives_error(&*self.stock.storage),
@@ -200,7 +205,7 @@ impl Chooser<'_> {
             });
         }
         if let Some(until) = self.until {
-            self.note(&format!(
+            self.print_note(&format!(
                 "the last archive of each collection from before {until} is used"
             ));
         }
@@ -210,9 +215,9 @@ impl Chooser<'_> {
                 .choices
                 .iter()
                 .filter_map(|it| Some(it.collection_by_name_or_alias(name)?.collection));
-            let path = match self.replacement([name].into_iter().chain(behind)) {
+            let path = match self.replacement_archive_path([name].into_iter().chain(behind)) {
                 Some(path) => path,
-                None => self.path(self.latest_archive(name)?),
+                None => self.archive_path(self.latest_archive_index(name)?),
             };
             paths.insert(name.to_owned(), path);
         }
@@ -228,33 +233,40 @@ impl Chooser<'_> {
                 self.session.warn(&format!(
                     "`{}` is not restored: {} did not save it, and it has no archive",
                     chosen.collection,
-                    describe(run)
+                    describe_run_briefly(run)
                 ));
             }
         }
         Ok(paths)
     }
 
-    fn latest_archive(&self, name: &str) -> Result<usize> {
+    fn latest_archive_index(&self, name: &str) -> Result<usize> {
         let found = catalog::find_latest_archive(&self.choices, name);
-        let (choice, chosen, place) = found.map_err(|error| self.with_remedy(error, name))?;
-        self.stock.check_newer(choice, chosen, place)?;
+        let (choice, chosen, place) =
+            found.map_err(|error| self.add_archive_choice_hint(error, name))?;
+        self.stock
+            .check_no_unreadable_newer_archive(choice, chosen, place)?;
         if self.until.is_none() {
-            self.note_if_outdated(choice, chosen, place);
+            self.note_if_older_than_run(choice, chosen, place);
         }
         Ok(place)
     }
 
     /// Tells the user if the archive at index `place` is older than the last run.
-    fn note_if_outdated(&self, choice: &Choice<'_>, chosen: &CollectionChoice<'_>, place: usize) {
+    fn note_if_older_than_run(
+        &self,
+        choice: &Choice<'_>,
+        chosen: &CollectionChoice<'_>,
+        place: usize,
+    ) {
         let (name, file) = (
             chosen.collection,
             &self.holdings.entry_of_archive(place).file,
         );
         if let Some(Absence::Deleted { run, .. }) = chosen.absence {
-            return self.note(&format!(
+            return self.print_note(&format!(
                 "`{file}` is older than the last run: `{name}` was not on the server during {}; pass --exclude {name} if it was deleted on purpose",
-                describe(&self.holdings.runs[run])
+                describe_run_briefly(&self.holdings.runs[run])
             ));
         }
         let has_ended = |at: &usize| self.holdings.runs[*at].end.is_some();
@@ -270,13 +282,13 @@ impl Chooser<'_> {
                 .timeline
                 .is_archive_older_than_run(place, *run)
         }) {
-            let run = describe(&self.holdings.runs[run]);
-            self.note(&format!("`{file}` is older than the last run, {run}"));
+            let run = describe_run_briefly(&self.holdings.runs[run]);
+            self.print_note(&format!("`{file}` is older than the last run, {run}"));
         }
     }
 
     /// Adds to `error` a hint with the flags that help if the collection `name` has no single last archive.
-    fn with_remedy(&self, error: Error, name: &str) -> Error {
+    fn add_archive_choice_hint(&self, error: Error, name: &str) -> Error {
         let with_last = |it: &Choice<'_>| it.collection_by_name_or_alias(name)?.newest;
         let mut last = Vec::from_iter(self.choices.iter().filter_map(with_last));
         last.sort_by_key(|at| {

@@ -90,24 +90,31 @@ pub(super) struct Chooser<'a> {
 }
 
 impl Chooser<'_> {
-    pub fn note(&self, text: &str) {
+    pub fn print_note(&self, text: &str) {
         self.session.reporter.event(&Event::Note(text));
     }
 
-    pub fn path(&self, place: usize) -> PathBuf {
+    pub fn archive_path(&self, place: usize) -> PathBuf {
         self.stock
             .storage
             .path(&self.holdings.entry_of_archive(place).file)
     }
 
     /// Returns the path that `--use-archive` gives for a collection with one of these `names`, if it gives any.
-    pub fn replacement<'n>(&self, mut names: impl Iterator<Item = &'n str>) -> Option<PathBuf> {
-        let found = names.find_map(|name| self.replacements.iter().rfind(|it| it.is_of(name)));
+    pub fn replacement_archive_path<'n>(
+        &self,
+        mut names: impl Iterator<Item = &'n str>,
+    ) -> Option<PathBuf> {
+        let found = names.find_map(|name| {
+            self.replacements
+                .iter()
+                .rfind(|it| it.is_for_collection(name))
+        });
         found.map(|it| it.path.clone())
     }
 
     /// The error that there is no archive from before the time of `--at`; `None` without that flag.
-    pub fn nothing_before_error(&self) -> Option<Error> {
+    pub fn no_archive_before_time_error(&self) -> Option<Error> {
         let message = format!("there is no run and no archive from before {}", self.until?);
         let hint = format!(
             "run `{}` for a list of archives; its times are in UTC",

@@ -15,9 +15,11 @@ use crate::archive::{Archive, Outline};
 use crate::catalog::{
     AliasesAndReferences, Entry, PointSummary, TenantsOfArchive, summary_file_name,
 };
-use crate::commands::inventory::archived::{entry, links};
-use crate::commands::inventory::record::storage_with_mode;
-use crate::commands::inventory::tenants::{lacks_offloaded, point_summary, tenants};
+use crate::commands::inventory::archived::{aliases_and_references, entry_from_archive};
+use crate::commands::inventory::record::storage_with_archive_permissions;
+use crate::commands::inventory::tenants::{
+    lacks_offloaded_tenants, restore_point_summary, tenants_of_archive,
+};
 use crate::error::{Kind, Result};
 use crate::storage::small_file::{read_bytes, to_bytes};
 use crate::storage::{MANIFEST, Storage};
@@ -71,41 +73,41 @@ impl Description {
         if has_summary_file && let Some(stored) = SummaryFile::read(&**storage, name)? {
             return Ok(Some(stored.into_description()));
         }
-        Ok(Archive::find_ours(storage, name)?.map(|it| Description::of(&it)))
+        Ok(Archive::find_ours(storage, name)?.map(|it| Description::from_archive(&it)))
     }
 
     /// Describes an archive that was opened without its key.
-    fn of(archive: &Archive) -> Self {
-        let (header, summary) = (archive.header(), point_summary(archive));
+    fn from_archive(archive: &Archive) -> Self {
+        let (header, summary) = (archive.header(), restore_point_summary(archive));
         let listed = archive
             .tenants()
             .len()
             .max(header.options.skipped_tenants.len());
         let is_large = summary.as_ref().map_or(listed as u64, |it| it.tenants) > MANY_TENANTS;
         let tenants = match summary {
-            Some(_) => unlisted_tenants(lacks_offloaded(archive)),
-            None => tenants(archive),
+            Some(_) => tenants_without_lists(lacks_offloaded_tenants(archive)),
+            None => tenants_of_archive(archive),
         };
         Description {
-            entry: entry(archive),
+            entry: entry_from_archive(archive),
             outline: archive.outline(),
             origin: Origin {
                 collection: header.collection.to_string(),
                 traits: header.options.incarnation.clone(),
-                largest_part: largest_part(archive),
+                largest_part: largest_part_path(archive),
                 finished: header.finished,
                 tenants: Arc::new(tenants),
                 summary: summary.map(Arc::new),
                 is_large,
                 is_of_run: !header.options.group.is_empty(),
-                links: links(archive),
+                links: aliases_and_references(archive),
                 opened: (!is_large).then(|| archive.clone()),
             },
         }
     }
 }
 
-fn unlisted_tenants(lacks_offloaded: bool) -> TenantsOfArchive {
+fn tenants_without_lists(lacks_offloaded: bool) -> TenantsOfArchive {
     TenantsOfArchive {
         lacks_offloaded,
         ..TenantsOfArchive::default()
@@ -113,7 +115,7 @@ fn unlisted_tenants(lacks_offloaded: bool) -> TenantsOfArchive {
 }
 
 /// The path of the largest file in a folder archive.
-fn largest_part(archive: &Archive) -> Option<String> {
+fn largest_part_path(archive: &Archive) -> Option<String> {
     let files = match archive.envelope() {
         Some(envelope) => envelope.files(),
         None => &archive.trailer()?.integrity.frames,
@@ -125,20 +127,21 @@ fn largest_part(archive: &Archive) -> Option<String> {
 /// Writes the summary file of an archive that is large and has a summary. The archive must have been opened without
 /// its key, because the file is not encrypted.
 pub(in crate::commands) fn save_summary_file(archive: &Archive) -> Result<()> {
-    if point_summary(archive).is_none_or(|it| it.tenants <= MANY_TENANTS) {
+    if restore_point_summary(archive).is_none_or(|it| it.tenants <= MANY_TENANTS) {
         return Ok(());
     }
     let Description {
         entry,
         outline,
         origin,
-    } = Description::of(archive);
-    let (Some(summary), storage) = (origin.summary, storage_with_mode(archive)?) else {
+    } = Description::from_archive(archive);
+    let (Some(summary), storage) = (origin.summary, storage_with_archive_permissions(archive)?)
+    else {
         return Ok(());
     };
     let key = summary_file_name(&entry.file);
     let content = to_bytes(&SummaryFile {
-        fingerprint: fingerprint(&*storage, &entry.file)?,
+        fingerprint: archive_fingerprint(&*storage, &entry.file)?,
         entry,
         outline,
         traits: origin.traits,
@@ -179,7 +182,8 @@ impl SummaryFile {
             let Some(file) = bytes.and_then(|it| SummaryFile::decode(&it)) else {
                 return Ok(None);
             };
-            let fits = file.entry.file == name && file.fingerprint == fingerprint(storage, name)?;
+            let fits =
+                file.entry.file == name && file.fingerprint == archive_fingerprint(storage, name)?;
             Ok(fits.then_some(file))
         };
         match checked() {
@@ -208,7 +212,7 @@ impl SummaryFile {
                 traits: self.traits,
                 largest_part: self.largest_part,
                 finished: self.finished.and_then(|it| Timestamp::from_second(it).ok()),
-                tenants: Arc::new(unlisted_tenants(self.lacks_offloaded)),
+                tenants: Arc::new(tenants_without_lists(self.lacks_offloaded)),
                 summary: Some(Arc::new(self.summary)),
                 is_large: true,
                 is_of_run: self.is_of_run,
@@ -222,7 +226,7 @@ impl SummaryFile {
 }
 
 /// A checksum of the names and lengths of all files of the archive `name`, and of its seal.
-fn fingerprint(storage: &dyn Storage, name: &str) -> Result<String> {
+fn archive_fingerprint(storage: &dyn Storage, name: &str) -> Result<String> {
     let mut hasher = blake3::Hasher::new();
     let mut sealed = name.to_owned();
     if storage.is_folder(name)? {

@@ -16,7 +16,7 @@ pub(crate) struct Details {
     pub query: Option<String>,
 }
 
-fn open(path: &Path) -> Result<Option<Archive>> {
+fn open_own_archive(path: &Path) -> Result<Option<Archive>> {
     let storage = storage::open(path.parent().unwrap_or(Path::new("")), &hurried())?;
     Archive::find_ours(
         &storage,
@@ -26,24 +26,26 @@ fn open(path: &Path) -> Result<Option<Archive>> {
 
 /// Opens the archive at `path` and returns its outline: the features and files that it shows without a key.
 pub(crate) fn read_archive_outline(path: &Path) -> Result<Outline> {
-    Ok(open(path)?.map(|it| it.outline()).unwrap_or_default())
+    Ok(open_own_archive(path)?
+        .map(|it| it.outline())
+        .unwrap_or_default())
 }
 
 /// Opens the archive at `path` and returns its outline and its DuckDB query. A differential without its base has no
 /// query.
 pub(crate) fn read_archive_details(path: &Path) -> Result<Details> {
-    let Some(archive) = open(path)?.filter(|it| it.envelope().is_some()) else {
+    let Some(archive) = open_own_archive(path)?.filter(|it| it.envelope().is_some()) else {
         return Ok(Details::default());
     };
     let is_table = archive.header().options.format == "parquet" && !archive.is_encrypted();
     let base = is_table.then(|| archive.base().ok()).flatten();
     Ok(Details {
         outline: archive.outline(),
-        query: base.map(|base| query(&archive, base.as_ref())),
+        query: base.map(|base| duckdb_query(&archive, base.as_ref())),
     })
 }
 
-fn query(archive: &Archive, base: Option<&Archive>) -> String {
+fn duckdb_query(archive: &Archive, base: Option<&Archive>) -> String {
     let own = format!("read_parquet({})", sql_file_list(archive, PARTS, "parquet"));
     let Some(base) = base else {
         return format!("SELECT * FROM {own}");

@@ -14,7 +14,7 @@ use crate::commands::inventory::listing::no_archives_error;
 use crate::commands::inventory::loss::Shrinkage;
 use crate::commands::inventory::source_history::GroupHistory;
 use crate::commands::inventory::stock::DestinationContents;
-use crate::commands::inventory::{Scope, accept_command, describe};
+use crate::commands::inventory::{Scope, accept_loss_command, describe_run_briefly};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::job::JobId;
@@ -68,13 +68,13 @@ pub fn check_fresh(
         scope: scope.clone(),
         ..CheckedScope::default()
     };
-    let checked = check_collections(session, from, &scope, max_age, now)?;
+    let checked = check_freshness_of_collections(session, from, &scope, max_age, now)?;
     Ok(checked.into_iter().map(|it| it.freshness).collect())
 }
 
 /// The result of `backups check` for each collection and cluster in the scope. Unlike [`check_fresh`], it can exclude
 /// collections, and also reports missed runs and damaged roles.
-pub(crate) fn check_collections(
+pub(crate) fn check_freshness_of_collections(
     session: &Session,
     from: &Path,
     CheckedScope {
@@ -87,7 +87,7 @@ pub(crate) fn check_collections(
 ) -> Result<Vec<CheckedCollection>> {
     let stock = DestinationContents::read(session, from)?;
     let holdings = &stock.holdings;
-    stock.listing.warn_of_unusable(session);
+    stock.listing.warn_of_unusable_archives(session);
     if holdings.archives.is_empty() && holdings.runs.is_empty() && scope.collections.is_empty() {
         return Err(no_archives_error(&*stock.storage));
     }
@@ -115,21 +115,21 @@ pub(crate) fn check_collections(
     };
     stock
         .listing
-        .check_cluster(scope.cluster.as_deref())
+        .check_cluster_has_archives(scope.cluster.as_deref())
         .map_err(as_stale)?;
     stock
-        .check_names(&choices, &scope.collections)
+        .check_names_match_archives(&choices, &scope.collections)
         .map_err(as_stale)?;
     let (mut all, mut files) = (BTreeMap::new(), BTreeSet::new());
     for choice in &choices {
         let mut selected = choice.selected_collections(&selector);
         selected.retain(|it| !(selector.all && choice.has_name_moved(it.1)));
         for (name, chosen) in &selected {
-            stock.check_readable(holdings, chosen)?;
+            stock.check_any_archive_readable(holdings, chosen)?;
             let archives = choice.archives_by_name_or_alias(name).into_iter();
             files.extend(archives.map(|at| &holdings.entry_of_archive(at).file));
             if let Some(Absence::Deleted { run, .. }) = chosen.absence {
-                let run = describe(&holdings.runs[run]);
+                let run = describe_run_briefly(&holdings.runs[run]);
                 session.warn(&format!("`{name}` was not on the server during {run}"));
             }
         }
@@ -146,16 +146,19 @@ pub(crate) fn check_collections(
     let named = all.keys().filter(|it| !it.1.is_empty());
     let named = BTreeSet::from_iter(named.map(|it| it.0.clone()));
     all.retain(|(collection, cluster), _| !cluster.is_empty() || !named.contains(collection));
-    for group in GroupHistory::all(&stock.listing, &*stock.storage, now) {
-        if group.has_any(|it| files.contains(&it.file)) {
-            group.warn_of_sources(session);
+    for group in GroupHistory::for_all_groups(&stock.listing, &*stock.storage, now) {
+        if group.has_matching_archive(|it| files.contains(&it.file)) {
+            group.warn_of_shared_cluster_name(session);
         }
     }
     let mut losses = Vec::from_iter(holdings.losses.losses_protected_from_prune());
     losses.dedup_by_key(|it| it.before);
-    for shrinkage in losses.into_iter().map(|it| Shrinkage::of(holdings, it)) {
+    for shrinkage in losses
+        .into_iter()
+        .map(|it| Shrinkage::from_loss(holdings, it))
+    {
         if files.contains(&shrinkage.later.file) {
-            let accept = accept_command(&*stock.storage, [&shrinkage.earlier]);
+            let accept = accept_loss_command(&*stock.storage, [&shrinkage.earlier]);
             session.warn(&format!(
                 "{shrinkage}; that archive is kept until you run `{accept}`"
             ));
@@ -189,7 +192,7 @@ pub(super) fn judge_collection_freshness(
 ) -> Result<Vec<CheckedCollection>> {
     let (holdings, runs) = (&stock.holdings, &stock.holdings.runs);
     let is_recent = |start| is_recent(start, max_age, now);
-    let over = runs_that_are_over(session, choice, is_recent);
+    let over = ended_or_abandoned_runs(session, choice, is_recent);
     let mut damage = BTreeMap::new();
     for run in runs_not_superseded(over.iter().rev().map(|at| &runs[*at]), |_| true) {
         match run.check_attachments(&*stock.storage) {
@@ -246,14 +249,14 @@ pub(super) fn judge_collection_freshness(
 /// Returns the indexes of the runs that will save nothing more unless they are resumed. A run without a recorded end
 /// may still work on another machine, so it counts only once the next run has started, it is too old, or it was killed
 /// on this machine.
-fn runs_that_are_over(
+fn ended_or_abandoned_runs(
     session: &Session,
     choice: &Choice<'_>,
     is_recent: impl Fn(Timestamp) -> bool,
 ) -> BTreeSet<usize> {
     let was_killed_here = |id: &str| {
         let own = JobId::parse(id).ok();
-        let own = own.filter(|id| session.state.run_folder(id).exists());
+        let own = own.filter(|id| session.state.run_folder_path(id).exists());
         own.is_some_and(|id| matches!(session.state.is_run_locked(&id), Ok(false)))
     };
     let (mut over, mut later) = (BTreeSet::new(), BTreeSet::new());

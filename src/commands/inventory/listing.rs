@@ -9,7 +9,7 @@ use crate::archive::{Outline, short_name};
 use crate::catalog::{self, DrillMark, Entry, Verification, summary_file_name};
 use crate::commands::inventory::archived::Archived;
 use crate::commands::inventory::description::{Description, Origin};
-use crate::commands::inventory::{Scope, open};
+use crate::commands::inventory::{Scope, open_existing_destination};
 use crate::commands::session::Session;
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
@@ -54,7 +54,7 @@ impl Listing {
 
     /// Lists the archives of one collection, which are recognised by the names that backups give them. Opens all except
     /// those with a `known` catalogue entry.
-    pub(super) fn of_collection_except_known(
+    pub(super) fn read_for_collection(
         storage: &Arc<dyn Storage>,
         collection: &str,
         known: &[Entry],
@@ -136,7 +136,7 @@ impl Listing {
                 (entry.collection.clone(), entry.timestamp, as_full)
             });
         listing.names = names;
-        listing.find_orphans();
+        listing.mark_differentials_without_base();
         Ok(listing)
     }
 
@@ -146,14 +146,14 @@ impl Listing {
     }
 
     /// The shard names and hashes that identify the source collection of an archive; empty if it has none.
-    pub(super) fn traits(&self, entry: &Entry) -> &[String] {
+    pub(super) fn source_shard_names(&self, entry: &Entry) -> &[String] {
         self.origins.get(&entry.file).map_or(&[], |it| &it.traits)
     }
 
     /// Renames the collection in the entries of the archives of `col backup ALIAS` to that alias, so that those
     /// archives form one group, whichever collections the alias has pointed to. An entry stays unchanged if the user's
     /// `names` mean only the collection itself. The changed entries must not be stored.
-    pub(super) fn file_under_aliases(&mut self, names: &[String]) {
+    pub(super) fn group_entries_by_alias(&mut self, names: &[String]) {
         let is_named = |name: &str| names.iter().any(|it| is_meant(it, name));
         for entry in self.archives.iter_mut().map(|it| &mut it.entry) {
             let alias = entry.alias_used_for_backup();
@@ -166,8 +166,11 @@ impl Listing {
     }
 
     /// Marks each differential whose base is missing or damaged as incomplete, and records a warning for it.
-    fn find_orphans(&mut self) {
-        let sound = self.archives.iter().filter(|it| !it.has_failed());
+    fn mark_differentials_without_base(&mut self) {
+        let sound = self
+            .archives
+            .iter()
+            .filter(|it| !it.has_failed_verification());
         let sound = sound.map(|it| (it.entry.file.clone(), it.entry.seal.clone()));
         let sound: BTreeMap<String, String> = sound.collect();
         for Archived { entry, .. } in &mut self.archives {
@@ -185,7 +188,7 @@ impl Listing {
     }
 
     /// Keeps only the archives that are in `scope`. A name without an archive is an error.
-    pub(super) fn narrow(&mut self, scope: &Scope) -> Result<()> {
+    pub(super) fn retain_archives_in_scope(&mut self, scope: &Scope) -> Result<()> {
         self.archives.retain(|archived| {
             let cluster = scope.cluster.as_ref();
             cluster.is_none_or(|cluster| archived.entry.cluster == *cluster)
@@ -197,7 +200,7 @@ impl Listing {
     }
 
     /// Fails if the listing has archives, but none of the cluster with this label or address.
-    pub(super) fn check_cluster(&self, cluster: Option<&str>) -> Result<()> {
+    pub(super) fn check_cluster_has_archives(&self, cluster: Option<&str>) -> Result<()> {
         let all = self.archives.iter().map(|it| it.entry.cluster.as_str());
         let all: BTreeSet<&str> = all.collect();
         let Some(cluster) = cluster.filter(|it| !all.is_empty() && !all.contains(it)) else {
@@ -227,7 +230,7 @@ impl Listing {
     }
 
     /// Warns about the archives that cannot be opened, and about differentials without a base.
-    pub(super) fn warn_of_unusable(&self, session: &Session) {
+    pub(super) fn warn_of_unusable_archives(&self, session: &Session) {
         for (_, error) in &self.unreadable {
             session.warn(&format!("an archive is ignored: {error}"));
         }
@@ -268,7 +271,12 @@ impl ArchiveReader<'_> {
         let (older, first): (Vec<(&str, u64)>, Vec<_>) =
             shown.iter().partition(|it| is_older(it.0));
         let read_together = |some: &[(&'n str, u64)], stays_open: bool| {
-            let read = |(name, length): (&'n str, u64)| (name, self.read(name, length, stays_open));
+            let read = |(name, length): (&'n str, u64)| {
+                (
+                    name,
+                    self.read_archive_and_verification(name, length, stays_open),
+                )
+            };
             Vec::from_iter(
                 map_on_threads(&**self.storage, some, read)
                     .into_iter()
@@ -298,12 +306,17 @@ impl ArchiveReader<'_> {
     }
 
     /// Reads one archive and the result of its last verification.
-    fn read(&self, name: &str, length: u64, stays_open: bool) -> Result<Listed> {
+    fn read_archive_and_verification(
+        &self,
+        name: &str,
+        length: u64,
+        stays_open: bool,
+    ) -> Result<Listed> {
         let (storage, is_deleted) = (self.storage, self.deleted.contains(name));
         let known = self
             .known
             .get(name)
-            .filter(|it| has_cached_length(it, length) && !is_deleted);
+            .filter(|it| matches_cached_length(it, length) && !is_deleted);
         let found = match known {
             Some(entry) => Some(((*entry).clone(), Outline::default(), None)),
             None => Description::read(storage, name, self.has_summary_file(name))?.map(|mut it| {
@@ -314,7 +327,9 @@ impl ArchiveReader<'_> {
         let Some((entry, outline, origin)) = found else {
             let reports = Staging::of(&**storage, name).reports();
             let was_finished = reports.iter().any(|key| self.names.contains_key(key));
-            if !is_deleted && (was_finished || is_cut_short(&**storage, name, length)?) {
+            if !is_deleted
+                && (was_finished || is_partially_copied_archive(&**storage, name, length)?)
+            {
                 return Err(missing_header_error(&storage.path(name)));
             }
             return Ok(None);
@@ -333,7 +348,7 @@ impl ArchiveReader<'_> {
 
 /// True if `name` is what an interrupted copy has left of an archive. An unfinished backup looks different: it has a
 /// hidden name or a marker file, except at an append-only destination.
-fn is_cut_short(storage: &dyn Storage, name: &str, length: u64) -> Result<bool> {
+fn is_partially_copied_archive(storage: &dyn Storage, name: &str, length: u64) -> Result<bool> {
     if storage.is_append_only()
         || !Entry::from_archive_name(name).is_some_and(|it| it.has_given_name())
     {
@@ -362,7 +377,7 @@ fn missing_header_error(path: &Path) -> Error {
 
 /// True if the cached `entry` may still describe an archive of this `length`. A single file that was written again has
 /// another length; the length of a folder says nothing.
-fn has_cached_length(entry: &Entry, length: u64) -> bool {
+fn matches_cached_length(entry: &Entry, length: u64) -> bool {
     entry.format != "json" || entry.size == length
 }
 
@@ -410,7 +425,7 @@ pub(in crate::commands) fn map_on_threads<T: Copy + Sync, R: Send>(
 /// Carries out `backups ls`: lists the archives at a destination. Reads the catalogue file, opens all folder archives
 /// and the single-file archives that the catalogue lacks, and then updates the catalogue file.
 pub fn list_archives(session: &Session, from: &Path, scope: &Scope) -> Result<Listing> {
-    let storage = open(from, &session.context().policy)?;
+    let storage = open_existing_destination(from, &session.context().policy)?;
     let mut known = catalog::cached(&*storage)?;
     // Folder archives are always opened, because only that shows whether one has lost a file.
     known.retain(|entry| entry.format == "json");
@@ -423,22 +438,25 @@ pub fn list_archives(session: &Session, from: &Path, scope: &Scope) -> Result<Li
     if let Err(error) = updated {
         session.warn(&format!("the catalogue is not updated: {error}"));
     }
-    listing.warn_of_unusable(session);
+    listing.warn_of_unusable_archives(session);
     listing.drills = DrillMark::read_marks_among_file_names(
         &*storage,
         listing.names.keys().map(String::as_str),
     )?;
     listing.warn_if_empty(session, &*storage);
     if !scope.collections.is_empty() {
-        listing.file_under_aliases(&scope.collections);
+        listing.group_entries_by_alias(&scope.collections);
     }
-    listing.narrow(scope)?;
+    listing.retain_archives_in_scope(scope)?;
     Ok(listing)
 }
 
 /// The drills at a destination, oldest first.
 pub(crate) fn list_drills(session: &Session, from: &Path) -> Result<Vec<DrillMark>> {
-    DrillMark::read_all(&*open(from, &session.context().policy)?)
+    DrillMark::read_all(&*open_existing_destination(
+        from,
+        &session.context().policy,
+    )?)
 }
 
 /// The error for a destination without archives.

@@ -11,8 +11,8 @@ use crate::catalog::{
     self, Entry, Halving, Holdings, OpenLoss, accepted_loss_file_name,
     split_collection_from_archive_name,
 };
-use crate::commands::inventory::folder_of;
 use crate::commands::inventory::listing::Listing;
+use crate::commands::inventory::parent_folder;
 use crate::commands::inventory::source_history::GroupHistory;
 use crate::commands::inventory::stock::DestinationContents;
 use crate::commands::session::Session;
@@ -33,7 +33,7 @@ pub(crate) struct Shrinkage {
 }
 
 impl Shrinkage {
-    pub(in crate::commands) fn of(holdings: &Holdings, loss: OpenLoss) -> Self {
+    pub(in crate::commands) fn from_loss(holdings: &Holdings, loss: OpenLoss) -> Self {
         let [before, after] = [loss.before, loss.proof].map(|at| holdings.point_size(at));
         Shrinkage {
             later: holdings.restore_point_entry(loss.proof),
@@ -48,12 +48,16 @@ impl Shrinkage {
 
     /// Describes the `loss` by comparing the archive before it with the archive at index `taken`. If the collection has
     /// grown again by then, the archive that first showed the loss is compared instead.
-    pub(super) fn before(holdings: &Holdings, mut loss: OpenLoss, taken: usize) -> Self {
+    pub(super) fn as_shown_by_archive(
+        holdings: &Holdings,
+        mut loss: OpenLoss,
+        taken: usize,
+    ) -> Self {
         let before = holdings.point_size(loss.before);
         if before.halving(&holdings.point_size(taken)).is_some() {
             loss.proof = taken;
         }
-        Shrinkage::of(holdings, loss)
+        Shrinkage::from_loss(holdings, loss)
     }
 }
 
@@ -77,14 +81,14 @@ impl fmt::Display for Shrinkage {
 }
 
 /// Warns of each loss that nobody has accepted and that comes before the archive at index `taken`.
-pub(super) fn warn_of_earlier_losses(
+pub(super) fn warn_of_unaccepted_losses(
     session: &Session,
     storage: &dyn Storage,
     holdings: &Holdings,
     taken: usize,
 ) {
     for loss in holdings.losses.main_losses_until(taken) {
-        let shrinkage = Shrinkage::before(holdings, loss, taken);
+        let shrinkage = Shrinkage::as_shown_by_archive(holdings, loss, taken);
         let flag = Flag::use_archive(&storage.path(&shrinkage.earlier.file));
         session.warn(&format!(
             "{shrinkage}; to restore that one, give `col restore` the flag{flag}"
@@ -94,11 +98,11 @@ pub(super) fn warn_of_earlier_losses(
 
 /// Warns of the losses that nobody has accepted and that come before the `archives` with these paths. A destination
 /// that cannot be read is skipped without a warning.
-pub(crate) fn warn_of_losses_before(session: &Session, archives: &[PathBuf]) {
+pub(crate) fn warn_of_losses_before_archives(session: &Session, archives: &[PathBuf]) {
     let mut folders: BTreeMap<&Path, BTreeSet<&str>> = BTreeMap::new();
     for path in archives {
         let name = path.file_name().and_then(|it| it.to_str());
-        folders.entry(folder_of(path)).or_default().extend(name);
+        folders.entry(parent_folder(path)).or_default().extend(name);
     }
     for (folder, files) in folders {
         let collections = BTreeSet::from_iter(
@@ -125,13 +129,13 @@ pub(crate) fn warn_of_losses_before(session: &Session, archives: &[PathBuf]) {
             continue;
         };
         let Ok(DestinationContents { holdings, .. }) =
-            DestinationContents::of(storage.clone(), listing, Vec::new())
+            DestinationContents::from_listing(storage.clone(), listing, Vec::new())
         else {
             continue;
         };
         for place in 0..holdings.archives.len() {
             if files.contains(holdings.entry_of_archive(place).file.as_str()) {
-                warn_of_earlier_losses(session, &*storage, &holdings, place);
+                warn_of_unaccepted_losses(session, &*storage, &holdings, place);
             }
         }
     }
@@ -139,11 +143,7 @@ pub(crate) fn warn_of_losses_before(session: &Session, archives: &[PathBuf]) {
 
 /// Records that the user accepts the loss of the roles and users that the run `id` has saved, so that prunes may delete
 /// that run. Returns false if no run with roles and users has this id.
-fn accept_vanished_access(
-    session: &Session,
-    stock: &DestinationContents,
-    id: &str,
-) -> Result<bool> {
+fn accept_loss_of_roles(session: &Session, stock: &DestinationContents, id: &str) -> Result<bool> {
     let mut runs = stock.holdings.runs.iter();
     let Some(run) = runs.find(|it| it.id == id && it.has_attachments()) else {
         return Ok(false);
@@ -167,11 +167,17 @@ pub(crate) fn accept_losses(
     let mut stock = DestinationContents::read(session, from)?;
     let mut archives = Vec::new();
     for id in wanted {
-        if !accept_vanished_access(session, &stock, id)? {
+        if !accept_loss_of_roles(session, &stock, id)? {
             archives.push(id);
         }
     }
-    let find = |wanted: &String| Ok(stock.find(session, wanted)?.entry.file.clone());
+    let find = |wanted: &String| {
+        Ok(stock
+            .find_named_archive(session, wanted)?
+            .entry
+            .file
+            .clone())
+    };
     let files = archives
         .into_iter()
         .map(find)
@@ -179,7 +185,7 @@ pub(crate) fn accept_losses(
     if session.is_dry_run {
         return Ok(files);
     }
-    stock.listing.file_under_aliases(&[]);
+    stock.listing.group_entries_by_alias(&[]);
     let (
         DestinationContents {
             storage,
@@ -188,7 +194,7 @@ pub(crate) fn accept_losses(
         },
         now,
     ) = (&stock, Timestamp::now());
-    let groups = GroupHistory::all(listing, &**storage, now);
+    let groups = GroupHistory::for_all_groups(listing, &**storage, now);
     let choices = catalog::choose_archives_for_each_server(holdings);
     for file in &files {
         let named = catalog::find_archive_named_by_user(holdings, file)?;

@@ -43,19 +43,19 @@ use crate::printed::{self, Flag, PrintedCommand, Verb};
 use crate::retry::Policy;
 use crate::storage::{self, Storage};
 
-pub(super) use archived::selection_by_user;
+pub(super) use archived::user_selection_text;
 pub use archived::{Archived, Status};
 pub(crate) use choice::choose_archives;
 pub use choice::latest_archives;
 pub(crate) use chooser::{ArchiveChoice, ChosenArchives, WantedState};
 pub(crate) use details::{read_archive_details, read_archive_outline};
 pub(super) use freshness::is_recent;
-pub(crate) use freshness::{CheckedCollection, CheckedScope, check_collections};
+pub(crate) use freshness::{CheckedCollection, CheckedScope, check_freshness_of_collections};
 pub use freshness::{Freshness, check_fresh};
 pub(crate) use listing::list_drills;
 pub use listing::{Listing, list_archives};
-pub(crate) use loss::{Shrinkage, accept_losses, warn_of_losses_before};
-pub(super) use older_archives::{compare_with_previous, next_older_archive};
+pub(crate) use loss::{Shrinkage, accept_losses, warn_of_losses_before_archives};
+pub(super) use older_archives::{next_older_archive, warn_if_shrunk_or_unencrypted};
 pub(super) use overview::Overview;
 pub use prune::{Fate, PrunePlan, PruneRequest, PrunedArchives, Verdict, plan_prune, prune};
 pub(crate) use prune::{plan_prune_of_retired, plan_removal};
@@ -65,7 +65,8 @@ pub(crate) use runs::{ArchiveFate, ListedRun, list_runs};
 pub(super) use stock::DestinationContents;
 pub use stock::{find_archives, find_exactly, show_archive};
 pub(super) use tenants::{
-    left_out, note_of_left_out, notes_of_point, point_summary, shows_names, unread_tenants,
+    encode_left_out_tenants_note, encode_restore_point_notes, has_readable_tenant_names,
+    left_out_tenant_names, restore_point_summary, unread_tenants,
 };
 
 /// Selects archives at a destination by their collections and their cluster.
@@ -79,7 +80,7 @@ pub struct Scope {
 
 /// Opens the storage of a destination. Fails if a local folder does not exist, because a misspelled path would
 /// otherwise look like a destination without archives.
-pub(super) fn open(from: &Path, policy: &Policy) -> Result<Arc<dyn Storage>> {
+pub(super) fn open_existing_destination(from: &Path, policy: &Policy) -> Result<Arc<dyn Storage>> {
     let storage = storage::open(from, policy)?;
     if !storage::is_remote(from) && !storage.is_folder("")? {
         let path = storage.path("");
@@ -93,7 +94,7 @@ pub(super) fn open(from: &Path, policy: &Policy) -> Result<Arc<dyn Storage>> {
 }
 
 /// Returns the `backups prune --accept-loss` command with which the user allows these archives to be deleted.
-pub(super) fn accept_command<'a>(
+pub(super) fn accept_loss_command<'a>(
     storage: &dyn Storage,
     entries: impl IntoIterator<Item = &'a Entry>,
 ) -> PrintedCommand {
@@ -104,15 +105,15 @@ pub(super) fn accept_command<'a>(
 }
 
 /// A run as messages name it, such as "run 7f3c9a01 of 2026-02-01 02:30 UTC".
-pub(super) fn describe(run: &RunRecord) -> String {
-    format!("run {} of {}", run.id, minute(run.started))
+pub(super) fn describe_run_briefly(run: &RunRecord) -> String {
+    format!("run {} of {}", run.id, format_to_minute(run.started))
 }
 
 /// Formats a time in UTC without seconds, such as "2026-02-01 10:30 UTC".
-pub(crate) fn minute(time: Timestamp) -> String {
+pub(crate) fn format_to_minute(time: Timestamp) -> String {
     time.strftime("%Y-%m-%d %H:%M UTC").to_string()
 }
 
-fn folder_of(archive: &Path) -> &Path {
+fn parent_folder(archive: &Path) -> &Path {
     archive.parent().unwrap_or(Path::new(""))
 }

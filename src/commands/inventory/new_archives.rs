@@ -10,7 +10,7 @@ use std::sync::Arc;
 use crate::archive::Archive;
 use crate::catalog::{self, Entry, RunRecord};
 use crate::commands::inventory::Listing;
-use crate::commands::inventory::archived::{entry, entry_at};
+use crate::commands::inventory::archived::{entry_from_archive, read_entry_at};
 use crate::commands::inventory::related::SharedDestinations;
 use crate::commands::inventory::runs::Runs;
 use crate::commands::session::Session;
@@ -38,7 +38,9 @@ type EntriesByCollection = BTreeMap<String, Vec<Entry>>;
 impl NewArchives {
     pub fn add(&self, archive: &Archive) {
         if archive.envelope().is_none() {
-            self.entries.lock().insert(archive.path(), entry(archive));
+            self.entries
+                .lock()
+                .insert(archive.path(), entry_from_archive(archive));
         }
     }
 
@@ -58,7 +60,7 @@ impl NewArchives {
 
     /// Lists the archives of one collection, which are recognised by the names that backups give them. Opens only those
     /// that were not in the catalogue when the command first read it.
-    pub(in crate::commands) fn list_collection(
+    pub(in crate::commands) fn list_archives_of_collection(
         &self,
         storage: &Arc<dyn Storage>,
         collection: &str,
@@ -72,23 +74,23 @@ impl NewArchives {
             self.catalogues.lock().insert(place.clone(), all);
         }
         let known = (self.catalogues.lock().get(&place)).and_then(|it| it.get(collection).cloned());
-        Listing::of_collection_except_known(storage, collection, &known.unwrap_or_default())
+        Listing::read_for_collection(storage, collection, &known.unwrap_or_default())
     }
 
-    pub fn known(&self, path: &Path) -> Option<Entry> {
+    pub fn cached_entry(&self, path: &Path) -> Option<Entry> {
         self.entries.lock().get(path).cloned()
     }
 
     /// The catalogue entry of the archive at `path`, which lies in the root of `storage`. Fails if the archive is gone.
-    pub fn entry_at(&self, storage: &Arc<dyn Storage>, path: &Path) -> Result<Entry> {
-        match self.known(path).filter(|_| !storage.can_rename()) {
+    pub fn get_or_read_entry(&self, storage: &Arc<dyn Storage>, path: &Path) -> Result<Entry> {
+        match self.cached_entry(path).filter(|_| !storage.can_rename()) {
             Some(entry) if storage.has_file(&format!("{}/{MANIFEST}", entry.file))? => Ok(entry),
-            _ => entry_at(storage, path),
+            _ => read_entry_at(storage, path),
         }
     }
 
     /// Adds the new archives that are in `storage` to its catalogue file.
-    pub fn catalogue(&self, storage: &dyn Storage) -> Result<()> {
+    pub fn write_to_catalogue(&self, storage: &dyn Storage) -> Result<()> {
         let all = self.entries.lock().clone().into_iter();
         let here = all.filter(|(path, it)| *path == storage.path(&it.file));
         let new: BTreeMap<String, Entry> = here.map(|(_, it)| (it.file.clone(), it)).collect();

@@ -13,11 +13,13 @@ use crate::catalog::{
     self, Entry, PointSize, Verification, is_half_or_more_lost, split_collection_from_archive_name,
     summary_file_name,
 };
-use crate::commands::inventory::archived::{Archived, stamp, start_from_archive_name};
+use crate::commands::inventory::archived::{
+    Archived, archive_name_timestamp, timestamp_in_archive_name,
+};
 use crate::commands::inventory::description::Description;
-use crate::commands::inventory::folder_of;
 use crate::commands::inventory::loss::Shrinkage;
 use crate::commands::inventory::new_archives::NewArchives;
+use crate::commands::inventory::parent_folder;
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::storage::{self, Staging, Storage};
@@ -26,14 +28,14 @@ use crate::storage::{self, Staging, Storage};
 const MOST_OPENED: usize = 60;
 
 /// The file names in a folder or a bucket with archives, from which single archives are opened on demand.
-struct Folder {
+struct ArchiveFolder {
     storage: Arc<dyn Storage>,
     names: BTreeSet<String>,
     /// The number of objects of each archive in the catalogue.
     counts: OnceCell<BTreeMap<String, u64>>,
 }
 
-impl Folder {
+impl ArchiveFolder {
     fn read(session: &Session, path: &Path) -> Result<Self> {
         // A warning or a hint is not worth a long wait.
         let storage = storage::open(path, &session.with_short_retries().context().policy)?;
@@ -42,14 +44,17 @@ impl Folder {
             .into_iter()
             .map(|(name, _)| name)
             .collect();
-        Ok(Folder {
+        Ok(ArchiveFolder {
             storage,
             names,
             counts: OnceCell::new(),
         })
     }
 
-    fn names_of(&self, collection: &str) -> impl Iterator<Item = &String> + use<'_> {
+    fn file_names_of_collection(
+        &self,
+        collection: &str,
+    ) -> impl Iterator<Item = &String> + use<'_> {
         let start = short_name(collection) + "_";
         self.names
             .range(start.clone()..)
@@ -65,9 +70,11 @@ impl Folder {
                 .into_iter();
             entries.map(|it| (it.file, it.object_count)).collect()
         };
-        let mut others = self.names_of(&later.collection).filter(|name| {
-            **name != later.file && start_from_archive_name(name, &later.collection).is_some()
-        });
+        let mut others = self
+            .file_names_of_collection(&later.collection)
+            .filter(|name| {
+                **name != later.file && timestamp_in_archive_name(name, &later.collection).is_some()
+            });
         others.any(|name| {
             let count = self.counts.get_or_init(read).get(name);
             later.has_left_out_tenants()
@@ -83,15 +90,15 @@ impl Folder {
         stamp: &str,
         most: usize,
     ) -> impl Iterator<Item = Description> + use<'_> {
-        let stamped = self.names_of(collection);
+        let stamped = self.file_names_of_collection(collection);
         let stamped =
-            stamped.filter_map(|name| Some((start_from_archive_name(name, collection)?, name)));
+            stamped.filter_map(|name| Some((timestamp_in_archive_name(name, collection)?, name)));
         let mut names: Vec<(&str, &String)> = stamped.filter(|it| it.0 < stamp).collect();
         names.sort_unstable();
         names.into_iter().rev().take(most).filter_map(|(_, name)| {
-            let archive = self.describe_good(name)?;
+            let archive = self.read_description_if_good(name)?;
             if let Some(base) = &archive.outline.features.base {
-                self.describe_good(&base.name)
+                self.read_description_if_good(&base.name)
                     .filter(|it| it.entry.seal == base.seal)?;
             }
             Some(archive)
@@ -99,14 +106,14 @@ impl Folder {
     }
 
     /// Describes the archive `name`, unless it is missing or cannot be read.
-    fn describe(&self, name: &str) -> Option<Description> {
+    fn read_description(&self, name: &str) -> Option<Description> {
         let has_summary_file = self.names.contains(&summary_file_name(name));
         Description::read(&self.storage, name, has_summary_file).ok()?
     }
 
     /// Describes the archive `name` if it is complete, and no damage is known.
-    fn describe_good(&self, name: &str) -> Option<Description> {
-        let found = self.describe(name)?;
+    fn read_description_if_good(&self, name: &str) -> Option<Description> {
+        let found = self.read_description(name)?;
         let archived = Archived {
             verification: Verification::of(&*self.storage, name, &found.entry.seal).ok()?,
             entry: found.entry.clone(),
@@ -114,20 +121,20 @@ impl Folder {
         archived.status().is_good().then_some(found)
     }
 
-    fn is_encrypted(&self, entry: &Entry) -> bool {
+    fn has_encrypted_report(&self, entry: &Entry) -> bool {
         let [_, report] = Staging::of(&*self.storage, &entry.file).reports();
         self.names.contains(&report)
     }
 
     /// The good archives before `later` that have its collection, cluster and selection, whichever tenants they have
     /// left out, newest first. Opens at most `most`.
-    fn earlier_archives_of_history(
+    fn earlier_archives_of_group(
         &self,
         later: &Entry,
         most: usize,
     ) -> impl Iterator<Item = Description> + use<'_> {
-        let (start, later) = (stamp(later.timestamp), later.clone());
-        let own = start_from_archive_name(&later.file, &later.collection).unwrap_or(&start);
+        let (start, later) = (archive_name_timestamp(later.timestamp), later.clone());
+        let own = timestamp_in_archive_name(&later.file, &later.collection).unwrap_or(&start);
         let earlier = self.good_archives_before(&later.collection, own, most);
         earlier.filter(move |Description { entry, .. }| {
             (&entry.collection, &entry.cluster, &entry.contents)
@@ -139,27 +146,28 @@ impl Folder {
 
 /// Warns about each of the new `archives` that has lost half of the objects of the archive before it, or that is not
 /// encrypted although that one is. Archives that cannot be read are skipped without a warning.
-pub(in crate::commands) fn compare_with_previous(
+pub(in crate::commands) fn warn_if_shrunk_or_unencrypted(
     session: &Session,
     archives: &[PathBuf],
     new: &NewArchives,
 ) {
-    let mut folders: BTreeMap<&Path, Option<Folder>> = BTreeMap::new();
+    let mut folders: BTreeMap<&Path, Option<ArchiveFolder>> = BTreeMap::new();
     for path in archives {
-        let folder = folders.entry(folder_of(path));
-        if let Some(folder) = folder.or_insert_with_key(|path| Folder::read(session, path).ok())
+        let folder = folders.entry(parent_folder(path));
+        if let Some(folder) =
+            folder.or_insert_with_key(|path| ArchiveFolder::read(session, path).ok())
             && new
-                .known(path)
+                .cached_entry(path)
                 .is_none_or(|later| folder.must_open_older_archives(&later))
             && let Some(later) = path
                 .file_name()
-                .and_then(|it| folder.describe(it.to_str()?))
-            && let Some(earlier) = (folder.earlier_archives_of_history(&later.entry, MOST_OPENED))
+                .and_then(|it| folder.read_description(it.to_str()?))
+            && let Some(earlier) = (folder.earlier_archives_of_group(&later.entry, MOST_OPENED))
                 .find(|it| comparable_sizes(it, &later).is_some())
         {
             let sizes = comparable_sizes(&earlier, &later);
             let (earlier, later) = (earlier.entry, later.entry);
-            if folder.is_encrypted(&earlier) && !folder.is_encrypted(&later) {
+            if folder.has_encrypted_report(&earlier) && !folder.has_encrypted_report(&later) {
                 session.warn(&format!(
                     "`{}` is not encrypted, and `{}` is; was --encrypt-to or --passphrase-file left out?",
                     later.file, earlier.file
@@ -203,12 +211,12 @@ pub(in crate::commands) fn next_older_archive(
     session: &Session,
     path: &Path,
 ) -> Option<(Entry, PathBuf)> {
-    let folder = Folder::read(session, folder_of(path)).ok()?;
+    let folder = ArchiveFolder::read(session, parent_folder(path)).ok()?;
     let name = path.file_name()?.to_str()?;
-    let older = match folder.describe(name) {
+    let older = match folder.read_description(name) {
         Some(later) => {
             folder
-                .earlier_archives_of_history(&later.entry, usize::MAX)
+                .earlier_archives_of_group(&later.entry, usize::MAX)
                 .next()?
                 .entry
         }
@@ -218,7 +226,7 @@ pub(in crate::commands) fn next_older_archive(
             let (collection, _) = split_collection_from_archive_name(name)?;
             let earlier = folder.good_archives_before(
                 collection,
-                start_from_archive_name(name, collection)?,
+                timestamp_in_archive_name(name, collection)?,
                 usize::MAX,
             );
             let earlier = earlier.map(|it| it.entry);

@@ -9,11 +9,11 @@ use jiff::Timestamp;
 use crate::catalog::{self, Candidate, Group, Policy, Reason, Removal, RestorePointRole};
 use crate::commands::inventory::archived::{Archived, Status};
 use crate::commands::inventory::listing::{Listing, map_on_threads};
-use crate::commands::inventory::points::remove_spent_marks;
-use crate::commands::inventory::runs::prune_runs;
+use crate::commands::inventory::points::remove_obsolete_restore_marks;
+use crate::commands::inventory::runs::prune_run_records;
 use crate::commands::inventory::source_history::GroupHistory;
 use crate::commands::inventory::stock::DestinationContents;
-use crate::commands::inventory::{Scope, open, protected};
+use crate::commands::inventory::{Scope, open_existing_destination, protected};
 use crate::commands::session::Session;
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::event::Event;
@@ -86,7 +86,7 @@ pub struct PrunedArchives {
 
 /// Decides what a prune at the time `now` would delete. Deletes nothing.
 pub fn plan_prune(session: &Session, request: &PruneRequest, now: Timestamp) -> Result<PrunePlan> {
-    plan(session, request, Some(&request.policy), now)
+    plan_prune_with_policy(session, request, Some(&request.policy), now)
 }
 
 /// Plans a prune like [`plan_prune`], for collections that no longer exist. No policy applies, so only archives that
@@ -96,7 +96,7 @@ pub(crate) fn plan_prune_of_retired(
     request: &PruneRequest,
     now: Timestamp,
 ) -> Result<PrunePlan> {
-    plan(session, request, None, now)
+    plan_prune_with_policy(session, request, None, now)
 }
 
 /// Plans to delete only the archive that a user names. Refuses one that a prune with the policy of `request` must keep.
@@ -107,7 +107,7 @@ pub(crate) fn plan_removal(
     now: Timestamp,
 ) -> Result<PrunePlan> {
     let mut stock = DestinationContents::read(session, &request.from)?;
-    stock.listing.warn_of_unusable(session);
+    stock.listing.warn_of_unusable_archives(session);
     if stock
         .listing
         .unreadable
@@ -125,10 +125,14 @@ pub(crate) fn plan_removal(
             .with_kept("nothing was deleted")
             .with_hint(hint));
     }
-    let file = stock.find(session, wanted)?.entry.file.clone();
-    let needed = needed_archives(session, &stock)?;
-    let (storage, mut listing) = (stock.storage.clone(), stock.take_archives());
-    listing.file_under_aliases(&[]);
+    let file = stock
+        .find_named_archive(session, wanted)?
+        .entry
+        .file
+        .clone();
+    let needed = archives_needed_for_restore(session, &stock)?;
+    let (storage, mut listing) = (stock.storage.clone(), stock.take_listing());
+    listing.group_entries_by_alias(&[]);
     let named = listing
         .archives
         .iter()
@@ -154,7 +158,7 @@ pub(crate) fn plan_removal(
             *fate = Fate::Deleted;
         }
     }
-    keep_restore_points(&stock, &listing, &mut fates)?;
+    keep_needed_holders(&stock, &listing, &mut fates)?;
     let verdicts = decide_final_fates(session, &*storage, request, fates, listing, now)?;
     let why = match verdicts
         .iter()
@@ -177,27 +181,27 @@ pub(crate) fn plan_removal(
     Err(Error::new(Kind::Usage, message).with_kept("nothing was deleted"))
 }
 
-fn plan(
+fn plan_prune_with_policy(
     session: &Session,
     request: &PruneRequest,
     policy: Option<&Policy>,
     now: Timestamp,
 ) -> Result<PrunePlan> {
     let mut stock = DestinationContents::read(session, &request.from)?;
-    let needed = needed_archives(session, &stock)?;
+    let needed = archives_needed_for_restore(session, &stock)?;
     if let Some(others) = request
         .scope
         .cluster
         .as_ref()
-        .and_then(|own| stock.describe_others(own))
+        .and_then(|own| stock.other_clusters_message(own))
     {
         session.reporter.event(&Event::Note(&others));
     }
-    let (storage, mut listing) = (stock.storage.clone(), stock.take_archives());
-    listing.warn_of_unusable(session);
+    let (storage, mut listing) = (stock.storage.clone(), stock.take_listing());
+    listing.warn_of_unusable_archives(session);
     listing.warn_if_empty(session, &*storage);
-    listing.file_under_aliases(&request.scope.collections);
-    listing.narrow(&request.scope)?;
+    listing.group_entries_by_alias(&request.scope.collections);
+    listing.retain_archives_in_scope(&request.scope)?;
     if !request.groups_of.is_empty() {
         let is_named = |it: &&Archived| request.groups_of.contains(&it.entry.file);
         let named = listing.archives.iter().filter(is_named);
@@ -207,9 +211,9 @@ fn plan(
             .retain(|it| groups.contains(&it.entry.group()));
     }
     let leftovers = catalog::leftovers(listing.names.keys().map(String::as_str));
-    check_kept_tags(session, request, &listing)?;
+    check_keep_tags_exist(session, request, &listing)?;
     let mut fates = fates_by_policy(session, &*storage, policy, (&listing, &needed), now);
-    keep_restore_points(&stock, &listing, &mut fates)?;
+    keep_needed_holders(&stock, &listing, &mut fates)?;
     let verdicts = decide_final_fates(session, &*storage, request, fates, listing, now)?;
     if verdicts.iter().any(|verdict| verdict.fate == Fate::Deleted) {
         storage.check_permitted()?;
@@ -221,7 +225,7 @@ fn plan(
 }
 
 /// Returns the names of the archives that a restore of collections, or of roles and users, needs, each with the reason.
-fn needed_archives(
+fn archives_needed_for_restore(
     session: &Session,
     stock: &DestinationContents,
 ) -> Result<BTreeMap<String, String>> {
@@ -233,7 +237,11 @@ fn needed_archives(
 
 /// Warns of each `--keep-tag` that no judged archive has. Fails if no tag matches and the policy has no other rule,
 /// because a misspelled tag would then delete every archive but the last.
-fn check_kept_tags(session: &Session, request: &PruneRequest, listing: &Listing) -> Result<()> {
+fn check_keep_tags_exist(
+    session: &Session,
+    request: &PruneRequest,
+    listing: &Listing,
+) -> Result<()> {
     let tags = &request.policy.tags;
     let existing = BTreeSet::from_iter(listing.archives.iter().flat_map(|it| &it.entry.tags));
     let unknown = Vec::from_iter(tags.iter().filter(|tag| !existing.contains(tag)));
@@ -287,12 +295,12 @@ fn fates_by_policy(
                 *fate = Fate::Needed(why.clone());
             }
         }
-        for group in GroupHistory::all(listing, storage, now) {
-            group.warn_of_sources(session);
+        for group in GroupHistory::for_all_groups(listing, storage, now) {
+            group.warn_of_shared_cluster_name(session);
             let mut held = group.protected_archives(session);
-            for places in group.of_each_source() {
+            for places in group.interchangeable_archive_lists() {
                 keep_by_policy(listing, &places, policy, &mut fates);
-                held.extend(protected::archives_kept_for_keys(
+                held.extend(protected::archives_kept_against_key_loss(
                     &listing.archives,
                     &places,
                     &listing.outlines,
@@ -310,12 +318,12 @@ fn fates_by_policy(
 
 /// Changes `fates` so that the holders of the archives that stay are kept, too. Archives that are not in the `listing`
 /// are not judged, and so they stay.
-fn keep_restore_points(
+fn keep_needed_holders(
     stock: &DestinationContents,
     listing: &Listing,
     fates: &mut [Fate],
 ) -> Result<()> {
-    let (holdings, lists) = (&stock.holdings, |at| stock.tenants_of(at));
+    let (holdings, lists) = (&stock.holdings, |at| stock.read_archive_tenants(at));
     let judged = listing.archives.iter().zip(fates);
     let deleted = judged.filter(|it| *it.1 == Fate::Deleted);
     let mut deleted = BTreeMap::from_iter(deleted.map(|(it, fate)| (&it.entry.file, fate)));
@@ -351,14 +359,14 @@ fn decide_final_fates(
         unreadable,
         ..
     } = listing;
-    let jobs = Jobs::unfinished(session)?;
+    let jobs = UnfinishedJobs::read(session)?;
     let used = catalog::used(storage)?;
     for (archived, fate) in archives.iter().zip(&mut fates) {
         if *fate != Fate::Deleted {
             continue;
         }
         let file = &archived.entry.file;
-        let needed = match jobs.job_that_needs(file) {
+        let needed = match jobs.describe_job_needing_archive(file) {
             Some(job) => Some(job),
             None if request.groups_of.contains(file) => Some("this command has made it".to_owned()),
             None if used.contains(file) => catalog::reader_of(storage, file, now)?,
@@ -408,10 +416,10 @@ fn keep_by_policy(listing: &Listing, places: &[usize], policy: &Policy, fates: &
     let in_between = pairs.filter(|pair| pair.iter().copied().all(is_repeat));
     let in_between = BTreeSet::from_iter(in_between.map(|pair| &pair[1].entry.file));
     let policy = Policy {
-        last: archives_of_last_runs(policy.last, newest_first.iter().copied().map(is_repeat)),
+        last: count_archives_of_last_runs(policy.last, newest_first.iter().copied().map(is_repeat)),
         ..policy.clone()
     };
-    let reasons = policy.reasons(&archives.map(candidate).collect::<Vec<_>>());
+    let reasons = policy.reasons(&archives.map(retention_candidate).collect::<Vec<_>>());
     for (at, mut why) in places.iter().zip(reasons) {
         why.retain(|it| {
             *it != Reason::Last || !in_between.contains(&listing.archives[*at].entry.file)
@@ -446,7 +454,7 @@ fn keep_locked_archives(
 
 /// Returns the number of archives that the last `runs` runs have made. `are_repeats` says for each archive, newest
 /// first, whether it only repeats an earlier archive of its run or restart loop.
-fn archives_of_last_runs(runs: u32, are_repeats: impl Iterator<Item = bool>) -> u32 {
+fn count_archives_of_last_runs(runs: u32, are_repeats: impl Iterator<Item = bool>) -> u32 {
     let mut count = runs;
     for (is_repeat, place) in are_repeats.zip(0..) {
         if is_repeat && place < count {
@@ -456,7 +464,7 @@ fn archives_of_last_runs(runs: u32, are_repeats: impl Iterator<Item = bool>) -> 
     count
 }
 
-fn candidate(archived: &Archived) -> Candidate {
+fn retention_candidate(archived: &Archived) -> Candidate {
     let status = archived.status();
     Candidate {
         started: archived.entry.timestamp,
@@ -467,12 +475,12 @@ fn candidate(archived: &Archived) -> Candidate {
 }
 
 /// The unfinished jobs of this state directory, each with the text of its state.
-struct Jobs(Vec<(String, String)>);
+struct UnfinishedJobs(Vec<(String, String)>);
 
-impl Jobs {
-    fn unfinished(session: &Session) -> Result<Self> {
+impl UnfinishedJobs {
+    fn read(session: &Session) -> Result<Self> {
         let mut jobs = Vec::new();
-        for listed in session.state.unsettled_jobs()? {
+        for listed in session.state.jobs_with_work_left()? {
             // A state that cannot be parsed may still name the archive.
             if listed.state.is_ok_and(|state| state.is_done) {
                 continue;
@@ -491,12 +499,12 @@ impl Jobs {
                 )),
             }
         }
-        Ok(Jobs(jobs))
+        Ok(UnfinishedJobs(jobs))
     }
 
     /// A phrase that names an unfinished job which needs the archive `file`, if there is one. The whole text of each
     /// state is searched, because a job may name its archives in many places, and the names are unique.
-    fn job_that_needs(&self, file: &str) -> Option<String> {
+    fn describe_job_needing_archive(&self, file: &str) -> Option<String> {
         let file = serde_json::Value::from(file).to_string();
         let file = file.trim_matches('"');
         let job = self.0.iter().find(|(_, state)| state.contains(file));
@@ -513,9 +521,9 @@ pub fn prune(
     plan: &PrunePlan,
     now: Timestamp,
 ) -> Result<PrunedArchives> {
-    let storage = open(&request.from, &session.context().policy)?;
+    let storage = open_existing_destination(&request.from, &session.context().policy)?;
     let (jobs, changed) = (
-        Jobs::unfinished(session)?,
+        UnfinishedJobs::read(session)?,
         groups_pruned_by_others(&*storage, plan)?,
     );
     for group in &changed {
@@ -536,7 +544,7 @@ pub fn prune(
             session.stop.check()?;
             let file = archived.entry.file.as_str();
             let dependant = bases.get(file).map(|it| format!("the base of `{it}`"));
-            match jobs.job_that_needs(file).or(dependant) {
+            match jobs.describe_job_needing_archive(file).or(dependant) {
                 Some(reader) => Ok(Removal::Read(reader)),
                 None => catalog::remove(&*storage, file, now),
             }
@@ -544,7 +552,7 @@ pub fn prune(
         let mut outcome = Ok(());
         for (place, removal) in map_on_threads(&*storage, deleted, remove) {
             match removal {
-                Ok(removal) => pruned.add(session, deleted[place], removal),
+                Ok(removal) => pruned.record_removal(session, deleted[place], removal),
                 Err(error) if is_locked(&error) => session.warn(&format!(
                     "`{}` is kept, because it is still locked: {error}",
                     deleted[place].entry.file
@@ -580,12 +588,12 @@ pub fn prune(
     }
     remove_from_catalogue(session, &storage, &pruned.deleted);
     if outcome.is_ok()
-        && let Err(error) = prune_runs(session, &*storage)
+        && let Err(error) = prune_run_records(session, &*storage)
     {
         session.warn(&format!("the records of old runs are kept: {error}"));
     }
     if outcome.is_ok()
-        && let Err(error) = remove_spent_marks(&storage)
+        && let Err(error) = remove_obsolete_restore_marks(&storage)
     {
         session.warn(&format!("the marks of old restores are kept: {error}"));
     }
@@ -639,7 +647,7 @@ fn groups_pruned_by_others(storage: &dyn Storage, plan: &PrunePlan) -> Result<BT
 }
 
 impl PrunedArchives {
-    fn add(&mut self, session: &Session, archived: &Archived, removal: Removal) {
+    fn record_removal(&mut self, session: &Session, archived: &Archived, removal: Removal) {
         match removal {
             Removal::Read(by) => session.warn(&format!(
                 "`{}` is not deleted, because it is needed now: {by}",

@@ -32,19 +32,20 @@ pub(in crate::commands) struct ArchivesInUse {
 impl ArchivesInUse {
     /// Marks the `archives` of a restore as being read. The marks stay by default, because an interrupted restore needs
     /// the archives again.
-    pub fn of_restore<'a>(
+    pub fn mark_for_restore<'a>(
         identity: &Identity,
         archives: impl IntoIterator<Item = &'a Archive>,
     ) -> Result<Self> {
         let reader = format!("a restore by {}", Holder::this());
-        let mut in_use = ArchivesInUse::begin(archives, (&identity.key(), &reader), FOR_RESTORES)?;
+        let mut in_use =
+            ArchivesInUse::mark_as_being_read(archives, (&identity.key(), &reader), FOR_RESTORES)?;
         in_use.is_kept = true;
         Ok(in_use)
     }
 
     /// Marks the base of a differential backup as being read. A failure is ignored, because the backup itself notices a
     /// base that is being deleted.
-    pub fn of_backup<'a>(
+    pub fn mark_bases_for_backup<'a>(
         identity: &Identity,
         storage: &Arc<dyn Storage>,
         names: impl Iterator<Item = &'a str>,
@@ -60,13 +61,15 @@ impl ArchivesInUse {
 
     /// Marks the `archives` of a comparison or a check as being read. The marks are removed on drop, because such a
     /// command starts over if it is interrupted.
-    pub fn of_comparison<'a>(archives: impl IntoIterator<Item = &'a Archive>) -> Result<Self> {
+    pub fn mark_for_comparison<'a>(
+        archives: impl IntoIterator<Item = &'a Archive>,
+    ) -> Result<Self> {
         let reader = format!("a comparison by {}", Holder::this());
         let id = JobId::random();
-        ArchivesInUse::begin(archives, (id.as_str(), &reader), FOR_COMPARISONS)
+        ArchivesInUse::mark_as_being_read(archives, (id.as_str(), &reader), FOR_COMPARISONS)
     }
 
-    fn begin<'a>(
+    fn mark_as_being_read<'a>(
         archives: impl IntoIterator<Item = &'a Archive>,
         reader: (&str, &str),
         kept: SignedDuration,
@@ -111,7 +114,7 @@ impl Drop for ArchivesInUse {
 }
 
 /// Removes the marks by which the restore with this `identity` has kept its `archives` from a prune.
-pub(in crate::commands) fn release_archives<'a>(
+pub(in crate::commands) fn remove_read_marks<'a>(
     identity: &Identity,
     archives: impl IntoIterator<Item = &'a Path>,
 ) -> Result<()> {

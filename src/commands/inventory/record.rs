@@ -9,7 +9,7 @@ use jiff::Timestamp;
 
 use crate::archive::Archive;
 use crate::catalog::{self, Entry, Verification};
-use crate::commands::inventory::archived::entry;
+use crate::commands::inventory::archived::entry_from_archive;
 use crate::error::{Kind, Result};
 use crate::storage::{self, Storage, hurried};
 
@@ -40,7 +40,7 @@ pub(in crate::commands) fn save_verification_result(
     let earlier = last_verification(archive)?;
     let differs = earlier.as_ref().is_some_and(|it| it.differs_from_source);
     let is_decrypted = is_decrypted || earlier.is_some_and(|it| it.is_decrypted());
-    save(
+    write_verification_file(
         archive,
         &new_verification(archive, is_good, differs).with_decrypted(is_decrypted),
     )
@@ -48,17 +48,17 @@ pub(in crate::commands) fn save_verification_result(
 
 /// Records that a new archive has failed its verification: it is damaged, or differs from its collection.
 pub(in crate::commands) fn mark_failed_verification(archive: &Archive) -> Result<()> {
-    if is_damaged(archive) {
+    if verification_finds_damage(archive) {
         return save_verification(archive, false);
     }
-    save(archive, &new_verification(archive, true, true))
+    write_verification_file(archive, &new_verification(archive, true, true))
 }
 
 /// Clears the recorded difference of an intact archive that once differed from its collection, and is now found equal
 /// to it.
 pub(in crate::commands) fn clear_difference_mark(archive: &Archive) -> Result<()> {
     match last_verification(archive)?.filter(|it| it.is_intact) {
-        Some(earlier) => save(
+        Some(earlier) => write_verification_file(
             archive,
             &new_verification(archive, true, false).with_decrypted(earlier.is_decrypted()),
         ),
@@ -77,13 +77,18 @@ fn new_verification(archive: &Archive, is_intact: bool, differs: bool) -> Verifi
     found
 }
 
-fn save(archive: &Archive, found: &Verification) -> Result<()> {
-    found.save(&*storage_with_mode(archive)?, archive.place().1)
+fn write_verification_file(archive: &Archive, found: &Verification) -> Result<()> {
+    found.save(
+        &*storage_with_archive_permissions(archive)?,
+        archive.place().1,
+    )
 }
 
 /// Returns the storage of an archive's destination. If the Unix group may read the archive, the storage lets that group
 /// read new files, too.
-pub(in crate::commands) fn storage_with_mode(archive: &Archive) -> Result<Arc<dyn Storage>> {
+pub(in crate::commands) fn storage_with_archive_permissions(
+    archive: &Archive,
+) -> Result<Arc<dyn Storage>> {
     let (storage, _) = archive.place();
     match std::fs::metadata(archive.path()) {
         Ok(about) if about.mode() & 0o040 != 0 => {
@@ -93,7 +98,7 @@ pub(in crate::commands) fn storage_with_mode(archive: &Archive) -> Result<Arc<dy
     }
 }
 
-fn is_damaged(archive: &Archive) -> bool {
+fn verification_finds_damage(archive: &Archive) -> bool {
     archive
         .verify()
         .is_err_and(|it| it.kind() == Kind::Difference)
@@ -113,21 +118,25 @@ fn unmark_repaired_base(archive: &Archive) -> Result<()> {
 
 /// Verifies the base of a damaged differential, and returns the base if it is damaged itself. No other differential of
 /// that base could then be restored either.
-pub(in crate::commands) fn damaged_base(archive: &Archive) -> Option<Archive> {
-    archive.base().ok().flatten().filter(is_damaged)
+pub(in crate::commands) fn find_damaged_base(archive: &Archive) -> Option<Archive> {
+    archive
+        .base()
+        .ok()
+        .flatten()
+        .filter(verification_finds_damage)
 }
 
 fn mark_damaged_base(archive: &Archive) -> Result<()> {
-    damaged_base(archive).map_or(Ok(()), |base| save_verification(&base, false))
+    find_damaged_base(archive).map_or(Ok(()), |base| save_verification(&base, false))
 }
 
 /// Adds a new archive to the catalogue file at its destination. An archive of version 2.0 is not added, because an
 /// entry cannot express its features.
-pub(in crate::commands) fn add(archive: &Archive) -> Result<()> {
+pub(in crate::commands) fn add_to_catalogue(archive: &Archive) -> Result<()> {
     if archive.envelope().is_some() {
         return Ok(());
     }
-    let (new, (storage, _)) = (entry(archive), archive.place());
+    let (new, (storage, _)) = (entry_from_archive(archive), archive.place());
     // At an append-only destination, each backup would add a copy of the whole file. The next `backups ls` adds the
     // archive.
     if storage.is_append_only() {

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use crate::archive::Archive;
 use crate::archive::encryption::Recipients;
 use crate::commands::inventory::listing::{Listing, no_archives_error};
-use crate::commands::inventory::{Scope, open, record};
+use crate::commands::inventory::{Scope, open_existing_destination, record};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 
@@ -22,13 +22,13 @@ pub(crate) fn rekey(
     (from, scope): (&Path, &Scope),
     recipients: &Recipients,
 ) -> Result<Vec<Rekeyed>> {
-    let storage = open(from, &session.context().policy)?;
+    let storage = open_existing_destination(from, &session.context().policy)?;
     let mut listing = Listing::read(&storage)?;
-    listing.warn_of_unusable(session);
+    listing.warn_of_unusable_archives(session);
     if listing.archives.is_empty() {
         return Err(no_archives_error(&*storage));
     }
-    listing.narrow(scope)?;
+    listing.retain_archives_in_scope(scope)?;
     let add = |file: &str| {
         session.stop.check()?;
         let gone = || Error::new(Kind::NotFound, "the archive was deleted meanwhile");
@@ -42,7 +42,7 @@ pub(crate) fn rekey(
         }
         let key = envelope.key()?.ok_or_else(gone)?;
         if !session.is_dry_run {
-            let storage = record::storage_with_mode(&archive)?;
+            let storage = record::storage_with_archive_permissions(&archive)?;
             envelope.add(&*storage, &name, &key.wrapped_for(recipients)?)?;
             super::description::save_summary_file(
                 &Archive::find_ours(&storage, file)?.ok_or_else(gone)?,

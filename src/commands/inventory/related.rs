@@ -64,7 +64,7 @@ impl DestinationContents {
         let wanted = WantedPoints::of(archives)?;
         let Runs(runs) = Runs::read(session, &*wanted.storage, None)?;
         let listing = Listing::read_matching(&wanted.storage, &[], |it| wanted.may_include(it))?;
-        DestinationContents::of(wanted.storage, listing, runs)
+        DestinationContents::from_listing(wanted.storage, listing, runs)
     }
 }
 
@@ -101,7 +101,7 @@ impl SharedDestinations {
         let listing = Listing::read_among_names(&wanted.storage, names, &[], is_related)?;
         let runs = common.runs.iter();
         let runs = Vec::from_iter(runs.map(|it| it.reduced_to_archives(is_related)));
-        DestinationContents::of(wanted.storage, listing, runs)
+        DestinationContents::from_listing(wanted.storage, listing, runs)
     }
 
     fn read_common_contents(

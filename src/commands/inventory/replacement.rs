@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use crate::catalog::Entry;
-use crate::commands::inventory::archived::{entry_at, start_from_archive_name};
-use crate::commands::inventory::folder_of;
+use crate::commands::inventory::archived::{read_entry_at, timestamp_in_archive_name};
+use crate::commands::inventory::parent_folder;
 use crate::commands::inventory::stock::DestinationContents;
 use crate::commands::live::lookup::absolute_path;
 use crate::commands::session::Session;
@@ -19,7 +19,7 @@ pub(super) struct Replacement {
 impl Replacement {
     /// Opens the archives of `--use-archive` at these `paths`. Of two archives of a collection, only the later path is
     /// kept.
-    pub fn all(session: &Session, paths: &[PathBuf]) -> Result<Vec<Self>> {
+    pub fn read_all(session: &Session, paths: &[PathBuf]) -> Result<Vec<Self>> {
         let mut all: Vec<Self> = Vec::new();
         for path in paths {
             let entry = read_catalog_entry(session, path)?;
@@ -30,14 +30,14 @@ impl Replacement {
         Ok(all)
     }
 
-    /// Opens the archives of `--use-archive` like [`Replacement::all`]. An archive that lies at this destination gets
-    /// the destination's spelling of its path, however the user has typed it.
-    pub fn at(
+    /// Opens the archives of `--use-archive` like [`Replacement::read_all`]. An archive that lies at this destination
+    /// gets the destination's spelling of its path, however the user has typed it.
+    pub fn read_all_at_destination(
         session: &Session,
         stock: &DestinationContents,
         paths: &[PathBuf],
     ) -> Result<Vec<Self>> {
-        let mut all = Replacement::all(session, paths)?;
+        let mut all = Replacement::read_all(session, paths)?;
         for it in &mut all {
             let there = stock.storage.path(&it.entry.file);
             if absolute_path(&there)? == absolute_path(&it.path)? {
@@ -48,11 +48,11 @@ impl Replacement {
     }
 
     /// True if this is an archive of the collection `name`, or was saved by an alias with that name.
-    pub fn is_of(&self, name: &str) -> bool {
+    pub fn is_for_collection(&self, name: &str) -> bool {
         self.entry.collection == name || self.entry.alias_used_for_backup() == Some(name)
     }
 
-    pub fn not_restored_error(&self) -> Error {
+    pub fn collection_not_selected_error(&self) -> Error {
         let name = &self.entry.collection;
         let message = format!("--use-archive: `{name}` is not among the restored collections");
         Error::new(Kind::Usage, message).with_kept("nothing was changed")
@@ -60,8 +60,8 @@ impl Replacement {
 }
 
 fn read_catalog_entry(session: &Session, path: &Path) -> Result<Entry> {
-    let storage = storage::open(folder_of(path), &session.context().policy)?;
-    entry_at(&storage, path)
+    let storage = storage::open(parent_folder(path), &session.context().policy)?;
+    read_entry_at(&storage, path)
 }
 
 /// Replaces each of the `archives` by the archive of the same collection among the `replacements` of `--use-archive`.
@@ -71,18 +71,18 @@ pub(crate) fn replace_archives(
     mut archives: Vec<&mut PathBuf>,
     replacements: &[PathBuf],
 ) -> Result<()> {
-    for replacement in Replacement::all(session, replacements)? {
+    for replacement in Replacement::read_all(session, replacements)? {
         let collection = &replacement.entry.collection;
         let holds_it = |path: &Path| match read_catalog_entry(session, path) {
             Ok(found) => found.collection == *collection,
             // The archive is damaged or gone, so only its name tells its collection.
             Err(_) => {
                 let name = path.file_name().unwrap_or_default().to_string_lossy();
-                start_from_archive_name(&name, collection).is_some()
+                timestamp_in_archive_name(&name, collection).is_some()
             }
         };
         let place = archives.iter_mut().find(|path| holds_it(path));
-        let place = place.ok_or_else(|| replacement.not_restored_error())?;
+        let place = place.ok_or_else(|| replacement.collection_not_selected_error())?;
         **place = replacement.path;
     }
     Ok(())

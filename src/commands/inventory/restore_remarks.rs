@@ -6,10 +6,10 @@ use jiff::Timestamp;
 
 use crate::catalog::{Absence, Choice, CollectionChoice, MAX_FALLBACK_SECONDS, OpenLoss};
 use crate::commands::inventory::chooser::{Chooser, ChosenArchives};
-use crate::commands::inventory::loss::{Shrinkage, warn_of_earlier_losses};
-use crate::commands::inventory::minute;
+use crate::commands::inventory::format_to_minute;
+use crate::commands::inventory::loss::{Shrinkage, warn_of_unaccepted_losses};
 use crate::commands::inventory::points::restore_command_for_points;
-use crate::commands::inventory::stock::passed_over_warnings;
+use crate::commands::inventory::stock::skipped_newer_archive_warnings;
 use crate::count::{counted, grouped, some_of};
 use crate::printed::{self, Flag, PrintedCommand, Verb};
 
@@ -21,18 +21,22 @@ impl Chooser<'_> {
     /// Warns about the chosen archives, and adds their losses and moved aliases to `result`. An alias that has moved to
     /// another collection is not restored if that collection is restored, too. With `is_everything`, and for a deleted
     /// collection, a moved alias is never restored, unless the user has named the archive.
-    pub(super) fn add_remarks(&self, result: &mut ChosenArchives, is_everything: bool) {
+    pub(super) fn report_on_chosen_archives(
+        &self,
+        result: &mut ChosenArchives,
+        is_everything: bool,
+    ) {
         let (holdings, paths) = (self.holdings, BTreeSet::from_iter(&result.paths));
         let files = BTreeSet::from_iter(paths.iter().filter_map(|it| it.file_name()?.to_str()));
         let mut taken = BTreeMap::new();
         for (place, it) in holdings.archives.iter().enumerate() {
-            if files.contains(it.entry.file.as_str()) && paths.contains(&self.path(place)) {
+            if files.contains(it.entry.file.as_str()) && paths.contains(&self.archive_path(place)) {
                 taken.insert(it.entry.collection.as_str(), place);
             }
         }
         let mut passed = Vec::new();
         for (&name, &place) in &taken {
-            let (entry, path) = (holdings.entry_of_archive(place), self.path(place));
+            let (entry, path) = (holdings.entry_of_archive(place), self.archive_path(place));
             let own = self
                 .choices
                 .iter()
@@ -41,11 +45,17 @@ impl Chooser<'_> {
             else {
                 continue;
             };
-            passed.extend(self.stock.missing_newer_warning(choice, chosen, place));
-            passed.extend(passed_over_warnings(choice, chosen, place, |it| {
-                taken.contains_key(it)
-            }));
-            warn_of_earlier_losses(self.session, &*self.stock.storage, holdings, place);
+            passed.extend(
+                self.stock
+                    .missing_newer_archive_warning(choice, chosen, place),
+            );
+            passed.extend(skipped_newer_archive_warnings(
+                choice,
+                chosen,
+                place,
+                |it| taken.contains_key(it),
+            ));
+            warn_of_unaccepted_losses(self.session, &*self.stock.storage, holdings, place);
             let is_typed = self.replacements.iter().any(|it| it.path == path);
             if let Some(intact) = holdings
                 .losses
@@ -56,10 +66,10 @@ impl Chooser<'_> {
                     before: intact,
                     proof: place,
                 };
-                result.emptied.push(Shrinkage::of(holdings, loss));
+                result.emptied.push(Shrinkage::from_loss(holdings, loss));
             }
             if !is_typed && chosen.newest == Some(place) {
-                let broken = self.stock.lost_later_archive(choice, chosen);
+                let broken = self.stock.describe_lost_later_archive(choice, chosen);
                 result
                     .superseded
                     .extend(broken.map(|why| (path.clone(), why)));
@@ -68,7 +78,7 @@ impl Chooser<'_> {
             let is_outdated = !is_typed && (is_everything || chosen.absence.is_some());
             moved.retain(|it| is_outdated || taken.contains_key(it.1));
             for (alias, owner) in &moved {
-                self.note(&format!(
+                self.print_note(&format!(
                     "`{name}` does not get alias `{alias}`, which has moved to `{owner}`"
                 ));
             }
@@ -85,15 +95,15 @@ impl Chooser<'_> {
                 "newer archives of {more} more collections are passed over"
             ));
         }
-        self.warn_of_mixed_runs(&taken);
+        self.warn_of_references_across_runs(&taken);
         if is_everything {
-            self.warn_of_old(&taken);
-            self.warn_of_missing_records(&taken);
+            self.warn_of_old_archives(&taken);
+            self.warn_of_missing_run_records(&taken);
         }
     }
 
     /// Warns of the `taken` archives that are much older than the last backup of their server.
-    fn warn_of_old(&self, taken: &BTreeMap<&str, usize>) {
+    fn warn_of_old_archives(&self, taken: &BTreeMap<&str, usize>) {
         let last = self.choices.first().and_then(Choice::newest_chosen_archive);
         let old = Vec::from_iter(taken.iter().filter_map(|(name, place)| {
             let behind = self
@@ -104,7 +114,7 @@ impl Chooser<'_> {
             let hours = u64::try_from(Timestamp::now().duration_since(time).as_hours()).ok()?;
             let age = counted((hours + 12) / 24, "day");
             (behind > MAX_FALLBACK_SECONDS)
-                .then(|| format!("`{name}` of {} ({age} old)", minute(time)))
+                .then(|| format!("`{name}` of {} ({age} old)", format_to_minute(time)))
         }));
         if !old.is_empty() {
             let old = some_of(&Vec::from_iter(old.iter().map(String::as_str)));
@@ -116,7 +126,7 @@ impl Chooser<'_> {
 
     /// Warns if the archives were made by runs whose records are missing. Only those records tell that a collection was
     /// deleted, and `cp folder/*` leaves them behind.
-    fn warn_of_missing_records(&self, taken: &BTreeMap<&str, usize>) {
+    fn warn_of_missing_run_records(&self, taken: &BTreeMap<&str, usize>) {
         let origins = &self.stock.listing.origins;
         let mut origins = taken
             .values()
@@ -130,7 +140,7 @@ impl Chooser<'_> {
         }
     }
 
-    fn warn_of_mixed_runs(&self, taken: &BTreeMap<&str, usize>) {
+    fn warn_of_references_across_runs(&self, taken: &BTreeMap<&str, usize>) {
         let (holdings, mut mixed) = (self.holdings, BTreeSet::new());
         for (&name, &place) in taken {
             let run = holdings.timeline.run_that_made_archive(place);
@@ -182,12 +192,15 @@ impl Chooser<'_> {
             .iter()
             .any(|it| self.holdings.entry_of_archive(it.1).has_left_out_tenants())
         {
-            let paths = Vec::from_iter(all.iter().map(|it| self.path(it.1)));
+            let paths = Vec::from_iter(all.iter().map(|it| self.archive_path(it.1)));
             let points = all.iter().zip(&paths);
             let points = points.map(|(it, path)| (it.0.collection, path.as_path()));
             restore_command_for_points(&Vec::from_iter(points))
         } else {
-            restore.operands(all.iter().map(|it| printed::absolute(&self.path(it.1))))
+            restore.operands(
+                all.iter()
+                    .map(|it| printed::absolute(&self.archive_path(it.1))),
+            )
         };
         let restore = restore.with([Flag::Verify]);
         let is_loss = |(chosen, at): &(&CollectionChoice<'_>, usize)| {

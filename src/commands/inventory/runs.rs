@@ -12,7 +12,7 @@ use crate::catalog::{
 };
 use crate::commands::inventory::archived::Archived;
 use crate::commands::inventory::listing::{Listing, list_archives, map_on_threads};
-use crate::commands::inventory::{Scope, open};
+use crate::commands::inventory::{Scope, open_existing_destination};
 use crate::commands::session::Session;
 use crate::error::{Kind, Result};
 use crate::model::is_meant;
@@ -72,7 +72,7 @@ pub(super) fn with_clusters_from_runs(
 }
 
 /// Fails if the roles and users that the run of this archive has stored are damaged.
-pub(in crate::commands) fn check_roles(archive: &Archive) -> Result<()> {
+pub(in crate::commands) fn check_stored_roles_intact(archive: &Archive) -> Result<()> {
     if !archive.is_ours() {
         return Ok(());
     }
@@ -118,20 +118,20 @@ impl ArchiveFate {
 
     pub fn is_damaged(&self) -> bool {
         match self {
-            ArchiveFate::Archive(archived) => archived.has_failed(),
+            ArchiveFate::Archive(archived) => archived.has_failed_verification(),
             other => matches!(other, ArchiveFate::Unreadable),
         }
     }
 }
 
 /// Finds the archives of runs in a listing, also after they were renamed.
-pub(super) struct BySeal<'a> {
+pub(super) struct ArchivesBySeal<'a> {
     archives: BTreeMap<&'a str, Vec<&'a Archived>>,
     listing: &'a Listing,
 }
 
-impl<'a> BySeal<'a> {
-    pub fn of(listing: &'a Listing) -> Self {
+impl<'a> ArchivesBySeal<'a> {
+    pub fn from_listing(listing: &'a Listing) -> Self {
         let mut archives: BTreeMap<&str, Vec<&Archived>> = BTreeMap::new();
         for archived in &listing.archives {
             archives
@@ -139,10 +139,10 @@ impl<'a> BySeal<'a> {
                 .or_default()
                 .push(archived);
         }
-        BySeal { archives, listing }
+        ArchivesBySeal { archives, listing }
     }
 
-    pub fn remains(&self, member: &RunMember) -> ArchiveFate {
+    pub fn fate_of_run_member(&self, member: &RunMember) -> ArchiveFate {
         let Some(saved) = &member.archive else {
             return ArchiveFate::NotSaved;
         };
@@ -184,7 +184,7 @@ impl ListedRun {
 
 /// Carries out `backups ls --runs`: lists the runs that were to save one of the collections in `scope`, oldest first.
 pub(crate) fn list_runs(session: &Session, from: &Path, scope: &Scope) -> Result<Vec<ListedRun>> {
-    let storage = open(from, &session.context().policy)?;
+    let storage = open_existing_destination(from, &session.context().policy)?;
     let Runs(mut all) = Runs::read(session, &*storage, scope.cluster.as_deref())?;
     let is_named = |it: &RunMember| {
         scope
@@ -194,12 +194,12 @@ pub(crate) fn list_runs(session: &Session, from: &Path, scope: &Scope) -> Result
     };
     all.retain(|run| scope.collections.is_empty() || run.collections.iter().any(is_named));
     let listing = list_archives(session, from, &Scope::default())?;
-    let archives = BySeal::of(&listing);
+    let archives = ArchivesBySeal::from_listing(&listing);
     let listed = |record: RunRecord| ListedRun {
         remains: record
             .collections
             .iter()
-            .map(|it| archives.remains(it))
+            .map(|it| archives.fate_of_run_member(it))
             .collect(),
         record,
     };
@@ -209,7 +209,7 @@ pub(crate) fn list_runs(session: &Session, from: &Path, scope: &Scope) -> Result
 /// Deletes the records of runs of which no archive is left. The record of a run that has saved nothing stays for a
 /// week, and as long as it is the newest record for its collections. The record of a run which shows when a collection
 /// was deleted also stays.
-pub(super) fn prune_runs(session: &Session, storage: &dyn Storage) -> Result<()> {
+pub(super) fn prune_run_records(session: &Session, storage: &dyn Storage) -> Result<()> {
     // The records are read before the names, because an archive is there before a record names it.
     let Runs(runs) = Runs::read(session, storage, None)?;
     let Some(newest) = runs.last().map(|run| run.started) else {

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::catalog::{ArchivesBySource, Entry, Group, accepted_loss_file_name, is_far_in_future};
-use crate::commands::inventory::accept_command;
+use crate::commands::inventory::accept_loss_command;
 use crate::commands::inventory::listing::Listing;
 use crate::commands::inventory::protected::Reasons;
 use crate::commands::session::Session;
@@ -31,13 +31,17 @@ pub(super) struct GroupHistory<'a> {
     sources: ArchivesBySource,
 }
 
-fn is_accepted(listing: &Listing, place: usize) -> bool {
+fn is_loss_accepted(listing: &Listing, place: usize) -> bool {
     let key = accepted_loss_file_name(&listing.archives[place].entry.file);
     listing.names.contains_key(&key)
 }
 
 impl<'a> GroupHistory<'a> {
-    pub fn all(listing: &'a Listing, storage: &'a dyn Storage, now: Timestamp) -> Vec<Self> {
+    pub fn for_all_groups(
+        listing: &'a Listing,
+        storage: &'a dyn Storage,
+        now: Timestamp,
+    ) -> Vec<Self> {
         let entry = |at: usize| &listing.archives[at].entry;
         let mut groups: BTreeMap<Group, Vec<usize>> = BTreeMap::new();
         for at in (0..listing.archives.len()).filter(|at| entry(*at).has_given_name()) {
@@ -48,7 +52,8 @@ impl<'a> GroupHistory<'a> {
             let (misdated, dated): (Vec<usize>, Vec<usize>) =
                 places.into_iter().partition(is_misdated);
             let with_traits = dated.iter().map(|&at| {
-                let traits = (!is_accepted(listing, at)).then(|| listing.traits(entry(at)));
+                let traits =
+                    (!is_loss_accepted(listing, at)).then(|| listing.source_shard_names(entry(at)));
                 (at, traits.unwrap_or_default())
             });
             let sources = ArchivesBySource::group_by_shared_shard_names(with_traits);
@@ -63,21 +68,21 @@ impl<'a> GroupHistory<'a> {
         groups.into_values().map(history).collect()
     }
 
-    fn entry(&self, place: usize) -> &'a Entry {
+    fn archive_entry(&self, place: usize) -> &'a Entry {
         &self.listing.archives[place].entry
     }
 
-    fn is_good(&self, place: usize) -> bool {
+    fn is_archive_good(&self, place: usize) -> bool {
         self.listing.archives[place].status().is_good()
     }
 
     /// The lists of archives that can replace each other, each with the oldest one first.
-    pub fn of_each_source(&self) -> Vec<Vec<usize>> {
+    pub fn interchangeable_archive_lists(&self) -> Vec<Vec<usize>> {
         self.sources
             .lists_of_interchangeable_archives(|at| self.collection_behind_alias(at))
     }
 
-    fn is_switched(&self) -> bool {
+    fn has_alias_moved(&self) -> bool {
         self.sources
             .has_alias_moved_between_sources(|at| self.collection_behind_alias(at))
     }
@@ -85,7 +90,7 @@ impl<'a> GroupHistory<'a> {
     /// Returns the name of the real collection in the archive at index `place`, if the backup was made through an
     /// alias.
     fn collection_behind_alias(&self, place: usize) -> Option<&'a str> {
-        let entry = self.entry(place);
+        let entry = self.archive_entry(place);
         let origin = entry
             .alias_used_for_backup()
             .and(self.listing.origins.get(&entry.file));
@@ -94,26 +99,27 @@ impl<'a> GroupHistory<'a> {
 
     /// Returns the last good archive of each earlier source collection of the group that may still exist, because its
     /// next backup may be still to come.
-    fn awaiting_next_backup(&self, session: &Session) -> Vec<usize> {
+    fn archives_of_sources_awaiting_backup(&self, session: &Session) -> Vec<usize> {
         let Some(newest) = self.dated.last().copied() else {
             return Vec::new();
         };
         let is_made_here = |at: usize| {
-            JobId::parse(&self.entry(at).id).is_ok_and(|id| session.state.folder(&id).exists())
+            JobId::parse(&self.archive_entry(at).id)
+                .is_ok_and(|id| session.state.folder(&id).exists())
         };
         let may_return = |end: &usize| {
             // One machine that meets another collection at its address has most likely seen it created again.
             if is_made_here(*end) && is_made_here(newest) {
                 return self.dated.iter().nth_back(1) == Some(end);
             }
-            self.entry(newest)
+            self.archive_entry(newest)
                 .timestamp
-                .duration_since(self.entry(*end).timestamp)
+                .duration_since(self.archive_entry(*end).timestamp)
                 < RETURNS_WITHIN
         };
         let last_good = |end: usize| {
             let mut own = self.sources.archives_with_same_source(end).iter().copied();
-            own.rfind(|at| self.is_good(*at) && !is_accepted(self.listing, *at))
+            own.rfind(|at| self.is_archive_good(*at) && !is_loss_accepted(self.listing, *at))
         };
         let ends = self
             .sources
@@ -129,7 +135,10 @@ impl<'a> GroupHistory<'a> {
         let until_accepted = |at: usize, why: &str| {
             (
                 at,
-                format!("{why}; to let it go, run `{}`", self.accept_command(at)),
+                format!(
+                    "{why}; to let it go, run `{}`",
+                    self.accept_loss_command(at)
+                ),
             )
         };
         let mut held = Reasons::new();
@@ -137,12 +146,12 @@ impl<'a> GroupHistory<'a> {
             .sources
             .archives_proving_sources_coexisted()
             .into_iter()
-            .filter(|_| !self.is_switched())
+            .filter(|_| !self.has_alias_moved())
         {
             held.push((at, "it shows that two clusters share its name".to_owned()));
         }
-        for at in self.awaiting_next_backup(session) {
-            let why = if self.is_switched() {
+        for at in self.archives_of_sources_awaiting_backup(session) {
+            let why = if self.has_alias_moved() {
                 "the alias now leads to another collection"
             } else {
                 "newer archives are of a collection that was created again, or of another cluster"
@@ -150,29 +159,31 @@ impl<'a> GroupHistory<'a> {
             held.push((at, why.to_owned()));
         }
         for &at in &self.misdated {
-            if self.dated.is_empty() || !is_accepted(self.listing, at) {
+            if self.dated.is_empty() || !is_loss_accepted(self.listing, at) {
                 held.push(until_accepted(at, "it is dated in the future"));
             }
         }
         held
     }
 
-    fn accept_command(&self, place: usize) -> String {
-        accept_command(self.storage, [self.entry(place)]).to_string()
+    fn accept_loss_command(&self, place: usize) -> String {
+        accept_loss_command(self.storage, [self.archive_entry(place)]).to_string()
     }
 
-    pub fn has_any(&self, is_meant: impl Fn(&Entry) -> bool) -> bool {
-        self.dated.iter().any(|at| is_meant(self.entry(*at)))
+    pub fn has_matching_archive(&self, is_meant: impl Fn(&Entry) -> bool) -> bool {
+        self.dated
+            .iter()
+            .any(|at| is_meant(self.archive_entry(*at)))
     }
 
-    pub fn warn_of_sources(&self, session: &Session) {
-        let histories = self.of_each_source();
+    pub fn warn_of_shared_cluster_name(&self, session: &Session) {
+        let histories = self.interchangeable_archive_lists();
         let ends: BTreeSet<usize> = histories
             .iter()
             .filter_map(|it| it.last().copied())
             .collect();
         if let [earlier, .., later] = Vec::from_iter(ends)[..] {
-            let (one, two) = (self.entry(earlier), self.entry(later));
+            let (one, two) = (self.archive_entry(earlier), self.archive_entry(later));
             session.warn(&format!(
                 "`{}` and `{}` come from two clusters that are both named {}; the archives of \
                  both are kept; give each its own --cluster-label, or, if the first one is gone, \
@@ -180,7 +191,7 @@ impl<'a> GroupHistory<'a> {
                 one.file,
                 two.file,
                 one.cluster,
-                self.accept_command(earlier)
+                self.accept_loss_command(earlier)
             ));
         }
     }
@@ -188,11 +199,14 @@ impl<'a> GroupHistory<'a> {
     /// If the group has source collections that existed side by side, and `file` is the last archive of one of them,
     /// returns the indexes of all archives of that source. Otherwise returns an empty list.
     pub fn archives_of_ended_source(&self, file: &str) -> Vec<usize> {
-        let mut histories = self.of_each_source();
+        let mut histories = self.interchangeable_archive_lists();
         if histories.len() < 2 {
             return Vec::new();
         }
-        histories.retain(|it| it.last().is_some_and(|at| self.entry(*at).file == file));
+        histories.retain(|it| {
+            it.last()
+                .is_some_and(|at| self.archive_entry(*at).file == file)
+        });
         histories.concat()
     }
 }

@@ -12,13 +12,15 @@ use crate::catalog::{
     self, AwaitedTenantsMark, CatalogArchive, Choice, CollectionChoice, Condition, Entry, Holdings,
     RunRecord, accepted_loss_file_name, split_collection_from_archive_name,
 };
-use crate::commands::inventory::archived::{Archived, Status, links, start_from_archive_name};
+use crate::commands::inventory::archived::{
+    Archived, Status, aliases_and_references, timestamp_in_archive_name,
+};
 use crate::commands::inventory::listing::{
     Listing, map_on_threads, no_archives_error, unknown_collection_error,
 };
 use crate::commands::inventory::runs::{Runs, with_clusters_from_runs};
-use crate::commands::inventory::tenants::tenants;
-use crate::commands::inventory::{accept_command, open, quoted};
+use crate::commands::inventory::tenants::tenants_of_archive;
+use crate::commands::inventory::{accept_loss_command, open_existing_destination, quoted};
 use crate::commands::session::Session;
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
@@ -35,38 +37,38 @@ pub(in crate::commands) struct DestinationContents {
 
 impl DestinationContents {
     pub fn read(session: &Session, from: &Path) -> Result<Self> {
-        let storage = open(from, &session.context().policy)?;
+        let storage = open_existing_destination(from, &session.context().policy)?;
         // The records are read before the archives, because an archive is there before a record names it.
         let Runs(runs) = Runs::read(session, &*storage, None)?;
         let listing = Listing::read(&storage)?;
-        DestinationContents::of(storage, listing, runs)
+        DestinationContents::from_listing(storage, listing, runs)
     }
 
     /// Reads only the archives and the hidden files of one collection. `runs` are those of the destination, oldest first.
-    pub fn of_collection(
+    pub fn read_for_collection(
         storage: &Arc<dyn Storage>,
         collection: &str,
         runs: &[RunRecord],
     ) -> Result<Self> {
-        let listing = Listing::of_collection_except_known(storage, collection, &[])?;
-        let is_own = |file: &str| start_from_archive_name(file, collection).is_some();
+        let listing = Listing::read_for_collection(storage, collection, &[])?;
+        let is_own = |file: &str| timestamp_in_archive_name(file, collection).is_some();
         let runs = runs.iter().map(|run| run.reduced_to_archives(is_own));
-        DestinationContents::of(storage.clone(), listing, runs.collect())
+        DestinationContents::from_listing(storage.clone(), listing, runs.collect())
     }
 
     /// Takes the listing out and leaves an empty one, for a caller that filters it. The holdings stay, and the tenants
     /// of their archives can still be read.
-    pub(super) fn take_archives(&mut self) -> Listing {
+    pub(super) fn take_listing(&mut self) -> Listing {
         std::mem::take(&mut self.listing)
     }
 
     /// The index of an archive in the holdings, if it lies at this destination.
-    pub fn place_of(&self, archive: &Archive) -> Option<usize> {
+    pub fn index_of_archive(&self, archive: &Archive) -> Option<usize> {
         let mut all = self.holdings.archives.iter();
         all.position(|it| it.entry.file == archive.place().1 && it.entry.seal == archive.hash())
     }
 
-    pub(super) fn of(
+    pub(super) fn from_listing(
         storage: Arc<dyn Storage>,
         listing: Listing,
         runs: Vec<RunRecord>,
@@ -75,7 +77,7 @@ impl DestinationContents {
             listing
                 .archives
                 .iter()
-                .map(|it| catalog_archive(&listing, it)),
+                .map(|it| to_catalog_archive(&listing, it)),
         );
         for holding in &mut archives {
             let file = &holding.entry.file;
@@ -102,7 +104,11 @@ impl DestinationContents {
 
     /// Adds to the holdings the aliases and references of the archives of version 2.0 that may be chosen for a restore,
     /// which requires opening them. An archive that needs a key which was not passed is skipped.
-    pub fn open_links(&mut self, until: Option<Timestamp>, is_wanted: impl Fn(&Entry) -> bool) {
+    pub fn load_aliases_and_references(
+        &mut self,
+        until: Option<Timestamp>,
+        is_wanted: impl Fn(&Entry) -> bool,
+    ) {
         let mut tried = BTreeSet::new();
         // There are two rounds, because references can lead the choice to another archive.
         for _ in 0..2 {
@@ -133,8 +139,11 @@ impl DestinationContents {
                 let archive =
                     Archive::open_in(self.storage.clone(), &holdings.entry_of_archive(at).file);
                 let has_summary = holdings.archives[at].summary.is_some();
-                let listed = |it: &Archive| (!has_summary).then(|| Arc::new(tenants(it)));
-                archive.ok().map(|it| (links(&it), listed(&it)))
+                let listed =
+                    |it: &Archive| (!has_summary).then(|| Arc::new(tenants_of_archive(it)));
+                archive
+                    .ok()
+                    .map(|it| (aliases_and_references(&it), listed(&it)))
             };
             for (nth, found) in map_on_threads(&*self.storage, &places, look) {
                 let holding = &mut self.holdings.archives[places[nth]];
@@ -147,16 +156,16 @@ impl DestinationContents {
     }
 
     /// Returns the recipients for whom an archive is encrypted; `None` if it is not encrypted.
-    pub fn recipients_of(&self, entry: &Entry) -> Option<&Recipients> {
+    pub fn encryption_recipients(&self, entry: &Entry) -> Option<&Recipients> {
         let features = &self.listing.outlines.get(&entry.file)?.features;
         features.encryption.as_ref().map(|it| &it.recipients)
     }
 
     /// Opens the archive of `entry`. If the archive is encrypted and no key was passed, only its unencrypted part is
     /// read.
-    pub fn open(&self, entry: &Entry) -> Result<Archive> {
+    pub fn open_archive(&self, entry: &Entry) -> Result<Archive> {
         let outline = self.listing.outlines.get(&entry.file);
-        let is_locked = self.recipients_of(entry).is_some() && !keyring::has_secrets();
+        let is_locked = self.encryption_recipients(entry).is_some() && !keyring::has_secrets();
         let mut found = self
             .listing
             .origins
@@ -172,7 +181,7 @@ impl DestinationContents {
     }
 
     /// The warning for an archive that is `taken` because a newer one is not at the destination.
-    pub(super) fn missing_newer_warning(
+    pub(super) fn missing_newer_archive_warning(
         &self,
         choice: &Choice<'_>,
         chosen: &CollectionChoice<'_>,
@@ -195,14 +204,14 @@ impl DestinationContents {
             .newer_archive_recorded_but_missing(chosen)
             .filter(|it| !self.listing.names.contains_key(*it));
         recorded.or_else(|| {
-            self.later_archive_from_report(choice.holdings.entry_of_archive(chosen.newest?))
+            self.later_missing_archive_name(choice.holdings.entry_of_archive(chosen.newest?))
         })
     }
 
     /// Returns a phrase that says which later archive is damaged or missing, if the newest usable archive of a
     /// collection was made with `--activate-every`. Such backups promise to recover all that the last backup has seen,
     /// so a restore of the older archive is incomplete.
-    pub fn lost_later_archive(
+    pub fn describe_lost_later_archive(
         &self,
         choice: &Choice<'_>,
         chosen: &CollectionChoice<'_>,
@@ -231,11 +240,11 @@ impl DestinationContents {
 
     /// The name of the last archive after `entry` of which only the report is left. A backup of one collection leaves
     /// no other trace.
-    fn later_archive_from_report(&self, entry: &Entry) -> Option<&str> {
-        let own = start_from_archive_name(&entry.file, &entry.collection)?;
+    fn later_missing_archive_name(&self, entry: &Entry) -> Option<&str> {
+        let own = timestamp_in_archive_name(&entry.file, &entry.collection)?;
         let (stamp, file) = self
-            .missing_but_reported(&entry.collection)
-            .filter_map(|it| Some((start_from_archive_name(it, &entry.collection)?, it)))
+            .missing_archives_with_report(&entry.collection)
+            .filter_map(|it| Some((timestamp_in_archive_name(it, &entry.collection)?, it)))
             .max()?;
         // A report does not show its server, so it counts only if the destination has archives of a single one.
         (stamp > own && self.holdings.servers().len() == 1).then_some(file)
@@ -243,7 +252,7 @@ impl DestinationContents {
 
     /// The names of the archives with objects of which only the report is left, among those that begin with the name of
     /// this `collection`.
-    pub(super) fn missing_but_reported(
+    pub(super) fn missing_archives_with_report(
         &self,
         collection: &str,
     ) -> impl Iterator<Item = &str> + use<'_> {
@@ -278,7 +287,7 @@ impl DestinationContents {
             );
         }
         let until_accepted = |at: usize, why: &str| {
-            let accept = accept_command(&*self.storage, [holdings.entry_of_archive(at)]);
+            let accept = accept_loss_command(&*self.storage, [holdings.entry_of_archive(at)]);
             (file(at), format!("{why}; to let it go, run `{accept}`"))
         };
         let why =
@@ -291,7 +300,7 @@ impl DestinationContents {
         }
         let why = "tenants were restored from it, and no backup has read them since";
         needed.extend(
-            self.sources_of_marks()?
+            self.archives_protected_by_marks()?
                 .into_iter()
                 .map(|at| (file(at), why.to_owned())),
         );
@@ -306,7 +315,7 @@ impl DestinationContents {
     }
 
     /// A note that names the servers besides `own` that have archives at this destination, if there are any.
-    pub fn describe_others(&self, own: &str) -> Option<String> {
+    pub fn other_clusters_message(&self, own: &str) -> Option<String> {
         let clusters = self
             .holdings
             .archives
@@ -324,19 +333,20 @@ impl DestinationContents {
 
     /// Finds the archive that a user names by id, by file name or as `latest`. Warns if `latest` passes over a newer
     /// archive.
-    pub(super) fn find(&self, session: &Session, wanted: &str) -> Result<&Archived> {
+    pub(super) fn find_named_archive(&self, session: &Session, wanted: &str) -> Result<&Archived> {
         let place = catalog::find_archive_named_by_user(&self.holdings, wanted)?;
         let entry = self.holdings.entry_of_archive(place);
         if wanted.starts_with("latest") && wanted != entry.file {
             let choice = catalog::choose_archives_to_restore(&self.holdings, &entry.cluster);
             if let Some(chosen) = choice.collections.get(entry.collection.as_str()) {
-                self.check_newer(&choice, chosen, place)?;
-                let missing = self.missing_newer_warning(&choice, chosen, place);
-                for warning in
-                    missing
-                        .into_iter()
-                        .chain(passed_over_warnings(&choice, chosen, place, |_| false))
-                {
+                self.check_no_unreadable_newer_archive(&choice, chosen, place)?;
+                let missing = self.missing_newer_archive_warning(&choice, chosen, place);
+                for warning in missing.into_iter().chain(skipped_newer_archive_warnings(
+                    &choice,
+                    chosen,
+                    place,
+                    |_| false,
+                )) {
                     session.warn(&warning);
                 }
             }
@@ -346,7 +356,7 @@ impl DestinationContents {
 
     /// Fails if using the archive at index `taken` would pass over a newer archive that may be intact, because only
     /// this process cannot read that archive.
-    pub(super) fn check_newer(
+    pub(super) fn check_no_unreadable_newer_archive(
         &self,
         choice: &Choice<'_>,
         chosen: &CollectionChoice<'_>,
@@ -359,7 +369,8 @@ impl DestinationContents {
                 .into_iter(),
         );
         let refused = newer.find(|at| holdings.archives[*at].condition == Condition::Refused);
-        let Some(error) = refused.and_then(|at| self.error_of(holdings.entry_of_archive(at)))
+        let Some(error) =
+            refused.and_then(|at| self.open_error_of_archive(holdings.entry_of_archive(at)))
         else {
             return Ok(());
         };
@@ -372,7 +383,11 @@ impl DestinationContents {
     }
 
     /// Refuses a name or a pattern that matches no archive.
-    pub(super) fn check_names(&self, choices: &[Choice<'_>], names: &[String]) -> Result<()> {
+    pub(super) fn check_names_match_archives(
+        &self,
+        choices: &[Choice<'_>],
+        names: &[String],
+    ) -> Result<()> {
         let has_archives = |choice: &Choice<'_>, name: &String| {
             let selector = Selector {
                 names: vec![name.clone()],
@@ -393,14 +408,14 @@ impl DestinationContents {
     }
 
     /// The error with which the archive of this `entry` could not be opened, if there is one.
-    pub fn error_of(&self, entry: &Entry) -> Option<&Error> {
+    pub fn open_error_of_archive(&self, entry: &Entry) -> Option<&Error> {
         let mut all = self.listing.unreadable.iter();
         all.find(|it| it.0 == entry.file).map(|it| &it.1)
     }
 
     /// Fails if no archive of the `chosen` collection can be opened, because the collection would otherwise be left out
     /// without an error.
-    pub(super) fn check_readable(
+    pub(super) fn check_any_archive_readable(
         &self,
         holdings: &Holdings,
         chosen: &CollectionChoice<'_>,
@@ -409,7 +424,10 @@ impl DestinationContents {
         if all.clone().any(CatalogArchive::could_be_opened) {
             return Ok(());
         }
-        let Some(error) = all.next_back().and_then(|it| self.error_of(&it.entry)) else {
+        let Some(error) = all
+            .next_back()
+            .and_then(|it| self.open_error_of_archive(&it.entry))
+        else {
             return Ok(());
         };
         let message = format!("no archive of `{}` can be read", chosen.collection);
@@ -424,7 +442,7 @@ impl DestinationContents {
     }
 }
 
-fn catalog_archive(listing: &Listing, archived: &Archived) -> CatalogArchive {
+fn to_catalog_archive(listing: &Listing, archived: &Archived) -> CatalogArchive {
     let condition = match archived.status() {
         Status::Verified | Status::Complete => Condition::Good,
         Status::Incomplete => Condition::Incomplete,
@@ -476,7 +494,7 @@ fn unreadable_archives(listing: &Listing) -> Vec<CatalogArchive> {
 /// Returns the warnings for a restore that uses the archive at index `taken` although a newer archive exists, of the
 /// whole collection or of a part. Newer archives of another collection behind the same alias cause no warning if
 /// `is_restored` is true for that collection.
-pub(super) fn passed_over_warnings(
+pub(super) fn skipped_newer_archive_warnings(
     choice: &Choice<'_>,
     chosen: &CollectionChoice<'_>,
     taken: usize,
@@ -501,11 +519,11 @@ pub(super) fn passed_over_warnings(
     named
         .into_iter()
         .flatten()
-        .map(|at| why_passed_over(holdings, taken, *at))
+        .map(|at| skipped_newer_archive_message(holdings, taken, *at))
         .collect()
 }
 
-fn why_passed_over(holdings: &Holdings, taken: usize, place: usize) -> String {
+fn skipped_newer_archive_message(holdings: &Holdings, taken: usize, place: usize) -> String {
     let (file, newer) = (
         &holdings.entry_of_archive(taken).file,
         &holdings.archives[place],
@@ -534,11 +552,15 @@ fn why_passed_over(holdings: &Holdings, taken: usize, place: usize) -> String {
 /// The paths of the archives that a user names at a destination: by id, by file name, `latest` or `latest:COLLECTION`.
 pub fn find_archives(session: &Session, from: &Path, wanted: &[String]) -> Result<Vec<PathBuf>> {
     let stock = DestinationContents::read(session, from)?;
-    stock.listing.warn_of_unusable(session);
+    stock.listing.warn_of_unusable_archives(session);
     if stock.listing.archives.is_empty() {
         return Err(no_archives_error(&*stock.storage));
     }
-    let find = |wanted: &String| Ok(stock.storage.path(&stock.find(session, wanted)?.entry.file));
+    let find = |wanted: &String| {
+        Ok(stock
+            .storage
+            .path(&stock.find_named_archive(session, wanted)?.entry.file))
+    };
     wanted.iter().map(find).collect()
 }
 
@@ -551,14 +573,14 @@ pub fn find_exactly(session: &Session, from: &Path, word: &str) -> Result<Option
     if !is_latest && !stock.listing.archives.iter().any(is_named) {
         return Ok(None);
     }
-    let found = stock.find(session, word)?;
+    let found = stock.find_named_archive(session, word)?;
     Ok(Some(stock.storage.path(&found.entry.file)))
 }
 
 /// Finds the archive that a user names by id, by file name or as `latest`, and returns it with its path.
 pub fn show_archive(session: &Session, from: &Path, wanted: &str) -> Result<(Archived, PathBuf)> {
     let stock = DestinationContents::read(session, from)?;
-    stock.listing.warn_of_unusable(session);
-    let found = stock.find(session, wanted)?;
+    stock.listing.warn_of_unusable_archives(session);
+    let found = stock.find_named_archive(session, wanted)?;
     Ok((found.clone(), stock.storage.path(&found.entry.file)))
 }

@@ -7,7 +7,7 @@ use crate::catalog::{PointRecord, PointSummary, TenantHash, TenantsOfArchive};
 use crate::error::Result;
 use crate::storage::small_file::to_bytes;
 
-fn was_readable(tenant: &TenantState) -> bool {
+fn had_readable_status(tenant: &TenantState) -> bool {
     matches!(
         tenant.status.as_str(),
         "HOT" | "COLD" | "ACTIVE" | "INACTIVE"
@@ -20,14 +20,14 @@ pub(in crate::commands) fn unread_tenants<'a>(
     skipped: &'a [String],
     states: &'a [TenantState],
 ) -> Vec<&'a str> {
-    let others = states.iter().filter(|it| !was_readable(it));
+    let others = states.iter().filter(|it| !had_readable_status(it));
     let all = skipped.iter().chain(others.map(|it| &it.name));
     all.map(String::as_str).collect()
 }
 
 /// Returns the names of the tenants whose objects are not in the archive. For an encrypted archive without its key,
 /// these are not the real names.
-pub(in crate::commands) fn left_out(archive: &Archive) -> Vec<&str> {
+pub(in crate::commands) fn left_out_tenant_names(archive: &Archive) -> Vec<&str> {
     let header = archive.header();
     match header.contents {
         Contents::SchemaOnly => Vec::new(),
@@ -37,7 +37,7 @@ pub(in crate::commands) fn left_out(archive: &Archive) -> Vec<&str> {
 
 /// The note with the hashes of the left-out tenants, by which a new archive shows them to readers without a key; `None`
 /// if no tenant is left out.
-pub(in crate::commands) fn note_of_left_out(
+pub(in crate::commands) fn encode_left_out_tenants_note(
     skipped: &[String],
     states: &[TenantState],
 ) -> Option<String> {
@@ -51,13 +51,13 @@ pub(in crate::commands) fn note_of_left_out(
 }
 
 /// The hashes in the archive's note of left-out tenants. Archives of earlier releases have no such note.
-fn noted_left_out(archive: &Archive) -> Option<BTreeSet<TenantHash>> {
+fn left_out_tenants_from_note(archive: &Archive) -> Option<BTreeSet<TenantHash>> {
     let words = archive.trailer()?.note_after(Trailer::LEFT_OUT)?;
     words.split(' ').map(TenantHash::parse).collect()
 }
 
 /// The notes in which a new archive stores the summary and the record of its restore point.
-pub(in crate::commands) fn notes_of_point(
+pub(in crate::commands) fn encode_restore_point_notes(
     summary: &PointSummary,
     record: &PointRecord,
 ) -> Result<[String; 2]> {
@@ -69,45 +69,48 @@ pub(in crate::commands) fn notes_of_point(
 }
 
 /// The summary of the archive's restore point. Returns `None` if it has none that this release can read.
-pub(in crate::commands) fn point_summary(archive: &Archive) -> Option<PointSummary> {
+pub(in crate::commands) fn restore_point_summary(archive: &Archive) -> Option<PointSummary> {
     PointSummary::parse(archive.trailer()?.note_after(Trailer::POINT_SUMMARY)?)
 }
 
 /// The record of the archive's restore point. Returns `None` if it has none that this release can read.
-pub(super) fn point_record(archive: &Archive) -> Option<PointRecord> {
+pub(super) fn restore_point_record(archive: &Archive) -> Option<PointRecord> {
     serde_json::from_str(archive.trailer()?.note_after(Trailer::POINT_RECORD)?).ok()
 }
 
 /// True if the archive lacks offloaded tenants that its backup was not told to skip.
-pub(super) fn lacks_offloaded(archive: &Archive) -> bool {
+pub(super) fn lacks_offloaded_tenants(archive: &Archive) -> bool {
     let mut states = archive.tenants().iter();
     archive.header().contents == Contents::Full
-        && states.any(|it| it.status != SKIPPED && !was_readable(it))
+        && states.any(|it| it.status != SKIPPED && !had_readable_status(it))
 }
 
-pub(in crate::commands) fn shows_names(archive: &Archive) -> bool {
+pub(in crate::commands) fn has_readable_tenant_names(archive: &Archive) -> bool {
     archive.is_readable() || !archive.is_encrypted()
 }
 
 /// Returns the tenants that an archive holds and those that it has left out, as far as it shows them. For an encrypted
 /// archive without its key, only the record of its restore point is used.
-pub(super) fn tenants(archive: &Archive) -> TenantsOfArchive {
-    let shown = match point_record(archive) {
-        Some(record) if !shows_names(archive) => TenantsOfArchive::of_record(record),
+pub(super) fn tenants_of_archive(archive: &Archive) -> TenantsOfArchive {
+    let shown = match restore_point_record(archive) {
+        Some(record) if !has_readable_tenant_names(archive) => TenantsOfArchive::of_record(record),
         record => TenantsOfArchive {
             record,
-            ..listed_tenants(archive)
+            ..tenants_from_table_of_contents(archive)
         },
     };
     TenantsOfArchive {
-        lacks_offloaded: lacks_offloaded(archive),
+        lacks_offloaded: lacks_offloaded_tenants(archive),
         ..shown
     }
 }
 
 /// The tenants of an archive according to its header and its table of contents.
-fn listed_tenants(archive: &Archive) -> TenantsOfArchive {
-    let (names, states) = (BTreeSet::from_iter(left_out(archive)), archive.tenants());
+fn tenants_from_table_of_contents(archive: &Archive) -> TenantsOfArchive {
+    let (names, states) = (
+        BTreeSet::from_iter(left_out_tenant_names(archive)),
+        archive.tenants(),
+    );
     let entries = archive
         .trailer()
         .into_iter()
@@ -125,12 +128,12 @@ fn listed_tenants(archive: &Archive) -> TenantsOfArchive {
         )
     });
     TenantsOfArchive {
-        left_out: if shows_names(archive) || names.is_empty() {
+        left_out: if has_readable_tenant_names(archive) || names.is_empty() {
             Some(names.iter().copied().map(TenantHash::from_name).collect())
         } else {
-            noted_left_out(archive)
+            left_out_tenants_from_note(archive)
         },
-        held: shows_names(archive).then(|| held.collect()),
+        held: has_readable_tenant_names(archive).then(|| held.collect()),
         ..TenantsOfArchive::default()
     }
 }

@@ -8,13 +8,13 @@ use crate::catalog::{Absence, Choice, CollectionChoice, Obstacle};
 use crate::commands::inventory::chooser::{Chooser, ChosenArchives, Paths, nothing_selected_error};
 use crate::commands::inventory::listing::no_archives_error;
 use crate::commands::inventory::loss::Shrinkage;
-use crate::commands::inventory::{accept_command, describe, minute};
+use crate::commands::inventory::{accept_loss_command, describe_run_briefly, format_to_minute};
 use crate::count::{counted, some_of};
 use crate::error::{Error, Kind, Result};
 use crate::printed::{self, Flag, PrintedCommand};
 
 impl<'a> Chooser<'a> {
-    pub(super) fn archives_of_server(&self, result: &mut ChosenArchives) -> Result<Paths> {
+    pub(super) fn choose_archives_of_server(&self, result: &mut ChosenArchives) -> Result<Paths> {
         let choice = self.choice_for_only_server()?;
         let selected = Vec::from_iter(
             choice
@@ -25,7 +25,7 @@ impl<'a> Chooser<'a> {
         if selected.is_empty() {
             return Err(match choice.collections.is_empty() {
                 true => self
-                    .nothing_before_error()
+                    .no_archive_before_time_error()
                     .unwrap_or_else(|| no_archives_error(&*self.stock.storage)),
                 false => nothing_selected_error(),
             });
@@ -47,15 +47,15 @@ impl<'a> Chooser<'a> {
                 }
                 result.held.push((
                     name.to_owned(),
-                    self.obstacle_error(choice, chosen, obstacle),
+                    self.collection_held_back_error(choice, chosen, obstacle),
                 ));
             } else if let Some(place) = chosen.archive.filter(|_| chosen.is_included_in_restore()) {
                 if let Some(other) = chosen.needed_by {
-                    self.note(&format!("`{name}` is restored although it was deleted or replaced, because `{other}` refers to it"));
+                    self.print_note(&format!("`{name}` is restored although it was deleted or replaced, because `{other}` refers to it"));
                 }
                 paths
                     .entry(name.to_owned())
-                    .or_insert_with(|| self.path(place));
+                    .or_insert_with(|| self.archive_path(place));
             } else if matches!(chosen.absence, Some(Absence::Deleted { .. })) {
                 deleted.push(chosen);
             } else if chosen.absence.is_some() {
@@ -69,7 +69,7 @@ impl<'a> Chooser<'a> {
             } else if let Some(run) = chosen.expected_by.map(|at| &self.holdings.runs[at]) {
                 self.session.warn(&format!(
                     "`{name}` is not restored: {} names it, and it has no archive",
-                    describe(run)
+                    describe_run_briefly(run)
                 ));
             }
         }
@@ -91,17 +91,22 @@ impl<'a> Chooser<'a> {
         let count = counted(paths.len() as u64, "collection");
         let server = Some(choice.server).filter(|it| !it.is_empty());
         let server = server.map(|it| format!(" of {it}")).unwrap_or_default();
-        if let Some(time) = self.last_backup(choice).filter(|_| !paths.is_empty()) {
-            self.note(&format!(
+        if let Some(time) = self
+            .last_backup_time_text(choice)
+            .filter(|_| !paths.is_empty())
+        {
+            self.print_note(&format!(
                 "the backups up to {time} are used: {count}{server}"
             ));
         }
         Ok(paths)
     }
 
-    fn last_backup(&self, choice: &Choice<'_>) -> Option<String> {
+    fn last_backup_time_text(&self, choice: &Choice<'_>) -> Option<String> {
         let last = choice.newest_chosen_archive()?;
-        Some(minute(self.holdings.entry_of_archive(last).timestamp))
+        Some(format_to_minute(
+            self.holdings.entry_of_archive(last).timestamp,
+        ))
     }
 
     /// Returns the catalogue's choice of archives for the only server that may be meant, and fails if there are
@@ -119,7 +124,7 @@ impl<'a> Chooser<'a> {
         all.sort_by_key(|it| std::cmp::Reverse(it.0));
         let offers = Vec::from_iter(all.iter().map(|(objects, choice)| {
             let time = self
-                .last_backup(choice)
+                .last_backup_time_text(choice)
                 .map(|it| format!(", last backup {it}"));
             let same = PrintedCommand::same().with([Flag::ClusterLabel(choice.server.to_owned())]);
             format!(
@@ -164,7 +169,7 @@ impl<'a> Chooser<'a> {
     /// Returns the indexes of the archives from before and after a loss, for the collection whose two archives are
     /// `own` and for each shrunk collection that references tie to it. The user decides about all these collections
     /// with one command.
-    fn shrunk_together(&self, choice: &Choice<'_>, own: [usize; 2]) -> Vec<[usize; 2]> {
+    fn archives_of_linked_losses(&self, choice: &Choice<'_>, own: [usize; 2]) -> Vec<[usize; 2]> {
         let selected = choice.selected_collections(&self.selector).into_iter();
         let mut others = Vec::from_iter(selected.filter_map(|(_, it)| {
             let obstacle = choice.obstacle_to_restore(it);
@@ -191,7 +196,7 @@ impl<'a> Chooser<'a> {
         linked
     }
 
-    fn obstacle_error(
+    fn collection_held_back_error(
         &self,
         choice: &Choice<'_>,
         chosen: &CollectionChoice<'_>,
@@ -208,11 +213,11 @@ impl<'a> Chooser<'a> {
         }
         let error = match obstacle {
             Obstacle::Shrunk { intact, chosen } => {
-                let linked = self.shrunk_together(choice, [intact, chosen]);
+                let linked = self.archives_of_linked_losses(choice, [intact, chosen]);
                 let take = |side: usize| {
                     let flags = linked
                         .iter()
-                        .map(|it| Flag::use_archive(&self.path(it[side])));
+                        .map(|it| Flag::use_archive(&self.archive_path(it[side])));
                     format!("`{}`", PrintedCommand::same().with(flags))
                 };
                 let losses = holdings.losses.main_losses_until(chosen);
@@ -220,13 +225,14 @@ impl<'a> Chooser<'a> {
                     .iter()
                     .find(|it| it.before == intact)
                     .or(losses.last());
-                let shrinkage = loss.map(|it| Shrinkage::before(holdings, *it, chosen).to_string());
+                let shrinkage = loss
+                    .map(|it| Shrinkage::as_shown_by_archive(holdings, *it, chosen).to_string());
                 let [before, after] = [intact, chosen].map(|at| {
                     let entry = holdings.entry_of_archive(at);
                     format!(
                         "the {} of {}",
                         holdings.point_size(at),
-                        minute(entry.timestamp)
+                        format_to_minute(entry.timestamp)
                     )
                 });
                 let message = format!(
@@ -246,9 +252,12 @@ impl<'a> Chooser<'a> {
                 );
                 all.retain(|at| {
                     let name = holdings.entry_of_archive(*at).collection.as_str();
-                    self.selector.selects(name) && self.replacement([name].into_iter()).is_none()
+                    self.selector.selects(name)
+                        && self.replacement_archive_path([name].into_iter()).is_none()
                 });
-                let flags = all.iter().map(|at| Flag::use_archive(&self.path(*at)));
+                let flags = all
+                    .iter()
+                    .map(|at| Flag::use_archive(&self.archive_path(*at)));
                 let same = PrintedCommand::same().with(flags);
                 let names = Vec::from_iter(
                     all.iter()
@@ -260,14 +269,17 @@ impl<'a> Chooser<'a> {
                 );
                 Error::new(Kind::Declined, message).with_hint(format!(
                     "to bring back what was deleted, run `{same}`; if it was deleted on purpose, run `{}`",
-                    accept_command(&*self.stock.storage, [entry])
+                    accept_loss_command(&*self.stock.storage, [entry])
                 ))
             }
             Obstacle::Refused(_) | Obstacle::NoArchive => {
-                let newer = chosen
-                    .archive
-                    .map(|at| self.stock.check_newer(choice, chosen, at));
-                match newer.unwrap_or_else(|| self.stock.check_readable(holdings, chosen)) {
+                let newer = chosen.archive.map(|at| {
+                    self.stock
+                        .check_no_unreadable_newer_archive(choice, chosen, at)
+                });
+                match newer
+                    .unwrap_or_else(|| self.stock.check_any_archive_readable(holdings, chosen))
+                {
                     Err(error) if error.kind() != Kind::Difference => error,
                     Err(error) => {
                         error.with_hint(format!("bring its files back, or run {without}"))

@@ -39,14 +39,14 @@ impl<'a> ArchiveScan<'a> {
             _ => 0,
         };
         let mut passed = 0;
-        let walk = progress.resume_units(count, |(objects, found): (u64, T)| {
+        let walk = progress.resume_unit_walk(count, |(objects, found): (u64, T)| {
             passed = objects;
             add(found);
         })?;
-        let from = walk.rest().start;
+        let from = walk.remaining_units().start;
         let lanes = Vec::from_iter((from < count).then_some(Bounds::Frames { from, to: count }));
         Ok(ArchiveScan {
-            pages: Pages::of(policy, "read the archive", source, lanes, PAGE),
+            pages: Pages::new(policy, "read the archive", source, lanes, PAGE),
             walk,
             boundary: None,
             passed,
@@ -54,7 +54,7 @@ impl<'a> ArchiveScan<'a> {
     }
 
     /// Starts a read of the archive from its beginning that records no progress.
-    pub fn unrecorded(policy: &Policy, source: &'a ArchiveSource) -> Result<Self> {
+    pub fn without_recording_progress(policy: &Policy, source: &'a ArchiveSource) -> Result<Self> {
         ArchiveScan::resume(policy, source, &StageProgress::unrecorded(), |(): ()| {})
     }
 
@@ -63,7 +63,7 @@ impl<'a> ArchiveScan<'a> {
         // A page of an archive is always ready, so other tasks would have to wait for the whole read.
         tokio::task::yield_now().await;
         let page = self.pages.next().await;
-        let page = self.walk.forget_if_damaged(page)?;
+        let page = self.walk.reset_progress_if_damaged(page)?;
         self.passed += page.as_ref().map_or(0, Page::objects_read) as u64;
         self.boundary = match page.as_ref().map(|it| &it.end) {
             Some(Cursor::At { frame, ordinal: 0 }) => Some(*frame),
@@ -73,7 +73,7 @@ impl<'a> ArchiveScan<'a> {
     }
 
     /// The number of objects that all attempts have read, selected or not.
-    pub fn objects_passed(&self) -> u64 {
+    pub fn objects_read(&self) -> u64 {
         self.passed
     }
 
@@ -86,7 +86,7 @@ impl<'a> ArchiveScan<'a> {
     /// Records a step that is due, with what the caller has `found` since the previous one.
     pub fn record_step(&mut self, found: &impl Serialize) -> Result<()> {
         match self.boundary.take() {
-            Some(next) => self.walk.record_until(next, &(self.passed, found)),
+            Some(next) => self.walk.record_step_until(next, &(self.passed, found)),
             None => Ok(()),
         }
     }

@@ -36,7 +36,7 @@ impl<A, B> Pair<A, B> {
 
 impl<T> Pair<T, T> {
     /// Returns the values of the first and of the second stream, with `None` for a stream that lacks the key.
-    pub fn sides(&self) -> [Option<&T>; 2] {
+    pub fn as_options(&self) -> [Option<&T>; 2] {
         match self {
             Pair::First(first) => [Some(first), None],
             Pair::Second(second) => [None, Some(second)],
@@ -105,7 +105,7 @@ impl<S: KeyStream> Peeked<S> {
         }
     }
 
-    async fn fill(&mut self) -> Result<(), S::Error> {
+    async fn read_ahead_if_empty(&mut self) -> Result<(), S::Error> {
         if self.item.is_none() && !self.is_over {
             self.item = self.stream.next().await?;
             self.is_over = self.item.is_none();
@@ -124,8 +124,8 @@ impl<A: KeyStream, B: KeyStream<Error = A::Error>> KeyMerge<A, B> {
 
     /// The next key of either stream; `None` after the end of both.
     pub async fn next(&mut self) -> Next<Pair<A::Value, B::Value>, A::Error> {
-        self.first.fill().await?;
-        self.second.fill().await?;
+        self.first.read_ahead_if_empty().await?;
+        self.second.read_ahead_if_empty().await?;
         let order = match (&self.first.item, &self.second.item) {
             (Some((first, _)), Some((second, _))) => first.cmp(second),
             _ => Ordering::Equal,

@@ -46,12 +46,12 @@ impl<V> PageItems<V> {
         let item = self.items.next();
         let is_passed = |key: &Key| item.as_ref().is_none_or(|item| *key < item.0);
         while let Some(key) = self.unselected.next_if(is_passed) {
-            self.count(&key);
+            self.count_key_for_tenant(&key);
         }
-        item.inspect(|(key, _)| self.count(key))
+        item.inspect(|(key, _)| self.count_key_for_tenant(key))
     }
 
-    fn count(&mut self, key: &Key) {
+    fn count_key_for_tenant(&mut self, key: &Key) {
         match self.listed.last_mut() {
             Some((tenant, count)) if *tenant == key.tenant => *count += 1,
             _ => self.listed.push((key.tenant.clone(), 1)),
@@ -60,7 +60,7 @@ impl<V> PageItems<V> {
 
     /// Returns and resets the number of objects passed in each tenant, counted from the last call up to the item that
     /// was handed out last.
-    pub fn take_listed(&mut self) -> Vec<(Tenant, u64)> {
+    pub fn take_counts_by_tenant(&mut self) -> Vec<(Tenant, u64)> {
         std::mem::take(&mut self.listed)
     }
 }
@@ -78,7 +78,7 @@ impl<'a, S: Source> Keys<'a, S> {
 
     pub fn within(policy: &Policy, source: &'a S, lanes: Vec<Bounds>) -> Self {
         Keys {
-            pages: Pages::of(policy, "compare ids", source, lanes, PAGE),
+            pages: Pages::new(policy, "compare ids", source, lanes, PAGE),
             page: PageItems::default(),
         }
     }
@@ -91,8 +91,8 @@ impl<'a, S: Source> Keys<'a, S> {
 
     /// Returns and resets the number of objects listed in each tenant, counted from the last call up to the key that
     /// was handed out last.
-    pub fn take_listed(&mut self) -> Vec<(Tenant, u64)> {
-        self.page.take_listed()
+    pub fn take_counts_by_tenant(&mut self) -> Vec<(Tenant, u64)> {
+        self.page.take_counts_by_tenant()
     }
 }
 
@@ -136,9 +136,9 @@ pub(crate) struct KeyScan<'a, S: Source> {
 impl<'a, S: Source> KeyScan<'a, S> {
     /// Starts a listing of the keys of `source` that `walk` has not finished yet.
     pub fn resume(policy: &Policy, source: &'a S, walk: KeyWalk) -> Self {
-        let rest = Vec::from_iter(walk.rest().cloned());
+        let rest = Vec::from_iter(walk.remaining_keys().cloned());
         KeyScan {
-            pages: Pages::of(policy, "compare ids", source, rest, PAGE),
+            pages: Pages::new(policy, "compare ids", source, rest, PAGE),
             walk,
             end: None,
             is_step_due: false,
@@ -151,10 +151,10 @@ impl<'a, S: Source> KeyScan<'a, S> {
             return Ok(None);
         };
         for key in page.keys.iter().chain(&page.unselected) {
-            self.walk.count_key(key);
+            self.walk.count_key_as_work(key);
         }
         if page.objects_read() == 0 {
-            self.walk.count_empty_page();
+            self.walk.count_empty_page_as_work();
         }
         self.end = match &page.end {
             Cursor::After(key) if !page.is_last => Some(key.clone()),
@@ -172,7 +172,7 @@ impl<'a, S: Source> KeyScan<'a, S> {
     /// Records a step that is due, with what the caller has `found` since the previous one.
     pub fn record_step(&mut self, found: &impl Serialize) -> Result<()> {
         if std::mem::take(&mut self.is_step_due) {
-            self.walk.record_until(self.end.as_ref(), found)?;
+            self.walk.record_step_until(self.end.as_ref(), found)?;
         }
         Ok(())
     }

@@ -26,13 +26,13 @@ pub(crate) struct Unarchived {
 }
 
 /// Counts the objects of the `live` collection that the archive lacks or has with another update time.
-pub(crate) async fn count_unarchived(
+pub(crate) async fn count_unarchived_objects(
     policy: &Policy,
     live: &impl Source,
     archive: &Archive,
 ) -> Result<Unarchived> {
     let archived = archive.source();
-    let archived = Keys::within(policy, &archived, lanes_in_order(archive));
+    let archived = Keys::within(policy, &archived, archive_lanes_in_key_order(archive));
     let live = Keys::of(policy, live);
     let (mut keys, mut found) = (KeyMerge::new(archived, live), Unarchived::default());
     while let Some((_, pair)) = keys.next().await? {
@@ -72,13 +72,13 @@ pub(crate) async fn distinct_ids(
 }
 
 /// The number of distinct ids in a collection. The listing continues where `progress` says.
-pub(crate) async fn count_ids(
+pub(crate) async fn count_distinct_ids(
     policy: &Policy,
     live: &impl Source,
     progress: &StageProgress,
 ) -> Result<u64> {
     let (mut ids, mut new) = (BTreeSet::new(), Vec::new());
-    let walk = progress.resume(|step: Vec<ObjectId>| ids.extend(step))?;
+    let walk = progress.resume_key_walk(|step: Vec<ObjectId>| ids.extend(step))?;
     let mut scan = KeyScan::resume(policy, live, walk);
     while let Some(page) = scan.next().await? {
         let listed = page.into_iter().map(|(key, _)| key.id);
@@ -92,7 +92,7 @@ pub(crate) async fn count_ids(
 
 /// One lane for each frame of the archive, sorted by their first keys. The lanes of a backup do not overlap, so this is
 /// the order of keys.
-pub(crate) fn lanes_in_order(archive: &Archive) -> Vec<Bounds> {
+pub(crate) fn archive_lanes_in_key_order(archive: &Archive) -> Vec<Bounds> {
     let frames = archive
         .trailer()
         .map(|trailer| trailer.integrity.frames.as_slice())
@@ -130,7 +130,7 @@ pub(crate) struct RemainingObjects {
 ///
 /// Objects updated after `updated_until` are not in the archive that was made before, and are kept. The listing
 /// continues where `progress` says.
-pub(crate) async fn count_remaining(
+pub(crate) async fn retry_deletes_and_count_remaining(
     policy: &Policy,
     client: &Client,
     name: &CollectionName,
@@ -141,18 +141,19 @@ pub(crate) async fn count_remaining(
     let mut found = RemainingObjects::default();
     // Each step has the sums up to its end.
     let walk = progress
-        .based_on(&(began, updated_until))?
-        .resume(|sums| found = sums)?;
+        .with_basis(&(began, updated_until))?
+        .resume_key_walk(|sums| found = sums)?;
     let mut scan = KeyScan::resume(policy, live, walk);
     while let Some(page) = scan.next().await? {
         for (key, times) in page {
             let is_spared = updated_until.is_some_and(|until| times.updated > until);
             if live.has_filters() && times == Times::default() {
                 found.unread += 1;
-            } else if is_spared || !may_be_older(times.created, began) {
+            } else if is_spared || !may_predate_server_time(times.created, began) {
                 found.newer += 1;
             } else {
-                found.stuck += u64::from(resists_deletion(policy, client, name, &key).await?);
+                found.stuck +=
+                    u64::from(still_exists_after_delete(policy, client, name, &key).await?);
             }
         }
         if scan.is_step_due() {
@@ -164,13 +165,13 @@ pub(crate) async fn count_remaining(
 
 /// True if an object that was `created` at this time may be older than the server's time `began`. A second is added,
 /// because the server returns its time in whole seconds, rounded down.
-pub(crate) fn may_be_older(created: i64, began: i64) -> bool {
+pub(crate) fn may_predate_server_time(created: i64, began: i64) -> bool {
     created < began + 1_000
 }
 
 /// Deletes one object by its id, and returns true if the object still exists afterwards. The deletion is given up once
 /// the server has failed repeatedly on this object alone.
-async fn resists_deletion(
+async fn still_exists_after_delete(
     policy: &Policy,
     client: &Client,
     name: &CollectionName,
@@ -197,7 +198,7 @@ async fn resists_deletion(
 
 /// Counts the readable objects of a collection, and returns that number with the keys and times of the first `most` of
 /// them.
-pub(crate) async fn count_with_examples(
+pub(crate) async fn count_objects_with_examples(
     policy: &Policy,
     live: &CollectionSource,
     most: usize,
@@ -214,7 +215,7 @@ pub(crate) async fn count_with_examples(
 }
 
 /// The first objects of a collection, at most `most`. An unreadable object has the time zero.
-pub(crate) async fn first_objects(
+pub(crate) async fn first_keys_with_times(
     policy: &Policy,
     live: &CollectionSource,
     most: usize,
@@ -230,7 +231,7 @@ pub(crate) async fn first_objects(
 }
 
 /// The rejected keys of a collection, from the job's `rejects.jsonl`.
-pub(crate) fn read_rejected(folder: &JobFolder, of: Member) -> Result<BTreeSet<Key>> {
+pub(crate) fn read_rejected_keys(folder: &JobFolder, of: Member) -> Result<BTreeSet<Key>> {
     parse_rejected_keys(&folder.rejected()?.unwrap_or_default(), of)
 }
 

@@ -38,7 +38,7 @@ impl Version {
     /// Returns the version of an object with the update time `updated`, for a read that began at `started` by the
     /// source's clock. The version is uncertain if the update was not before that start, because the object may be
     /// updated once more within the same millisecond.
-    pub fn read_after(updated: i64, started: i64) -> Self {
+    pub fn from_update_time(updated: i64, started: i64) -> Self {
         if updated < started {
             Version::Updated(updated)
         } else {
@@ -46,7 +46,7 @@ impl Version {
         }
     }
 
-    fn number(self) -> i64 {
+    fn to_stored_number(self) -> i64 {
         match self {
             Version::Updated(time) => time,
             Version::Uncertain => i64::MAX,
@@ -54,7 +54,7 @@ impl Version {
         }
     }
 
-    fn of(number: i64) -> Self {
+    fn from_stored_number(number: i64) -> Self {
         match number {
             i64::MAX => Version::Uncertain,
             i64::MIN => Version::Deleted,
@@ -67,11 +67,11 @@ impl Version {
 pub(crate) struct Versions {
     path: PathBuf,
     file: File,
-    runs: Mutex<Vec<Run>>,
+    runs: Mutex<Vec<SortedRun>>,
 }
 
 #[derive(Clone)]
-struct Run {
+struct SortedRun {
     first: Key,
     last: Key,
     offset: u64,
@@ -89,8 +89,8 @@ impl Versions {
             runs: Mutex::default(),
         };
         let mut offset = 0;
-        while let Some((entries, end)) = versions.read(offset)
-            && let Some(run) = Run::of(&entries, offset, end)
+        while let Some((entries, end)) = versions.read_sorted_run(offset)
+            && let Some(run) = SortedRun::from_entries(&entries, offset, end)
         {
             versions.runs.lock().push(run);
             offset = end;
@@ -98,7 +98,7 @@ impl Versions {
         versions
             .file
             .set_len(offset)
-            .doing(|| versions.write_failure_text())?;
+            .doing(|| versions.write_failure_message())?;
         Ok(versions)
     }
 
@@ -120,8 +120,8 @@ impl Versions {
 
     /// Records all versions of the `other` file. They replace earlier versions of the same objects.
     pub fn add_all(&self, other: &Versions) -> Result<()> {
-        let (mut reader, mut run) = (other.between(None, None), Vec::new());
-        while let Some(entry) = reader.advance()? {
+        let (mut reader, mut run) = (other.reader_for_range(None, None), Vec::new());
+        while let Some(entry) = reader.next_entry()? {
             run.push(entry);
             if run.len() == MAX_RUN {
                 self.add(run.drain(..))?;
@@ -130,7 +130,7 @@ impl Versions {
         self.add(run)
     }
 
-    fn write_failure_text(&self) -> String {
+    fn write_failure_message(&self) -> String {
         format!("cannot write `{}`", self.path.display())
     }
 
@@ -144,20 +144,24 @@ impl Versions {
             let offset = runs.last().map_or(0, |run| run.end);
             self.file
                 .write_all_at(&bytes, offset)
-                .doing(|| self.write_failure_text())?;
-            runs.extend(Run::of(entries, offset, offset + bytes.len() as u64));
+                .doing(|| self.write_failure_message())?;
+            runs.extend(SortedRun::from_entries(
+                entries,
+                offset,
+                offset + bytes.len() as u64,
+            ));
         }
         Ok(())
     }
 
     /// Records the same version for all these objects.
-    pub fn set(&self, keys: &[Key], version: Version) -> Result<()> {
+    pub fn set_version_of_keys(&self, keys: &[Key], version: Version) -> Result<()> {
         self.add(keys.iter().map(|key| (key.clone(), version)))
     }
 
     /// The number of objects that have a version. Reads the whole file.
     pub async fn count(&self) -> Result<u64> {
-        let (mut recorded, mut count) = (self.between(None, None), 0);
+        let (mut recorded, mut count) = (self.reader_for_range(None, None), 0);
         while recorded.next().await?.is_some() {
             count += 1;
         }
@@ -168,29 +172,29 @@ impl Versions {
     pub fn make_durable(&self) -> Result<()> {
         self.file
             .sync_contents()
-            .doing(|| self.write_failure_text())
+            .doing(|| self.write_failure_message())
     }
 
     /// Forgets all versions. No reader may be in use.
     pub fn clear(&self) -> Result<()> {
         self.runs.lock().clear();
-        self.file.set_len(0).doing(|| self.write_failure_text())
+        self.file.set_len(0).doing(|| self.write_failure_message())
     }
 
     /// Returns a reader of the versions that are recorded now, for the keys greater than `after` and up to `until`.
-    pub fn between(&self, after: Option<Key>, until: Option<Key>) -> VersionReader<'_> {
-        self.reader(after, until, |_| true)
+    pub fn reader_for_range(&self, after: Option<Key>, until: Option<Key>) -> VersionReader<'_> {
+        self.filtered_reader(after, until, |_| true)
     }
 
     /// Returns a reader for the keys greater than `after` and up to `until`, which opens only the sorted runs of the
     /// file for which `is_wanted` is true.
-    fn reader(
+    fn filtered_reader(
         &self,
         after: Option<Key>,
         until: Option<Key>,
-        is_wanted: impl Fn(&Run) -> bool,
+        is_wanted: impl Fn(&SortedRun) -> bool,
     ) -> VersionReader<'_> {
-        let is_within = |run: &&Run| {
+        let is_within = |run: &&SortedRun| {
             after.as_ref().is_none_or(|after| run.last > *after)
                 && until.as_ref().is_none_or(|until| run.first <= *until)
                 && is_wanted(run)
@@ -208,27 +212,27 @@ impl Versions {
     }
 
     /// Returns a reader with which the versions of these `keys` can be looked up. The keys must be sorted.
-    pub fn around(&self, keys: &[Key]) -> VersionReader<'_> {
-        let is_wanted = |run: &Run| keys.first().is_some_and(|first| run.last >= *first);
-        self.reader(None, keys.last().cloned(), is_wanted)
+    pub fn reader_for_keys(&self, keys: &[Key]) -> VersionReader<'_> {
+        let is_wanted = |run: &SortedRun| keys.first().is_some_and(|first| run.last >= *first);
+        self.filtered_reader(None, keys.last().cloned(), is_wanted)
     }
 
     /// Returns those of the `keys` that have a recorded version. The keys may be given in any order.
-    pub fn versions_of_keys<'k>(
+    pub fn keys_with_version<'k>(
         &self,
         keys: impl IntoIterator<Item = &'k Key>,
     ) -> Result<BTreeSet<Key>> {
         let sorted = Vec::from_iter(BTreeSet::from_iter(keys.into_iter().cloned()));
-        let (mut recorded, mut found) = (self.around(&sorted), BTreeSet::new());
+        let (mut recorded, mut found) = (self.reader_for_keys(&sorted), BTreeSet::new());
         for key in sorted {
-            found.extend(recorded.of(&key)?.map(|_| key));
+            found.extend(recorded.version_of_key(&key)?.map(|_| key));
         }
         Ok(found)
     }
 
     /// Reads the sorted run of versions at `offset` in the file, and returns it with the offset of the next run; `None`
     /// if the run is missing or damaged.
-    fn read(&self, offset: u64) -> Option<(Vec<(Key, Version)>, u64)> {
+    fn read_sorted_run(&self, offset: u64) -> Option<(Vec<(Key, Version)>, u64)> {
         let mut head = [0; HEAD];
         self.file.read_exact_at(&mut head, offset).ok()?;
         let (length, checksum) = head.split_first_chunk()?;
@@ -245,9 +249,9 @@ impl Versions {
     }
 }
 
-impl Run {
-    fn of(entries: &[(Key, Version)], offset: u64, end: u64) -> Option<Self> {
-        Some(Run {
+impl SortedRun {
+    fn from_entries(entries: &[(Key, Version)], offset: u64, end: u64) -> Option<Self> {
+        Some(SortedRun {
             first: entries.first()?.0.clone(),
             last: entries.last()?.0.clone(),
             offset,
@@ -260,7 +264,7 @@ fn encode_versions(entries: &[(Key, Version)]) -> Result<Vec<u8>> {
     let (mut body, mut keys) = (Vec::with_capacity(entries.len() * 25), PackedKeys::new());
     for (key, version) in entries {
         keys.write(key, &mut body)?;
-        body.extend(version.number().to_le_bytes());
+        body.extend(version.to_stored_number().to_le_bytes());
     }
     let (length, checksum) = ((body.len() as u32).to_le_bytes(), blake3::hash(&body));
     let checksum = &checksum.as_bytes()[..HEAD - length.len()];
@@ -272,7 +276,10 @@ fn decode_versions(mut body: &[u8]) -> Option<Vec<(Key, Version)>> {
     while !body.is_empty() {
         let (key, rest) = keys.read(body)?;
         let (version, rest) = rest.split_first_chunk()?;
-        entries.push((key, Version::of(i64::from_le_bytes(*version))));
+        entries.push((
+            key,
+            Version::from_stored_number(i64::from_le_bytes(*version)),
+        ));
         body = rest;
     }
     Some(entries)
@@ -285,18 +292,18 @@ pub(crate) struct VersionReader<'a> {
     after: Option<Key>,
     until: Option<Key>,
     /// The sorted runs of the file that were not read yet. The run with the smallest first key is at the end.
-    waiting: Vec<Run>,
+    waiting: Vec<SortedRun>,
     /// The unread entries of each sorted run that is being read, with the run's offset in the file.
     open: Vec<(u64, VecDeque<(Key, Version)>)>,
-    /// The entry that [`VersionReader::of`] has read beyond the key that it was asked for.
+    /// The entry that [`VersionReader::version_of_key`] has read beyond the key that it was asked for.
     peeked: Option<(Key, Version)>,
 }
 
 impl VersionReader<'_> {
     /// Returns the recorded version of the object with this `key`, if it has one. Keys must be asked for in ascending
     /// order.
-    pub fn of(&mut self, key: &Key) -> Result<Option<Version>> {
-        while let Some((next, version)) = self.advance()? {
+    pub fn version_of_key(&mut self, key: &Key) -> Result<Option<Version>> {
+        while let Some((next, version)) = self.next_entry()? {
             if next >= *key {
                 let found = (next == *key).then_some(version);
                 self.peeked = Some((next, version));
@@ -306,7 +313,7 @@ impl VersionReader<'_> {
         Ok(None)
     }
 
-    fn advance(&mut self) -> Next<Version, Error> {
+    fn next_entry(&mut self) -> Next<Version, Error> {
         if self.peeked.is_some() {
             return Ok(self.peeked.take());
         }
@@ -342,7 +349,7 @@ impl VersionReader<'_> {
             else {
                 return Ok(smallest.cloned());
             };
-            let Some((entries, _)) = self.versions.read(run.offset) else {
+            let Some((entries, _)) = self.versions.read_sorted_run(run.offset) else {
                 let message = format!("`{}` is damaged", self.versions.path.display());
                 return Err(Error::new(Kind::Failed, message)
                     .with_hint("run the command again with --resume"));
@@ -357,7 +364,7 @@ impl KeyStream for VersionReader<'_> {
     type Error = Error;
 
     async fn next(&mut self) -> Next<Version, Error> {
-        self.advance()
+        self.next_entry()
     }
 }
 
@@ -369,7 +376,7 @@ mod tests {
     use crate::model::{ObjectId, Tenant};
 
     fn all(mut reader: VersionReader<'_>) -> Vec<(Key, Version)> {
-        std::iter::from_fn(|| reader.advance().unwrap()).collect()
+        std::iter::from_fn(|| reader.next_entry().unwrap()).collect()
     }
 
     fn key(tenant: &str, id: u128) -> Key {
@@ -388,13 +395,13 @@ mod tests {
                 [Version::Updated(time), Version::Uncertain, Version::Deleted][random.usize(..3)];
             let mut any = |_| key(["", "a", "b"][random.usize(..3)], random.u128(..300));
             let keys: Vec<Key> = (0..40).map(&mut any).collect();
-            versions.set(&keys, version).unwrap();
+            versions.set_version_of_keys(&keys, version).unwrap();
             expected.extend(keys.into_iter().map(|key| (key, version)));
         }
         expected.retain(|_, version| *version != Version::Deleted);
         let versions = Versions::open(&path).unwrap();
         assert_eq!(
-            all(versions.between(None, None)),
+            all(versions.reader_for_range(None, None)),
             Vec::from_iter(expected.clone())
         );
         let (after, until) = (key("a", 100), key("b", 20));
@@ -402,10 +409,16 @@ mod tests {
             .iter()
             .filter(|(key, _)| **key > after && **key <= until);
         let part: Vec<_> = part.map(|(key, version)| (key.clone(), *version)).collect();
-        assert_eq!(all(versions.between(Some(after), Some(until))), part);
-        let mut reader = versions.between(None, None);
+        assert_eq!(
+            all(versions.reader_for_range(Some(after), Some(until))),
+            part
+        );
+        let mut reader = versions.reader_for_range(None, None);
         for key in (0..300).map(|id| key("a", id)) {
-            assert_eq!(reader.of(&key).unwrap(), expected.get(&key).copied());
+            assert_eq!(
+                reader.version_of_key(&key).unwrap(),
+                expected.get(&key).copied()
+            );
         }
     }
 
@@ -414,14 +427,18 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("versions");
         let versions = Versions::open(&path).unwrap();
-        versions.set(&[key("", 1)], Version::Updated(5)).unwrap();
-        versions.set(&[key("", 2)], Version::Updated(6)).unwrap();
+        versions
+            .set_version_of_keys(&[key("", 1)], Version::Updated(5))
+            .unwrap();
+        versions
+            .set_version_of_keys(&[key("", 2)], Version::Updated(6))
+            .unwrap();
         let mut bytes = std::fs::read(&path).unwrap();
         *bytes.last_mut().unwrap() ^= 1;
         std::fs::write(&path, bytes).unwrap();
         let versions = Versions::open(&path).unwrap();
         assert_eq!(
-            all(versions.between(None, None)),
+            all(versions.reader_for_range(None, None)),
             [(key("", 1), Version::Updated(5))]
         );
     }
@@ -445,7 +462,10 @@ mod tests {
                     Some(entries)
                 );
             }
-            !all(Versions::open(file.path()).unwrap().between(None, None)).is_empty()
+            !all(Versions::open(file.path())
+                .unwrap()
+                .reader_for_range(None, None))
+            .is_empty()
         }
     }
 

@@ -95,7 +95,7 @@ impl<'a> ReadCompletenessCheck<'a> {
         self.before = None;
         let is_of_use = client.counts_majority() || !client.lists_each_node();
         if client.checks_replicas(name) && is_of_use && !client.is_blocked(name) {
-            self.before = Some(self.count_each_tenant().await?);
+            self.before = Some(self.count_objects_per_tenant().await?);
         }
         Ok(())
     }
@@ -103,7 +103,7 @@ impl<'a> ReadCompletenessCheck<'a> {
     /// Fails unless the read that has just ended is proven to have seen every object, or needs no proof. The error is
     /// transient, unless writes are blocked: then no replica can be repaired, and applications are waiting.
     pub async fn require_proof_of_complete_read(&mut self) -> Result<()> {
-        let error = match self.judge_whether_read_is_complete().await? {
+        let error = match self.judge_read_completeness().await? {
             ReadFinding::Settled(None | Some(Assurance::Proven)) => return Ok(()),
             ReadFinding::Settled(Some(_)) => {
                 let message = format!(
@@ -123,7 +123,7 @@ impl<'a> ReadCompletenessCheck<'a> {
 
     /// Decides whether the read that has just ended is proven complete, is unproven, or has met a stale replica. It
     /// uses what the pages have shown about the replicas, and the object counts.
-    async fn judge_whether_read_is_complete(&mut self) -> Result<ReadFinding> {
+    async fn judge_read_completeness(&mut self) -> Result<ReadFinding> {
         let client = self.client;
         let name = self.name;
         if !client.checks_replicas(name) {
@@ -166,11 +166,13 @@ impl<'a> ReadCompletenessCheck<'a> {
     }
 
     /// Counts the objects of each tenant now. A tenant that is known to be no longer active has `None`.
-    async fn count_each_tenant(&self) -> Result<Vec<Option<u64>>> {
+    async fn count_objects_per_tenant(&self) -> Result<Vec<Option<u64>>> {
         let policy = self.policy.apart();
         if let Some(presence) = self.presence {
             return policy
-                .run("count objects", || presence.counts_if_active(&self.tenants))
+                .run("count objects", || {
+                    presence.object_counts_if_active(&self.tenants)
+                })
                 .await;
         }
         let counts = ServerHandle::new(&policy, self.client).counts_of(self.name, &self.tenants);
@@ -184,7 +186,7 @@ impl<'a> ReadCompletenessCheck<'a> {
         evidence: &Evidence,
         differs: impl Fn(u64, u64) -> bool,
     ) -> Result<CountComparison> {
-        let after = match self.count_each_tenant().await {
+        let after = match self.count_objects_per_tenant().await {
             // For example, a tenant was deleted or deactivated.
             Err(error) if error.kind() == self.client.role().refused() => {
                 return Ok(CountComparison::Moved);
@@ -301,12 +303,12 @@ impl<'a> StaleReplicaCheck<'a> {
     /// Makes the first read of this attempt continue the interrupted read whose start is recorded in `progress`. The
     /// caller must tell the client what the interrupted read has
     /// [listed](crate::commands::live::progress::ListedObjects).
-    pub fn with_recorded_start(self, progress: StageProgress) -> Self {
+    pub fn with_recorded_read_start(self, progress: StageProgress) -> Self {
         StaleReplicaCheck { progress, ..self }
     }
 
     /// Makes the check count only the tenants that are active at the time of each count, according to `presence`.
-    pub fn with_tenant_presence(mut self, presence: &'a TenantStateTracker) -> Self {
+    pub fn with_tenant_tracker(mut self, presence: &'a TenantStateTracker) -> Self {
         self.counts.presence = Some(presence);
         self
     }
@@ -326,7 +328,7 @@ impl<'a> StaleReplicaCheck<'a> {
         if !std::mem::replace(&mut self.has_read, true)
             && let Some(start) = self.progress.last_note(ReadStart::NOTE)?
         {
-            self.continue_from(start);
+            self.adopt_recorded_read_start(start);
             return Ok(());
         }
         if client.counts_majority() && !client.lists_each_node() {
@@ -347,7 +349,7 @@ impl<'a> StaleReplicaCheck<'a> {
 
     /// Takes over the object counts and the server's time that an earlier attempt has recorded before its read, so that
     /// the check covers the whole read.
-    fn continue_from(&mut self, start: ReadStart) {
+    fn adopt_recorded_read_start(&mut self, start: ReadStart) {
         let check = &mut self.counts;
         check.client.clear_evidence(check.name);
         check.before = start.counts.map(|counts| {
@@ -365,7 +367,7 @@ impl<'a> StaleReplicaCheck<'a> {
     pub async fn accept_or_repeat_read(&mut self) -> Result<ControlFlow<Option<Assurance>>> {
         let client = self.counts.client;
         let name = self.counts.name;
-        match self.counts.judge_whether_read_is_complete().await? {
+        match self.counts.judge_read_completeness().await? {
             ReadFinding::Settled(mut assurance) => {
                 let evidence = client.evidence(name);
                 let is_counted = evidence.needs_count && !client.is_blocked(name);
@@ -552,7 +554,7 @@ impl AssuranceRecord<'_> {
 
     /// The sentence for the job's summary which says that the read of the replicas is not proven complete; `None` if
     /// the read is proven or needs no proof.
-    pub fn summary_if_unproven(&self) -> Result<Option<String>> {
+    pub fn unproven_read_message(&self) -> Result<Option<String>> {
         Ok(self
             .recorded_read_assurance()?
             .filter(|it| *it != Assurance::Proven)
@@ -562,7 +564,7 @@ impl AssuranceRecord<'_> {
 
 /// Lists the ids of `source` again and again until no replica is seen to be stale. The listing also makes the server
 /// repair the replicas. Does nothing if replicas are not compared, or if every read has the ids of all replicas anyway.
-pub(crate) async fn list_until_replicas_agree(
+pub(crate) async fn list_ids_until_replicas_agree(
     session: &Session,
     client: &Client,
     name: &CollectionName,
@@ -579,7 +581,7 @@ pub(crate) async fn list_until_replicas_agree(
     let mut check = StaleReplicaCheck::new(session, &waiting, client, name, tenants);
     loop {
         check.prepare_for_read().await?;
-        reconcile::count_with_examples(&policy, source, 0).await?;
+        reconcile::count_objects_with_examples(&policy, source, 0).await?;
         if check.accept_or_repeat_read().await?.is_break() {
             return Ok(());
         }

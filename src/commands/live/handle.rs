@@ -79,7 +79,7 @@ impl CollectionHandle {
 
     /// Lists the active tenants of the collection, which can be read now. For a collection without tenants, the list
     /// has only [`Tenant::NONE`].
-    pub async fn active_tenants(&self) -> Result<Vec<Tenant>> {
+    pub async fn fetch_active_tenants(&self) -> Result<Vec<Tenant>> {
         if !self.definition.has_tenants()? {
             return Ok(vec![Tenant::NONE]);
         }
@@ -136,7 +136,7 @@ impl CollectionHandle {
         ranges: Vec<Bounds>,
         most: Budget,
     ) -> Pages<R> {
-        Pages::of(&self.policy, READ_OBJECTS, source, ranges, most).with_rate(self.rate.clone())
+        Pages::new(&self.policy, READ_OBJECTS, source, ranges, most).with_rate(self.rate.clone())
     }
 
     /// Reads the objects with the given keys, which must be sorted, and returns those that exist as one page.
@@ -146,7 +146,9 @@ impl CollectionHandle {
             .acquire_read_permit(keys.len(), &self.policy.stop)
             .await?;
         let page = self.policy.run(READ_OBJECTS, || source.these(keys)).await?;
-        permit.finish_read(&page, &self.policy.stop).await?;
+        permit
+            .finish_read_and_throttle(&page, &self.policy.stop)
+            .await?;
         Ok(page)
     }
 
@@ -174,7 +176,9 @@ impl CollectionHandle {
                 .await?;
             match (self.policy.run(READ_OBJECTS, read).await?, part) {
                 (Ok(page), _) if part.len() == keys.len() => {
-                    permit.finish_read(&page, &self.policy.stop).await?;
+                    permit
+                        .finish_read_and_throttle(&page, &self.policy.stop)
+                        .await?;
                     return Ok(page);
                 }
                 (Ok(_), _) => {}

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::commands::live::identity::replicas;
-use crate::commands::live::tenants::presence::tenants_with_status;
+use crate::commands::live::tenants::presence::fetch_tenants_with_status;
 use crate::commands::session::Session;
 use crate::error::{Error, IoContext, Kind, Reaction, Result};
 use crate::event::Plan;
@@ -42,14 +42,14 @@ pub(crate) async fn connect_and_check_version(
     session: &Session,
     client: &Client,
 ) -> Result<String> {
-    let meta = make_first_contact(session, client).await?;
-    check_server_version_is_supported(session, client, &meta)?;
+    let meta = connect_and_fetch_metadata(session, client).await?;
+    check_version_is_supported(session, client, &meta)?;
     Ok(meta.version)
 }
 
 /// Makes the first contact with a server and returns its metadata, such as the version. With `--wait-for-server`, waits
 /// until the server is ready.
-async fn make_first_contact(session: &Session, client: &Client) -> Result<Meta> {
+async fn connect_and_fetch_metadata(session: &Session, client: &Client) -> Result<Meta> {
     let is_awaited = session.policy.wait_for_server.is_some();
     let policy = session.first_contact_policy();
     let meeting = policy.run("reach the server", async || {
@@ -100,19 +100,19 @@ async fn with_first_contact_timeout<T>(
 /// Checks and returns the server's version like [`connect_and_check_version`], and also connects to gRPC, for commands
 /// that move objects. If gRPC fails, warns and uses REST, unless `--transport` demands gRPC.
 pub(crate) async fn connect_rest_and_grpc(session: &Session, client: &Client) -> Result<String> {
-    let (version, ()) = connect_grpc_during(session, client, async { Ok(()) }).await?;
+    let (version, ()) = connect_grpc_while_running(session, client, async { Ok(()) }).await?;
     Ok(version)
 }
 
 /// Checks the server's version, then connects to gRPC while `work` runs over REST. Returns the version and the result
 /// of `work`.
-pub(crate) async fn connect_grpc_during<T>(
+pub(crate) async fn connect_grpc_while_running<T>(
     session: &Session,
     client: &Client,
     work: impl Future<Output = Result<T>>,
 ) -> Result<(String, T)> {
-    let meta = make_first_contact(session, client).await?;
-    check_server_version_is_supported(session, client, &meta)?;
+    let meta = connect_and_fetch_metadata(session, client).await?;
+    check_version_is_supported(session, client, &meta)?;
     let ((), done) = tokio::try_join!(connect_grpc_or_use_rest(session, client, &meta), work)?;
     Ok((meta.version, done))
 }
@@ -177,12 +177,12 @@ pub(crate) async fn check_grpc_is_same_server(
     name: &CollectionName,
     tenant: &Tenant,
 ) -> Result<()> {
-    check_grpc_among_tenants(session, client, name, std::slice::from_ref(tenant)).await
+    check_grpc_using_active_tenant(session, client, name, std::slice::from_ref(tenant)).await
 }
 
 /// Checks that gRPC leads to the same server as REST, by reading over both from the first of `tenants` that is still
 /// active. If the check fails, warns and uses REST, unless `--transport` demands gRPC.
-pub(crate) async fn check_grpc_among_tenants(
+pub(crate) async fn check_grpc_using_active_tenant(
     session: &Session,
     client: &Client,
     name: &CollectionName,
@@ -199,7 +199,7 @@ pub(crate) async fn check_grpc_among_tenants(
             break;
         };
         let names = Vec::from_iter(tenant.name().map(str::to_owned));
-        let active = tenants_with_status(client, name, &names, TenantStatus::Hot).await;
+        let active = fetch_tenants_with_status(client, name, &names, TenantStatus::Hot).await;
         if !active.is_ok_and(|active| active != names) {
             return fall_back_to_rest(session, client, error);
         }
@@ -240,11 +240,7 @@ fn fall_back_to_rest(session: &Session, client: &Client, error: Error) -> Result
 
 /// Refuses a server whose version is unknown, too old to be read, or too old to be the target of a job. Warns if the
 /// version is newer than the newest tested one.
-fn check_server_version_is_supported(
-    session: &Session,
-    client: &Client,
-    meta: &Meta,
-) -> Result<()> {
+fn check_version_is_supported(session: &Session, client: &Client, meta: &Meta) -> Result<()> {
     match meta.version_numbers() {
         Some(version) if !Capability::Cursor.is_in(version) => Err(Error::new(
             Kind::Incompatible,
@@ -409,7 +405,7 @@ pub(crate) fn warn_of_retry_wait(session: &Session, error: &Error) {
 }
 
 /// The tenants among `names` that match at least one of the `--tenant` patterns. Fails if a pattern matches no tenant.
-pub(crate) fn matching_tenants<'a>(
+pub(crate) fn tenants_matching_patterns<'a>(
     patterns: &[String],
     names: impl Iterator<Item = &'a str> + Clone,
     collection: &str,
@@ -522,7 +518,7 @@ pub(crate) fn absolute_path(path: &Path) -> Result<String> {
 }
 
 /// Sorts items by the absolute form of the path that `path` returns for each. Fails if a path cannot be made absolute.
-pub(crate) fn sort_by_path<T>(all: &mut [T], path: fn(&T) -> &PathBuf) -> Result<()> {
+pub(crate) fn sort_by_absolute_path<T>(all: &mut [T], path: fn(&T) -> &PathBuf) -> Result<()> {
     for one in &*all {
         absolute_path(path(one))?;
     }

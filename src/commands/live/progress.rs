@@ -22,7 +22,7 @@ const FEW_OBJECTS: u64 = 4_000;
 
 /// True if a stage with about this many objects and tenants, and without a rate limit, is too short for recording its
 /// progress to be worthwhile. The caller must record the progress anyway if the job was interrupted before.
-pub(crate) fn is_short_stage(tuning: &Tuning, objects: u64, tenants: usize) -> bool {
+pub(crate) fn is_too_short_to_record(tuning: &Tuning, objects: u64, tenants: usize) -> bool {
     let rate = tuning.objects_per_second.or(tuning.bytes_per_second);
     rate.is_none() && objects <= FEW_OBJECTS && tenants <= TENANTS_PER_WINDOW
 }
@@ -30,14 +30,14 @@ pub(crate) fn is_short_stage(tuning: &Tuning, objects: u64, tenants: usize) -> b
 /// Returns `progress` tied to the server's current uptime, so that recorded steps become invalid when the server
 /// restarts: a restart may undo the job's last changes. If a restart could go unnoticed, the returned progress records
 /// nothing.
-pub(crate) async fn until_restart(
+pub(crate) async fn limit_progress_to_server_uptime(
     session: &Session,
     client: &Client,
     progress: StageProgress,
 ) -> Result<StageProgress> {
     let uptime = session.server_handle(client).uptime().await?;
     match uptime.map(Uptime::without_needless_entries) {
-        Some(uptime) => progress.based_on(&uptime),
+        Some(uptime) => progress.with_basis(&uptime),
         None => Ok(StageProgress::unrecorded()),
     }
 }
@@ -56,10 +56,14 @@ pub(crate) struct ListedObjects {
 impl ListedObjects {
     /// Builds the value from the numbers of listed objects per tenant, and from what the client's pages of the
     /// collection have shown about its replicas so far. The numbers of a tenant that appears several times are summed.
-    pub fn of(counts: Vec<(Tenant, u64)>, client: &Client, name: &CollectionName) -> Self {
+    pub fn from_counts_and_evidence(
+        counts: Vec<(Tenant, u64)>,
+        client: &Client,
+        name: &CollectionName,
+    ) -> Self {
         let mut listed = ListedObjects::default();
         listed.add_counts(counts);
-        listed.add_evidence(client, name);
+        listed.update_replica_evidence(client, name);
         listed
     }
 
@@ -70,7 +74,7 @@ impl ListedObjects {
     }
 
     /// Adds one to the number of listed objects of a tenant.
-    pub fn count_object(&mut self, tenant: &Tenant) {
+    pub fn increment_tenant_count(&mut self, tenant: &Tenant) {
         match self.counts.get_mut(tenant) {
             Some(count) => *count += 1,
             None => drop(self.counts.insert(tenant.clone(), 1)),
@@ -83,19 +87,19 @@ impl ListedObjects {
     }
 
     /// Replaces the stored evidence about the replicas by what the client's pages of the collection have shown so far.
-    pub fn add_evidence(&mut self, client: &Client, name: &CollectionName) {
+    pub fn update_replica_evidence(&mut self, client: &Client, name: &CollectionName) {
         self.evidence = client.evidence_without_counts(name);
     }
 
     /// Adds the object counts of a later part of the same read, and takes over that part's evidence about the replicas.
-    pub fn add(&mut self, later: ListedObjects) {
+    pub fn add_later_part(&mut self, later: ListedObjects) {
         self.add_counts(later.counts);
         self.evidence = later.evidence;
     }
 
     /// Gives the client these object counts and this evidence about the replicas, so that its next pages of the
     /// collection count as a continuation of the same read.
-    pub fn continue_read(&self, client: &Client, name: &CollectionName) {
+    pub fn pass_evidence_to_client(&self, client: &Client, name: &CollectionName) {
         if self.counts.is_empty() && self.evidence.is_none() {
             return;
         }

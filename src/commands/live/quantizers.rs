@@ -40,7 +40,7 @@ const TRAINED_QUANTIZERS: JobRecord<FilePerCollection, TrainedByTenant> = JobRec
 
 /// Advice on how to train the vector compression of a collection by hand. It ends a message that says that the
 /// compression is not trained.
-pub(crate) fn advice_on_training(name: &CollectionName) -> String {
+pub(crate) fn manual_training_hint(name: &CollectionName) -> String {
     format!(
         "once it has typical data, send its unchanged schema with `PUT /v1/schema/{name}`, which \
          trains every active tenant for good"
@@ -99,13 +99,13 @@ pub(crate) async fn record_training_states(
     let record = TrainingRecord::read(folder, &live.name)?;
     let new = states
         .iter()
-        .filter(|it| record.state_of_tenant(it.0).is_none());
+        .filter(|it| record.is_tenant_trained(it.0).is_none());
     let new = new.filter_map(|it| Some((short_hash_of_tenant_name(it.0), (*it.1)?)));
     let mut all = TrainedByTenant::from_iter(new);
     if all.is_empty() && !record.0.is_empty() {
         return Ok(());
     }
-    let part = file_name_suffix(&live.name, record.open_part());
+    let part = record_part_name(&live.name, record.first_unfilled_part_number());
     TRAINED_QUANTIZERS
         .in_folder(folder, &part)
         .update(|before| {
@@ -126,8 +126,8 @@ pub(crate) async fn record_training_of_activated_tenants(
         return Ok(());
     }
     // The target of a copy may have the name of its source.
-    let is_copy = folder.shared_state()?.spec.identity.kind == JobKind::Copy;
-    let is_known = |tenant: &Tenant| record.state_of_tenant(tenant).is_some();
+    let is_copy = folder.cached_state()?.spec.identity.kind == JobKind::Copy;
+    let is_known = |tenant: &Tenant| record.is_tenant_trained(tenant).is_some();
     if is_copy && live.client.role() == Role::Target || tenants.iter().all(is_known) {
         return Ok(());
     }
@@ -142,7 +142,7 @@ pub(crate) fn recorded_training_states(
     tenants: &[Tenant],
 ) -> Result<BTreeMap<Tenant, Option<bool>>> {
     let record = TrainingRecord::read(folder, name)?;
-    let state = |tenant: &Tenant| (tenant.clone(), record.state_of_tenant(tenant));
+    let state = |tenant: &Tenant| (tenant.clone(), record.is_tenant_trained(tenant));
     Ok(tenants.iter().map(state).collect())
 }
 
@@ -154,7 +154,7 @@ impl TrainingRecord {
     fn read(folder: &JobFolder, name: &CollectionName) -> Result<Self> {
         let mut parts = Vec::new();
         loop {
-            let part = file_name_suffix(name, parts.len());
+            let part = record_part_name(name, parts.len());
             let read = || TRAINED_QUANTIZERS.in_folder(folder, &part).read();
             let part = folder.read_cached(&JobFolder::collection_file_name(TOPIC, &part), read)?;
             if part.is_none() {
@@ -170,14 +170,14 @@ impl TrainingRecord {
 
     /// Whether the tenant's vector compression is trained, according to the first answer that was recorded; `None` if
     /// no answer is recorded.
-    fn state_of_tenant(&self, tenant: &Tenant) -> Option<bool> {
+    fn is_tenant_trained(&self, tenant: &Tenant) -> Option<bool> {
         let key = short_hash_of_tenant_name(tenant);
         self.parts().find_map(|it| it.get(&key).copied())
     }
 
     /// The number of the first file of the record that is not full, to which further tenants are added. That file may
     /// not exist yet.
-    fn open_part(&self) -> usize {
+    fn first_unfilled_part_number(&self) -> usize {
         let full = self.parts().take_while(|it| it.len() >= TENANTS_PER_PART);
         full.count()
     }
@@ -185,7 +185,7 @@ impl TrainingRecord {
 
 /// The end of the name of the record's file with this `number`: the collection's name, followed by a dot and the number
 /// for every file but the first. The names cannot collide, because no collection has a dot in its name.
-fn file_name_suffix(name: &CollectionName, number: usize) -> String {
+fn record_part_name(name: &CollectionName, number: usize) -> String {
     match number {
         0 => name.to_string(),
         _ => format!("{name}.{number}"),

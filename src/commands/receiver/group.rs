@@ -156,13 +156,13 @@ impl<'a, M: Supplier> Receiver<'a, M> {
 
     /// Looks up the inactive tenants that the job must activate for a while, in its targets and in the collections that
     /// the targets refer to.
-    async fn look_up_needed_tenants(&self, job: &Job, facts: &[M::Facts]) -> Result<()> {
+    async fn load_needed_inactive_tenants(&self, job: &Job, facts: &[M::Facts]) -> Result<()> {
         let mut known = BTreeSet::from_iter(self.targets().map(|it| &it.name));
         for (member, facts) in self.members.iter().zip(facts) {
             let target = member.target();
-            if facts.creation_result().is_ok()
+            if facts.create_stage_result().is_ok()
                 && !target.is_set_aside_after_failure(job)
-                && target.may_borrow_tenants()?
+                && target.may_need_to_borrow_tenants()?
             {
                 let found = target
                     .inactive
@@ -184,13 +184,13 @@ impl<'a, M: Supplier> Receiver<'a, M> {
 
     /// Prepares a pass by looking up inactive tenants and the server's uptime. Returns the collections that take part
     /// in the pass, each with its facts.
-    pub async fn prepare_pass_collections<'s>(
+    pub async fn prepare_collections_for_pass<'s>(
         &'s self,
         pass: Pass,
         job: &Job,
         facts: &'s [M::Facts],
     ) -> Result<Vec<(&'s M, &'s M::Facts)>> {
-        Box::pin(self.look_up_needed_tenants(job, facts)).await?;
+        Box::pin(self.load_needed_inactive_tenants(job, facts)).await?;
         let mut open = self.collections_still_being_written(job, facts);
         for (member, _) in &open {
             member.target().remember_server_uptime().await?;
@@ -205,14 +205,14 @@ impl<'a, M: Supplier> Receiver<'a, M> {
 
     /// Prepares a stage, for which inactive tenants may have to be looked up. Returns the collections that have not
     /// failed and still need the stage, each with its facts.
-    pub async fn prepare_stage_collections<'s>(
+    pub async fn prepare_collections_for_stage<'s>(
         &'s self,
         stage: Stage,
         job: &Job,
         facts: &'s mut [M::Facts],
     ) -> Result<Vec<(&'s M, &'s mut M::Facts)>> {
         if stage > Stage::Create && !self.knows_tenants.load(Ordering::Relaxed) {
-            Box::pin(self.look_up_needed_tenants(job, facts)).await?;
+            Box::pin(self.load_needed_inactive_tenants(job, facts)).await?;
         }
         let mut due = Vec::from_iter(self.members.iter().zip(facts));
         due.retain(|(it, facts)| {
@@ -264,7 +264,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
             Stage::CreateTenants => {
                 let tenants = member.tenants_to_create(facts)?;
                 target
-                    .create_or_defer_tenants(facts.creation_result()?, tenants)
+                    .create_or_defer_tenants(facts.create_stage_result()?, tenants)
                     .await?;
             }
             Stage::Verify => {
@@ -276,7 +276,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
                 target.guard.require_same_collection().await?;
                 target
                     .set_final_tenant_states(
-                        facts.creation_result()?,
+                        facts.create_stage_result()?,
                         member.tenants_to_create(facts)?,
                     )
                     .await?;
@@ -286,11 +286,11 @@ impl<'a, M: Supplier> Receiver<'a, M> {
             Stage::Settle => {
                 let command = |tenant: &Tenant| member.merge_command(tenant);
                 target
-                    .warn_of_missing_references(facts.creation_result()?, &command)
+                    .warn_of_missing_references(facts.create_stage_result()?, &command)
                     .await?;
                 target
                     .set_final_tenant_states(
-                        facts.creation_result()?,
+                        facts.create_stage_result()?,
                         member.tenants_to_create(facts)?,
                     )
                     .await?;
@@ -376,7 +376,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
 
     /// Cleans up after a failed attempt, and returns the error to report. If some collections are finished, the error
     /// says which are complete and how to resume the others. A job that was refused and has changed nothing is deleted.
-    pub async fn close_failed_attempt(self, error: Error) -> Error {
+    pub async fn clean_up_and_annotate_error(self, error: Error) -> Error {
         self.clean_up_after_failure(&error).await;
         let finished = std::mem::take(&mut *self.finished.lock());
         let all = self.members.len();
@@ -390,7 +390,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         let Some(state) = self.folder.state().ok().filter(|it| !it.is_done) else {
             return error;
         };
-        let verb = state.spec.identity.noun();
+        let verb = state.spec.identity.noun_for_messages();
         let job = &state.job;
         let (complete, others): (Vec<_>, Vec<_>) = finished
             .iter()

@@ -36,8 +36,8 @@ pub(super) use conflicts::content_hashes::{ContentHasher, Contents, HashedConten
 pub(super) use conflicts::lookup::TargetObjectReader;
 pub(super) use conflicts::policy::{LACKS_REFERENCES, STAYS_DELETED};
 pub(super) use conflicts::{
-    ConflictSink, MergeOutcomeCounts, OTHER_WRITERS_PLAN_LINE, conflict_error, seen_keys_path,
-    surveyed_times_path,
+    ConflictSink, MergeOutcomeCounts, OTHER_WRITERS_PLAN_LINE, compared_update_times_path,
+    conflict_error, seen_keys_path,
 };
 pub(super) use group::{
     FinishedTarget, Receiver, Supplier, create_or_check_targets, join_collection_names_for_display,
@@ -76,8 +76,9 @@ pub(super) use target_setup::finished_target::{
     are_finished_targets_unchanged, report_job_already_done,
 };
 pub(super) use target_setup::life_cycle::{
-    are_all_written_targets_gone, cancel_restore_or_copy, check_cancel_is_safe, check_writable,
-    delete_restarted_targets, questions_before_restart, refuse_targets_in_use,
+    are_all_written_targets_gone, cancel_restore_or_copy, check_targets_new_or_mergeable,
+    checked_client_for_cancel, delete_created_targets_on_restart,
+    refuse_targets_used_through_alias, restart_confirmation_questions,
     state_initializer_for_new_job, undo_earlier_nudges_and_activations,
 };
 pub(super) use target_setup::tenants::{

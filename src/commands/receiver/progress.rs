@@ -3,7 +3,7 @@
 //! What a stage has found in a target holds only until the server restarts, or until the job writes there again. A job
 //! that switches an alias checks everything in each attempt, because applications may have written meanwhile.
 
-use crate::commands::live::progress::{is_short_stage, until_restart};
+use crate::commands::live::progress::{is_too_short_to_record, limit_progress_to_server_uptime};
 use crate::commands::receiver::Target;
 use crate::commands::receiver::aliases::switch::AliasSwitch;
 use crate::commands::session::notes::REPLACES_A_JOB;
@@ -15,51 +15,51 @@ impl Target<'_> {
     /// Opens the record of how far the named stage has come in this target, which has about this many objects and
     /// tenants. Nothing is recorded if the stage is short, if the job switches an alias, or if a restart of the server
     /// could go unnoticed.
-    pub async fn open_progress(
+    pub async fn open_stage_progress(
         &self,
         stage: &str,
         objects: u64,
         tenants: usize,
     ) -> Result<StageProgress> {
         // The checks of all targets together permit the switch of any alias.
-        if self.is_short_stage(objects, tenants)
-            || AliasSwitch::is_any_planned(&*self.folder.shared_state()?)
+        if self.is_too_short_to_record(objects, tenants)
+            || AliasSwitch::job_switches_any_alias(&*self.folder.cached_state()?)
         {
             return Ok(StageProgress::unrecorded());
         }
-        let progress = StageProgress::of(&self.folder, self.name.as_str(), stage);
-        until_restart(self.session, &self.client, progress).await
+        let progress = StageProgress::for_collection(&self.folder, self.name.as_str(), stage);
+        limit_progress_to_server_uptime(self.session, &self.client, progress).await
     }
 
     /// Opens the record of how far the named stage has come, for a stage that reads only the archive. Unlike with
-    /// [`Target::open_progress`], nothing that happens to the target makes the recorded steps void, and a job that
-    /// replaces an interrupted one takes them over.
-    pub fn open_archive_progress(
+    /// [`Target::open_stage_progress`], nothing that happens to the target makes the recorded steps void, and a job
+    /// that replaces an interrupted one takes them over.
+    pub fn open_archive_stage_progress(
         &self,
         stage: &str,
         objects: u64,
         tenants: usize,
     ) -> Result<StageProgress> {
-        if self.is_short_stage(objects, tenants)
-            && !REPLACES_A_JOB.is_in(&*self.folder.shared_state()?)
+        if self.is_too_short_to_record(objects, tenants)
+            && !REPLACES_A_JOB.is_in(&*self.folder.cached_state()?)
         {
             return Ok(StageProgress::unrecorded());
         }
-        Ok(StageProgress::of_archive(
+        Ok(StageProgress::for_archive(
             &self.folder,
             self.name.as_str(),
             stage,
         ))
     }
 
-    fn is_short_stage(&self, objects: u64, tenants: usize) -> bool {
-        !self.is_resumed && is_short_stage(&self.session.tuning, objects, tenants)
+    fn is_too_short_to_record(&self, objects: u64, tenants: usize) -> bool {
+        !self.is_resumed && is_too_short_to_record(&self.session.tuning, objects, tenants)
     }
 
     /// Deletes the recorded progress of all stages in this target, so that each stage starts from its beginning. Call
     /// this before a refusal that the user may answer by changing the target.
-    pub fn forget_all_progress(&self) -> Result<()> {
-        StageProgress::forget_collection(&self.folder, self.name.as_str())
+    pub fn forget_all_stage_progress(&self) -> Result<()> {
+        StageProgress::invalidate_steps_of_collection(&self.folder, self.name.as_str())
     }
 
     /// Discards the recorded progress of all stages for these tenants, so that each stage works on them again. Call
@@ -68,6 +68,6 @@ impl Target<'_> {
         &self,
         tenants: impl IntoIterator<Item = &'t Tenant>,
     ) -> Result<()> {
-        StageProgress::forget_tenants(&self.folder, self.name.as_str(), tenants)
+        StageProgress::invalidate_steps_of_tenants(&self.folder, self.name.as_str(), tenants)
     }
 }

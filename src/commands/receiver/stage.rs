@@ -145,7 +145,11 @@ impl CommonTargetFacts {
 
     /// Returns the target's verdict as far as deleted tenants and, if `is_verified`, the result of `--verify` decide
     /// it. Adds a sentence for each finding to `notes`.
-    pub fn content_verdict(&self, is_verified: bool, notes: &mut Vec<String>) -> Result<Verdict> {
+    pub fn content_verdict_with_notes(
+        &self,
+        is_verified: bool,
+        notes: &mut Vec<String>,
+    ) -> Result<Verdict> {
         let mut verdict = Verdict::Complete;
         if !self.deleted_tenants.is_empty() {
             let names = Vec::from_iter(self.deleted_tenants.iter().map(Tenant::as_str));
@@ -172,7 +176,7 @@ impl CommonTargetFacts {
 pub(in crate::commands) trait TargetFacts: Send + Sync {
     /// The result of [`Stage::Create`]: the target's schema, and what the target held before the job. Fails if that
     /// stage has not recorded a result.
-    fn creation_result(&self) -> Result<&PreparedCollection>;
+    fn create_stage_result(&self) -> Result<&PreparedCollection>;
     /// The results that restore and copy record in the same form.
     fn common_facts(&self) -> &CommonTargetFacts;
     fn common_facts_mut(&mut self) -> &mut CommonTargetFacts;

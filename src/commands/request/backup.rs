@@ -146,7 +146,7 @@ impl BackupOptions {
     }
 
     /// The retention policy that is applied after the backup; `None` if nothing is deleted.
-    pub(crate) fn retention(&self) -> Option<Policy> {
+    pub(crate) fn retention_policy(&self) -> Option<Policy> {
         let KeptPeriods {
             daily,
             weekly,
@@ -167,7 +167,7 @@ impl BackupOptions {
     }
 
     /// True if these options leave out a part of the collection: objects, vectors, tenants or properties.
-    pub(crate) fn is_partial(&self) -> bool {
+    pub(crate) fn omits_part_of_collection(&self) -> bool {
         self.schema_only
             || self.skip_vectors
             || !self.tenants.is_empty()
@@ -176,7 +176,7 @@ impl BackupOptions {
     }
 
     /// With `--append-only`, refuses the options that need to replace or delete something at the destination.
-    pub(crate) fn check_append_only(&self) -> Result<()> {
+    pub(crate) fn refuse_append_only_conflicts(&self) -> Result<()> {
         let (what, hint) = match self.format {
             _ if !self.is_append_only => return Ok(()),
             _ if self.delivery.is_some() => ("`-o -`", "pass a destination with --output"),

@@ -134,10 +134,10 @@ impl MaxDeletes {
     const FEW: u64 = 5;
 
     /// True if this limit allows a sync to delete `deleted` objects out of a total `of`.
-    pub fn allows(self, deleted: u64, of: u64) -> bool {
+    pub fn allows_deleting(self, deleted: u64, of: u64) -> bool {
         match self {
             MaxDeletes::Default => {
-                Self::TENTH.allows(deleted, of) || deleted <= Self::FEW && deleted * 2 < of
+                Self::TENTH.allows_deleting(deleted, of) || deleted <= Self::FEW && deleted * 2 < of
             }
             MaxDeletes::Objects(most) => deleted <= most,
             MaxDeletes::Percent(most) => deleted as f64 * 100.0 <= most * of as f64,

@@ -22,7 +22,7 @@ const DRILL: &str = "collection destination archives settings settings.min_recal
 
 /// Removes from the `options` of this verb each one that was added after release `91d56b5f` and has its default value,
 /// so that it does not change their hash.
-pub(super) fn remove_defaults(verb: &str, options: &mut Value) -> Result<()> {
+pub(super) fn remove_later_defaults(verb: &str, options: &mut Value) -> Result<()> {
     let any = CollectionName::parse("Any")?;
     let (released, defaults) = match verb {
         "backup" => {

@@ -56,7 +56,7 @@ impl Default for Limits {
 
 impl Limits {
     /// A copy of `session` that has these limits.
-    pub(crate) fn applied_to(&self, session: &Session) -> Session {
+    pub(crate) fn session_with_limits(&self, session: &Session) -> Session {
         Session {
             tuning: Tuning {
                 part_bytes: self.part_size,

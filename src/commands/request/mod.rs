@@ -101,7 +101,7 @@ pub(crate) struct LeftOut {
 }
 
 impl LeftOut {
-    pub fn of(subject: &str, error: &Error) -> Self {
+    pub fn from_error(subject: &str, error: &Error) -> Self {
         LeftOut {
             subject: subject.to_owned(),
             kind: error.kind(),
@@ -150,7 +150,7 @@ impl Work {
     }
 
     /// The collections that get a job each; empty if one job does all the work.
-    pub fn members(&self) -> Vec<&CollectionName> {
+    pub fn collections_with_own_job(&self) -> Vec<&CollectionName> {
         match self {
             Work::Backup(all) => all.iter().map(|it| &it.collection).collect(),
             Work::Clear(all) => all.iter().map(|it| &it.collection).collect(),
@@ -213,7 +213,11 @@ impl Work {
                 needs.source = Some(either(blocks, Access::Destroy, Access::Read));
             }
             Work::Clear(_) | Work::Repair(_) => {
-                needs.destroyed = self.members().iter().map(ToString::to_string).collect();
+                needs.destroyed = self
+                    .collections_with_own_job()
+                    .iter()
+                    .map(ToString::to_string)
+                    .collect();
             }
             Work::Drill(_) => needs.main = Access::Write,
         }
@@ -225,18 +229,20 @@ impl Work {
     pub fn hash_of_options(&self) -> Result<String> {
         let (mut work, mut hasher) = (self.clone(), blake3::Hasher::new());
         work.make_paths_absolute()?;
-        for (place, ids) in work.id_sets() {
-            if let Some(name) = place.and_then(|at| self.members().get(at).copied()) {
+        for (place, ids) in work.selected_id_sets() {
+            if let Some(name) =
+                place.and_then(|at| self.collections_with_own_job().get(at).copied())
+            {
                 hasher.update(name.as_str().as_bytes());
             }
             hasher.update(&ids.to_bytes());
         }
-        let mut by_verb = serde_json::to_value(&work).map_err(recording_error)?;
+        let mut by_verb = serde_json::to_value(&work).map_err(serialisation_error)?;
         let mut all = BTreeSet::new();
         for (verb, members) in by_verb.as_object_mut().into_iter().flatten() {
             for options in members.as_array_mut().into_iter().flatten() {
                 options["collection"].take();
-                later_options::remove_defaults(verb, options)?;
+                later_options::remove_later_defaults(verb, options)?;
                 all.insert(options.to_string());
             }
         }
@@ -255,7 +261,7 @@ impl Work {
 
     /// The ids of `--ids`, each set with the index of its collection, or without an index if all collections have the
     /// same.
-    fn id_sets(&mut self) -> Vec<(Option<usize>, IdSet)> {
+    fn selected_id_sets(&mut self) -> Vec<(Option<usize>, IdSet)> {
         let mut subsets = self.subsets_mut();
         let differ = subsets.windows(2).any(|pair| pair[0].ids != pair[1].ids);
         if !differ {
@@ -312,11 +318,12 @@ impl Request {
 
     /// True if the jobs of this request form a run: there are several jobs, a pattern may match several collections, or
     /// roles and users are included.
-    pub(super) fn is_run(&self) -> bool {
+    pub(super) fn forms_run(&self) -> bool {
         let is_piped =
             matches!(&self.work, Work::Backup(all) if all.iter().any(|it| it.delivery.is_some()));
         let has_pattern = self.selector.as_ref().is_some_and(Selector::has_pattern);
-        self.work.members().len() > 1 || (has_pattern || self.access.is_some()) && !is_piped
+        self.work.collections_with_own_job().len() > 1
+            || (has_pattern || self.access.is_some()) && !is_piped
     }
 
     /// Stores this request and its ids, with `work` in the place of `self.work`. The callback `save` writes a file
@@ -327,7 +334,7 @@ impl Request {
         save: impl Fn(&str, &[u8]) -> Result<()>,
     ) -> Result<()> {
         work.make_paths_absolute()?;
-        let ids = work.id_sets();
+        let ids = work.selected_id_sets();
         for (place, ids) in &ids {
             save(&ids_file_name(*place), &ids.to_bytes())?;
         }
@@ -342,7 +349,7 @@ impl Request {
             own_ids: ids.iter().filter_map(|(place, _)| *place).collect(),
             ..Request::new(work, self.limits.clone())
         };
-        let text = serde_json::to_vec_pretty(&request).map_err(recording_error)?;
+        let text = serde_json::to_vec_pretty(&request).map_err(serialisation_error)?;
         save(FILE, &text)
     }
 
@@ -393,6 +400,6 @@ fn ids_file_name(place: Option<usize>) -> String {
     place.map_or("ids".to_owned(), |at| format!("ids-{at}"))
 }
 
-fn recording_error(cause: serde_json::Error) -> Error {
+fn serialisation_error(cause: serde_json::Error) -> Error {
     Error::new(Kind::Failed, "cannot record the request").with_cause(cause)
 }

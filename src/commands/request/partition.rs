@@ -33,7 +33,7 @@ pub(crate) enum Task {
 impl Request {
     /// Refuses the options that cannot be used with `--checkpoint` or `--partition`, because they need the disk of one
     /// machine, or one process.
-    pub(in crate::commands) fn check_for_checkpoint(&self) -> Result<()> {
+    pub(in crate::commands) fn refuse_checkpoint_conflicts(&self) -> Result<()> {
         let refused = |message: &str, hint: &str| {
             Err(Error::new(Kind::Usage, message)
                 .with_kept("nothing was changed")
@@ -57,7 +57,7 @@ impl Request {
                 "--partition excludes --with-access",
                 "leave --with-access out, and move roles and users with a command of their own",
             ),
-            _ if self.is_run() => refused(
+            _ if self.forms_run() => refused(
                 "--partition shares the backup of one collection",
                 "name one collection, without a pattern; give each further one a --run-id of its own",
             ),
@@ -69,11 +69,14 @@ impl Request {
 impl Work {
     /// The options in which `other` differs from this work, each as its name, its value in `self` and its value in
     /// `other`.
-    pub(in crate::commands) fn differences(
+    pub(in crate::commands) fn differing_options(
         &self,
         other: &Work,
     ) -> Result<Vec<(String, String, String)>> {
-        let (ours, theirs) = (self.options_by_name()?, other.options_by_name()?);
+        let (ours, theirs) = (
+            self.option_values_by_name()?,
+            other.option_values_by_name()?,
+        );
         if self.kind() != other.kind() {
             let (ours, theirs) = (self.kind().to_string(), other.kind().to_string());
             return Ok(vec![("job".to_owned(), ours, theirs)]);
@@ -86,13 +89,13 @@ impl Work {
     }
 
     /// A map from the name of each option to its values for all collections, joined by commas.
-    fn options_by_name(&self) -> Result<std::collections::BTreeMap<String, String>> {
+    fn option_values_by_name(&self) -> Result<std::collections::BTreeMap<String, String>> {
         let mut work = self.clone();
         work.make_paths_absolute()?;
         let ids = work.subsets_mut().iter().find_map(|it| it.ids.clone());
         let ids = ids.map(|ids| blake3::hash(&ids.to_bytes()).to_hex()[..16].to_owned());
         let mut all = std::collections::BTreeMap::from([("ids".into(), ids.unwrap_or_default())]);
-        let by_verb = serde_json::to_value(&work).map_err(super::recording_error)?;
+        let by_verb = serde_json::to_value(&work).map_err(super::serialisation_error)?;
         let members = by_verb.as_object().into_iter().flat_map(|it| it.values());
         let members = members.filter_map(|it| it.as_array()).flatten();
         for (name, value) in members.filter_map(|it| it.as_object()).flatten() {

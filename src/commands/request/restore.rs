@@ -164,7 +164,7 @@ impl RestoreOptions {
 
     /// Collects all options that decide how a file of another program is read: those for reading and for columns, the
     /// selected properties, and the patch of the properties.
-    pub(crate) fn reading_options(&self) -> Told {
+    pub(crate) fn foreign_file_options(&self) -> Told {
         let patch = self.reshape.patch.as_ref();
         Told {
             reading: self.reading.clone(),

@@ -50,13 +50,13 @@ pub(super) async fn outcome_if_unchanged(
     if !session.is_dry_run {
         // The finished job may have been killed before it released its archives. A failure to release them is ignored,
         // because it only keeps them from a prune for a while.
-        let holders = super::holders::noted_holders(state);
+        let holders = super::holders::noted_holder_paths(state);
         let archives = state
             .archives
             .iter()
             .map(Path::new)
             .chain(holders.iter().map(Path::new));
-        let _ = read_marks::release_archives(&state.spec.identity, archives);
+        let _ = read_marks::remove_read_marks(&state.spec.identity, archives);
     }
     let done = match group {
         [_] => "restored this archive",
@@ -65,7 +65,7 @@ pub(super) async fn outcome_if_unchanged(
     let mut outcome = outcome_of_finished_job(session, state)?;
     let lacks_tenants = |it: &&ArchivePlan| it.request.tenant_sources.is_some();
     for found in &verified {
-        add_comparison(session, found, state, &mut outcome)?;
+        add_comparison_to_outcome(session, found, state, &mut outcome)?;
     }
     if Box::pin(warn_of_missing_tenants(
         session,
@@ -89,10 +89,14 @@ pub(super) async fn compare_finished_target(
     (merged, keeps): (bool, bool),
 ) -> Result<Comparison> {
     let folder = session.state.open_job(&state.job)?;
-    let rejected = reconcile::read_rejected(&folder, planned.target.member)?;
+    let rejected = reconcile::read_rejected_keys(&folder, planned.target.member)?;
     let (target, mut selection) = (
         &planned.target,
-        planned.precheck(session).inspect().await?.selection,
+        planned
+            .new_precheck(session)
+            .check_and_select_objects()
+            .await?
+            .selection,
     );
     if let Collection::Found(found) = &target.current_collection {
         selection.left_out_properties.extend(
@@ -104,7 +108,7 @@ pub(super) async fn compare_finished_target(
             // The job itself has compared the tenants that are inactive now.
             let active = target
                 .handle_for_existing_collection(session, found)
-                .active_tenants()
+                .fetch_active_tenants()
                 .await?;
             selection.narrow(&active.iter().map(Tenant::to_string).collect());
         }
@@ -121,7 +125,7 @@ pub(super) async fn compare_finished_target(
 
 /// Adds the verdict and the findings of a comparison to the `outcome` of a finished job. If the job was not verified
 /// yet, also stores the comparison in its report.
-fn add_comparison(
+fn add_comparison_to_outcome(
     session: &Session,
     found: &Comparison,
     state: &State,
@@ -135,7 +139,7 @@ fn add_comparison(
         return Ok(());
     }
     let folder = session.state.open_job(&state.job)?;
-    add_to_report(&folder, "verification", found.report())?;
+    add_to_report(&folder, "verification", found.to_job_report())?;
     add_to_report(&folder, "exit_code", outcome.exit_code)?;
     folder.update_state(|state| {
         stage::WANTED.set(state);

@@ -8,11 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::ArchivePlan;
 use super::collection_restore::CollectionRestore;
 use super::facts::MemberFacts;
-use super::precheck::selection::archived_tenants;
+use super::precheck::selection::selected_backed_up_tenants;
 use crate::archive::Archive;
 use crate::catalog::{TenantHash, is_half_or_more_lost};
-use crate::commands::inventory::point_summary;
-use crate::commands::inventory::points::note_restored_tenants;
+use crate::commands::inventory::points::update_awaited_tenant_marks;
+use crate::commands::inventory::restore_point_summary;
 use crate::commands::listing::reconcile::parse_reject_reasons;
 use crate::commands::live::tenants::TENANTS_PER_WINDOW;
 use crate::commands::live::tenants::scope::TenantScope;
@@ -46,13 +46,13 @@ impl RestoreOptions {
     /// True if the server at `address` is not the one that was backed up, so that the restore makes a copy and does not
     /// take the place of the original collection. A server that has moved is recognised by the profile that backs it
     /// up, or by the address in the archive's summary.
-    fn makes_separate_copy(&self, archive: &Archive, address: &str) -> bool {
+    fn restores_to_unrelated_server(&self, archive: &Archive, address: &str) -> bool {
         let source = archive.header().options.cluster.as_str();
         source.contains("://")
             && source != address
             && self.everything.is_none()
             && self.backup_label.as_deref() != Some(source)
-            && point_summary(archive).is_none_or(|it| it.backup.address != address)
+            && restore_point_summary(archive).is_none_or(|it| it.backup.address != address)
     }
 }
 
@@ -65,21 +65,22 @@ impl ArchivePlan {
             return;
         };
         if !request.restores_tenants_in_place(&self.archive, &self.target.name)
-            || request.makes_separate_copy(&self.archive, address)
+            || request.restores_to_unrelated_server(&self.archive, address)
         {
             return;
         }
         // A tenant that is named for a merge may exist already, so it is not marked as awaited.
         let named = request.tenants.iter().filter(|_| request.merge);
         let existing = named.chain(&sources.merged).map(String::as_str);
-        let mut awaited = &tenant_hashes(sources.supplied_tenants()) - &tenant_hashes(existing);
+        let mut awaited = &tenant_hashes(sources.tenants_from_holders()) - &tenant_hashes(existing);
         if !request.merge || request.fills {
-            let all = archived_tenants(&self.archive, &self.selection).unwrap_or_default();
+            let all =
+                selected_backed_up_tenants(&self.archive, &self.selection).unwrap_or_default();
             awaited.extend(tenant_hashes(all.iter().map(Tenant::as_str)));
         }
         // Many restores have no write access to the destination, so a failure is ignored here. Such a job warns if it
         // ends with missing tenants.
-        let _ = note_restored_tenants(&self.archive, address, &BTreeSet::new(), &awaited);
+        let _ = update_awaited_tenant_marks(&self.archive, address, &BTreeSet::new(), &awaited);
     }
 }
 
@@ -97,15 +98,15 @@ impl CollectionRestore<'_> {
         }
         let address = self.target.client.address();
         let (mut missing, mut dwindled) = (BTreeSet::new(), BTreeSet::new());
-        if !request.makes_separate_copy(archive, address) {
-            missing = self.missing_tenants().await?;
-            dwindled.extend(Box::pin(self.shrunken_tenants(job)).await?);
+        if !request.restores_to_unrelated_server(archive, address) {
+            missing = self.find_tenants_server_lacks().await?;
+            dwindled.extend(Box::pin(self.find_shrunken_tenants(job)).await?);
         }
         let missing = tenant_hashes(missing.union(&dwindled).map(String::as_str));
-        let restored = archived_tenants(archive, &self.selection)?;
-        let unfinished = self.unfinished_tenants(facts)?;
+        let restored = selected_backed_up_tenants(archive, &self.selection)?;
+        let unfinished = self.incompletely_restored_tenants(facts)?;
         let restored = tenant_hashes(restored.difference(&unfinished).map(Tenant::as_str));
-        if let Err(error) = note_restored_tenants(archive, address, &restored, &missing)
+        if let Err(error) = update_awaited_tenant_marks(archive, address, &restored, &missing)
             && !missing.is_empty()
         {
             self.session.warn(&format!(
@@ -118,7 +119,7 @@ impl CollectionRestore<'_> {
 
     /// The restored tenants that lack half of their objects or more, or lack references that an interrupted restore has
     /// not written. They do not count as brought back, so a tenant that was awaited remains awaited.
-    fn unfinished_tenants(&self, facts: &MemberFacts) -> Result<BTreeSet<Tenant>> {
+    fn incompletely_restored_tenants(&self, facts: &MemberFacts) -> Result<BTreeSet<Tenant>> {
         let rejects = self.target.folder.rejected()?.unwrap_or_default();
         let reasons = parse_reject_reasons(&rejects, self.number)?.into_iter();
         let unlinked = reasons.filter(|it| it.1 == LACKS_REFERENCES);
@@ -128,12 +129,12 @@ impl CollectionRestore<'_> {
     }
 
     /// The tenants that the server lacks after this restore, although an archive may hold them.
-    async fn missing_tenants(&self) -> Result<BTreeSet<String>> {
+    async fn find_tenants_server_lacks(&self) -> Result<BTreeSet<String>> {
         let (request, client, name) = (&self.request, &self.target.client, &self.target.name);
         if !request.is_restore_point && (request.merge || !request.tenants.is_empty()) {
             return Ok(BTreeSet::new());
         }
-        let mut missing = self.addable_tenants();
+        let mut missing = self.tenants_restorable_later();
         if request.merge && !request.fills {
             let server = self.session.server_handle(client);
             for existing in server.states_among(name, &missing).await? {
@@ -148,9 +149,9 @@ impl CollectionRestore<'_> {
     ///
     /// Counting activates an inactive tenant, so that is done only in a recovery: if the plan has found a loss, or if the
     /// server lacked half of the merged objects.
-    async fn shrunken_tenants(&self, job: &Job) -> Result<Vec<String>> {
+    async fn find_shrunken_tenants(&self, job: &Job) -> Result<Vec<String>> {
         let is_recovery = self.request.tenant_sources.iter().any(|it| it.is_recovery)
-            || MergeOutcomeCounts::from_receipts(job, self.number).has_added_half();
+            || MergeOutcomeCounts::from_receipts(job, self.number).is_half_or_more_added();
         let sources = self.request.tenant_sources.iter();
         let held = BTreeMap::from_iter(sources.flat_map(|it| &it.left_alone));
         let names = BTreeSet::from_iter(held.keys().map(|it| (*it).clone()));
@@ -163,13 +164,13 @@ impl CollectionRestore<'_> {
                 _ => {}
             }
         }
-        let mut counts = self.count_active(&active).await?;
+        let mut counts = self.count_objects_per_tenant(&active).await?;
         let policy = self.session.context().policy;
         let target = &self.target;
         let scope = TenantScope::new(&policy, &target.folder, &target.client, &target.name);
         for window in inactive.chunks(TENANTS_PER_WINDOW) {
             match scope
-                .with_tenants_active(window, self.count_active(window))
+                .with_tenants_active(window, self.count_objects_per_tenant(window))
                 .await
             {
                 // A tenant that cannot be counted is not known to have its objects.
@@ -188,7 +189,7 @@ impl CollectionRestore<'_> {
     }
 
     /// The number of objects in each of the active tenants with these `names`, in the same order.
-    async fn count_active(&self, names: &[String]) -> Result<Vec<u64>> {
+    async fn count_objects_per_tenant(&self, names: &[String]) -> Result<Vec<u64>> {
         if names.is_empty() {
             return Ok(Vec::new());
         }

@@ -3,7 +3,7 @@
 
 use crate::commands::receiver::{Caution, TimeToLiveRule};
 use crate::commands::restore::ArchivePlan;
-use crate::commands::restore::drill::is_scratch;
+use crate::commands::restore::drill::is_scratch_collection;
 use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::Result;
@@ -29,16 +29,19 @@ impl ArchivePlan {
         if !request.restores_objects(archive) || request.retry.is_some() {
             return Ok(all);
         }
-        let (precheck, there) = (self.precheck(session), self.target.schema_to_merge_into());
+        let (precheck, there) = (
+            self.new_precheck(session),
+            self.target.schema_to_merge_into(),
+        );
         let target = there.unwrap_or(&self.target.fitted.definition);
         all.extend(rules.lost_ref2vec_warning(target)?);
         all.extend(
             rules
-                .caution_about_new_timestamps(target)?
-                .filter(|_| !is_scratch(&self.target.name)),
+                .new_timestamps_warning(target)?
+                .filter(|_| !is_scratch_collection(&self.target.name)),
         );
         let (computed, models) = (
-            precheck.recomputed_vectors(there)?,
+            precheck.vector_names_to_recompute(there)?,
             precheck.vectors_with_changed_model(there)?,
         );
         for model in models.iter().filter(|it| !computed.contains(&it.vector)) {
@@ -46,29 +49,30 @@ impl ArchivePlan {
         }
         // The job reports an archive that cannot be read, and continues with the others.
         if request.revectorize
-            && let Ok(contents) = precheck.contents(there).await
+            && let Ok(contents) = precheck.summarise_objects(there).await
         {
             let source = request
                 .reshape
                 .schema_with_new_property_names(archive.last_definition())?;
             let computing = self.target.schemas_for_vector_computation(&source);
-            let objects = |names: &[String]| contents.to_be_computed(names, &computed);
-            all.extend(computing.plan_cautions_for_revectorize_flag(
+            let objects =
+                |names: &[String]| contents.describe_count_needing_vector(names, &computed);
+            all.extend(computing.revectorize_cautions(
                 &models,
                 request.restores_vectors(archive),
                 objects,
             )?);
         }
-        if precheck.optional_vectors(there)?.is_empty()
+        if precheck.vectors_archive_may_lack(there)?.is_empty()
             && !TimeToLiveRule::counts_from_date_property(target)?
         {
             return Ok(all);
         }
         // The job reports an archive that cannot be read, and continues with the others.
-        let Ok(contents) = precheck.contents(there).await else {
+        let Ok(contents) = precheck.summarise_objects(there).await else {
             return Ok(all);
         };
-        for (vector, missing) in precheck.missing_vectors(contents, there)? {
+        for (vector, missing) in precheck.missing_vector_counts(contents, there)? {
             lacking.push((vector, counted(missing, "object")));
         }
         all.extend(rules.expired_objects_warning(contents.expired));

@@ -19,9 +19,9 @@ use crate::commands::receiver::{
 };
 use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::facts::MemberFacts;
-use crate::commands::restore::precheck::selection::archived_tenants;
+use crate::commands::restore::precheck::selection::selected_backed_up_tenants;
 use crate::commands::restore::precheck::{Precheck, SelectedPart, contents};
-use crate::commands::restore::replace::{OVERWRITE_UNTIL, equal_path};
+use crate::commands::restore::replace::{OVERWRITE_UNTIL, equal_objects_list_path};
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::format::Shape;
@@ -54,7 +54,7 @@ pub(super) struct CollectionRestore<'a> {
 impl CollectionRestore<'_> {
     /// Checks the archive and returns the part of it that is restored. Refuses objects that the collection would change
     /// or lose.
-    pub async fn check_selected_part(&self) -> Result<SelectedPart> {
+    pub async fn check_archive_and_select(&self) -> Result<SelectedPart> {
         // The check permits `--replace` to delete what the archive lacks, so it starts again in each attempt.
         let progress = if self.request.replace {
             StageProgress::unrecorded()
@@ -71,7 +71,7 @@ impl CollectionRestore<'_> {
             definition: &self.target.definition,
             contents: &self.contents,
         };
-        precheck.inspect().await
+        precheck.check_and_select_objects().await
     }
 
     /// Opens the recorded progress of the named stage, which reads only the archive. That progress stays valid as long
@@ -85,49 +85,51 @@ impl CollectionRestore<'_> {
         let blank = job::Identity::of(job::JobKind::Restore, "", "");
         let subset = request.subset.add_selection_to_job_identity(blank);
         let options = (subset, &request.tenants, &request.reshape, &request.reading);
-        let progress = self.target.open_archive_progress(stage, objects, tenants)?;
-        progress.based_on(&(archive.hash(), units, options))
+        let progress = self
+            .target
+            .open_archive_stage_progress(stage, objects, tenants)?;
+        progress.with_basis(&(archive.hash(), units, options))
     }
 
     /// The part of the archive that is restored, as recorded in `facts`. Its ids and filters come from the request,
     /// because the journal does not hold them.
-    pub fn selection(&self, facts: &MemberFacts) -> Result<Selection> {
+    pub fn archive_selection(&self, facts: &MemberFacts) -> Result<Selection> {
         Ok(Selection {
             ids: self.selection.ids.clone(),
             filters: self.selection.filters.clone(),
-            ..facts.selected_part()?.selection.clone()
+            ..facts.selected_archive_part()?.selection.clone()
         })
     }
 
     /// A source that reads the part of the archive that is restored.
-    pub async fn open_source(&self, facts: &MemberFacts) -> Result<ArchiveSource> {
+    pub async fn open_archive_source(&self, facts: &MemberFacts) -> Result<ArchiveSource> {
         let mut source = self.archive.source();
         if !self.has_objects() {
             source = source.without_objects();
         }
         self.target.confirm_grpc_reaches_same_server().await?;
-        Ok(source.only(self.selection(facts)?))
+        Ok(source.only(self.archive_selection(facts)?))
     }
 
     /// Opens the list of the keys that the first pass has written. The list may lack some keys after a power failure,
     /// or if the job has moved to another machine.
     pub fn open_written_keys(&self) -> Result<Versions> {
-        Versions::open(&self.target.folder.versions_path(self.number)?)
+        Versions::open(&self.target.folder.prepare_versions_file_path(self.number)?)
     }
 
     pub fn sink_factory<'s>(&'s self, facts: &'s MemberFacts) -> Result<SinkFactory<'s>> {
-        let (target, taken) = (&self.target, facts.selected_part()?);
+        let (target, taken) = (&self.target, facts.selected_archive_part()?);
         // The objects in the archive refer to the old names.
         let archived = with_names(&target.definition, &target.renames.reversed())?;
         let shape = Shape::stored(&archived, target.renames.clone())?;
-        let equal = equal_path(&target.folder, self.number, &self.archive)?;
+        let equal = equal_objects_list_path(&target.folder, self.number, &self.archive)?;
         // If an id occurs more than once, `--replace` has compared its first object, but the job writes the last one.
         // So the list of equal objects cannot be used then.
         let knows_equal = taken.repeated == 0 && equal.exists();
         Ok(SinkFactory {
             target,
             known_equal: knows_equal.then_some(equal),
-            made: &facts.creation_result()?.definition,
+            made: &facts.create_stage_result()?.definition,
             references: target.definition.reference_names()?,
             requirements: Requirements::default(),
             hasher: ContentHasher {
@@ -141,7 +143,7 @@ impl CollectionRestore<'_> {
             has_repeated_ids: taken.repeated > 0,
             updated_until: OVERWRITE_UNTIL
                 .of_member(self.number)
-                .of(&*target.folder.shared_state()?)?,
+                .of(&*target.folder.cached_state()?)?,
         })
     }
 
@@ -149,7 +151,7 @@ impl CollectionRestore<'_> {
     /// archived objects, which it empties.
     pub fn tenants_changed_by(&self, taken: &SelectedPart) -> Result<BTreeSet<Tenant>> {
         if self.request.replace {
-            return archived_tenants(&self.archive, &taken.selection);
+            return selected_backed_up_tenants(&self.archive, &taken.selection);
         }
         let filled = taken.tenants.iter().filter(|it| it.1 > 0);
         Ok(filled.map(|it| it.0.clone()).collect())
@@ -172,7 +174,7 @@ impl CollectionRestore<'_> {
         if count == 0 {
             return Ok(());
         }
-        self.target.forget_all_progress()?;
+        self.target.forget_all_stage_progress()?;
         let error = conflict_error(
             &self.target.name,
             RestoreOrCopyWording::RESTORE,
@@ -191,7 +193,7 @@ impl CollectionRestore<'_> {
             if target.definition.has_tenants()? {
                 return Ok(None);
             }
-            target.record_final_counts().await.map(Some)
+            target.count_objects_and_record().await.map(Some)
         };
         let ((), early) = target
             .client
@@ -204,11 +206,12 @@ impl CollectionRestore<'_> {
         }
         let mut counts = BTreeMap::from_iter(match early {
             Some(counts) => counts,
-            None => target.record_final_counts().await?,
+            None => target.count_objects_and_record().await?,
         });
-        counts.extend(target.count_inactive_tenants(&inactive).await?);
+        counts.extend(target.count_objects_per_inactive_tenant(&inactive).await?);
         lookup::warn_of_slow_counts(self.session, &target.client);
-        let restored = archived_tenants(&self.archive, &facts.selected_part()?.selection)?;
+        let restored =
+            selected_backed_up_tenants(&self.archive, &facts.selected_archive_part()?.selection)?;
         let mut uncounted = facts.uncounted_tenants(&counts)?;
         uncounted.retain(|it| !self.request.replace || restored.contains(it));
         let fuller = facts.record_extra_objects(&counts, restored)?;
@@ -226,11 +229,11 @@ impl CollectionRestore<'_> {
 
     /// True if the target is to be compared with the archive, because some attempt of the job was given `--verify`.
     pub fn is_to_be_verified(&self) -> Result<bool> {
-        let state = self.target.folder.shared_state()?;
+        let state = self.target.folder.cached_state()?;
         Ok(stage::WANTED.is_in(&state) && !self.request.skip_data)
     }
 
-    pub async fn verify(&self, facts: &MemberFacts) -> Result<Verification> {
+    pub async fn verify_against_archive(&self, facts: &MemberFacts) -> Result<Verification> {
         let comparison = async {
             match self.target.take_early_comparison().await? {
                 Some(early) => Ok(early),
@@ -243,7 +246,7 @@ impl CollectionRestore<'_> {
 
     /// Compares the target with the archive for `--verify`, before the stage `Verify`, and hands each window of tenants
     /// to the `visitor`.
-    pub async fn compare_early(
+    pub async fn compare_before_verify_stage(
         &self,
         facts: &MemberFacts,
         visitor: WindowVisitor,
@@ -260,32 +263,33 @@ impl CollectionRestore<'_> {
         stage: &str,
         visitor: Option<WindowVisitor>,
     ) -> Result<Comparison> {
-        let taken = facts.selected_part()?;
+        let taken = facts.selected_archive_part()?;
         let progress = self
             .target
-            .open_progress(stage, taken.expected, taken.tenants.len());
+            .open_stage_progress(stage, taken.expected, taken.tenants.len());
         let mut progress = progress.await?;
         let target = &self.target;
         let to_activate = Some(TenantsToActivate {
             visitor,
-            ..target.tenants_reader_must_activate().await?
+            ..target.deactivate_tenants_for_reader().await?
         });
-        let mut rejected = reconcile::read_rejected(&self.target.folder, self.number)?;
+        let mut rejected = reconcile::read_rejected_keys(&self.target.folder, self.number)?;
         let missing = self.target.objects_recorded_as_missing()?.count;
         if missing > 0 {
             // An earlier comparison has taken the objects that are now excused for differences.
-            progress = progress.based_on(&missing)?;
+            progress = progress.with_basis(&missing)?;
             self.target
                 .add_missing_object_keys_to(&mut rejected)
                 .await?;
         }
-        let mut selection = self.selection(facts)?;
+        let mut selection = self.archive_selection(facts)?;
         if !self.request.replace {
             selection
                 .left_out_properties
-                .extend(target.target_only_properties(facts.creation_result()?)?);
+                .extend(target.target_only_properties(facts.create_stage_result()?)?);
         }
-        let unread = &target.inactive.unfilled_inactive_tenants() | &facts.shared.deleted_tenants;
+        let unread =
+            &target.inactive.existing_tenants_without_writes() | &facts.shared.deleted_tenants;
         if !unread.is_empty() {
             selection.tenants = Some(&self.tenants_with_objects(facts)? - &unread);
         }
@@ -301,7 +305,8 @@ impl CollectionRestore<'_> {
             keeps: target.rules.may_keep_existing(),
         };
         let compared =
-            diff::verify_restore_activating(self.session, part, to_activate, progress).await;
+            diff::verify_restore_activating_tenants(self.session, part, to_activate, progress)
+                .await;
         compared.map_err(diff::as_target_error)
     }
 }

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use crate::catalog::Entry;
 use crate::commands::driver::Driver;
 use crate::commands::inventory::{
-    minute, next_older_archive, read_marks, record, replace_archives,
+    format_to_minute, next_older_archive, read_marks, record, replace_archives,
 };
 use crate::commands::request::{Request, RestoreOptions, Work};
 use crate::commands::restore::RestoreOperation;
@@ -26,23 +26,23 @@ use crate::printed::{Flag, PrintedCommand, Verb};
 const SEPARATOR: &str = ", ";
 
 /// True if the check of this collection's archive has failed, so that nothing of it was written.
-pub(super) fn is_damaged(job: &State, member: Member) -> bool {
+pub(super) fn has_damaged_archive(job: &State, member: Member) -> bool {
     matches!(DAMAGED.of_member(member).of(job), Ok(Some(true)))
 }
 
 /// True if the archives of `wanted` differ from those of `job` only for collections whose archives are damaged.
-fn replaces_only_damaged(job: &State, wanted: &Identity) -> bool {
+fn replaces_only_damaged_archives(job: &State, wanted: &Identity) -> bool {
     let old = job.spec.identity.archive_hash.split(SEPARATOR);
     let mut pairs = (0..).zip(old.zip(wanted.archive_hash.split(SEPARATOR)));
-    pairs.all(|(member, (old, new))| old == new || is_damaged(job, member))
+    pairs.all(|(member, (old, new))| old == new || has_damaged_archive(job, member))
 }
 
 /// The unfinished restores that have found an archive damaged, and so need another one.
 fn jobs_awaiting_other_archive(state: &StateDir) -> Vec<State> {
-    let jobs = state.unsettled_jobs().into_iter().flatten();
+    let jobs = state.jobs_with_work_left().into_iter().flatten();
     let waits = |job: &State| {
         let mut members = (0..).zip(&job.spec.identity.collections);
-        !job.is_done && members.any(|(member, _)| is_damaged(job, member))
+        !job.is_done && members.any(|(member, _)| has_damaged_archive(job, member))
     };
     jobs.filter_map(|job| job.state.ok())
         .filter(waits)
@@ -50,7 +50,7 @@ fn jobs_awaiting_other_archive(state: &StateDir) -> Vec<State> {
 }
 
 /// True if an unfinished restore has found an archive damaged, and so needs another one.
-pub(crate) fn has_waiting_restore(state: &StateDir) -> bool {
+pub(crate) fn any_job_awaits_other_archive(state: &StateDir) -> bool {
     !jobs_awaiting_other_archive(state).is_empty()
 }
 
@@ -62,13 +62,13 @@ fn replace_job_archives(folder: &JobFolder, identity: Identity, archives: &[&Pat
         state.archives = archives.iter().map(|it| it.display().to_string()).collect();
     })?;
     // A failure is ignored: a remaining mark keeps the archives for some days and does no other harm.
-    let _ = read_marks::release_archives(&old.spec.identity, old.archives.iter().map(Path::new));
+    let _ = read_marks::remove_read_marks(&old.spec.identity, old.archives.iter().map(Path::new));
     Ok(())
 }
 
 /// Carries out `jobs resume --use-archive`: puts the `replacements` into the request and the identity of the unfinished
 /// restore `id`.
-pub(crate) fn use_other_archives(
+pub(crate) fn apply_use_archive_flag(
     session: &Session,
     id: &JobId,
     request: &mut Request,
@@ -88,8 +88,11 @@ pub(crate) fn use_other_archives(
         request.is_restore_point |= replacements.contains(&request.archive);
     }
     let folder = session.state.open_job(id)?;
-    let (job, mut identity) = (folder.state()?, Group::of(session, all)?.identity);
-    if !replaces_only_damaged(&job, &identity) {
+    let (job, mut identity) = (
+        folder.state()?,
+        Group::open_archives(session, all)?.identity,
+    );
+    if !replaces_only_damaged_archives(&job, &identity) {
         if session.unfinished != Unfinished::Restart {
             let message =
                 format!("job {id} may have written objects of the archive that is to be replaced");
@@ -111,12 +114,12 @@ impl RestoreOperation<'_> {
         session: &Session,
         all: &[RestoreOptions],
     ) -> Result<Identity> {
-        Ok(Group::of(session, all)?.identity)
+        Ok(Group::open_archives(session, all)?.identity)
     }
 
     /// With `--resume`, looks for an unfinished job that differs from this command only in archives that were damaged,
     /// and gives that job the archives of this command, so that it can be continued.
-    pub(super) fn adopt_waiting_job(&self) -> Result<()> {
+    pub(super) fn swap_damaged_job_archives(&self) -> Result<()> {
         let (session, wanted) = (self.session, &self.group.identity);
         if session.unfinished != Unfinished::Resume || session.is_dry_run {
             return Ok(());
@@ -135,7 +138,7 @@ impl RestoreOperation<'_> {
             }
             let folder = session.state.open_job(&job.job)?;
             let is_own = job.spec.identity.is_about_the_same(wanted);
-            if replaces_only_damaged(&folder.state()?, wanted)
+            if replaces_only_damaged_archives(&folder.state()?, wanted)
                 && (is_own || session.lock_unfinished_job(wanted)?.is_none())
             {
                 let archives: Vec<&Path> = self
@@ -151,9 +154,9 @@ impl RestoreOperation<'_> {
 
     /// Marks the archives that the restore has found damaged, and returns `error`. If the error is about such damage,
     /// its hint gets the command that finishes the restore from older archives.
-    pub(super) fn explain_damage(&self, driver: &Driver<'_>, error: Error) -> Error {
+    pub(super) fn mark_damage_and_add_hint(&self, driver: &Driver<'_>, error: Error) -> Error {
         let (session, identity) = (self.session, &self.group.identity);
-        let jobs = session.state.unsettled_jobs().into_iter().flatten();
+        let jobs = session.state.jobs_with_work_left().into_iter().flatten();
         let mut jobs = jobs.filter_map(|job| job.state.ok());
         let job = jobs.find(|job| !job.is_done && job.spec.identity.is_about_the_same(identity));
         let failed = error.member().or((!identity.is_group()).then_some(0));
@@ -164,7 +167,7 @@ impl RestoreOperation<'_> {
             .zip(&self.group.parts)
             .filter(|(member, _)| is_found(*member))
         {
-            let base = record::damaged_base(&part.archive);
+            let base = record::find_damaged_base(&part.archive);
             let archive = base.as_ref().unwrap_or(&part.archive);
             let path = archive.path();
             if !session.is_dry_run
@@ -178,10 +181,12 @@ impl RestoreOperation<'_> {
             if let Some((older, path)) = next_older_archive(session, &path) {
                 described.push(describe_archive(&older));
                 flags.push(Flag::use_archive(&path));
-                is_written |= job.as_ref().is_some_and(|job| !is_damaged(job, member));
+                is_written |= job
+                    .as_ref()
+                    .is_some_and(|job| !has_damaged_archive(job, member));
             }
         }
-        if failed.is_none() || flags.is_empty() || self.is_retry() {
+        if failed.is_none() || flags.is_empty() || self.is_retrying_rejects() {
             return error;
         }
         let described = described.join("; ");
@@ -197,7 +202,7 @@ impl RestoreOperation<'_> {
             Some(job) if !identity.merge || self.has_complete || driver.is_resumed_by_id => {
                 PrintedCommand::of(Verb::ResumeJob, &job.job)
             }
-            _ if has_waiting_restore(&session.state) => PrintedCommand::same().resuming(),
+            _ if any_job_awaits_other_archive(&session.state) => PrintedCommand::same().resuming(),
             _ => PrintedCommand::same(),
         };
         error.with_hint(older_archive_hint(&described, &command.with(flags)))
@@ -217,7 +222,11 @@ pub(super) fn unreadable_archive_hint(session: &Session, path: &Path) -> Option<
 
 fn describe_archive(older: &Entry) -> String {
     let count = counted(older.object_count, "object");
-    format!("`{}` of {}, {count}", older.file, minute(older.timestamp))
+    format!(
+        "`{}` of {}, {count}",
+        older.file,
+        format_to_minute(older.timestamp)
+    )
 }
 
 fn older_archive_hint(older: &str, command: &PrintedCommand) -> String {

@@ -9,7 +9,7 @@ use crate::commands::listing::reconcile;
 use crate::commands::receiver::{DanglingReferenceFinder, Supplier};
 use crate::commands::restore::collection_restore::CollectionRestore;
 use crate::commands::restore::facts::MemberFacts;
-use crate::commands::restore::precheck::selection::archived_tenants;
+use crate::commands::restore::precheck::selection::selected_backed_up_tenants;
 use crate::error::Result;
 use crate::job::Job;
 use crate::model::{CollectionName, Tenant};
@@ -22,7 +22,7 @@ const PAGE: Budget = Budget::of(1_000, 4 << 20);
 ///
 /// Only a tenant into which all objects of a complete backup were restored shows what the source lacked. A tenant from
 /// a holder does not, because the source may have got the referred object later.
-pub(super) async fn find_dangling(
+pub(super) async fn count_dangling_rejects(
     member: &CollectionRestore<'_>,
     job: &Job,
     facts: &MemberFacts,
@@ -44,12 +44,12 @@ pub(super) async fn find_dangling(
         let is_stored =
             job.tally_of(it.number).rejected == 0 && !target.is_set_aside_after_failure(job);
         if archive.is_ours() && archive.is_complete() && !target.rules.is_selection && is_stored {
-            let mut read = archived_tenants(archive, &it.selection)?;
+            let mut read = selected_backed_up_tenants(archive, &it.selection)?;
             for older in it
                 .request
                 .tenant_sources
                 .iter()
-                .flat_map(|it| it.supplied_tenants())
+                .flat_map(|it| it.tenants_from_holders())
             {
                 read.remove(&Tenant::named(older));
             }
@@ -63,25 +63,25 @@ pub(super) async fn find_dangling(
             read.contains(tenant) || !may_exist()
         })
     };
-    count_dangling(member, facts, &is_whole).await
+    count_dangling_in_whole_tenants(member, facts, &is_whole).await
 }
 
 /// The number of rejected objects of `member` that lack only references to missing objects. `is_whole` says whether a
 /// tenant of a collection has all objects of its source; only there does a missing object prove that a reference
 /// dangles.
-pub(super) async fn count_dangling(
+pub(super) async fn count_dangling_in_whole_tenants(
     member: &CollectionRestore<'_>,
     facts: &MemberFacts,
     is_whole: &(dyn Fn(&CollectionName, &Tenant) -> bool + Sync),
 ) -> Result<u64> {
     let (target, policy) = (&member.target, member.session.context().policy);
-    let rejected = reconcile::read_rejected(&target.folder, member.number)?;
+    let rejected = reconcile::read_rejected_keys(&target.folder, member.number)?;
     if rejected.is_empty() || !target.definition.has_tenants()? {
         return Ok(0);
     }
     let source = member.archive.source().only(Selection {
         objects: Some(rejected),
-        ..member.selection(facts)?
+        ..member.archive_selection(facts)?
     });
     let (existing, mut count) = (
         member
@@ -91,7 +91,7 @@ pub(super) async fn count_dangling(
     );
     let mut dangling =
         DanglingReferenceFinder::new(&target.client, &policy, target.renames.clone(), is_whole);
-    let mut pages = Pages::of(&policy, "read the archive", &source, source.lanes(), PAGE);
+    let mut pages = Pages::new(&policy, "read the archive", &source, source.lanes(), PAGE);
     while let Some(page) = pages.next().await? {
         for tenant in BTreeSet::from_iter(page.keys.iter().map(|key| key.tenant.clone())) {
             member.session.stop.check()?;
@@ -101,7 +101,9 @@ pub(super) async fn count_dangling(
                 .await?;
             let part = page.only(|key| tenant.contains(&key.tenant));
             let (ours, theirs) = policy
-                .run("read objects", || existing.hash_both_sides(&part))
+                .run("read objects", || {
+                    existing.hash_source_and_target_objects(&part)
+                })
                 .await?;
             count += dangling
                 .objects_lacking_only_dangling_references(&ours, &theirs)

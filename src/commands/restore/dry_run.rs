@@ -7,7 +7,7 @@ use crate::commands::compare::diff::{self, RestoredPart};
 use crate::commands::earlier::Earlier;
 use crate::commands::receiver::{ConflictCounts, check_handwritten_schema};
 use crate::commands::restore::precheck::SelectedPart;
-use crate::commands::restore::retry::identify_retry_target;
+use crate::commands::restore::retry::check_retry_target_identity;
 use crate::commands::restore::{ArchivePlan, plan};
 use crate::commands::session::{Session, estimate};
 use crate::error::Result;
@@ -23,7 +23,7 @@ pub(super) async fn dry_run(
     earlier: Option<&Earlier>,
 ) -> Result<()> {
     let request = &planned.request;
-    let decided = run_checks(session, identity, planned, earlier).await;
+    let decided = check_and_count_conflicts(session, identity, planned, earlier).await;
     let conflicts = match &decided {
         Ok(Some(conflicts)) => conflicts.describe_counts_for_plan(request.on_conflict),
         _ => plan::describe_conflicts(planned).to_owned(),
@@ -34,31 +34,37 @@ pub(super) async fn dry_run(
         .get()
         .filter(|_| selects)
         .map(|it| it.count);
-    let mut plan = plan::plan_with_counts(planned, &conflicts, selected);
+    let mut plan = plan::build_plan_with_counts(planned, &conflicts, selected);
     let (archive, selection) = (&planned.archive, &planned.selection);
     let objects = selected.unwrap_or_else(|| planned.expected_object_count());
     estimate::add_restore_estimate_to_plan(session, &mut plan, archive, selection, objects).await;
     session.show_plan(&plan);
-    decided?.map_or(Ok(()), |it| it.check_conflict_policy(&planned.target))
+    decided?.map_or(Ok(()), |it| {
+        it.fail_if_policy_forbids_conflicts(&planned.target)
+    })
 }
 
 /// Refuses what the real run would refuse before its first write. Returns the counts of conflicts for a merge of
 /// objects into an existing collection, and `None` if it has counted none.
-async fn run_checks(
+async fn check_and_count_conflicts(
     session: &Session,
     identity: &Identity,
     planned: &ArchivePlan,
     earlier: Option<&Earlier>,
 ) -> Result<Option<ConflictCounts>> {
-    planned.check(session, earlier).await?;
-    SafetyBackup::check_permitted(session, planned.request.backup_to.as_deref(), "restore")?;
+    planned.check_server_and_cost(session, earlier).await?;
+    SafetyBackup::check_destination_permissions(
+        session,
+        planned.request.backup_to.as_deref(),
+        "restore",
+    )?;
     if earlier.is_some() || planned.survey.is_some() {
         return Ok(None);
     }
     planned.target.check_new_or_mergeable(session, None).await?;
     if let Some(retry) = &planned.request.retry {
         let folder = session.state.open_job(&retry.job)?;
-        let target = identify_retry_target(session, identity, &folder, planned).await?;
+        let target = check_retry_target_identity(session, identity, &folder, planned).await?;
         if !target.tenants_to_activate.is_empty() {
             session.warn(&format!(
                 "only inactive tenants can show that `{}` is still the collection of job {}; the \
@@ -67,7 +73,10 @@ async fn run_checks(
             ));
         }
     }
-    let mut taken = planned.precheck(session).inspect().await?;
+    let mut taken = planned
+        .new_precheck(session)
+        .check_and_select_objects()
+        .await?;
     let Collection::Found(found) = &planned.target.current_collection else {
         // A real job needs no such check, because the server refuses an invalid schema when it creates the collection.
         if !planned.archive.is_ours() || planned.request.reshape.schema.is_some() {

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use super::ArchivePlan;
-use super::damage::is_damaged;
+use super::damage::has_damaged_archive;
 use crate::commands::receiver::are_all_written_targets_gone;
 use crate::commands::request::{LeftOut, Request, RestoreAllRequest, RestoreOptions, Work};
 use crate::commands::session::Session;
@@ -32,24 +32,24 @@ impl EarlierRestore {
             ..Identity::of(JobKind::Restore, "", "")
         };
         if let Some(checkpoint) = session.state.checkpoint() {
-            checkpoint.fetch(&checkpoint.log_name(&identity.key()))?;
+            checkpoint.fetch_log(&checkpoint.log_name(&identity.key()))?;
         }
         let mut jobs = session
             .state
-            .unsettled_jobs()?
+            .jobs_with_work_left()?
             .into_iter()
             .flat_map(|it| it.state);
         let own = jobs.find(|job| !job.is_done && job.spec.identity.is_about_the_same(&identity));
-        own.map_or(Ok(None), |job| EarlierRestore::of(session, job))
+        own.map_or(Ok(None), |job| EarlierRestore::load_for_job(session, job))
     }
 
     /// True if none of the collections that the job has written exists any more on its server, so that a new job loses
     /// nothing.
-    pub async fn has_lost_targets(&self, session: &Session, server: &Server) -> Result<bool> {
+    pub async fn are_all_targets_gone(&self, session: &Session, server: &Server) -> Result<bool> {
         are_all_written_targets_gone(session, &*server.new_client(Role::Target)?, &self.job).await
     }
 
-    pub(super) fn of(session: &Session, job: State) -> Result<Option<Self>> {
+    pub(super) fn load_for_job(session: &Session, job: State) -> Result<Option<Self>> {
         let (jobs, id) = (&session.state, &job.job);
         let request = Request::load(&jobs.folder(id), |name| jobs.read_about(id, name))?;
         Ok(request.and_then(|request| match request.work {
@@ -65,15 +65,24 @@ impl EarlierRestore {
 
     /// The archives of the job, each with the name of its collection and whether it was found damaged before anything
     /// of it was written.
-    pub fn archives(&self) -> impl Iterator<Item = (&PathBuf, &str, bool)> {
+    pub fn archives_with_damage_state(&self) -> impl Iterator<Item = (&PathBuf, &str, bool)> {
         let names = &self.job.spec.identity.collections;
         let each = (0..).zip(self.options.iter().zip(names));
-        each.map(|(member, (it, name))| (&it.archive, name.as_str(), is_damaged(&self.job, member)))
+        each.map(|(member, (it, name))| {
+            (
+                &it.archive,
+                name.as_str(),
+                has_damaged_archive(&self.job, member),
+            )
+        })
     }
 
     /// The options with which the earlier job restored the collection of `planned`. `None` if the job had another
     /// archive for that collection, or has failed to restore that archive.
-    pub(super) fn options_for(&self, planned: &ArchivePlan) -> Option<&RestoreOptions> {
+    pub(super) fn options_for_same_archive(
+        &self,
+        planned: &ArchivePlan,
+    ) -> Option<&RestoreOptions> {
         let identity = &self.job.spec.identity;
         let mut pairs = identity.targets().zip(identity.archive_hash.split(", "));
         let place =

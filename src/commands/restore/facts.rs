@@ -73,13 +73,13 @@ pub(super) struct DeletionOutcome {
 
 impl MemberFacts {
     /// The part of the archive that is restored.
-    pub fn selected_part(&self) -> Result<&SelectedPart> {
+    pub fn selected_archive_part(&self) -> Result<&SelectedPart> {
         require_stage_result(Stage::Create, self.created.as_ref()).map(|(taken, _)| taken)
     }
 
     /// The number of objects to write in each tenant; empty if it is not known.
-    pub fn objects_by_tenant(&self) -> Result<&[(Tenant, u64)]> {
-        let taken = self.selected_part()?;
+    pub fn expected_counts_by_tenant(&self) -> Result<&[(Tenant, u64)]> {
+        let taken = self.selected_archive_part()?;
         Ok(if taken.repeated == 0 {
             &taken.tenants[..]
         } else {
@@ -90,13 +90,13 @@ impl MemberFacts {
     /// The tenants that should be active but are missing from `counts`. Others have deactivated or deleted them.
     pub fn uncounted_tenants(&self, counts: &BTreeMap<Tenant, u64>) -> Result<BTreeSet<Tenant>> {
         let filled = self
-            .selected_part()?
+            .selected_archive_part()?
             .tenants
             .iter()
             .filter(|(_, count)| *count > 0);
         let expected = filled
             .map(|(tenant, _)| tenant)
-            .chain(&self.creation_result()?.active);
+            .chain(&self.create_stage_result()?.active);
         Ok(expected
             .filter(|it| !counts.contains_key(it))
             .cloned()
@@ -117,7 +117,7 @@ impl MemberFacts {
             is_short.then(|| (tenant.clone(), expected - found))
         };
         self.shortfalls = self
-            .selected_part()?
+            .selected_archive_part()?
             .tenants
             .iter()
             .filter_map(shortfall)
@@ -134,7 +134,7 @@ impl MemberFacts {
         counts: &BTreeMap<Tenant, u64>,
         tenants: BTreeSet<Tenant>,
     ) -> Result<BTreeSet<Tenant>> {
-        let taken = self.selected_part()?;
+        let taken = self.selected_archive_part()?;
         let mut archived = BTreeMap::from_iter(tenants.into_iter().map(|it| (it, 0)));
         archived.extend(taken.tenants.iter().cloned());
         archived.insert(Tenant::NONE, taken.expected.saturating_sub(taken.repeated));
@@ -151,7 +151,7 @@ impl MemberFacts {
     /// has refused the others.
     pub fn half_restored_tenants(&self) -> Result<BTreeSet<Tenant>> {
         let lacking = BTreeMap::from_iter(self.shortfalls.iter().map(|it| (&it.0, it.1)));
-        let archived = self.selected_part()?.tenants.iter();
+        let archived = self.selected_archive_part()?.tenants.iter();
         let halved = archived.filter(|(tenant, count)| {
             let missing = lacking.get(tenant).copied().unwrap_or(0);
             is_half_or_more_lost(*count, count.saturating_sub(missing))
@@ -160,7 +160,7 @@ impl MemberFacts {
     }
 
     /// The number of objects in the collection after all were written.
-    pub fn final_count(&self) -> Result<u64> {
+    pub fn final_object_count(&self) -> Result<u64> {
         require_stage_result(Stage::Count, self.counted.as_ref()).copied()
     }
 
@@ -171,7 +171,7 @@ impl MemberFacts {
 }
 
 impl TargetFacts for MemberFacts {
-    fn creation_result(&self) -> Result<&PreparedCollection> {
+    fn create_stage_result(&self) -> Result<&PreparedCollection> {
         require_stage_result(Stage::Create, self.created.as_ref()).map(|(_, made)| made)
     }
 
@@ -193,10 +193,13 @@ mod tests {
     fn a_lost_count_is_damage_instead_of_zero() {
         let facts = MemberFacts::default();
         let missing = [
-            facts.selected_part().err(),
-            facts.creation_result().err(),
-            facts.final_count().err(),
-            facts.shared.content_verdict(true, &mut Vec::new()).err(),
+            facts.selected_archive_part().err(),
+            facts.create_stage_result().err(),
+            facts.final_object_count().err(),
+            facts
+                .shared
+                .content_verdict_with_notes(true, &mut Vec::new())
+                .err(),
             facts.skipped_aliases().err(),
         ];
         for error in missing {

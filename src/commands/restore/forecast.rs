@@ -13,7 +13,7 @@ use crate::commands::receiver::{
 use crate::commands::request::RestoreOptions;
 use crate::commands::restore::group::Group;
 use crate::commands::restore::triage::{
-    first_missing_target, needs_user_decision, possible_vector_cost,
+    describe_possible_vector_cost, first_missing_reference_target, needs_user_decision,
 };
 use crate::commands::session::Session;
 use crate::error::{Error, Result};
@@ -61,9 +61,9 @@ impl<'a> Forecaster<'a> {
 
     /// Runs the checks of a restore on `archive`, and adds the findings to the forecast. `live` is the schema that the
     /// collection has on the server, which stands in for an encrypted one.
-    pub async fn add(&mut self, archive: Archive, live: Option<&Definition>) -> Result<()> {
+    pub async fn add_archive(&mut self, archive: Archive, live: Option<&Definition>) -> Result<()> {
         let name = archive.header().collection.to_string();
-        match self.check(archive, live).await {
+        match self.run_restore_checks(archive, live).await {
             Err(error) if needs_user_decision(&error) => {
                 drop(self.forecast.refusals.insert(name, error))
             }
@@ -72,7 +72,11 @@ impl<'a> Forecaster<'a> {
         Ok(())
     }
 
-    async fn check(&mut self, archive: Archive, live: Option<&Definition>) -> Result<()> {
+    async fn run_restore_checks(
+        &mut self,
+        archive: Archive,
+        live: Option<&Definition>,
+    ) -> Result<()> {
         let live = live.filter(|_| !archive.is_readable());
         if live.is_none() && !archive.is_readable() {
             return Ok(());
@@ -80,7 +84,7 @@ impl<'a> Forecaster<'a> {
         let mut request = RestoreOptions::new(archive.path());
         request.opened = Some(archive);
         let (requests, nothing) = ([request], vec![(Collection::Missing, None)]);
-        let group = Group::of(&self.session, &requests)?;
+        let group = Group::open_archives(&self.session, &requests)?;
         for mut planned in
             group.plan_each_archive(&requests, &self.client, self.version, nothing)?
         {
@@ -94,7 +98,7 @@ impl<'a> Forecaster<'a> {
             let named = |text| (planned.target.name.to_string(), text);
             self.forecast
                 .costs
-                .extend(possible_vector_cost(&planned)?.map(named));
+                .extend(describe_possible_vector_cost(&planned)?.map(named));
             let omitted = empty_blob_hashes_warning(&planned.target.fitted.definition)?;
             self.forecast.omissions.extend(omitted.map(named));
             self.targets.push(planned.target);
@@ -104,7 +108,10 @@ impl<'a> Forecaster<'a> {
 
     /// Checks the references between the added archives, and returns the forecast. `archived` names every collection
     /// with an archive, which a restore can add if another one refers to it.
-    pub async fn finish(mut self, archived: &BTreeSet<&str>) -> Result<Forecast> {
+    pub async fn check_references_and_finish(
+        mut self,
+        archived: &BTreeSet<&str>,
+    ) -> Result<Forecast> {
         let all = Vec::from_iter(
             self.targets
                 .iter()
@@ -112,11 +119,14 @@ impl<'a> Forecaster<'a> {
         );
         let planned = BTreeSet::from_iter(all.iter().map(|it| it.0.as_str()));
         for (name, definition) in &all {
-            if let Some(target) = first_missing_target(definition, |it| !archived.contains(it))? {
+            if let Some(target) =
+                first_missing_reference_target(definition, |it| !archived.contains(it))?
+            {
                 self.forecast
                     .lacking_targets
                     .insert(name.to_string(), target.to_string());
-            } else if first_missing_target(definition, |it| !planned.contains(it))?.is_none()
+            } else if first_missing_reference_target(definition, |it| !planned.contains(it))?
+                .is_none()
                 && let Some((target, why)) = find_reference_property_server_refuses(
                     &self.session,
                     &self.client,

@@ -36,12 +36,12 @@ pub(super) fn erased_properties_warning(planned: &ArchivePlan) -> Option<String>
 }
 
 /// Refuses a merge of selected properties that would erase other properties, or vectors, of existing objects.
-pub(super) async fn check_partial_merge(session: &Session, planned: &ArchivePlan) -> Result<()> {
-    let (target, precheck) = (&planned.target, planned.precheck(session));
+pub(super) async fn refuse_erasing_merge(session: &Session, planned: &ArchivePlan) -> Result<()> {
+    let (target, precheck) = (&planned.target, planned.new_precheck(session));
     let Some(there) = target.schema_to_merge_into() else {
         return Ok(());
     };
-    let contents = precheck.contents(Some(there)).await?;
+    let contents = precheck.summarise_objects(Some(there)).await?;
     let lacking = precheck.recomputed_and_absent_vectors(contents, Some(there))?;
     let source = Some(planned.archive.source().only(planned.selection.clone()));
     target

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use crate::archive::Archive;
 use crate::commands::receiver::check_reference_properties_of_targets;
-use crate::commands::restore::job_identity::{Part, restore_identity};
-use crate::commands::restore::replacement_checks::check_archive;
-use crate::commands::restore::tenant_move::with_moved_tenant;
+use crate::commands::restore::job_identity::{ArchiveToRestore, restore_identity};
+use crate::commands::restore::replacement_checks::require_whole_archive;
+use crate::commands::restore::tenant_move::archive_with_moved_tenant;
 use crate::commands::restore::{ArchivePlan, RestoreOperation, RestoreOptions};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
@@ -17,7 +17,7 @@ use crate::weaviate::{with_names, with_tenants, without_references};
 
 /// The opened archives of one restore job, as they are known before any request to the server.
 pub(super) struct Group {
-    pub parts: Vec<Part>,
+    pub parts: Vec<ArchiveToRestore>,
     /// The archive of each entry of `parts` as it was opened, before any tenant is renamed.
     pub stored: Vec<Archive>,
     pub renames: Renames,
@@ -27,13 +27,15 @@ pub(super) struct Group {
 impl Group {
     /// Opens the archives of the `requests`, and derives the name and the schema of each target and the identity of the
     /// job.
-    pub fn of(session: &Session, requests: &[RestoreOptions]) -> Result<Self> {
+    pub fn open_archives(session: &Session, requests: &[RestoreOptions]) -> Result<Self> {
         let policy = session.context().policy;
         let (mut archives, mut pairs) = (Vec::new(), Vec::new());
         for request in requests {
             let archive = match &request.opened {
                 Some(archive) => archive.clone(),
-                None => Archive::open_with(&request.archive, &policy, &request.reading_options())?,
+                None => {
+                    Archive::open_with(&request.archive, &policy, &request.foreign_file_options())?
+                }
             };
             // The check, both passes and --verify each read the archive, so downloads are kept in a scratch file. If
             // there is no room for it, each of them downloads the archive again.
@@ -43,7 +45,7 @@ impl Group {
             {
                 archive.place().0.keep_downloads(file);
             }
-            check_archive(request, &archive)?;
+            require_whole_archive(request, &archive)?;
             let name = request.target_name(&archive);
             pairs.push((archive.header().collection.clone(), name.clone()));
             archives.push((archive, name));
@@ -61,7 +63,7 @@ impl Group {
         let mut parts = Vec::new();
         for (request, (archive, name)) in requests.iter().zip(archives) {
             let mut definition = with_names(archive.last_definition(), &renames)?;
-            let archive = with_moved_tenant(request, archive)?;
+            let archive = archive_with_moved_tenant(request, archive)?;
             if request.reading.tenant_for_all.is_some() {
                 definition = with_tenants(definition)?;
             }
@@ -87,7 +89,7 @@ impl Group {
                 &definition,
                 wanted.definition,
             )?;
-            parts.push(Part {
+            parts.push(ArchiveToRestore {
                 archive,
                 name,
                 wanted,
@@ -111,7 +113,7 @@ impl Group {
 
 /// Refuses `--tenant` if no collection of the group has tenants, because it would then select everything. A group may
 /// include collections without tenants that the others refer to.
-pub(super) fn check_has_tenants(group: &[ArchivePlan]) -> Result<()> {
+pub(super) fn check_tenant_flag_applies(group: &[ArchivePlan]) -> Result<()> {
     let Some(first) = group.first().filter(|it| !it.request.tenants.is_empty()) else {
         return Ok(());
     };
@@ -132,7 +134,7 @@ impl RestoreOperation<'_> {
     /// on the server. Each is returned as its index in the job, with the error. Such archives are left out if other
     /// archives of the same command cannot be read.
     pub async fn archives_lacking_reference_targets(&self) -> Result<Vec<(usize, Error)>> {
-        let (mut group, mut found) = (self.look_up_targets().await?, Vec::new());
+        let (mut group, mut found) = (self.look_up_and_plan_targets().await?, Vec::new());
         while let Err(error) =
             check_reference_properties_of_targets(self.session, &super::target_plans(&group)).await
         {

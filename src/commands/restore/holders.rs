@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use super::damage::is_damaged;
+use super::damage::has_damaged_archive;
 use super::earlier_options::EarlierRestore;
 use super::group::Group;
 use super::left_alone::ExistingTenants;
@@ -19,7 +19,7 @@ use crate::commands::inventory::points::{
     Gap, GapCause, HOLDERS, HolderCheck, HolderSearch, TenantSources,
 };
 use crate::commands::inventory::related::SharedDestinations;
-use crate::commands::inventory::{DestinationContents, left_out};
+use crate::commands::inventory::{DestinationContents, left_out_tenant_names};
 use crate::commands::live::lookup::absolute_path;
 use crate::commands::receiver::{VectorModelChange, vector_names};
 use crate::commands::request::RestoreOptions;
@@ -46,11 +46,13 @@ struct PendingSearch {
 
 impl RestoreOptions {
     /// The tenants that this restore selects and that the archive has left out.
-    pub(super) fn left_out_tenants(&self, archive: &Archive) -> BTreeSet<String> {
+    pub(super) fn selected_tenants_archive_omits(&self, archive: &Archive) -> BTreeSet<String> {
         if !archive.is_ours() {
             return BTreeSet::new();
         }
-        let selected = left_out(archive).into_iter().filter(self.tenant_filter());
+        let selected = left_out_tenant_names(archive)
+            .into_iter()
+            .filter(self.tenant_filter());
         selected.map(str::to_owned).collect()
     }
 
@@ -67,31 +69,36 @@ impl RestoreOptions {
     }
 
     /// True if `archive` has left out selected tenants, and the search for their holders is still to come.
-    pub(super) fn awaits_holders(&self, archive: &Archive) -> bool {
+    pub(super) fn is_holder_search_pending(&self, archive: &Archive) -> bool {
         self.is_restore_point
             && !self.skip_data
             && self.tenant_sources.is_none()
-            && !self.left_out_tenants(archive).is_empty()
+            && !self.selected_tenants_archive_omits(archive).is_empty()
     }
 }
 
 impl RestoreOperation<'_> {
     /// Adds the holders to the archives: those with which the `earlier` job began, or else those that a new search
     /// finds.
-    pub(super) async fn add_holders(&mut self, earlier: Option<&Earlier>) -> Result<()> {
+    pub(super) async fn add_holders_to_archives(
+        &mut self,
+        earlier: Option<&Earlier>,
+    ) -> Result<()> {
         let mut found: Vec<(usize, Option<Holders>)> = Vec::new();
         let mut searches = Vec::new();
         for (member, archive) in self.group.stored.iter().enumerate() {
             let request = &self.requests[member];
-            if request.skip_data || request.left_out_tenants(archive).is_empty() {
+            if request.skip_data || request.selected_tenants_archive_omits(archive).is_empty() {
                 continue;
             }
-            let continued = earlier.filter(|it| it.continues()).map(|it| &it.state);
+            let continued = earlier
+                .filter(|it| it.will_be_resumed())
+                .map(|it| &it.state);
             if let Some(sources) = self.recorded_holders(member, continued)? {
                 let parts = reopen_holders(archive, &sources)?;
                 found.push((member, Some((sources, parts))));
             } else if self.may_search_holders(member, continued)? {
-                searches.push(self.prepare_search(member, earlier).await?);
+                searches.push(self.prepare_holder_search(member, earlier).await?);
             } else {
                 found.push((member, None));
             }
@@ -116,7 +123,7 @@ impl RestoreOperation<'_> {
                 request.tenant_sources = Some(Arc::new(sources));
             }
         }
-        self.group.parts = Group::of(self.session, &self.requests)?.parts;
+        self.group.parts = Group::open_archives(self.session, &self.requests)?.parts;
         Ok(())
     }
 
@@ -128,7 +135,7 @@ impl RestoreOperation<'_> {
         continued: Option<&State>,
     ) -> Result<Option<TenantSources>> {
         // A job has written nothing of an archive that failed its check.
-        let continued = continued.filter(|job| !is_damaged(job, member as Member));
+        let continued = continued.filter(|job| !has_damaged_archive(job, member as Member));
         let retried = self.requests[member].retry.as_ref().map(|it| &it.job);
         let Some(job) = continued.map(|it| &it.job).or(retried) else {
             return Ok(None);
@@ -151,15 +158,15 @@ impl RestoreOperation<'_> {
         if !request.is_restore_point || request.retry.is_some() {
             return Ok(false);
         }
-        let Some(job) = continued.filter(|job| !is_damaged(job, member as Member)) else {
+        let Some(job) = continued.filter(|job| !has_damaged_archive(job, member as Member)) else {
             return Ok(true);
         };
         // A job that was killed while it compared or saved its target has not recorded its holders yet.
-        let recorded = EarlierRestore::of(self.session, job.clone())?;
+        let recorded = EarlierRestore::load_for_job(self.session, job.clone())?;
         Ok(recorded.is_some_and(|it| it.options.get(member).is_some_and(|it| it.is_restore_point)))
     }
 
-    async fn prepare_search(
+    async fn prepare_holder_search(
         &self,
         member: usize,
         earlier: Option<&Earlier>,
@@ -169,7 +176,7 @@ impl RestoreOperation<'_> {
         let archive = self.group.stored[member].clone();
         let server = self.session.server_handle(&self.client);
         let there = server.clone().collection(name).await?;
-        let mut wanted = request.left_out_tenants(&archive);
+        let mut wanted = request.selected_tenants_archive_omits(&archive);
         let mut existing = ExistingTenants::default();
         if let Collection::Found(found) = &there
             && request.merge
@@ -185,7 +192,7 @@ impl RestoreOperation<'_> {
             agreed.extend(
                 started_over
                     .iter()
-                    .flat_map(TenantSources::supplied_tenants),
+                    .flat_map(TenantSources::tenants_from_holders),
             );
             if wanted.iter().any(|it| !agreed.contains(it.as_str())) {
                 let listed = archive.tenants().iter().map(|it| it.name.as_str());
@@ -201,7 +208,7 @@ impl RestoreOperation<'_> {
             }
         }
         let is_refused = match earlier {
-            Some(earlier) => earlier.is_refused(),
+            Some(earlier) => earlier.blocks_new_command(),
             None => !request.merge && !matches!(there, Collection::Missing),
         };
         Ok(PendingSearch {
@@ -253,7 +260,7 @@ fn search_all_holders(
                 let doing = &format!("check the older archives of `{name}`");
                 session.reporter.event(&Event::Stage { doing });
             }
-            found.push((search.member, search.run(session, &stock)?));
+            found.push((search.member, search.find_holders(session, &stock)?));
         }
     }
     Ok(found)
@@ -262,21 +269,21 @@ fn search_all_holders(
 impl PendingSearch {
     /// Finds the holders of the wanted tenants, and the archived counts of the existing tenants that a merge leaves
     /// unchanged. Does blocking I/O.
-    fn run(mut self, session: &Session, stock: &DestinationContents) -> Result<Holders> {
+    fn find_holders(mut self, session: &Session, stock: &DestinationContents) -> Result<Holders> {
         let by_hash = |name: &String| (TenantHash::from_name(name), name.clone());
         let mut merged = BTreeSet::new();
-        if let Some(place) = stock.place_of(&self.archive) {
-            merged = self.existing.take_merged_tenants(session, stock, place)?;
+        if let Some(place) = stock.index_of_archive(&self.archive) {
+            merged = self.existing.take_tenants_to_merge(session, stock, place)?;
         }
         let wanted = self.wanted.iter().chain(&merged).map(by_hash).collect();
         let (mut sources, parts) =
-            holder_search(session, stock, &self.archive, self.check).run(&wanted)?;
+            new_holder_search(session, stock, &self.archive, self.check).find_holders(&wanted)?;
         sources.merged = merged;
-        sources.is_recovery = self.existing.is_recovery();
+        sources.is_recovery = self.existing.may_be_loss_recovery();
         let counted = BTreeMap::from_iter(self.existing.tenants_to_count().map(by_hash));
         if !counted.is_empty() {
-            let search = holder_search(session, stock, &self.archive, HolderCheck::Outline);
-            let (_, held) = search.run(&counted)?;
+            let search = new_holder_search(session, stock, &self.archive, HolderCheck::Outline);
+            let (_, held) = search.find_holders(&counted)?;
             let counts = held.iter().flat_map(HeldTenants::counts);
             sources.left_alone = counts
                 .map(|(tenant, count)| (tenant.to_string(), count))
@@ -294,7 +301,7 @@ impl PendingSearch {
 
 /// Builds a search for the holders of the `newest` archive. The search accepts only holders whose objects fit the
 /// schema of that archive.
-pub(in crate::commands) fn holder_search<'a>(
+pub(in crate::commands) fn new_holder_search<'a>(
     session: &'a Session,
     stock: &'a DestinationContents,
     newest: &'a Archive,
@@ -305,13 +312,13 @@ pub(in crate::commands) fn holder_search<'a>(
         stock,
         newest,
         check,
-        misfit: schema_mismatch,
+        misfit: describe_schema_mismatch,
     }
 }
 
 /// The reason why the objects of a holder do not fit the `newest` schema, or `None` if they fit. They fit if that
 /// schema has their properties and vectors, with the same types and models.
-fn schema_mismatch(holder: &Definition, newest: &Definition) -> Result<Option<String>> {
+fn describe_schema_mismatch(holder: &Definition, newest: &Definition) -> Result<Option<String>> {
     if let Some(name) = first_mismatched_property(&holder.properties()?, &newest.properties()?) {
         return Ok(Some(format!(
             "property `{name}` is gone or has another type"
@@ -357,7 +364,7 @@ impl ArchivePlan {
     }
 
     /// Stores the paths of the holders as a note in the `state` of the job, so that a prune keeps those archives.
-    pub(super) fn name_holders_in_state(&self, state: &mut State) {
+    pub(super) fn note_holder_paths(&self, state: &mut State) {
         if self.request.tenant_sources.is_some() {
             let folder = self.archive.place().0;
             let paths = self.archive.holder_names().into_iter();
@@ -369,7 +376,7 @@ impl ArchivePlan {
 }
 
 /// The paths of the holders that a job has noted.
-pub(super) fn noted_holders(job: &State) -> Vec<PathBuf> {
+pub(super) fn noted_holder_paths(job: &State) -> Vec<PathBuf> {
     let members = (0..).zip(&job.spec.identity.collections);
     let notes = members.filter_map(|it| HOLDERS.of_member(it.0).of(job).ok()?);
     let paths = |note: String| Vec::from_iter(note.lines().map(PathBuf::from));
@@ -417,7 +424,8 @@ mod tests {
                 Some("property `o` is gone or has another type"),
             ),
         ] {
-            let found = schema_mismatch(&holder, &schema(properties.clone(), vectors)).unwrap();
+            let found =
+                describe_schema_mismatch(&holder, &schema(properties.clone(), vectors)).unwrap();
             assert_eq!(found.as_deref(), expected);
         }
     }

@@ -8,7 +8,7 @@ use crate::commands::compare::verify::stage;
 use crate::commands::live::lookup;
 use crate::commands::receiver::{WantedSchema, check_all_distance_metrics, incompatible_error};
 use crate::commands::request::{RestoreAllRequest, RestoreOptions, Retry};
-use crate::commands::restore::precheck::tenants::foreign_tenants;
+use crate::commands::restore::precheck::tenants::foreign_file_tenant_states;
 use crate::error::{Error, Kind, Result};
 use crate::job::{ConflictPolicy, Identity, JobKind};
 use crate::journal::State;
@@ -27,18 +27,22 @@ const REFERENCES: &str = "references";
 
 /// One archive of a restore job, with the name and the schema that its target is to have.
 #[derive(Clone)]
-pub(super) struct Part {
+pub(super) struct ArchiveToRestore {
     pub archive: Archive,
     /// The name of the collection into which the archive is restored.
     pub name: CollectionName,
     pub wanted: WantedSchema,
 }
 
-impl Part {
+impl ArchiveToRestore {
     /// Returns a copy that has the final schema of the target, and whose archive converts its objects to that schema. A
     /// file without a schema takes that of the collection `there`, into which it is merged, and is refused if there is
     /// no such collection.
-    pub fn with_final_schema(&self, request: &RestoreOptions, there: &Collection) -> Result<Part> {
+    pub fn with_final_schema(
+        &self,
+        request: &RestoreOptions,
+        there: &Collection,
+    ) -> Result<ArchiveToRestore> {
         let mut part = self.clone();
         let (archived, reshape) = (self.archive.last_definition(), &request.reshape);
         reshape.complete_and_validate_wanted_schema(archived, &mut part.wanted)?;
@@ -51,13 +55,15 @@ impl Part {
         }
         // The columns of another program's file are read by the definition that the user gives.
         let source = match &reshape.schema {
-            Some(schema) if !self.archive.is_ours() => &with_properties_of(archived, schema)?,
+            Some(schema) if !self.archive.is_ours() => {
+                &schema_with_properties_of(archived, schema)?
+            }
             _ => archived,
         };
         let conversion = reshape.derive_object_conversion(source, wanted, coerce_dates)?;
         part.wanted
             .cautions
-            .extend(reshape.plan_cautions_about_object_conversion(source, conversion.as_deref())?);
+            .extend(reshape.object_conversion_cautions(source, conversion.as_deref())?);
         part.archive = part.archive.converted(conversion);
         let Some(foreign) = self.archive.foreign() else {
             return Ok(part);
@@ -66,7 +72,7 @@ impl Part {
             part.archive = part.archive.without_objects();
         }
         // This call refuses a tenant with an unknown status before anything is written.
-        foreign_tenants(&self.archive, &Selection::default())?;
+        foreign_file_tenant_states(&self.archive, &Selection::default())?;
         if !foreign.lacks_definition || request.reshape.schema.is_some() {
             return Ok(part);
         }
@@ -87,13 +93,13 @@ impl Part {
                 .with_nothing_written()
                 .with_hint("its values get the types of the collection; rename or drop columns with --column"));
         }
-        let mut told = request.reading_options();
+        let mut told = request.foreign_file_options();
         told.reading.definitions = vec![definition.clone()];
         told.reading.collections = vec![self.archive.header().collection.clone()];
         part.archive = self.archive.defined_by(&told)?;
         let mut definition = definition.clone();
         if request.force_schema
-            && let Some(wider) = add_missing_columns(&definition, &part.archive)?
+            && let Some(wider) = schema_with_missing_columns(&definition, &part.archive)?
         {
             told.reading.definitions = vec![wider.clone()];
             (part.archive, definition) = (self.archive.defined_by(&told)?, wider);
@@ -112,7 +118,10 @@ impl Part {
 }
 
 /// The `definition` with a new property for each column of `file` that it lacks; `None` if there is nothing to add.
-fn add_missing_columns(definition: &Definition, file: &Archive) -> Result<Option<Definition>> {
+fn schema_with_missing_columns(
+    definition: &Definition,
+    file: &Archive,
+) -> Result<Option<Definition>> {
     let Some(columns) = file.columns().filter(|it| !it.undeclared.is_empty()) else {
         return Ok(None);
     };
@@ -132,7 +141,7 @@ fn add_missing_columns(definition: &Definition, file: &Archive) -> Result<Option
 }
 
 /// A copy of `definition` whose properties are replaced by those of `other`.
-fn with_properties_of(definition: &Definition, other: &Definition) -> Result<Definition> {
+fn schema_with_properties_of(definition: &Definition, other: &Definition) -> Result<Definition> {
     let mut class = definition.value()?;
     set_member(
         &mut class,
@@ -153,7 +162,10 @@ impl RestoreAllRequest {
 }
 
 /// The identity of the job that restores these `parts`. A later attempt continues the job only if its identity matches.
-pub(super) fn restore_identity(requests: &[RestoreOptions], parts: &[Part]) -> Result<Identity> {
+pub(super) fn restore_identity(
+    requests: &[RestoreOptions],
+    parts: &[ArchiveToRestore],
+) -> Result<Identity> {
     let [request, ..] = requests else {
         return Err(Error::new(Kind::Usage, "no archive was named"));
     };
@@ -205,7 +217,7 @@ pub(super) fn restore_identity(requests: &[RestoreOptions], parts: &[Part]) -> R
     let names: Vec<&str> = parts.iter().map(|part| part.name.as_str()).collect();
     let archived = parts.iter().map(|part| &part.archive.header().collection);
     let mut settings = Vec::from_iter(changed_schema_setting(requests, parts));
-    settings.extend(reading_settings(reading, columns)?);
+    settings.extend(foreign_reading_settings(reading, columns)?);
     if *skip_references {
         settings.push((REFERENCES.to_owned(), "no".to_owned()));
     }
@@ -254,7 +266,10 @@ pub(super) fn restore_identity(requests: &[RestoreOptions], parts: &[Part]) -> R
 
 /// The setting for the job's identity that holds a hash of the schemas of all targets. `None` if the user has changed
 /// none of the schemas.
-fn changed_schema_setting(requests: &[RestoreOptions], parts: &[Part]) -> Option<(String, String)> {
+fn changed_schema_setting(
+    requests: &[RestoreOptions],
+    parts: &[ArchiveToRestore],
+) -> Option<(String, String)> {
     if requests.iter().all(|request| request.reshape.is_empty()) {
         return None;
     }
@@ -265,7 +280,10 @@ fn changed_schema_setting(requests: &[RestoreOptions], parts: &[Part]) -> Option
 
 /// The settings for the job's identity that say how files of other programs are read. Options at their defaults add no
 /// setting.
-fn reading_settings(reading: &Reading, columns: &ColumnOptions) -> Result<Vec<(String, String)>> {
+fn foreign_reading_settings(
+    reading: &Reading,
+    columns: &ColumnOptions,
+) -> Result<Vec<(String, String)>> {
     let mut settings = Vec::new();
     if !reading.is_plain() {
         let reading = serde_json::to_string(reading)
@@ -279,7 +297,7 @@ fn reading_settings(reading: &Reading, columns: &ColumnOptions) -> Result<Vec<(S
 }
 
 /// Turns on `--verify` in `request` if any attempt of the job with this `state` has asked for it.
-pub(in crate::commands) fn add_recorded_options(request: &mut RestoreOptions, state: &State) {
+pub(in crate::commands) fn inherit_verify_flag(request: &mut RestoreOptions, state: &State) {
     // The backup of `--backup-to` records the restore as its request, and always verifies.
     request.verify |= state.spec.identity.kind == JobKind::Restore && stage::WANTED.is_in(state);
 }

@@ -61,7 +61,7 @@ impl ExistingTenants {
     /// Removes and returns the tenants that are merged although they exist. `place` is the index of the restored
     /// archive in `stock`. If that archive is the last one before a loss, the inactive tenants that no later backup has
     /// read are removed without being returned, because nothing shows yet that they are part of the loss.
-    pub fn take_merged_tenants(
+    pub fn take_tenants_to_merge(
         &mut self,
         session: &Session,
         stock: &DestinationContents,
@@ -84,8 +84,8 @@ impl ExistingTenants {
             let history =
                 holdings.history_of(&entry.collection, &entry.cluster, entry.selection_by_user());
             let hashes = self.states.keys().map(|it| TenantHash::from_name(it));
-            let saved =
-                holdings.last_saved_tenants(&history, hashes, &|at| stock.tenants_of(at))?;
+            let saved = holdings
+                .last_saved_tenants(&history, hashes, &|at| stock.read_archive_tenants(at))?;
             let is_unread = |name: &str| {
                 let line = saved.tenants.get(&TenantHash::from_name(name));
                 line.is_some_and(|line| match &line.copy {
@@ -106,7 +106,7 @@ impl ExistingTenants {
 
     /// True if the merge may be a recovery from a loss: the server lacks half of the tenants, all collections are
     /// restored, or no backup has read some inactive tenants since a loss.
-    pub fn is_recovery(&self) -> bool {
+    pub fn may_be_loss_recovery(&self) -> bool {
         self.lacks_half || self.is_of_everything || !self.unread.is_empty()
     }
 

@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 
 use super::ArchivePlan;
 use super::collection_restore::CollectionRestore;
-use super::drill::is_scratch;
-use super::holders::holder_search;
+use super::drill::is_scratch_collection;
+use super::holders::new_holder_search;
 use crate::archive::Archive;
 use crate::catalog::TenantHash;
 use crate::commands::inventory::DestinationContents;
@@ -31,7 +31,7 @@ pub(super) fn abridge_names(names: &BTreeSet<String>) -> String {
 impl RestoreOptions {
     /// The flags of this restore that change its objects, which every printed command that restores more of them must
     /// repeat.
-    pub(super) fn flags_to_repeat(&self) -> Vec<Flag> {
+    pub(super) fn object_changing_flags(&self) -> Vec<Flag> {
         let patch = Flag::Open("schema-patch", "FILE");
         let flags = [
             (self.skip_vectors, Flag::SkipVectors),
@@ -64,10 +64,10 @@ impl RestoreOptions {
 
 impl CollectionRestore<'_> {
     /// The selected tenants that are missing because the archive is restored without its holders.
-    fn tenants_without_holders(&self) -> BTreeSet<String> {
+    fn tenants_needing_holder_search(&self) -> BTreeSet<String> {
         match self.request.tenant_sources {
             None if self.archive.tenant_move().is_none() => {
-                self.request.left_out_tenants(&self.archive)
+                self.request.selected_tenants_archive_omits(&self.archive)
             }
             _ => BTreeSet::new(),
         }
@@ -75,17 +75,21 @@ impl CollectionRestore<'_> {
 
     /// The tenants that the archive has left out and that are not restored from a holder either. `is_meant` selects
     /// them by the cause.
-    pub(super) fn tenants_in_gaps(&self, is_meant: fn(&GapCause) -> bool) -> BTreeSet<String> {
+    pub(super) fn unrestored_tenants_by_cause(
+        &self,
+        is_meant: fn(&GapCause) -> bool,
+    ) -> BTreeSet<String> {
         let sources = self.request.tenant_sources.as_ref();
         sources
-            .map(|it| it.tenants_in_gaps(is_meant))
+            .map(|it| it.tenants_with_gap_cause(is_meant))
             .unwrap_or_default()
     }
 
     /// The missing tenants that a later restore of the whole restore point may add.
-    pub(super) fn addable_tenants(&self) -> BTreeSet<String> {
-        let unusable = self.tenants_in_gaps(|it| matches!(it, GapCause::UnusableHolder(_)));
-        &unusable | &self.tenants_without_holders()
+    pub(super) fn tenants_restorable_later(&self) -> BTreeSet<String> {
+        let unusable =
+            self.unrestored_tenants_by_cause(|it| matches!(it, GapCause::UnusableHolder(_)));
+        &unusable | &self.tenants_needing_holder_search()
     }
 
     /// Adds to `notes` where the inactive tenants come from and which do not come back, and returns the verdict on
@@ -98,7 +102,7 @@ impl CollectionRestore<'_> {
         if self.request.retry.is_some() {
             return Ok(Verdict::Complete);
         }
-        let not_searched = self.tenants_without_holders();
+        let not_searched = self.tenants_needing_holder_search();
         if !not_searched.is_empty() {
             notes.push(format!(
                 "inactive or offloaded tenants are not in the archive and are not restored: {}",
@@ -115,22 +119,26 @@ impl CollectionRestore<'_> {
         );
         let mut is_complete = not_searched.is_empty() && lost.is_none();
         if let Some(sources) = &self.request.tenant_sources {
-            notes.extend(sources.summary().map(|it| format!("restored {it}")));
-            notes.extend(sources.gaps.iter().map(|it| it.sentence()));
+            notes.extend(
+                sources
+                    .describe_holders()
+                    .map(|it| format!("restored {it}")),
+            );
+            notes.extend(sources.gaps.iter().map(|it| it.to_sentence()));
             is_complete &= sources.gaps.is_empty();
         }
         if is_complete {
             return Ok(Verdict::Complete);
         }
         let is_part = self.request.skip_data || self.request.subset.selects_objects();
-        if !is_part && !is_scratch(&self.target.name) {
+        if !is_part && !is_scratch_collection(&self.target.name) {
             let when = match not_searched.is_empty() {
                 true => "to add them once their archives can be used",
                 false => "to add them from older archives",
             };
             let adding = self.tenant_restore_command(
                 group,
-                CollectionRestore::addable_tenants,
+                CollectionRestore::tenants_restorable_later,
                 &TenantRestore::merge_flags(),
             )?;
             notes.extend(adding.map(|command| format!("{when}, run {command}")));
@@ -142,7 +150,7 @@ impl CollectionRestore<'_> {
                 }
             };
             let left_alone = |it: &CollectionRestore<'_>| {
-                it.tenants_in_gaps(|cause| *cause == GapCause::OnServer)
+                it.unrestored_tenants_by_cause(|cause| *cause == GapCause::OnServer)
             };
             let all = BTreeSet::from_iter(group.iter().flat_map(left_alone));
             let named = BTreeSet::from_iter(all.iter().take(MAX_PRINTED_TENANTS).cloned());
@@ -177,7 +185,8 @@ impl CollectionRestore<'_> {
             abridge_names(dwindled)
         ));
         // The note about the gap has a command for the others.
-        let unreported = dwindled - &self.tenants_in_gaps(|cause| *cause == GapCause::OnServer);
+        let unreported =
+            dwindled - &self.unrestored_tenants_by_cause(|cause| *cause == GapCause::OnServer);
         let own = |it: &CollectionRestore<'_>| match it.number == self.number {
             true => unreported.clone(),
             false => BTreeSet::new(),
@@ -207,12 +216,12 @@ impl CollectionRestore<'_> {
                 );
             }
         }
-        let mut flags = [mode, &self.request.flags_to_repeat()].concat();
+        let mut flags = [mode, &self.request.object_changing_flags()].concat();
         if wanted.len() > MAX_PRINTED_TENANTS {
             flags.push(Flag::Tenants(self.request.tenants.clone()));
         }
         let own = self.archive.header().collection.as_str();
-        let mut commands = TenantRestore::commands(&all, &flags).into_iter();
+        let mut commands = TenantRestore::printed_commands(&all, &flags).into_iter();
         Ok(commands.find(|it| it.0[0] == own).map(|it| it.1))
     }
 }
@@ -239,7 +248,7 @@ pub(super) async fn warn_of_missing_tenants(
         {
             continue;
         }
-        let mut absent = planned.request.left_out_tenants(archive);
+        let mut absent = planned.request.selected_tenants_archive_omits(archive);
         if !absent.is_empty() {
             let server = session.server_handle(&target.client);
             for existing in server.states_among(&target.name, &absent).await? {
@@ -259,7 +268,7 @@ pub(super) async fn warn_of_missing_tenants(
     let address = first.target.client.address().to_owned();
     let flags = [
         TenantRestore::merge_flags(),
-        first.request.flags_to_repeat(),
+        first.request.object_changing_flags(),
     ]
     .concat();
     let own = session.clone();
@@ -289,7 +298,7 @@ fn missing_tenant_warnings(
     flags: &[Flag],
 ) -> Result<Vec<String>> {
     let mut stock = DestinationContents::read_related(session, all.iter().map(|it| &it.archive))?;
-    stock.open_links(None, |_| true);
+    stock.load_aliases_and_references(None, |_| true);
     let target_of = |collection: &str| {
         let found = all
             .iter()
@@ -307,17 +316,17 @@ fn missing_tenant_warnings(
             .absent
             .iter()
             .map(|name| (TenantHash::from_name(name), name.clone()));
-        let search = holder_search(session, &stock, &it.archive, HolderCheck::Summary);
-        let (sources, _) = search.run(&wanted.collect())?;
+        let search = new_holder_search(session, &stock, &it.archive, HolderCheck::Summary);
+        let (sources, _) = search.find_holders(&wanted.collect())?;
         let gaps = sources.gaps.iter().filter(|gap| {
             !matches!(
                 gap.cause,
                 GapCause::Outdated(_) | GapCause::ChangedByRestore
             )
         });
-        warnings.extend(gaps.map(|gap| format!("`{}`: {}", it.target, gap.sentence())));
+        warnings.extend(gaps.map(|gap| format!("`{}`: {}", it.target, gap.to_sentence())));
         if it.is_refused {
-            let mut names = Vec::from_iter(sources.supplied_tenants());
+            let mut names = Vec::from_iter(sources.tenants_from_holders());
             let is_awaited = |name| awaited.iter().any(|it| it.tenants.contains(&name));
             names.retain(|it| !is_awaited(TenantHash::from_name(it)));
             warnings.extend((!names.is_empty()).then(|| {
@@ -331,11 +340,13 @@ fn missing_tenant_warnings(
         }
         let tenants = BTreeSet::from_iter(
             sources
-                .supplied_tenants()
+                .tenants_from_holders()
                 .into_iter()
                 .map(TenantHash::from_name),
         );
-        let place = stock.place_of(&it.archive).filter(|_| !tenants.is_empty());
+        let place = stock
+            .index_of_archive(&it.archive)
+            .filter(|_| !tenants.is_empty());
         awaited.extend(place.map(|place| AwaitedTenants {
             place,
             address: address.to_owned(),
@@ -347,7 +358,7 @@ fn missing_tenant_warnings(
         let renamed = target_of(&it.collection).filter(|name| *name != it.collection);
         it.new_name = renamed.map(str::to_owned);
     }
-    for (collections, command) in TenantRestore::commands(&restores, flags) {
+    for (collections, command) in TenantRestore::printed_commands(&restores, flags) {
         let own = restores
             .iter()
             .filter(|it| collections.contains(&it.collection));

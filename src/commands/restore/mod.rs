@@ -73,16 +73,16 @@ use crate::model::{CollectionName, Tenant, matches_glob};
 use crate::sync::Mutex;
 use crate::weaviate::{Client, Collection, Role};
 use collection_restore::CollectionRestore;
-pub(crate) use damage::{has_waiting_restore, use_other_archives};
+pub(crate) use damage::{any_job_awaits_other_archive, apply_use_archive_flag};
 use group::Group;
-pub(super) use job_identity::add_recorded_options;
+pub(super) use job_identity::inherit_verify_flag;
 use plan::plan;
 use precheck::{Precheck, contents, selection};
-pub(super) use questions::{cost_questions, merge_questions};
+pub(super) use questions::{merge_questions, vector_cost_questions};
 use replace::start::ReplaceStart;
 use replace::survey::Survey;
 use retry::InheritedRejects;
-pub(super) use retry::{options_to_retry_rejects, with_own_rejects};
+pub(super) use retry::{change_options_for_retry, restrict_to_stored_rejects};
 use verb::Restore;
 
 impl RestoreOptions {
@@ -93,7 +93,7 @@ impl RestoreOptions {
     }
 
     /// The aliases in the archive, except the one of `--switch-alias` and those that have moved to another collection.
-    fn other_aliases(&self, archive: &Archive) -> Vec<String> {
+    fn aliases_not_switched_or_moved(&self, archive: &Archive) -> Vec<String> {
         let all = archive.aliases().iter();
         all.filter(|it| Some(*it) != self.switch_alias.as_ref() && !self.moved_aliases.contains(it))
             .cloned()
@@ -102,8 +102,8 @@ impl RestoreOptions {
 
     /// The archived aliases that the job creates. It creates none if the collection gets a new name, because they
     /// belong to the collection with the archived name.
-    fn created_aliases(&self, archive: &Archive) -> Vec<String> {
-        let mut all = self.other_aliases(archive);
+    fn aliases_to_create(&self, archive: &Archive) -> Vec<String> {
+        let mut all = self.aliases_not_switched_or_moved(archive);
         all.retain(|_| self.name.is_none() && self.retry.is_none());
         all
     }
@@ -133,7 +133,7 @@ impl RestoreOptions {
 
     /// True if this archive has anything to restore. That is always so, unless `--retry-rejects` sends rejects again
     /// and none of them is in this archive.
-    fn has_work(&self) -> bool {
+    fn has_anything_to_restore(&self) -> bool {
         let retry = self.retry.as_ref();
         retry.is_none_or(|retry| !retry.objects.is_empty())
     }
@@ -179,7 +179,7 @@ pub(super) struct ArchivePlan {
 }
 
 impl ArchivePlan {
-    fn precheck<'a>(&'a self, session: &'a Session) -> Precheck<'a> {
+    fn new_precheck<'a>(&'a self, session: &'a Session) -> Precheck<'a> {
         Precheck {
             session,
             request: &self.request,
@@ -193,14 +193,18 @@ impl ArchivePlan {
     }
 
     /// The label or the address of the server that the archive comes from, unless that is the address of the target.
-    fn foreign_source_server(&self) -> Option<&str> {
+    fn source_server_if_different(&self) -> Option<&str> {
         let source = self.archive.header().options.cluster.as_str();
         Some(source).filter(|it| !["", self.target.client.address()].contains(it))
     }
 
     /// Fails if the server or the API key does not allow this restore, or if the user has not confirmed the cost of
     /// computing vectors. Also warns of data that the restore would leave out or erase.
-    async fn check(&self, session: &Session, earlier: Option<&Earlier>) -> Result<()> {
+    async fn check_server_and_cost(
+        &self,
+        session: &Session,
+        earlier: Option<&Earlier>,
+    ) -> Result<()> {
         let (request, client, name) = (&self.request, &self.target.client, &self.target.name);
         for warning in foreign_file_gaps::partition_column_warnings(self)
             .into_iter()
@@ -211,7 +215,7 @@ impl ArchivePlan {
 
         // Only an address proves that the source is another server; a label may well be that of the target.
         if let Some(source) = self
-            .foreign_source_server()
+            .source_server_if_different()
             .filter(|it| request.replace && it.contains("://"))
         {
             session.warn(&format!(
@@ -229,11 +233,12 @@ impl ArchivePlan {
             });
             policy.run("check the permissions of the key", look).await?;
         }
-        if writes && self.target.rules.is_narrowed && !earlier.is_some_and(Earlier::continues) {
-            Box::pin(foreign_file_gaps::check_partial_merge(session, self)).await?;
+        if writes && self.target.rules.is_narrowed && !earlier.is_some_and(Earlier::will_be_resumed)
+        {
+            Box::pin(foreign_file_gaps::refuse_erasing_merge(session, self)).await?;
         }
         refuse_unconfirmed_vectorization(
-            questions::unconfirmed_vector_cost(session, self, earlier).await?,
+            questions::describe_unconfirmed_vector_cost(session, self, earlier).await?,
         )
     }
 
@@ -254,13 +259,13 @@ impl ArchivePlan {
     }
 
     /// The tenants that the restore writes objects to. Reads the archive only if its table of contents does not tell.
-    async fn tenants_to_fill(&self, session: &Session) -> Result<BTreeSet<Tenant>> {
+    async fn tenants_to_write(&self, session: &Session) -> Result<BTreeSet<Tenant>> {
         let (request, archive, target) = (&self.request, &self.archive, &self.target);
-        if !request.has_work() || !target.fitted.definition.has_tenants()? {
+        if !request.has_anything_to_restore() || !target.fitted.definition.has_tenants()? {
             return Ok(BTreeSet::new());
         }
         if request.replace {
-            return selection::archived_tenants(archive, &self.selection);
+            return selection::selected_backed_up_tenants(archive, &self.selection);
         }
         let entries = archive
             .trailer()
@@ -271,11 +276,16 @@ impl ArchivePlan {
                 .filter(|it| it.count > 0)
                 .map(|it| it.tenant.clone()),
         );
-        let (precheck, writes) = (self.precheck(session), request.restores_objects(archive));
+        let (precheck, writes) = (
+            self.new_precheck(session),
+            request.restores_objects(archive),
+        );
         // The job reports an archive that cannot be read, and continues with the others.
         if writes
             && (!archive.is_ours() || request.subset.selects_objects())
-            && let Ok(contents) = precheck.contents(target.schema_to_merge_into()).await
+            && let Ok(contents) = precheck
+                .summarise_objects(target.schema_to_merge_into())
+                .await
         {
             all = contents.tenants.keys().cloned().collect();
         }
@@ -295,14 +305,16 @@ impl ArchivePlan {
         if self.request.skip_data {
             return 0;
         }
-        selection::listed_object_count(&self.archive, &self.selection)
+        selection::object_count_without_reading(&self.archive, &self.selection)
     }
 }
 
 /// The plans of the archives that the job reads. With `--retry-rejects`, an archive without rejected objects is
 /// skipped; it is only needed for the new names in references.
 fn plans_to_carry_out(group: &[ArchivePlan]) -> impl Iterator<Item = &ArchivePlan> {
-    group.iter().filter(|planned| planned.request.has_work())
+    group
+        .iter()
+        .filter(|planned| planned.request.has_anything_to_restore())
 }
 
 fn target_plans(group: &[ArchivePlan]) -> Vec<&TargetPlan> {
@@ -310,7 +322,7 @@ fn target_plans(group: &[ArchivePlan]) -> Vec<&TargetPlan> {
 }
 
 /// Cancels an unfinished restore, and frees its `archives` for `backups prune`.
-pub(super) async fn cancel(
+pub(super) async fn cancel_restore(
     session: &Session,
     server: &Server,
     folder: JobFolder,
@@ -318,7 +330,7 @@ pub(super) async fn cancel(
     remove_target: bool,
 ) -> Result<()> {
     let state = folder.state()?;
-    let holders = holders::noted_holders(&state);
+    let holders = holders::noted_holder_paths(&state);
     let identity = state.spec.identity;
     receiver::cancel_restore_or_copy(session, server, folder, remove_target).await?;
     if !remove_target && identity.setting("replace").is_some() {
@@ -328,7 +340,7 @@ pub(super) async fn cancel(
         );
     }
     let archives = archives.iter().chain(&holders).map(PathBuf::as_path);
-    if let Err(error) = read_marks::release_archives(&identity, archives) {
+    if let Err(error) = read_marks::remove_read_marks(&identity, archives) {
         session.warn(&format!(
             "`backups prune` will keep the archives of this job for another week: {error}"
         ));
@@ -346,32 +358,32 @@ pub(super) fn restore<'a>(
 ) -> OperationFuture<'a, Outcome> {
     Box::pin(async move {
         let session = driver.session;
-        let mut operation = RestoreOperation::open(session, server, requests.to_vec())?;
+        let mut operation = RestoreOperation::open_archives(session, server, requests.to_vec())?;
         // The answer to this question changes how the files are read, and so the identity of the job. Therefore it is
         // asked first.
         if driver.confirm.is_some_and(|it| it.can_ask()) && !session.is_dry_run {
-            let questions = operation.flat_questions().await?;
+            let questions = operation.flat_object_questions().await?;
             driver.ask_for_confirmation(&questions).await?;
             if !questions.is_empty() {
                 let mut requests = operation.requests;
                 for request in &mut requests {
                     (request.reading.flat, request.opened) = (true, None);
                 }
-                operation = RestoreOperation::open(session, server, requests)?;
+                operation = RestoreOperation::open_archives(session, server, requests)?;
             }
         }
         operation.driver = Some(driver);
-        operation.adopt_waiting_job()?;
+        operation.swap_damaged_job_archives()?;
         if !driver.is_resumed_by_id {
-            operation.check_no_other_archive()?;
+            operation.refuse_unfinished_other_archive()?;
         }
         let outcome = driver.plan_and_run(&mut operation).await;
         let outcome = outcome.map_err(|error| {
             let error = operation.requests.iter().fold(error, |error, request| {
-                replacement_checks::complete_hint(request, error)
+                replacement_checks::extend_hint_for_refused_options(request, error)
             });
-            let error = operation.add_exclusion_hint(error);
-            operation.explain_damage(driver, operation.add_removal_hint(error))
+            let error = operation.add_exclude_flag_hint(error);
+            operation.mark_damage_and_add_hint(driver, operation.add_col_rm_hint(error))
         });
         if let Some(in_use) = &mut operation.in_use {
             // An unfinished job needs its archives again.
@@ -385,7 +397,7 @@ pub(super) fn restore<'a>(
 
 /// True if an unfinished job has the same archives and collections as `identity`, or if the jobs cannot be listed.
 fn may_have_unfinished_job(session: &Session, identity: &Identity) -> bool {
-    let Ok(jobs) = session.state.unsettled_jobs() else {
+    let Ok(jobs) = session.state.jobs_with_work_left() else {
         return true;
     };
     let states = jobs.iter().filter_map(|job| job.state.as_ref().ok());
@@ -412,13 +424,13 @@ pub(crate) struct RestoreOperation<'a> {
 
 impl<'a> RestoreOperation<'a> {
     /// Checks the options and opens the archives. Sends no request to the server.
-    pub fn open(
+    pub fn open_archives(
         session: &'a Session,
         server: &Server,
         mut requests: Vec<RestoreOptions>,
     ) -> Result<Self> {
         for request in &mut requests {
-            replacement_checks::check_options(request)?;
+            replacement_checks::refuse_incompatible_options(request)?;
             request.merge |= request.replace;
             if let Some(alias) = &mut request.switch_alias {
                 *alias = CollectionName::parse(alias)?.to_string();
@@ -426,7 +438,7 @@ impl<'a> RestoreOperation<'a> {
         }
         Ok(RestoreOperation {
             server: server.clone(),
-            group: Group::of(session, &requests)?,
+            group: Group::open_archives(session, &requests)?,
             client: server.new_client(Role::Target)?,
             session,
             requests,
@@ -439,7 +451,7 @@ impl<'a> RestoreOperation<'a> {
     }
 
     /// Looks up the target collection of every archive on the server, and returns a plan for each archive.
-    pub(super) async fn look_up_targets(&self) -> Result<Vec<ArchivePlan>> {
+    pub(super) async fn look_up_and_plan_targets(&self) -> Result<Vec<ArchivePlan>> {
         let (client, group) = (&self.client, &self.group);
         let policy = self.session.context().policy;
         let find_all = Box::pin(async {
@@ -453,7 +465,8 @@ impl<'a> RestoreOperation<'a> {
             }
             Ok(found)
         });
-        let (version, found) = lookup::connect_grpc_during(self.session, client, find_all).await?;
+        let (version, found) =
+            lookup::connect_grpc_while_running(self.session, client, find_all).await?;
         group.plan_each_archive(&self.requests, client, &version, found)
     }
 }
@@ -507,7 +520,7 @@ impl Group {
                 is_known_readable: readable.is_some(),
             });
         }
-        group::check_has_tenants(&all)?;
+        group::check_tenant_flag_applies(&all)?;
         Ok(all)
     }
 }
@@ -528,13 +541,12 @@ impl RestoreOperation<'_> {
                     .is_merge_already_confirmed(self.session, earlier)
                     .await?;
         }
-        if is_confirmed || earlier.is_some_and(Earlier::is_refused) {
+        if is_confirmed || earlier.is_some_and(Earlier::blocks_new_command) {
             return Ok(());
         }
         let new_job = || {
             Some((
-                self.driver?
-                    .describe_job_to_create(self.options_to_record()),
+                self.driver?.new_job_spec(self.options_to_record()),
                 self.job_key().clone(),
             ))
         };
@@ -559,13 +571,13 @@ impl Operation for RestoreOperation<'_> {
     }
 
     async fn are_written_targets_gone(&self, job: &State) -> Result<bool> {
-        Ok(!self.is_retry()
+        Ok(!self.is_retrying_rejects()
             && receiver::are_all_written_targets_gone(self.session, &self.client, job).await?)
     }
 
     async fn questions_before_restart(&self, earlier: &Earlier) -> Result<Vec<Question>> {
-        self.check_may_restart(earlier)?;
-        receiver::questions_before_restart(self.session, &self.client, earlier).await
+        self.refuse_restart_by_retry(earlier)?;
+        receiver::restart_confirmation_questions(self.session, &self.client, earlier).await
     }
 
     async fn check_source_and_undo_changes(&self, earlier: &mut Earlier) -> Result<()> {
@@ -574,17 +586,17 @@ impl Operation for RestoreOperation<'_> {
     }
 
     async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<Vec<ArchivePlan>> {
-        Box::pin(self.add_holders(earlier)).await?;
-        let mut group = self.look_up_targets().await?;
+        Box::pin(self.add_holders_to_archives(earlier)).await?;
+        let mut group = self.look_up_and_plan_targets().await?;
         for warning in group.iter().flat_map(|planned| planned.archive.warnings()) {
             self.session.warn(&warning);
         }
         group.iter().try_for_each(questions::refuse_flat_objects)?;
-        if !earlier.is_some_and(|it| it.continues() || it.is_refused()) {
+        if !earlier.is_some_and(|it| it.will_be_resumed() || it.blocks_new_command()) {
             for planned in &mut group {
                 Box::pin(planned.add_cautions(self.session)).await?;
-                Box::pin(planned.plan_switch(self.session)).await?;
-                planned.target.filled = Box::pin(planned.tenants_to_fill(self.session)).await?;
+                Box::pin(planned.plan_and_check_alias_switch(self.session)).await?;
+                planned.target.filled = Box::pin(planned.tenants_to_write(self.session)).await?;
             }
             let targets = group.iter_mut().map(|it| &mut it.target).collect();
             Box::pin(receiver::plan_all_tenant_activations(self.session, targets)).await?;
@@ -600,7 +612,7 @@ impl Operation for RestoreOperation<'_> {
     ) -> Result<Option<Outcome>> {
         // Rejects may be sent any number of times, and `--replace` may be needed again with the same archive. `--all`
         // has already left out the collections that are done.
-        if self.is_retry()
+        if self.is_retrying_rejects()
             || self
                 .requests
                 .iter()
@@ -612,7 +624,7 @@ impl Operation for RestoreOperation<'_> {
     }
 
     async fn dry_run(&self, group: &Vec<ArchivePlan>, earlier: Option<&Earlier>) -> Result<()> {
-        receiver::refuse_targets_in_use(self.session, &self.client, earlier).await?;
+        receiver::refuse_targets_used_through_alias(self.session, &self.client, earlier).await?;
         for planned in plans_to_carry_out(group) {
             let shown = dry_run::dry_run(self.session, self.job_key(), planned, earlier).await;
             shown.map_err(|error| error.of_member(planned.target.member))?;
@@ -626,13 +638,13 @@ impl Operation for RestoreOperation<'_> {
         earlier: Option<&Earlier>,
     ) -> Result<Vec<Question>> {
         // Sending rejects again overwrites nothing that was changed since, so it needs no confirmation.
-        if self.is_retry() {
+        if self.is_retrying_rejects() {
             return Ok(Vec::new());
         }
         let mut all = Vec::from_iter(questions::empty_archives_question(group, earlier));
         all.extend(questions::merge_questions(self.session, group, earlier).await?);
-        all.extend(questions::switch_questions(group, earlier));
-        all.extend(questions::cost_questions(self.session, group, earlier).await?);
+        all.extend(questions::alias_switch_questions(group, earlier));
+        all.extend(questions::vector_cost_questions(self.session, group, earlier).await?);
         Ok(all)
     }
 
@@ -657,14 +669,15 @@ impl Operation for RestoreOperation<'_> {
     ) -> Result<()> {
         let session = self.session;
         let archives = group.iter().map(|planned| &planned.archive);
-        let in_use = self
-            .in_use
-            .insert(ArchivesInUse::of_restore(&self.group.identity, archives)?);
+        let in_use = self.in_use.insert(ArchivesInUse::mark_for_restore(
+            &self.group.identity,
+            archives,
+        )?);
         in_use.warnings.iter().for_each(|why| session.warn(why));
-        receiver::refuse_targets_in_use(session, &self.client, earlier).await?;
+        receiver::refuse_targets_used_through_alias(session, &self.client, earlier).await?;
         for planned in plans_to_carry_out(group) {
             session.show_plan(&plan(planned));
-            planned.check(session, earlier).await?;
+            planned.check_server_and_cost(session, earlier).await?;
         }
         check_reference_properties_of_targets(session, &target_plans(group)).await
     }
@@ -677,7 +690,7 @@ impl Operation for RestoreOperation<'_> {
         let mut fate = Fate::Continues;
         for planned in plans_to_carry_out(group) {
             if let replaced @ Fate::Replaced(_) =
-                unfinished_job::decide_fate(self.session, planned, earlier).await?
+                unfinished_job::decide_whether_job_continues(self.session, planned, earlier).await?
             {
                 fate = replaced;
             }
@@ -696,7 +709,7 @@ impl Operation for RestoreOperation<'_> {
         earlier: Option<&Earlier>,
     ) -> Result<Vec<Obligation>> {
         if let Some(earlier) = earlier.filter(|it| it.fate == Fate::Restarts) {
-            self.check_may_restart(earlier)?;
+            self.refuse_restart_by_retry(earlier)?;
             // The objects may have been compared with a collection that is deleted now.
             group
                 .iter_mut()
@@ -710,14 +723,20 @@ impl Operation for RestoreOperation<'_> {
                 .needs_confirmation_error()
                 .with_restart_hint(Restart::pass_to("see and confirm the plan")));
         }
-        let open = group.iter_mut().filter(|it| it.request.has_work());
+        let open = group
+            .iter_mut()
+            .filter(|it| it.request.has_anything_to_restore());
         let mut targets = Vec::from_iter(open.map(|it| &mut it.target));
-        let deletion =
-            receiver::delete_restarted_targets(self.session, &self.client, &mut targets, earlier);
+        let deletion = receiver::delete_created_targets_on_restart(
+            self.session,
+            &self.client,
+            &mut targets,
+            earlier,
+        );
         if let Some(inherited) = deletion.await? {
             return Ok(inherited);
         }
-        receiver::check_writable(self.session, &targets, earlier).await?;
+        receiver::check_targets_new_or_mergeable(self.session, &targets, earlier).await?;
         Ok(Vec::new())
     }
 
@@ -731,7 +750,8 @@ impl Operation for RestoreOperation<'_> {
         new: NewJob<'_>,
     ) -> Result<ClaimedJob> {
         let requests = &self.requests;
-        let copied = InheritedRejects::of(self.session, self.job_key(), group).await?;
+        let copied =
+            InheritedRejects::read_from_earlier_job(self.session, self.job_key(), group).await?;
         // The backup of `--backup-to` is a job of its own. It records the restore as its request, so that its resume
         // continues with the restore.
         let driver = Driver {
@@ -742,7 +762,7 @@ impl Operation for RestoreOperation<'_> {
         let mut starts = Vec::new();
         for planned in &*group {
             starts.extend(
-                Box::pin(ReplaceStart::prepare(
+                Box::pin(ReplaceStart::back_up_and_identify_target(
                     &driver,
                     &self.server,
                     self.job_key(),
@@ -755,7 +775,9 @@ impl Operation for RestoreOperation<'_> {
             receiver::state_initializer_for_new_job(self.session, target_plans(group)).await?;
         group.iter().for_each(ArchivePlan::mark_tenants_as_awaited);
         let fill = |folder: &JobFolder| {
-            starts.iter().try_for_each(|start| start.save(folder))?;
+            starts
+                .iter()
+                .try_for_each(|start| start.save_lists_and_identity(folder))?;
             group.iter().try_for_each(|it| it.save_holders(folder))?;
             copied.iter().try_for_each(|copied| copied.save(folder))
         };
@@ -769,13 +791,15 @@ impl Operation for RestoreOperation<'_> {
             state.total =
                 is_known.then(|| group.iter().map(ArchivePlan::expected_object_count).sum());
             note_targets(state);
-            group.iter().for_each(|it| it.name_holders_in_state(state));
+            group.iter().for_each(|it| it.note_holder_paths(state));
             let archives = requests.iter().map(|request| request.archive.display());
             state.archives = archives.map(|archive| archive.to_string()).collect();
-            starts.iter().for_each(|start| start.record_in_state(state));
+            starts
+                .iter()
+                .for_each(|start| start.note_overwrite_time_limit(state));
 
             if let Some(copied) = &copied {
-                copied.record_in_state(state);
+                copied.note_server_start_time(state);
             }
         })?;
         match copied {
@@ -790,7 +814,7 @@ impl Operation for RestoreOperation<'_> {
             .map(|planned| planned.target.name.as_str())
             .collect();
         let subject = join_collection_names_for_display(&names);
-        let verb = build_verb(session, group, &claimed)?;
+        let verb = build_restore_verb(session, group, &claimed)?;
         // In a partitioned job, the task that has planned it has already marked the tenants, so a share does not.
         for member in verb
             .receiver
@@ -798,7 +822,7 @@ impl Operation for RestoreOperation<'_> {
             .iter()
             .filter(|_| !SHARE.is_in(&claimed.state))
         {
-            Box::pin(member.mark_before_writing(!claimed.is_resumed)).await;
+            Box::pin(member.mark_tenants_before_writing(!claimed.is_resumed)).await;
         }
         let job = WithAccess {
             verb: &verb,
@@ -806,33 +830,37 @@ impl Operation for RestoreOperation<'_> {
         };
         let error = match session.run_job_or_share(&job, claimed, &subject).await {
             Ok(None) => return Ok(Outcome::default()),
-            Ok(Some(summary)) => return verb.complete_report(&summary).map(|()| summary.into()),
+            Ok(Some(summary)) => {
+                return verb
+                    .add_results_to_report(&summary)
+                    .map(|()| summary.into());
+            }
             Err(error) => error,
         };
         self.damaged.clone_from(&verb.damaged.lock());
         self.has_complete = !verb.receiver.finished.lock().is_empty();
         if self.has_complete
-            && let Err(failed) = verb.report_failure(&error)
+            && let Err(failed) = verb.write_failure_report(&error)
         {
             session.warn(&format!("the report is missing: {failed}"));
         }
-        Err(verb.receiver.close_failed_attempt(error).await)
+        Err(verb.receiver.clean_up_and_annotate_error(error).await)
     }
 }
 
-fn build_verb<'a>(
+fn build_restore_verb<'a>(
     session: &'a Session,
     mut group: Vec<ArchivePlan>,
     claimed: &ClaimedJob,
 ) -> Result<Restore<'a>> {
-    group.retain(|planned| planned.request.has_work());
+    group.retain(|planned| planned.request.has_anything_to_restore());
     // A resumed job may have searched for holders again, because it had not used them yet. So they are saved again.
     for planned in group.iter().filter(|_| claimed.is_resumed) {
         if planned.request.tenant_sources.is_some() {
             planned.save_holders(&claimed.folder)?;
             claimed
                 .folder
-                .update_state(|state| planned.name_holders_in_state(state))?;
+                .update_state(|state| planned.note_holder_paths(state))?;
         }
     }
     let targets = Target::open_all(session, &target_plans(&group), claimed)?;

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use super::RestoreOperation;
 use super::damage::unreadable_archive_hint;
 use crate::archive::{Archive, Reading};
-use crate::commands::inventory::{ChosenArchives, warn_of_losses_before};
+use crate::commands::inventory::{ChosenArchives, warn_of_losses_before_archives};
 use crate::commands::receiver::Reshape;
 use crate::commands::request::{LeftOut, RestoreOptions};
 use crate::commands::session::server::Server;
@@ -42,13 +42,17 @@ pub(crate) struct OpenedArchives {
 type OpenedArchive = Result<(CollectionName, RestoreOptions)>;
 
 impl CommonRestoreOptions<'_> {
-    pub fn open(&self, session: &Session, chosen: &ChosenArchives) -> Result<OpenedArchives> {
+    pub fn open_chosen_archives(
+        &self,
+        session: &Session,
+        chosen: &ChosenArchives,
+    ) -> Result<OpenedArchives> {
         let (mut all, mut archived, mut files) =
             (OpenedArchives::default(), Vec::new(), Vec::new());
         for path in &chosen.paths {
             files.extend(Archive::all_at(path, &hurried())?);
         }
-        self.check_one_name(&files)?;
+        self.refuse_one_name_for_many(&files)?;
         let open = |file: &PathBuf| {
             let (found, file) = (self.open_collections_in(session, file), file.clone());
             found.into_iter().map(move |found| (file.clone(), found))
@@ -67,13 +71,13 @@ impl CommonRestoreOptions<'_> {
                 }
                 Err(error) => all
                     .left_out
-                    .push(self.left_out_record(session, &file, error, count)?),
+                    .push(self.leave_out_or_fail(session, &file, error, count)?),
             }
         }
         if all.left_out.is_empty() {
-            self.check_old_names(&archived)?;
-            assign_aliases(self.switch_aliases, &archived, &mut all.requests)?;
-            rename_in_schemas(&archived, &mut all.requests)?;
+            self.refuse_unknown_old_names(&archived)?;
+            assign_switch_aliases(self.switch_aliases, &archived, &mut all.requests)?;
+            rename_references_in_schemas(&archived, &mut all.requests)?;
         }
         divide_schema_patch(&mut all.requests)?;
         Ok(all)
@@ -81,7 +85,7 @@ impl CommonRestoreOptions<'_> {
 
     /// Builds the record which says that `file` is left out of the restore because of `error`. Fails instead if the
     /// restore, which has `count` collections in all, cannot go on without that file.
-    fn left_out_record(
+    fn leave_out_or_fail(
         &self,
         session: &Session,
         file: &Path,
@@ -109,7 +113,7 @@ impl CommonRestoreOptions<'_> {
         if error.kind() == Kind::Interrupted {
             return Err(error);
         }
-        Ok(LeftOut::of(&file.display().to_string(), &error))
+        Ok(LeftOut::from_error(&file.display().to_string(), &error))
     }
 
     /// Opens `file`, and returns one result for it, or one for each collection if it is a document with several.
@@ -118,17 +122,17 @@ impl CommonRestoreOptions<'_> {
             archive: file.to_owned(),
             ..self.options.clone()
         };
-        let whole = self.open_one(session, request.clone());
+        let whole = self.open_one_collection(session, request.clone());
         let is_incompatible = whole
             .as_ref()
             .is_err_and(|it| it.kind() == Kind::Incompatible);
-        if self.has_one_name() || !is_incompatible {
+        if self.has_bare_name_flag() || !is_incompatible {
             return vec![whole];
         }
         let all = match Archive::collections_at(
             file,
             &session.context().policy,
-            &request.reading_options(),
+            &request.foreign_file_options(),
         ) {
             Ok(all) if !all.is_empty() => all,
             _ => return vec![whole],
@@ -137,18 +141,18 @@ impl CommonRestoreOptions<'_> {
             let mut request = request.clone();
             request.reading.collections = vec![name.clone()];
             request.columns.siblings = all.iter().filter(|it| *it != name).cloned().collect();
-            self.open_one(session, request)
+            self.open_one_collection(session, request)
                 .map_err(|error| error.within(format_args!("collection `{name}`")))
         };
         all.iter().map(one).collect()
     }
 
-    fn open_one(&self, session: &Session, mut request: RestoreOptions) -> OpenedArchive {
+    fn open_one_collection(&self, session: &Session, mut request: RestoreOptions) -> OpenedArchive {
         let definitions = request.reading.definitions.clone();
         let archive = Archive::open_with(
             &request.archive,
             &session.context().policy,
-            &request.reading_options(),
+            &request.foreign_file_options(),
         )?;
         let archived = archive.header().collection.clone();
         let schema =
@@ -176,7 +180,7 @@ impl CommonRestoreOptions<'_> {
                 ),
             ).with_hint(r#"to rename or drop a property, pass --schema-patch with a patch such as {"properties":{"old":{"name":"new"},"other":null}}"#));
         }
-        request.name = self.new_name(&archived)?;
+        request.name = self.new_collection_name(&archived)?;
         if request.merge || request.replace {
             (self.check_target)(request.name.as_ref().unwrap_or(&archived))?;
         }
@@ -186,26 +190,26 @@ impl CommonRestoreOptions<'_> {
     }
 
     /// True if the user has passed `--name NEW` without an old name, which fits only a single collection.
-    fn has_one_name(&self) -> bool {
+    fn has_bare_name_flag(&self) -> bool {
         self.names.iter().any(|(old, _)| old.is_none())
     }
 
-    fn new_name(&self, archived: &CollectionName) -> Result<Option<CollectionName>> {
+    fn new_collection_name(&self, archived: &CollectionName) -> Result<Option<CollectionName>> {
         if let Some(suffix) = self.name_suffix {
             return CollectionName::parse(&format!("{archived}{suffix}")).map(Some);
         }
         let mut names = self.names.iter();
         let new = names.find(|(old, _)| {
             old.as_deref()
-                .is_none_or(|old| names_collection(old, archived))
+                .is_none_or(|old| is_name_of_collection(old, archived))
         });
         new.map(|(_, new)| CollectionName::parse(new)).transpose()
     }
 
     /// Refuses `--name NEW` for an export of the server with several collections.
-    fn check_one_name(&self, files: &[PathBuf]) -> Result<()> {
+    fn refuse_one_name_for_many(&self, files: &[PathBuf]) -> Result<()> {
         match files {
-            [first, _, ..] if self.has_one_name() => Err(Error::new(
+            [first, _, ..] if self.has_bare_name_flag() => Err(Error::new(
                 Kind::Usage,
                 "one new name cannot be given to several collections",
             )
@@ -219,9 +223,10 @@ impl CommonRestoreOptions<'_> {
 
     /// Refuses `--name OLD=NEW` if no archive has `OLD`, because the collection that the user means would keep its
     /// name.
-    fn check_old_names(&self, archived: &[CollectionName]) -> Result<()> {
+    fn refuse_unknown_old_names(&self, archived: &[CollectionName]) -> Result<()> {
         let mut old = self.names.iter().filter_map(|(old, _)| old.as_deref());
-        let Some(old) = old.find(|old| !archived.iter().any(|name| names_collection(old, name)))
+        let Some(old) =
+            old.find(|old| !archived.iter().any(|name| is_name_of_collection(old, name)))
         else {
             return Ok(());
         };
@@ -239,20 +244,20 @@ impl OpenedArchives {
         if self.left_out.is_empty() || self.requests.is_empty() {
             return Ok(());
         }
-        let operation = RestoreOperation::open(session, server, self.requests.clone())?;
+        let operation = RestoreOperation::open_archives(session, server, self.requests.clone())?;
         let mut places = BTreeSet::new();
         for (place, error) in operation.archives_lacking_reference_targets().await? {
             let file = self.requests[place].archive.display().to_string();
-            self.left_out.push(LeftOut::of(&file, &error));
+            self.left_out.push(LeftOut::from_error(&file, &error));
             places.insert(place);
         }
-        self.remove(&places);
+        self.remove_requests_at(&places);
         Ok(())
     }
 
     /// Drops the collections without tenants from a restore of only some tenants. A collection stays in the restore if
     /// the user has `named` it, or if it is missing on the server and a restored collection refers to it.
-    pub async fn drop_untouched_collections(
+    pub async fn drop_unneeded_tenantless_collections(
         &mut self,
         session: &Session,
         server: &Server,
@@ -261,23 +266,23 @@ impl OpenedArchives {
         if self.requests.len() < 2 || self.requests.iter().all(|it| it.tenants.is_empty()) {
             return Ok(());
         }
-        let operation = RestoreOperation::open(session, server, self.requests.clone())?;
+        let operation = RestoreOperation::open_archives(session, server, self.requests.clone())?;
         let mut places = BTreeSet::new();
         for place in operation.collections_needing_no_write().await? {
-            let archived = archived_name(&self.requests[place]);
+            let archived = archived_collection_name(&self.requests[place]);
             if let Some(name) =
-                archived.filter(|it| !named.iter().any(|word| names_collection(word, it)))
+                archived.filter(|it| !named.iter().any(|word| is_name_of_collection(word, it)))
             {
                 let note = format!("`{name}` has no tenants, and stays as it is");
                 session.reporter.event(&Event::Note(&note));
                 places.insert(place);
             }
         }
-        self.remove(&places);
+        self.remove_requests_at(&places);
         Ok(())
     }
 
-    pub(super) fn remove(&mut self, places: &BTreeSet<usize>) {
+    pub(super) fn remove_requests_at(&mut self, places: &BTreeSet<usize>) {
         let mut place = 0..;
         self.requests
             .retain(|_| place.next().is_none_or(|place| !places.contains(&place)));
@@ -285,9 +290,9 @@ impl OpenedArchives {
 
     /// Marks the requests whose archives have no objects and come after a loss, so that the user is asked before they
     /// are restored.
-    pub fn mark_emptied(&mut self, chosen: &ChosenArchives) {
+    pub fn mark_archives_emptied_by_loss(&mut self, chosen: &ChosenArchives) {
         for request in &mut self.requests {
-            let name = archived_name(request).map(CollectionName::as_str);
+            let name = archived_collection_name(request).map(CollectionName::as_str);
             let mut losses = chosen.emptied.iter();
             request.emptied = losses
                 .find(|it| name == Some(&it.later.collection))
@@ -305,20 +310,20 @@ impl OpenedArchives {
             session.clone(),
         );
         run_on_blocking_thread(move || {
-            warn_of_losses_before(&session, &paths);
+            warn_of_losses_before_archives(&session, &paths);
             Ok(())
         })
         .await
     }
 }
 
-fn archived_name(request: &RestoreOptions) -> Option<&CollectionName> {
+fn archived_collection_name(request: &RestoreOptions) -> Option<&CollectionName> {
     request.opened.as_ref().map(|it| &it.header().collection)
 }
 
 /// Gives each alias of `--switch-alias` to the request of its collection, which the user names by its archived name or
 /// its new one.
-fn assign_aliases(
+fn assign_switch_aliases(
     typed: &[String],
     archived: &[CollectionName],
     requests: &mut [RestoreOptions],
@@ -334,7 +339,7 @@ fn assign_aliases(
                 .name
                 .iter()
                 .chain([*old])
-                .any(|it| names_collection(named, it)),
+                .any(|it| is_name_of_collection(named, it)),
             None => archived.len() == 1,
         });
         match found {
@@ -365,7 +370,10 @@ fn divide_schema_patch(requests: &mut [RestoreOptions]) -> Result<()> {
 }
 
 /// Rewrites the references in the schemas of `--schema`, so that they use the new names of the restored collections.
-fn rename_in_schemas(archived: &[CollectionName], requests: &mut [RestoreOptions]) -> Result<()> {
+fn rename_references_in_schemas(
+    archived: &[CollectionName],
+    requests: &mut [RestoreOptions],
+) -> Result<()> {
     if requests.len() == 1 || requests.iter().all(|it| it.reshape.schema.is_none()) {
         return Ok(());
     }
@@ -382,6 +390,6 @@ fn rename_in_schemas(archived: &[CollectionName], requests: &mut [RestoreOptions
 
 /// True if the `typed` text means the collection `name`. The server capitalises the first letter of a name, so the two
 /// may differ in that.
-fn names_collection(typed: &str, name: &CollectionName) -> bool {
+fn is_name_of_collection(typed: &str, name: &CollectionName) -> bool {
     CollectionName::parse(typed).is_ok_and(|typed| typed == *name)
 }

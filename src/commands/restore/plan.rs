@@ -1,14 +1,14 @@
 //! The plan of a restore, as the user sees it.
 
 use crate::commands::live::lookup;
-use crate::commands::restore::report::other_tenants_note;
+use crate::commands::restore::report::unselected_tenants_note;
 use crate::commands::restore::{ArchivePlan, RestoreOptions, foreign_file_gaps};
 use crate::count::grouped;
 use crate::event::Plan;
 
 /// The plan that is shown before the restore of one archive, and with its questions.
 pub(super) fn plan(planned: &ArchivePlan) -> Plan {
-    plan_with_counts(planned, describe_conflicts(planned), None)
+    build_plan_with_counts(planned, describe_conflicts(planned), None)
 }
 
 /// The text for the plan about possible conflicts with existing objects, as far as they are known without a comparison.
@@ -22,7 +22,7 @@ pub(super) fn describe_conflicts(planned: &ArchivePlan) -> &'static str {
 
 /// The plan of the restore of one archive, with this text about `conflicts`. `selected` is the number of objects that
 /// match the selection, if they were counted.
-pub(super) fn plan_with_counts(
+pub(super) fn build_plan_with_counts(
     planned: &ArchivePlan,
     conflicts: &str,
     selected: Option<u64>,
@@ -47,7 +47,7 @@ pub(super) fn plan_with_counts(
             header.collection, header.weaviate_version
         ),
     );
-    if let Some(source) = planned.foreign_source_server() {
+    if let Some(source) = planned.source_server_if_different() {
         plan.field("backed up from", source);
     }
     plan.field("type", header.contents.name());
@@ -60,14 +60,14 @@ pub(super) fn plan_with_counts(
     plan.typed(
         "tenants",
         describe_tenants(request, planned),
-        tenant_count(planned),
+        selected_tenant_count(planned),
     );
     if let Some(sources) = &request.tenant_sources {
-        if let Some(summary) = sources.summary() {
+        if let Some(summary) = sources.describe_holders() {
             plan.words("older archives", summary);
         }
         for gap in &sources.gaps {
-            plan.words("incomplete", gap.sentence());
+            plan.words("incomplete", gap.to_sentence());
         }
     }
     if !request.untouched.is_empty() {
@@ -83,8 +83,8 @@ pub(super) fn plan_with_counts(
     if request.skip_references {
         plan.field("cross-references", "left out");
     }
-    planned.describe_switch(&mut plan);
-    let aliases = request.other_aliases(archive);
+    planned.add_switch_to_plan(&mut plan);
+    let aliases = request.aliases_not_switched_or_moved(archive);
     if !aliases.is_empty() && request.retry.is_none() {
         let fate = match request.name {
             None => "created, unless another collection has them",
@@ -98,7 +98,7 @@ pub(super) fn plan_with_counts(
     }
     plan.field("conflicts", conflicts);
     if let Some(survey) = &planned.survey {
-        survey.describe(&mut plan);
+        survey.add_counts_to_plan(&mut plan);
     }
     if let Some(destination) = &request.backup_to {
         plan.words("backup first", destination.display());
@@ -117,7 +117,7 @@ pub(super) fn plan_with_counts(
 }
 
 /// The number of tenants that are created.
-fn tenant_count(planned: &ArchivePlan) -> usize {
+fn selected_tenant_count(planned: &ArchivePlan) -> usize {
     match &planned.selection.tenants {
         Some(selected) => selected.len(),
         None => planned.archive.tenants().len(),
@@ -144,7 +144,7 @@ fn describe_tenants(request: &RestoreOptions, planned: &ArchivePlan) -> String {
             format!("{selected} of {all}, selected by {}", patterns.join(", "))
         }
     };
-    if let Some(others) = other_tenants_note(archive) {
+    if let Some(others) = unselected_tenants_note(archive) {
         words.push_str(&format!(" ({others})"));
     }
     words

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::commands::earlier::Earlier;
-use crate::commands::inventory::{Shrinkage, minute, quoted};
+use crate::commands::inventory::{Shrinkage, format_to_minute, quoted};
 use crate::commands::live::lookup;
 use crate::commands::receiver::{
     VectorModelChange, incompatible_error, is_ref2vec_module, vectorization_cost_question,
@@ -69,18 +69,21 @@ pub(super) fn empty_archives_question(
         {
             let (count, time) = (
                 counted(halving.before, halving.noun),
-                minute(earlier.timestamp),
+                format_to_minute(earlier.timestamp),
             );
             plan.words(&later.collection, format!("0 objects; {count} on {time}"));
             flags.push(format!("--use-archive {}", quoted(&earlier.file)));
         }
     }
-    let is_open = !flags.is_empty() && !earlier.is_some_and(Earlier::continues);
+    let is_open = !flags.is_empty() && !earlier.is_some_and(Earlier::will_be_resumed);
     is_open.then(|| Risk::EmptyArchives(flags).into_question(plan))
 }
 
 /// One question for each collection that applications will no longer see, because `--switch-alias` moves its alias.
-pub(super) fn switch_questions(group: &[ArchivePlan], earlier: Option<&Earlier>) -> Vec<Question> {
+pub(super) fn alias_switch_questions(
+    group: &[ArchivePlan],
+    earlier: Option<&Earlier>,
+) -> Vec<Question> {
     // A new name that is taken is refused without a question.
     let possible = group.iter().filter(|it| {
         earlier.is_some() || matches!(it.target.current_collection, Collection::Missing)
@@ -91,14 +94,14 @@ pub(super) fn switch_questions(group: &[ArchivePlan], earlier: Option<&Earlier>)
 }
 
 /// One question for each collection whose server would compute vectors, because that costs money.
-pub(in crate::commands) async fn cost_questions(
+pub(in crate::commands) async fn vector_cost_questions(
     session: &Session,
     group: &[ArchivePlan],
     earlier: Option<&Earlier>,
 ) -> Result<Vec<Question>> {
     let mut questions = Vec::new();
     for planned in group {
-        if let Some(cost) = unconfirmed_vector_cost(session, planned, earlier).await? {
+        if let Some(cost) = describe_unconfirmed_vector_cost(session, planned, earlier).await? {
             questions.push(vectorization_cost_question(plan(planned), cost));
         }
     }
@@ -107,7 +110,7 @@ pub(in crate::commands) async fn cost_questions(
 
 /// A description of the vectors that the server would compute. `None` if there are none, or if the user has confirmed
 /// the cost.
-pub(super) async fn unconfirmed_vector_cost(
+pub(super) async fn describe_unconfirmed_vector_cost(
     session: &Session,
     planned: &ArchivePlan,
     earlier: Option<&Earlier>,
@@ -119,27 +122,27 @@ pub(super) async fn unconfirmed_vector_cost(
         .unwrap_or(&planned.target.fitted.definition)
         .vectorizers()?;
     modules.retain(|(_, module)| !is_ref2vec_module(module));
-    let is_confirmed = request.revectorize || earlier.is_some_and(Earlier::continues);
+    let is_confirmed = request.revectorize || earlier.is_some_and(Earlier::will_be_resumed);
     if modules.is_empty() || is_confirmed || !request.restores_objects(&planned.archive) {
         return Ok(None);
     }
-    let precheck = planned.precheck(session);
+    let precheck = planned.new_precheck(session);
     let source = request
         .reshape
         .schema_with_new_property_names(planned.archive.last_definition())?;
     let computing = planned.target.schemas_for_vector_computation(&source);
     let cost = |contents: &Contents, outdated| {
         computing.describe_vectors_server_will_compute("would compute", |names| {
-            contents.to_be_computed(names, &outdated)
+            contents.describe_count_needing_vector(names, &outdated)
         })
     };
     // No job exists yet that could record the progress of a read, so the table of contents answers if it can.
-    if let Some(listed) = precheck.listed_vectors()?
+    if let Some(listed) = precheck.vector_counts_without_reading()?
         && cost(&listed, BTreeSet::new())?.is_none()
     {
         return Ok(None);
     }
-    let contents = precheck.contents(there).await;
+    let contents = precheck.summarise_objects(there).await;
     let contents = contents.map_err(|error| error.of_member(planned.target.member))?;
     if cost(contents, BTreeSet::new())?.is_none() {
         return Ok(None);
@@ -185,7 +188,7 @@ pub(super) fn refuse_flat_objects(planned: &ArchivePlan) -> Result<()> {
 
 impl RestoreOperation<'_> {
     /// One question for each file with objects without `properties`.
-    pub async fn flat_questions(&self) -> Result<Vec<Question>> {
+    pub async fn flat_object_questions(&self) -> Result<Vec<Question>> {
         let mut files = self
             .group
             .parts
@@ -202,7 +205,7 @@ impl RestoreOperation<'_> {
             Some(Risk::FlatObjects(text).into_question(plan(planned)))
         };
         Ok(self
-            .look_up_targets()
+            .look_up_and_plan_targets()
             .await?
             .iter()
             .filter_map(question)

@@ -27,19 +27,19 @@ impl CollectionRestore<'_> {
     ) -> Result<SecondPassMember<'s, ReferenceSource>> {
         let is_own = |lane: &&Lane| lane.pass == Pass::Objects && lane.member == self.number;
         let lanes = job.lanes.iter().filter(is_own);
-        let lanes = Vec::from_iter(lanes.map(|lane| WrittenLane::of(job, lane)));
-        let rejected = reconcile::read_rejected(&self.target.folder, self.number)?;
+        let lanes = Vec::from_iter(lanes.map(|lane| WrittenLane::from_receipts(job, lane)));
+        let rejected = reconcile::read_rejected_keys(&self.target.folder, self.number)?;
         Ok(SecondPassMember {
             sinks: self.sink_factory(facts)?,
             source: ReferenceSource {
-                source: self.archive.source().only(self.selection(facts)?),
+                source: self.archive.source().only(self.archive_selection(facts)?),
                 lanes: lanes.iter().map(|it| it.bounds.clone()).collect(),
             },
             first_pass: Box::new(move |lane, page| {
                 let written = lanes.iter().find(|it| it.bounds == lane.bounds);
                 let outcome = |(at, key)| {
-                    FirstPassOutcome::from_written_and_rejected_flags(
-                        written.is_some_and(|it| it.has_position(at)),
+                    FirstPassOutcome::from_written_or_rejected(
+                        written.is_some_and(|it| it.has_written_position(at)),
                         rejected.contains(key),
                     )
                 };
@@ -88,7 +88,7 @@ struct WrittenLane {
 }
 
 impl WrittenLane {
-    fn of(job: &Job, lane: &Lane) -> Self {
+    fn from_receipts(job: &Job, lane: &Lane) -> Self {
         let (mut at, mut batches) = (0, Vec::new());
         // A lane commits its batches in order.
         for receipt in job.receipts.iter().filter(|it| it.lane == lane.id) {
@@ -99,7 +99,7 @@ impl WrittenLane {
         WrittenLane { bounds, batches }
     }
 
-    fn has_position(&self, at: u64) -> bool {
+    fn has_written_position(&self, at: u64) -> bool {
         let next = self.batches.partition_point(|(first, _)| *first <= at);
         let batch = next
             .checked_sub(1)

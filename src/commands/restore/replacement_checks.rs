@@ -3,14 +3,14 @@
 
 use crate::archive::{Archive, Contents};
 use crate::catalog::Verification;
-use crate::commands::inventory::left_out;
+use crate::commands::inventory::left_out_tenant_names;
 use crate::commands::request::RestoreOptions;
 use crate::count::some_of;
 use crate::error::{AdvisedOption, Error, Kind, Remedy, Result};
 use crate::job::ConflictPolicy;
 use crate::printed;
 
-fn replacing_flag(request: &RestoreOptions) -> Option<&'static str> {
+fn replace_or_switch_flag(request: &RestoreOptions) -> Option<&'static str> {
     let switch = request.switch_alias.as_ref().map(|_| "--switch-alias");
     request.replace.then_some("--replace").or(switch)
 }
@@ -19,7 +19,7 @@ const RESHAPING: &str = "changes of the schema";
 
 /// The options that cannot be used with `--replace` or `--switch-alias`, each as a pair of whether the request has it
 /// and its name.
-fn excluded_options(request: &RestoreOptions) -> Vec<(bool, &'static str)> {
+fn incompatible_options(request: &RestoreOptions) -> Vec<(bool, &'static str)> {
     let mut excluded = vec![
         (request.skip_data, "--skip-data"),
         (request.subset.selects_objects(), "--where or --ids"),
@@ -49,8 +49,8 @@ fn excluded_options(request: &RestoreOptions) -> Vec<(bool, &'static str)> {
 }
 
 /// True if this restore, which has `--replace` or `--switch-alias`, refuses an `option` that a hint advises. The
-/// answers follow the list of [`excluded_options`].
-fn refuses_option(request: &RestoreOptions, option: AdvisedOption) -> bool {
+/// answers follow the list of [`incompatible_options`].
+fn is_advised_option_refused(request: &RestoreOptions, option: AdvisedOption) -> bool {
     match option {
         AdvisedOption::Property | AdvisedOption::SkipVectors => true,
         AdvisedOption::SkipReferences
@@ -67,14 +67,19 @@ fn refuses_option(request: &RestoreOptions, option: AdvisedOption) -> bool {
 /// If the hint of `error` advises options that this restore would refuse, extends the hint by how to use them all the
 /// same. The checks that write such hints do not know which options are refused, because they serve every kind of
 /// restore and copy.
-pub(super) fn complete_hint(request: &RestoreOptions, error: Error) -> Error {
-    let (Some(_), Some(Remedy::UseOptions(advised))) = (replacing_flag(request), error.remedy())
+pub(super) fn extend_hint_for_refused_options(request: &RestoreOptions, error: Error) -> Error {
+    let (Some(_), Some(Remedy::UseOptions(advised))) =
+        (replace_or_switch_flag(request), error.remedy())
     else {
         return error;
     };
     // A restore with `--switch-alias` may leave the vectors out if the server computes new ones.
     let is_usable = !request.replace && advised.contains(&AdvisedOption::Revectorize);
-    let mut refused = Vec::from_iter(advised.iter().filter(|it| refuses_option(request, **it)));
+    let mut refused = Vec::from_iter(
+        advised
+            .iter()
+            .filter(|it| is_advised_option_refused(request, **it)),
+    );
     if is_usable || refused.is_empty() {
         return error;
     }
@@ -92,14 +97,14 @@ pub(super) fn complete_hint(request: &RestoreOptions, error: Error) -> Error {
     error.with_hint(hint)
 }
 
-pub(super) fn check_options(request: &RestoreOptions) -> Result<()> {
+pub(super) fn refuse_incompatible_options(request: &RestoreOptions) -> Result<()> {
     let refuse =
         |message: String| Err(Error::new(Kind::Usage, message).with_kept("nothing was changed"));
     if request.backup_to.is_some() && !request.replace {
         return refuse("--backup-to needs --replace".to_owned());
     }
-    let excluded = excluded_options(request);
-    match replacing_flag(request).zip(excluded.iter().find(|(is_set, _)| *is_set)) {
+    let excluded = incompatible_options(request);
+    match replace_or_switch_flag(request).zip(excluded.iter().find(|(is_set, _)| *is_set)) {
         Some((flag, (_, other))) => {
             let refused = refuse(format!("{flag} cannot be used with {other}"));
             refused.map_err(|error| match *other == RESHAPING {
@@ -114,8 +119,8 @@ pub(super) fn check_options(request: &RestoreOptions) -> Result<()> {
     }
 }
 
-pub(super) fn check_archive(request: &RestoreOptions, archive: &Archive) -> Result<()> {
-    let Some(flag) = replacing_flag(request) else {
+pub(super) fn require_whole_archive(request: &RestoreOptions, archive: &Archive) -> Result<()> {
+    let Some(flag) = replace_or_switch_flag(request) else {
         return Ok(());
     };
     let (header, (storage, name)) = (archive.header(), archive.place());
@@ -126,9 +131,9 @@ pub(super) fn check_archive(request: &RestoreOptions, archive: &Archive) -> Resu
         printed::backups_ls()
     );
     let gaps = match &request.tenant_sources {
-        Some(sources) => Vec::from_iter(sources.gaps.iter().map(|it| it.sentence())),
+        Some(sources) => Vec::from_iter(sources.gaps.iter().map(|it| it.to_sentence())),
         None => {
-            let left_out = left_out(archive);
+            let left_out = left_out_tenant_names(archive);
             Vec::from_iter((!left_out.is_empty()).then(|| some_of(&left_out)))
         }
     };
@@ -147,7 +152,7 @@ pub(super) fn check_archive(request: &RestoreOptions, archive: &Archive) -> Resu
     } else if !options.tenants.is_empty() && request.tenants.is_empty() {
         hint = "to replace only these tenants, pass --replace with --tenant '*'".to_owned();
         "has only selected tenants"
-    } else if !request.replace && !request.awaits_holders(archive) && !gaps.is_empty() {
+    } else if !request.replace && !request.is_holder_search_pending(archive) && !gaps.is_empty() {
         if !request.is_restore_point {
             hint =
                 "to take them from older archives, name the collection with --latest and --from, \

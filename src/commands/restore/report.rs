@@ -50,22 +50,22 @@ impl CollectionRestore<'_> {
                 .subset
                 .describe_selection_for_report(tally.accepted),
         );
-        let distinct = facts.selected_part()?.distinct_ids;
+        let distinct = facts.selected_archive_part()?.distinct_ids;
         if let Some(missing) = self.request.subset.missing_ids_sentence(tally, distinct) {
             notes.push(missing);
             verdict = verdict.max(Verdict::Incomplete);
         }
         notes.extend(self.informational_notes()?);
-        notes.extend(self.missing_training_note(facts)?);
+        notes.extend(self.untrained_compression_note(facts)?);
         let expired = self
             .target
             .rules
-            .expired_objects_warning(facts.selected_part()?.expired);
+            .expired_objects_warning(facts.selected_archive_part()?.expired);
         notes.extend(expired.map(|it| it.text));
-        notes.extend(conflicts.summary_sentence());
+        notes.extend(conflicts.describe_for_report());
         verdict = verdict.max(self.verdict_on_extra_objects(tally, conflicts, facts, notes));
         let has_vectorizer = !facts
-            .creation_result()?
+            .create_stage_result()?
             .definition
             .vectorizers()?
             .is_empty();
@@ -80,7 +80,7 @@ impl CollectionRestore<'_> {
             ));
             verdict = verdict.max(Verdict::Incomplete);
         }
-        for left_out in self.omission_sentences(facts)? {
+        for left_out in self.describe_unrestored_parts(facts)? {
             notes.push(left_out);
             verdict = verdict.max(Verdict::Incomplete);
         }
@@ -92,19 +92,19 @@ impl CollectionRestore<'_> {
         verdict = verdict.max(
             facts
                 .shared
-                .content_verdict(self.is_to_be_verified()?, notes)?,
+                .content_verdict_with_notes(self.is_to_be_verified()?, notes)?,
         );
         verdict = verdict.max(self.verdict_on_alias_switch(facts, notes)?);
         let with_tenants = verdict
             .max(self.verdict_on_inactive_tenants(group, notes)?)
             .max(self.verdict_on_shrunken_tenants(&facts.dwindled, group, notes)?);
-        self.note_own_verdict(verdict, with_tenants)?;
+        self.record_if_objects_complete(verdict, with_tenants)?;
         Ok(with_tenants)
     }
 
     /// Notes in the state of an incomplete `--all` job whether the objects of this collection are complete. A repeated
     /// command learns from that whether the collection lacks more than inactive tenants.
-    fn note_own_verdict(&self, of_objects: Verdict, with_tenants: Verdict) -> Result<()> {
+    fn record_if_objects_complete(&self, of_objects: Verdict, with_tenants: Verdict) -> Result<()> {
         let request = &self.request;
         if request.everything.is_none()
             || request.retry.is_some()
@@ -190,9 +190,9 @@ impl CollectionRestore<'_> {
     ) -> Result<Verdict> {
         let (accepted, rejected) = (tally.accepted, tally.rejected);
         let (taken, made, after) = (
-            facts.selected_part()?,
-            facts.creation_result()?,
-            facts.final_count()?,
+            facts.selected_archive_part()?,
+            facts.create_stage_result()?,
+            facts.final_object_count()?,
         );
         let was_empty = made.before == 0 && made.inactive.is_empty();
         let absent = self.target.objects_recorded_as_missing()?.count;
@@ -218,7 +218,7 @@ impl CollectionRestore<'_> {
             ));
             verdict = verdict.max(Verdict::Incomplete);
         }
-        if let Some(note) = shortfall_note(facts, rejected + absent) {
+        if let Some(note) = tenant_shortfall_note(facts, rejected + absent) {
             notes.push(note);
             verdict = Verdict::Different;
         } else if after < stored
@@ -271,7 +271,7 @@ impl CollectionRestore<'_> {
             // The earlier job has reported everything else.
             return Ok(Vec::new());
         }
-        let mut remarks = self.target.expected_effect_notes()?;
+        let mut remarks = self.target.ttl_and_skipped_reference_notes()?;
         let unreadable = self
             .archive
             .trailer()
@@ -282,14 +282,14 @@ impl CollectionRestore<'_> {
                 counted(unreadable, "object")
             ));
         }
-        remarks.extend(other_tenants_note(&self.archive));
+        remarks.extend(unselected_tenants_note(&self.archive));
         Ok(remarks)
     }
 
     /// Adds the parts of the report that depend on the archive.
-    pub(super) fn complete_report(&self, notes: &[String]) -> Result<()> {
+    pub(super) fn add_details_to_report(&self, notes: &[String]) -> Result<()> {
         let folder = &self.target.folder;
-        stage::complete_report(folder)?;
+        stage::add_verification_to_report(folder)?;
         let selection = selection(&self.request, &self.archive, &self.target.definition)?;
         let account = ArchiveDetails::from_archive(&self.archive, &selection, notes.to_vec());
         report::add_archive_details_to_report(folder, &account)
@@ -297,20 +297,20 @@ impl CollectionRestore<'_> {
 
     /// One sentence for each thing that was not restored although the server did not refuse it, such as a skipped
     /// alias.
-    fn omission_sentences(&self, facts: &MemberFacts) -> Result<Vec<String>> {
-        let mut left_out = facts.selected_part()?.left_out.clone();
+    fn describe_unrestored_parts(&self, facts: &MemberFacts) -> Result<Vec<String>> {
+        let mut left_out = facts.selected_archive_part()?.left_out.clone();
         if self.request.retry.is_some() {
             return Ok(left_out);
         }
         left_out.extend(self.archive.doubt().map(str::to_owned));
-        left_out.extend(facts.skipped_aliases()?.explanations());
+        left_out.extend(facts.skipped_aliases()?.describe_for_report());
         Ok(left_out)
     }
 }
 
 /// A note that names the tenants which lack more objects than were `rejected`, if there are any. The count of the whole
 /// collection hides that if other tenants have grown.
-fn shortfall_note(facts: &MemberFacts, rejected: u64) -> Option<String> {
+fn tenant_shortfall_note(facts: &MemberFacts, rejected: u64) -> Option<String> {
     let missing: u64 = facts.shortfalls.iter().map(|(_, count)| count).sum();
     let names = facts
         .shortfalls
@@ -326,7 +326,7 @@ fn shortfall_note(facts: &MemberFacts, rejected: u64) -> Option<String> {
 }
 
 /// A note that says how many tenants of the collection were not selected for the backup; `None` if all were.
-pub(super) fn other_tenants_note(archive: &Archive) -> Option<String> {
+pub(super) fn unselected_tenants_note(archive: &Archive) -> Option<String> {
     let others = match archive.other_tenants() {
         0 => return None,
         others => counted(others, "other tenant"),

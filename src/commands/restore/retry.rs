@@ -7,12 +7,12 @@
 use std::collections::BTreeSet;
 
 use crate::archive::Archive;
-use crate::commands::driver::unshare_job_folder;
+use crate::commands::driver::unwrap_job_folder_arc;
 use crate::commands::earlier::Earlier;
 use crate::commands::listing::reconcile;
 use crate::commands::live::identity::{
-    CollectionAge, IdentityMarks, IsSameCollection, check_collection_age,
-    check_server_address_unchanged, identify_collection, moved_flag_vouches_for_collection,
+    CollectionAge, IdentityMarks, IsSameCollection, check_server_address_unchanged,
+    compare_collection_age_with_job, identify_collection, moved_flag_vouches_for_collection,
 };
 use crate::commands::live::tenants::scope::TenantScope;
 use crate::commands::live::tenants::writes::OwnWritesFile;
@@ -40,14 +40,14 @@ impl Retry {
 }
 
 impl RestoreOperation<'_> {
-    pub(super) fn is_retry(&self) -> bool {
+    pub(super) fn is_retrying_rejects(&self) -> bool {
         self.requests.iter().any(|request| request.retry.is_some())
     }
 
     /// Fails if `--retry-rejects` would restart an unfinished ordinary restore. Sending rejects again deletes nothing,
     /// so nobody has confirmed the removal of what that job has created.
-    pub(super) fn check_may_restart(&self, earlier: &Earlier) -> Result<()> {
-        if !self.is_retry() || earlier.state.spec.identity.setting(RETRIED).is_some() {
+    pub(super) fn refuse_restart_by_retry(&self, earlier: &Earlier) -> Result<()> {
+        if !self.is_retrying_rejects() || earlier.state.spec.identity.setting(RETRIED).is_some() {
             return Ok(());
         }
         let id = &earlier.state.job;
@@ -62,7 +62,7 @@ impl RestoreOperation<'_> {
 
 /// Turns the options of a finished restore into those that send its rejected objects again. Objects that were changed
 /// in the collection since are kept.
-pub(in crate::commands) fn options_to_retry_rejects(
+pub(in crate::commands) fn change_options_for_retry(
     session: &Session,
     id: &JobId,
     requests: &mut [RestoreOptions],
@@ -73,7 +73,7 @@ pub(in crate::commands) fn options_to_retry_rejects(
     let policy = session.context().policy;
     for request in requests {
         request.verify = false;
-        let opened = Archive::open_with(&request.archive, &policy, &request.reading_options());
+        let opened = Archive::open_with(&request.archive, &policy, &request.foreign_file_options());
         request.opened = Some(opened.map_err(|error| {
             match error.kind() {
                 Kind::NotFound => error
@@ -88,7 +88,7 @@ pub(in crate::commands) fn options_to_retry_rejects(
 
 /// If the job with this `state` sends rejects again, restricts its `requests` to the rejects that are stored in its
 /// folder. The requests of other jobs are not changed.
-pub(in crate::commands) fn with_own_rejects(
+pub(in crate::commands) fn restrict_to_stored_rejects(
     jobs: &StateDir,
     state: &State,
     requests: &mut [RestoreOptions],
@@ -144,7 +144,7 @@ fn restrict_to_rejects(
 fn read_job_rejects(folder: &JobFolder, state: &State) -> Result<String> {
     let (id, kind) = (&state.job, state.spec.identity.kind);
     if kind != JobKind::Restore || state.spec.identity.is_repair() {
-        let noun = state.spec.identity.noun();
+        let noun = state.spec.identity.noun_for_messages();
         let what = format!("job {id} is a {noun}; --retry-rejects needs the job of a restore");
         return Err(Error::new(Kind::Usage, what).with_hint(match kind {
             JobKind::Copy => "run `elysiactl col copy` again with --merge".to_owned(),
@@ -171,7 +171,7 @@ pub(super) struct RetryTarget {
 
 /// Checks that the archive and the target are those of the earlier job whose rejects are sent again. Activates no
 /// tenant.
-pub(super) async fn identify_retry_target(
+pub(super) async fn check_retry_target_identity(
     session: &Session,
     identity: &Identity,
     folder: &JobFolder,
@@ -230,7 +230,7 @@ async fn identify_by_active_tenants(
         IsSameCollection::Unknown(doubt) => doubt,
     };
     // A merge that has written nothing has no witnesses, but its target has objects that are older than the merge.
-    let read_age = || Box::pin(check_collection_age(client, name, folder, false));
+    let read_age = || Box::pin(compare_collection_age_with_job(client, name, folder, false));
     if moved_flag_vouches_for_collection(session, state, client, &same) {
         session.warn(&format!("{doubt}; continuing because of --moved"));
         marks.shards.clear();
@@ -257,7 +257,7 @@ async fn inactive_tenants_with_proof(
     }
     let rejects = planned.request.retry.iter().flat_map(|it| &it.objects);
     let mut with_rejects = BTreeSet::from_iter(rejects.filter_map(|it| it.tenant.name()));
-    let mut names = marks.witness_tenants();
+    let mut names = marks.witness_tenant_names();
     with_rejects.retain(|name| names.iter().all(|it| it != name));
     names.extend(
         with_rejects
@@ -292,7 +292,7 @@ pub(super) struct InheritedRejects {
 impl InheritedRejects {
     /// Reads what the new job needs from the earlier one, or returns `None` for an ordinary restore. Refuses
     /// collections that are not those of the earlier job.
-    pub async fn of(
+    pub async fn read_from_earlier_job(
         session: &Session,
         identity: &Identity,
         group: &[ArchivePlan],
@@ -307,7 +307,7 @@ impl InheritedRejects {
         let state = folder.state()?;
         let mut targets = Vec::new();
         for planned in plans_to_carry_out(group) {
-            targets.push(identify_retry_target(session, identity, &folder, planned).await?);
+            targets.push(check_retry_target_identity(session, identity, &folder, planned).await?);
         }
         Ok(Some(InheritedRejects {
             earlier_job: retry.job.clone(),
@@ -322,7 +322,7 @@ impl InheritedRejects {
         self.targets.iter().try_for_each(|it| it.marks.save(folder))
     }
 
-    pub fn record_in_state(&self, state: &mut State) {
+    pub fn note_server_start_time(&self, state: &mut State) {
         if let Some(since) = &self.since {
             SERVER_START_TIME.set(state, since);
         }
@@ -352,7 +352,7 @@ impl InheritedRejects {
         if let Err(error) = checked {
             let ClaimedJob { folder, opened, .. } = claimed;
             drop(opened);
-            unshare_job_folder(folder)?.remove()?;
+            unwrap_job_folder_arc(folder)?.remove()?;
             return Err(error);
         }
         claimed
@@ -395,7 +395,7 @@ impl InheritedRejects {
 
 /// Fails if the number of rejected objects that were `found` in the archive is less than `retry` lists, because the job
 /// could not send the others and would still succeed.
-pub(super) fn check_found(retry: &Retry, found: u64) -> Result<()> {
+pub(super) fn check_archive_has_all_rejects(retry: &Retry, found: u64) -> Result<()> {
     let listed = retry.objects.len() as u64;
     if found >= listed {
         return Ok(());

@@ -28,7 +28,7 @@ const LAST_COUNT: &str = "count";
 
 impl CollectionRestore<'_> {
     /// Whether the vector compression of the archived collection was trained, as far as that applies to the target.
-    fn source_training(&self) -> Result<Training> {
+    fn archived_training_state(&self) -> Result<Training> {
         let (archive, is_selection) = (&self.archive, self.target.rules.is_selection);
         let likeness = self
             .target
@@ -44,11 +44,14 @@ impl CollectionRestore<'_> {
 
     /// A note which says that the target's vectors are not compressed like those of the archived collection. It applies
     /// only to a target that an application has created, because a restore trains only the collections that it creates.
-    pub(super) fn missing_training_note(&self, facts: &MemberFacts) -> Result<Option<String>> {
+    pub(super) fn untrained_compression_note(&self, facts: &MemberFacts) -> Result<Option<String>> {
         if !self.request.fills || Quantizers::of(&self.target.definition)?.is_none() {
             return Ok(None);
         }
-        let (source, mut tenants) = (self.source_training()?, self.tenants_with_objects(facts)?);
+        let (source, mut tenants) = (
+            self.archived_training_state()?,
+            self.tenants_with_objects(facts)?,
+        );
         tenants.insert(Tenant::NONE);
         let was_trained = tenants
             .iter()
@@ -66,20 +69,23 @@ impl CollectionRestore<'_> {
         job: &Job,
         facts: &MemberFacts,
     ) -> Result<impl Sink + use<>> {
-        let (sinks, totals) = (self.sink_factory(facts)?, facts.objects_by_tenant()?);
+        let (sinks, totals) = (
+            self.sink_factory(facts)?,
+            facts.expected_counts_by_tenant()?,
+        );
         let sink = sinks.first_pass_sink(
             job,
-            Some(facts.selected_part()?.expected),
+            Some(facts.selected_archive_part()?.expected),
             self.has_references(),
         )?;
         let (sink, source) = (
             sink.recording_accepted_keys_in(self.open_written_keys()?),
-            self.source_training()?,
+            self.archived_training_state()?,
         );
         let source = Box::new(move || Ok(source.clone()));
         Ok(self
             .target
-            .wrap_first_pass_sink(sink, job, sinks.made, source, totals)?
+            .wrap_with_activation_and_training(sink, job, sinks.made, source, totals)?
             .with_expected_objects_per_tenant(totals))
     }
 
@@ -90,7 +96,9 @@ impl CollectionRestore<'_> {
             return Ok(());
         }
         let (target, keys) = (&self.target, OnceCell::new());
-        target.inactive.expect_objects(facts.objects_by_tenant()?);
+        target
+            .inactive
+            .set_expected_object_counts(facts.expected_counts_by_tenant()?);
         let restored = RestoredObjects {
             member: self,
             facts,
@@ -100,15 +108,15 @@ impl CollectionRestore<'_> {
         if target.has_replicas() {
             target.guard.require_same_collection().await?;
             replicas::record_missing_replicas(self.session, &target.client, &target.folder)?;
-            let progress = target.open_progress(
+            let progress = target.open_stage_progress(
                 "spread",
                 restored.accepted,
-                facts.selected_part()?.tenants.len(),
+                facts.selected_archive_part()?.tenants.len(),
             );
-            let written = restored.written_keys().await?.between(None, None);
+            let written = restored.written_keys().await?.reader_for_range(None, None);
             // The replicas of an inactive tenant are checked when it is activated for its indexes.
             target
-                .check_replicas_of_written(written, progress.await?, false)
+                .replicate_all_written_objects(written, progress.await?, false)
                 .await?;
         }
         let tenants = match &self.request.retry {
@@ -124,14 +132,19 @@ impl CollectionRestore<'_> {
 
     /// Finds and records the objects that are missing, if the target has fewer objects than the rejects and the known
     /// losses explain.
-    pub(super) async fn find_missing_objects(&self, job: &Job, facts: &MemberFacts) -> Result<()> {
+    pub(super) async fn find_and_record_missing_objects(
+        &self,
+        job: &Job,
+        facts: &MemberFacts,
+    ) -> Result<()> {
         let (tally, absent) = (
             job.tally_of(self.number),
             self.target.objects_recorded_as_missing()?.count,
         );
         let in_tenants: u64 = facts.shortfalls.iter().map(|it| it.1).sum();
         let is_short = in_tenants > tally.rejected + absent
-            || facts.final_count()? + facts.selected_part()?.repeated + absent < tally.accepted;
+            || facts.final_object_count()? + facts.selected_archive_part()?.repeated + absent
+                < tally.accepted;
         if !is_short || !self.has_objects() {
             return Ok(());
         }
@@ -142,14 +155,14 @@ impl CollectionRestore<'_> {
             keys: OnceCell::new(),
         };
         let (made, written) = (
-            &facts.creation_result()?.definition,
+            &facts.create_stage_result()?.definition,
             restored.written_keys().await?,
         );
-        let tenants = facts.selected_part()?.tenants.len();
+        let tenants = facts.selected_archive_part()?.tenants.len();
         let progress = self
             .target
-            .open_progress("list missing", tally.accepted, tenants);
-        let (progress, count) = (progress.await?, facts.final_count()?);
+            .open_stage_progress("list missing", tally.accepted, tenants);
+        let (progress, count) = (progress.await?, facts.final_object_count()?);
         // If the count has fallen since the last attempt, further objects may be missing from the part that is listed.
         let earlier: Option<u64> = progress.last_note(LAST_COUNT)?;
         if earlier.is_some_and(|earlier| count < earlier) {
@@ -157,7 +170,7 @@ impl CollectionRestore<'_> {
         }
         progress.record_note(LAST_COUNT, &count)?;
         self.target
-            .record_missing_objects(made, written, &progress)
+            .find_and_record_missing_objects(made, written, &progress)
             .await
     }
 }
@@ -171,19 +184,25 @@ struct RestoredObjects<'a> {
 
 impl RestoredObjects<'_> {
     /// The keys that the job has written. The archive is read once more only if the stored list lacks some of them.
-    async fn read_keys(&self) -> Result<Versions> {
+    async fn load_or_rebuild_written_keys(&self) -> Result<Versions> {
         let (member, policy) = (self.member, self.member.session.context().policy);
-        let rejected = reconcile::read_rejected(&member.target.folder, member.number)?;
-        let (keys, taken) = (member.open_written_keys()?, self.facts.selected_part()?);
+        let rejected = reconcile::read_rejected_keys(&member.target.folder, member.number)?;
+        let (keys, taken) = (
+            member.open_written_keys()?,
+            self.facts.selected_archive_part()?,
+        );
         if keys.count().await? + taken.repeated >= self.accepted {
             return Ok(keys);
         }
-        let source = member.archive.source().only(member.selection(self.facts)?);
-        let mut pages = Pages::of(&policy, "read the archive", &source, source.lanes(), PAGE);
+        let source = member
+            .archive
+            .source()
+            .only(member.archive_selection(self.facts)?);
+        let mut pages = Pages::new(&policy, "read the archive", &source, source.lanes(), PAGE);
         while let Some(mut page) = pages.next().await? {
             member.session.stop.check()?;
             page.keys.retain(|key| !rejected.contains(key));
-            keys.set(&page.keys, Version::Uncertain)?;
+            keys.set_version_of_keys(&page.keys, Version::Uncertain)?;
         }
         Ok(keys)
     }
@@ -191,18 +210,21 @@ impl RestoredObjects<'_> {
 
 impl IndexStageJob for RestoredObjects<'_> {
     fn written_keys(&self) -> OperationFuture<'_, &Versions> {
-        Box::pin(self.keys.get_or_try_init(|| self.read_keys()))
+        Box::pin(
+            self.keys
+                .get_or_try_init(|| self.load_or_rebuild_written_keys()),
+        )
     }
 
     fn source_training_state(&self) -> Result<Option<Training>> {
-        self.member.source_training().map(Some)
+        self.member.archived_training_state().map(Some)
     }
 
-    fn shares_activations(&self) -> bool {
+    fn also_checks_replicas_and_counts(&self) -> bool {
         true
     }
 
-    fn compare_with_visitor(
+    fn comparison_with_window_visitor(
         &self,
         visitor: WindowVisitor,
     ) -> Result<Option<OperationFuture<'_, Comparison>>> {
@@ -217,7 +239,9 @@ impl IndexStageJob for RestoredObjects<'_> {
         {
             return Ok(None);
         }
-        Ok(Some(Box::pin(member.compare_early(self.facts, visitor))))
+        Ok(Some(Box::pin(
+            member.compare_before_verify_stage(self.facts, visitor),
+        )))
     }
 
     fn write_again_from_source<'s>(&'s self, keys: &'s [Key]) -> OperationFuture<'s, ()> {
@@ -225,7 +249,7 @@ impl IndexStageJob for RestoredObjects<'_> {
             let (member, policy) = (self.member, self.member.session.context().policy);
             let source = member.archive.source().only(Selection {
                 objects: Some(keys.iter().cloned().collect()),
-                ..member.selection(self.facts)?
+                ..member.archive_selection(self.facts)?
             });
             let sinks = member.sink_factory(self.facts)?;
             let (objects, references) = (
@@ -237,7 +261,7 @@ impl IndexStageJob for RestoredObjects<'_> {
             passes.extend(member.has_references().then_some(Some(&references)));
             for references in passes {
                 let mut pages =
-                    Pages::of(&policy, "read the archive", &source, source.lanes(), PAGE);
+                    Pages::new(&policy, "read the archive", &source, source.lanes(), PAGE);
                 while let Some(page) = pages.next().await? {
                     if page.keys.is_empty() {
                         continue;

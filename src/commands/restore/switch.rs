@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use crate::commands::live::obligations::definition::active_tenants_among;
 use crate::commands::live::tenants::change;
-use crate::commands::live::tenants::presence::visible_tenants;
+use crate::commands::live::tenants::presence::fetch_visible_tenants;
 use crate::commands::receiver::{Caution, curl_put_command};
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::collection_restore::CollectionRestore;
@@ -23,7 +23,7 @@ use crate::weaviate::TenantStatus;
 impl ArchivePlan {
     /// Looks up the collection that the alias of `--switch-alias` leads to now, and stores it in the plan of the
     /// target. Refuses an alias that cannot be switched.
-    pub(super) async fn plan_switch(&mut self, session: &Session) -> Result<()> {
+    pub(super) async fn plan_and_check_alias_switch(&mut self, session: &Session) -> Result<()> {
         let (Some(alias), target) = (&self.request.switch_alias, &mut self.target) else {
             return Ok(());
         };
@@ -55,7 +55,7 @@ impl ArchivePlan {
 
         let policy = session.context().policy;
         let mut later = policy
-            .run("list tenants", || visible_tenants(client, old))
+            .run("list tenants", || fetch_visible_tenants(client, old))
             .await?;
         let archived = BTreeSet::from_iter(self.archive.tenants().iter().map(|it| &it.name));
         later.retain(|it| !archived.contains(&it.name));
@@ -67,7 +67,7 @@ impl ArchivePlan {
         Ok(())
     }
 
-    pub(super) fn describe_switch(&self, plan: &mut Plan) {
+    pub(super) fn add_switch_to_plan(&self, plan: &mut Plan) {
         let (Some(alias), name) = (&self.request.switch_alias, &self.target.name) else {
             return;
         };
@@ -94,14 +94,14 @@ impl CollectionRestore<'_> {
 
     /// Activates the restored tenants that are active in the collection which the alias leaves. Applications expect the
     /// tenants that they use now to be active, whatever their states were during the backup.
-    pub(super) async fn activate_used_tenants(&self) -> Result<()> {
+    pub(super) async fn activate_like_old_collection(&self) -> Result<()> {
         let (Some(old), target) = (self.previous_alias_target()?, &self.target) else {
             return Ok(());
         };
         let used = BTreeSet::from_iter(active_tenants_among(
-            &visible_tenants(&target.client, &old).await?,
+            &fetch_visible_tenants(&target.client, &old).await?,
         ));
-        let mut own = visible_tenants(&target.client, &target.name).await?;
+        let mut own = fetch_visible_tenants(&target.client, &target.name).await?;
         own.retain(|it| it.status == TenantStatus::Cold);
         let due = &BTreeSet::from_iter(own.iter().map(|it| Tenant::named(&it.name))) & &used;
         if due.is_empty() {

@@ -9,14 +9,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::collection_restore::CollectionRestore;
-use super::drill::is_scratch;
+use super::drill::is_scratch_collection;
 use super::facts::MemberFacts;
-use super::precheck::selection::archived_tenants;
+use super::precheck::selection::selected_backed_up_tenants;
 use crate::archive::{Archive, Hex, short_name};
 use crate::catalog::{ArchiveRef, LastCopy, RestoreMark, TenantHash, TenantsFromArchive};
 use crate::commands::inventory::DestinationContents;
-use crate::commands::inventory::points::{HistoryKey, is_last_backup};
-use crate::commands::inventory::record::storage_with_mode;
+use crate::commands::inventory::points::{HistoryKey, is_newest_backup_of_server};
+use crate::commands::inventory::record::storage_with_archive_permissions;
 use crate::commands::live::lookup::absolute_path;
 use crate::commands::receiver::MergeOutcomeCounts;
 use crate::commands::request::RestoreOptions;
@@ -29,7 +29,7 @@ use crate::weaviate::{Collection, TenantState};
 
 /// What one restore writes into the tenants of one collection.
 #[derive(Clone)]
-struct Changes {
+struct TenantChanges {
     session: Session,
     request: RestoreOptions,
     /// The archive with its holders.
@@ -65,7 +65,7 @@ impl RestoreOptions {
     }
 
     /// True if only some objects of each tenant are restored.
-    fn takes_some_objects(&self) -> bool {
+    fn restores_only_some_objects(&self) -> bool {
         self.subset.selects_objects() || self.retry.is_some()
     }
 }
@@ -73,12 +73,12 @@ impl RestoreOptions {
 impl CollectionRestore<'_> {
     /// Marks the tenants that the restore changes, before the first write of an attempt. Only the first attempt can see
     /// which tenants the job creates. A failure is not reported here, but when the mark is set again at the end.
-    pub(super) async fn mark_before_writing(&self, is_first_attempt: bool) {
+    pub(super) async fn mark_tenants_before_writing(&self, is_first_attempt: bool) {
         let _ = self.write_tenant_marks(is_first_attempt, None).await;
     }
 
     /// Marks the changed tenants again at the end of the job. If that fails, warns which backup must follow.
-    pub(super) async fn mark_after_writing(&self, job: &Job, facts: &MemberFacts) {
+    pub(super) async fn mark_tenants_after_writing(&self, job: &Job, facts: &MemberFacts) {
         if let Err(error) = self.write_tenant_marks(false, Some((job, facts))).await {
             self.session.warn(&format!(
                 "cannot record that tenants of `{}` were restored ({error}), so a backup that leaves \
@@ -89,16 +89,16 @@ impl CollectionRestore<'_> {
     }
 
     /// True if the finished `job` has written all objects of its tenants as they were archived.
-    fn has_written_whole(&self, job: &Job) -> bool {
+    fn wrote_all_objects_unaltered(&self, job: &Job) -> bool {
         let rejected = job.references.get(&self.number).map_or(0, |it| it.rejected);
         rejected + job.tally_of(self.number).rejected == 0
             && !self.request.alters_objects()
-            && !self.request.takes_some_objects()
+            && !self.request.restores_only_some_objects()
     }
 
     /// Those of the restored `tenants` that a merge has written to, and that may also hold objects or versions which the
     /// archive lacks.
-    fn mixed_tenants(
+    fn tenants_with_mixed_objects(
         &self,
         tenants: &BTreeSet<Tenant>,
         job: &Job,
@@ -133,14 +133,14 @@ impl CollectionRestore<'_> {
         let Some(mut changes) = self.tenant_changes()? else {
             return Ok(());
         };
-        let is_whole = ended.is_some_and(|(job, _)| self.has_written_whole(job));
+        let is_whole = ended.is_some_and(|(job, _)| self.wrote_all_objects_unaltered(job));
         if let Some((job, facts)) = ended {
-            changes.mixed = self.mixed_tenants(&changes.tenants, job, facts);
+            changes.mixed = self.tenants_with_mixed_objects(&changes.tenants, job, facts);
         }
         let own = changes.clone();
-        for found in run_on_blocking_thread(move || own.find_differences()).await? {
+        for found in run_on_blocking_thread(move || own.find_tenants_to_mark()).await? {
             let mut asked = &found.differing;
-            if self.request.takes_some_objects() {
+            if self.request.restores_only_some_objects() {
                 asked = &changes.tenants;
             }
             let mut created = asked.clone();
@@ -171,16 +171,16 @@ impl CollectionRestore<'_> {
     }
 
     /// What this restore writes into tenants; `None` if it writes to none, or is a drill.
-    fn tenant_changes(&self) -> Result<Option<Changes>> {
+    fn tenant_changes(&self) -> Result<Option<TenantChanges>> {
         if self.request.skip_data
-            || is_scratch(&self.target.name)
+            || is_scratch_collection(&self.target.name)
             || !self.target.definition.has_tenants()?
         {
             return Ok(None);
         }
-        let mut tenants = archived_tenants(&self.archive, &self.selection)?;
+        let mut tenants = selected_backed_up_tenants(&self.archive, &self.selection)?;
         tenants.remove(&Tenant::NONE);
-        Ok((!tenants.is_empty()).then(|| Changes {
+        Ok((!tenants.is_empty()).then(|| TenantChanges {
             session: self.session.with_short_retries(),
             request: self.request.clone(),
             archive: self.archive.clone(),
@@ -193,13 +193,13 @@ impl CollectionRestore<'_> {
     }
 }
 
-impl Changes {
+impl TenantChanges {
     /// The tenants that may differ from their holders, for each destination that has backups of the target collection.
     /// Does blocking I/O.
-    fn find_differences(&self) -> Result<Vec<Differences>> {
+    fn find_tenants_to_mark(&self) -> Result<Vec<Differences>> {
         let mut places = Vec::new();
         if self.archive.is_ours() {
-            places.push(storage_with_mode(&self.archive)?);
+            places.push(storage_with_archive_permissions(&self.archive)?);
         }
         if let Some(backups) = &self.request.backups_at {
             let own = places
@@ -211,25 +211,27 @@ impl Changes {
                 places.push(storage::open(backups, &self.session.context().policy)?);
             }
         }
-        let each = places.into_iter().map(|it| self.differences_at(it));
+        let each = places
+            .into_iter()
+            .map(|it| self.find_tenants_to_mark_at(it));
         each.filter_map(Result::transpose).collect()
     }
 
     /// The tenants that may differ from their holders at the destination `storage`, or `None` if no tenant needs a mark
     /// there.
-    fn differences_at(&self, storage: Arc<dyn Storage>) -> Result<Option<Differences>> {
+    fn find_tenants_to_mark_at(&self, storage: Arc<dyn Storage>) -> Result<Option<Differences>> {
         let short_name = short_name(&self.target);
         let all = RestoreMark::read_all(&*storage, &short_name)?.into_iter();
         let (replaced, others): (Vec<_>, Vec<_>) = all.partition(|it| it.job() == self.job);
-        let is_plain = self.is_own_collection() && !self.request.alters_objects();
+        let is_plain = self.returns_to_archived_collection() && !self.request.alters_objects();
         if is_plain
-            && !self.request.takes_some_objects()
+            && !self.request.restores_only_some_objects()
             && replaced.len() + others.len() + self.mixed.len() == 0
-            && is_last_backup(&*storage, &self.archive, &self.address)?
+            && is_newest_backup_of_server(&*storage, &self.archive, &self.address)?
         {
             return Ok(None);
         }
-        let stock = DestinationContents::of_collection(&storage, &self.target, &[])?;
+        let stock = DestinationContents::read_for_collection(&storage, &self.target, &[])?;
         let newest = stock.holdings.newest_of_histories();
         let cluster = &self.archive.header().options.cluster;
         let concerned =
@@ -246,7 +248,7 @@ impl Changes {
             let unseen = Vec::from_iter(others.iter().filter(|it| !archive.has_seen_mark(&it.id)));
             let mut equal = BTreeSet::new();
             if is_plain {
-                equal = self.equal_to_holders(&stock, place, &sources)?;
+                equal = self.tenants_equal_to_holders(&stock, place, &sources)?;
                 equal.retain(|tenant| {
                     let hash = TenantHash::from_name(tenant.as_str());
                     !unseen
@@ -265,7 +267,7 @@ impl Changes {
     }
 
     /// True if the tenants return under their own names to the collection that the archive was made of.
-    fn is_own_collection(&self) -> bool {
+    fn returns_to_archived_collection(&self) -> bool {
         let archive = &self.archive;
         archive.is_ours()
             && archive.tenant_move().is_none()
@@ -279,7 +281,8 @@ impl Changes {
     ) -> BTreeMap<Tenant, Arc<ArchiveRef>> {
         let with_seal = |seal: &str| {
             let mut all = stock.holdings.archives.iter();
-            let found = all.find(|it| it.entry.seal == seal && self.is_own_collection())?;
+            let found =
+                all.find(|it| it.entry.seal == seal && self.returns_to_archived_collection())?;
             let read = found.summary.as_ref().map(|it| it.read);
             Some(Arc::new(ArchiveRef::to(&found.entry, read)))
         };
@@ -308,7 +311,7 @@ impl Changes {
 
     /// The tenants that are restored from their newest holder, or from an archive with the same objects. The holders are
     /// looked up in the history of the archive `newest`.
-    fn equal_to_holders(
+    fn tenants_equal_to_holders(
         &self,
         stock: &DestinationContents,
         newest: usize,
@@ -321,7 +324,7 @@ impl Changes {
             selection: entry.selection_by_user(),
         };
         let hash = |tenant: &Tenant| TenantHash::from_name(tenant.as_str());
-        let saved = stock.last_saved(key, self.tenants.iter().map(hash))?;
+        let saved = stock.find_holders_of_tenants(key, self.tenants.iter().map(hash))?;
         let mut equal = BTreeSet::new();
         let mut to_compare: BTreeMap<&ArchiveRef, Vec<&Tenant>> = BTreeMap::new();
         for tenant in self.tenants.iter() {
@@ -346,15 +349,16 @@ impl Changes {
                 _ => {}
             }
         }
-        let ours = counts_and_digests(&self.archive);
+        let ours = tenant_counts_and_digests(&self.archive);
         for (holder, tenants) in to_compare {
             let place = stock.holdings.find_named(holder);
             // A holder that cannot be opened proves nothing, so its tenants are marked.
-            let opened = place.and_then(|at| stock.open(stock.holdings.entry_of_archive(at)).ok());
+            let opened =
+                place.and_then(|at| stock.open_archive(stock.holdings.entry_of_archive(at)).ok());
             let Some(opened) = opened.filter(Archive::is_readable) else {
                 continue;
             };
-            let theirs = counts_and_digests(&opened);
+            let theirs = tenant_counts_and_digests(&opened);
             let is_equal = |it: &&Tenant| match (ours.get(it), theirs.get(it)) {
                 (Some(ours), Some(theirs)) => ours.1.is_some() && ours == theirs,
                 (ours, theirs) => ours.is_none() && theirs.is_none(),
@@ -382,7 +386,7 @@ impl Changes {
             objects: 0,
             tenants: None,
         });
-        let counts = counts_and_digests(&self.archive);
+        let counts = tenant_counts_and_digests(&self.archive);
         let mut groups: BTreeMap<Option<&ArchiveRef>, TenantsFromArchive> = BTreeMap::new();
         for tenant in found.differing.union(created) {
             let source = found.sources.get(tenant).map(|it| &**it);
@@ -423,7 +427,7 @@ impl Changes {
 }
 
 /// The number of objects and their digest for each tenant of an archive that has objects.
-fn counts_and_digests(archive: &Archive) -> BTreeMap<&Tenant, (u64, Option<Hex>)> {
+fn tenant_counts_and_digests(archive: &Archive) -> BTreeMap<&Tenant, (u64, Option<Hex>)> {
     let entries = archive
         .trailer()
         .into_iter()

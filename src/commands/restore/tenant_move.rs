@@ -4,7 +4,7 @@ use crate::archive::Archive;
 use crate::commands::live::lookup;
 use crate::commands::receiver::incompatible_error;
 use crate::commands::request::RestoreOptions;
-use crate::commands::restore::precheck::selection::archived_tenants;
+use crate::commands::restore::precheck::selection::selected_backed_up_tenants;
 use crate::error::Result;
 use crate::model::Tenant;
 use crate::pipe::{Selection, TenantMove};
@@ -12,7 +12,10 @@ use crate::printed;
 
 /// A view of `archive` that has only the tenant which the request moves, under its new name. If the request moves no
 /// tenant, the archive is returned as it is.
-pub(super) fn with_moved_tenant(request: &RestoreOptions, archive: Archive) -> Result<Archive> {
+pub(super) fn archive_with_moved_tenant(
+    request: &RestoreOptions,
+    archive: Archive,
+) -> Result<Archive> {
     let (definition, name) = (
         archive.last_definition(),
         request.reading.tenant_for_all.as_deref(),
@@ -33,13 +36,14 @@ pub(super) fn with_moved_tenant(request: &RestoreOptions, archive: Archive) -> R
     }
     let moved = TenantMove::of(definition, &request.tenants, name)?;
     let names = archive.tenants().iter().map(|tenant| tenant.name.as_str());
-    lookup::matching_tenants(
+    lookup::tenants_matching_patterns(
         &request.tenants,
         names,
         archive.header().collection.as_str(),
     )?;
-    let is_read = archived_tenants(&archive, &Selection::default())?.contains(&moved.from);
-    if !is_read && !request.awaits_holders(&archive) {
+    let is_read =
+        selected_backed_up_tenants(&archive, &Selection::default())?.contains(&moved.from);
+    if !is_read && !request.is_holder_search_pending(&archive) {
         let message = format!(
             "the archive lacks the objects of tenant `{}`, which was not active",
             moved.from

@@ -14,7 +14,7 @@ use super::opening::OpenedArchives;
 use crate::archive::Archive;
 use crate::catalog::{CatalogArchive, TenantHash};
 use crate::commands::inventory::points::TenantRestore;
-use crate::commands::inventory::{DestinationContents, minute};
+use crate::commands::inventory::{DestinationContents, format_to_minute};
 use crate::commands::listing::pages::Pages;
 use crate::commands::request::{LeftOut, RestoreOptions};
 use crate::commands::session::{Session, run_on_blocking_thread};
@@ -45,7 +45,7 @@ impl OpenedArchives {
     /// Gives each request the values of `--tenant` that match tenants in its archive, and refuses a value that matches
     /// none. `is_continued` is true if these are the archives of an unfinished job, whose first attempt has checked the
     /// values.
-    pub async fn divide_tenant_patterns(
+    pub async fn assign_matching_tenant_patterns(
         &mut self,
         session: &Session,
         is_continued: bool,
@@ -82,26 +82,27 @@ impl OpenedArchives {
         }
         if !is_continued && !misfits.is_empty() {
             let own = session.clone();
-            let search = move || Ok((search_older_archives(&own, &misfits)?, misfits));
+            let search = move || Ok((find_tenants_in_older_archives(&own, &misfits)?, misfits));
             let (older, searched) = run_on_blocking_thread(search).await?;
             misfits = searched;
             let mut words = misfits.iter().flat_map(|it| &it.words);
             if let Some(word) = words.find(|it| !fitting.contains(*it)) {
                 let error = match older.iter().find(|it| it.word == *word) {
-                    Some(found) => found.error(&older),
+                    Some(found) => found.tenant_not_found_error(&older),
                     None => unmatched_pattern_error(word, &misfits),
                 };
                 return Err(error.with_nothing_written());
             }
             let part = |it: &InOlderArchive| {
                 let subject = format!("{}/{}", it.restore.collection, it.word);
-                LeftOut::of(&subject, &it.error(&older))
+                LeftOut::from_error(&subject, &it.tenant_not_found_error(&older))
             };
             self.left_out.extend(older.iter().map(part));
             for misfit in &misfits {
                 let name = misfit.archive.header().collection.as_str();
                 if older.iter().all(|it| it.restore.collection != name) {
-                    self.left_out.extend(self.too_old_for_tenant(misfit)?);
+                    self.left_out
+                        .extend(self.failure_if_archive_too_old(misfit)?);
                 }
             }
         }
@@ -112,7 +113,7 @@ impl OpenedArchives {
     /// The failure for a collection whose archive lacks a tenant that a much newer archive of a linked collection has.
     /// The tenant was probably created in both, and the archive that had it for this collection is gone. `None` if
     /// there is no such tenant.
-    fn too_old_for_tenant(&self, misfit: &UnmatchedPatterns) -> Result<Option<LeftOut>> {
+    fn failure_if_archive_too_old(&self, misfit: &UnmatchedPatterns) -> Result<Option<LeftOut>> {
         let own = misfit.archive.header();
         let refers = |from: &Archive, to: &Archive| {
             let targets = from.last_definition().referred_collections()?;
@@ -134,16 +135,16 @@ impl OpenedArchives {
                 let message = format!(
                     "the archive of `{}` from {} lacks tenant `{word}`, which that of `{}` from {} has",
                     own.collection,
-                    minute(own.started),
+                    format_to_minute(own.started),
                     theirs.collection,
-                    minute(theirs.started)
+                    format_to_minute(theirs.started)
                 );
                 let hint = format!(
                     "choose a time at which both were saved; `{}` lists the archives",
                     printed::backups_ls()
                 );
                 let error = Error::new(Kind::NotFound, message).with_hint(hint);
-                return Ok(Some(LeftOut::of(
+                return Ok(Some(LeftOut::from_error(
                     &format!("{}/{word}", own.collection),
                     &error,
                 )));
@@ -168,7 +169,7 @@ impl OpenedArchives {
                 words.retain(|it| !misfit.words.contains(it));
             }
         }
-        self.remove(&places);
+        self.remove_requests_at(&places);
         if let Some(first) = self.requests.iter_mut().find(|it| !it.tenants.is_empty()) {
             first.untouched = untouched;
         }
@@ -184,7 +185,7 @@ async fn tenants_of_archive(
     let mut names = BTreeSet::from_iter(archive.tenants().iter().map(|it| it.name.clone()));
     if !archive.is_ours() {
         let (source, policy) = (archive.source(), session.context().policy);
-        let mut pages = Pages::of(&policy, "read the archive", &source, source.lanes(), PAGE);
+        let mut pages = Pages::new(&policy, "read the archive", &source, source.lanes(), PAGE);
         while let Some(page) = pages.next().await? {
             session.stop.check()?;
             let keys = page
@@ -215,10 +216,10 @@ struct InOlderArchive {
 impl InOlderArchive {
     /// The error for this value of `--tenant`. The commands in its hint restore the matching tenants in `all`
     /// collections that had them, because these may refer to each other.
-    fn error(&self, all: &[InOlderArchive]) -> Error {
+    fn tenant_not_found_error(&self, all: &[InOlderArchive]) -> Error {
         let same = all.iter().filter(|it| it.word == self.word);
         let restores = Vec::from_iter(same.map(|it| it.restore.clone()));
-        let commands = TenantRestore::commands(&restores, &self.flags).into_iter();
+        let commands = TenantRestore::printed_commands(&restores, &self.flags).into_iter();
         let names = Vec::from_iter(restores.iter().map(|it| it.collection.as_str()));
         let hint = format!(
             "to restore it from there, run {}, or choose an earlier backup with --at; to do without it, leave `{}` out of the command",
@@ -230,7 +231,7 @@ impl InOlderArchive {
 }
 
 /// Finds the values of `--tenant` that match tenants in an archive older than the chosen one. It does blocking I/O.
-fn search_older_archives(
+fn find_tenants_in_older_archives(
     session: &Session,
     misfits: &[UnmatchedPatterns],
 ) -> Result<Vec<InOlderArchive>> {
@@ -244,7 +245,7 @@ fn search_older_archives(
     let stock = DestinationContents::read_related(session, chosen.clone().map(|it| &it.archive))?;
     for misfit in chosen {
         let earlier = stock
-            .place_of(&misfit.archive)
+            .index_of_archive(&misfit.archive)
             .map(|at| stock.holdings.holder_candidates(at));
         let mut words = misfit.words.clone();
         for holding in earlier
@@ -253,11 +254,11 @@ fn search_older_archives(
             .map(|at| &stock.holdings.archives[*at])
         {
             session.stop.check()?;
-            if words.iter().all(|it| is_known_to_lack(holding, it)) {
+            if words.iter().all(|it| is_known_to_lack_tenant(holding, it)) {
                 continue;
             }
-            let read = match stock.open(&holding.entry) {
-                Ok(older) => Some(tenants_read_by(&older)),
+            let read = match stock.open_archive(&holding.entry) {
+                Ok(older) => Some(backed_up_tenant_names(&older)),
                 Err(error) if matches!(error.kind(), Kind::Exhausted | Kind::Interrupted) => {
                     return Err(error);
                 }
@@ -274,33 +275,33 @@ fn search_older_archives(
             found.extend(
                 words
                     .extract_if(.., has_it)
-                    .map(|word| misfit.found_in(holding, word)),
+                    .map(|word| misfit.match_in_older_archive(holding, word)),
             );
         }
     }
     Ok(found)
 }
 
-fn is_known_to_lack(holding: &CatalogArchive, word: &str) -> bool {
+fn is_known_to_lack_tenant(holding: &CatalogArchive, word: &str) -> bool {
     !word.contains(['*', '?'])
         && !holding
             .tenants
             .may_hold_tenant(&TenantHash::from_name(word))
 }
 
-fn tenants_read_by(archive: &Archive) -> Vec<String> {
+fn backed_up_tenant_names(archive: &Archive) -> Vec<String> {
     let skipped = archive.skipped_tenants();
     let names = archive.tenants().iter().map(|it| it.name.clone());
     names.filter(|it| !skipped.contains(it)).collect()
 }
 
 impl UnmatchedPatterns {
-    fn found_in(&self, older: &CatalogArchive, word: String) -> InOlderArchive {
+    fn match_in_older_archive(&self, older: &CatalogArchive, word: String) -> InOlderArchive {
         let (name, file) = (self.archive.header().collection.as_str(), &older.entry.file);
         let message = format!(
             "the archive `{}` has no tenant `{word}`, but the older `{file}` of {} has it",
             self.archive.place().1,
-            minute(older.entry.timestamp)
+            format_to_minute(older.entry.timestamp)
         );
         let restore = TenantRestore {
             collection: name.to_owned(),
@@ -339,7 +340,7 @@ fn flags_for_older_archive(request: &RestoreOptions) -> Vec<Flag> {
     flags.extend(subset.properties.iter().cloned().map(Flag::Property));
     flags.extend(for_all.clone().map(Flag::TenantForAll));
     flags.extend(backup_to.map(|it| Flag::BackupTo(printed::absolute(it.as_ref()))));
-    flags.extend(request.flags_to_repeat());
+    flags.extend(request.object_changing_flags());
     flags
 }
 

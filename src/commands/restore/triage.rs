@@ -16,7 +16,7 @@ use crate::commands::request::RestoreOptions;
 use crate::commands::restore::already_done::compare_finished_target;
 use crate::commands::restore::earlier_options::EarlierRestore;
 use crate::commands::restore::missing_tenants::warn_of_missing_tenants;
-use crate::commands::restore::questions::unconfirmed_vector_cost;
+use crate::commands::restore::questions::describe_unconfirmed_vector_cost;
 use crate::commands::restore::{ArchivePlan, RestoreOperation};
 use crate::commands::session::notes::HAS_ITS_ARCHIVE;
 use crate::count::counted;
@@ -47,26 +47,26 @@ pub(crate) struct Triaged {
 impl RestoreOperation<'_> {
     /// Decides for each archive what `--all` does with it. `held` are the collections that wait for a decision already.
     /// `restarted` is the job that this one replaces. Changes nothing.
-    pub async fn triage(
+    pub async fn triage_all_collections(
         &self,
         mut held: BTreeSet<String>,
         restarted: Option<&EarlierRestore>,
     ) -> Result<Triaged> {
-        let (mut group, mut all) = (self.look_up_targets().await?, Vec::new());
-        let finished = self.finished_jobs()?;
+        let (mut group, mut all) = (self.look_up_and_plan_targets().await?, Vec::new());
+        let finished = self.finished_restores_of_all()?;
         for planned in &group {
             all.push(
                 match Box::pin(self.triage_collection(planned, &group, restarted, &finished)).await
                 {
                     Err(error) if needs_user_decision(&error) => Triage::Held(error),
                     Err(error) if error.unloaded().is_some() => {
-                        Triage::Held(self.add_removal_hint(error))
+                        Triage::Held(self.add_col_rm_hint(error))
                     }
                     judged => judged?,
                 },
             );
         }
-        let lacks_tenants = Box::pin(self.lacks_tenants(&group, &all)).await?;
+        let lacks_tenants = Box::pin(self.warn_if_tenants_missing(&group, &all)).await?;
         loop {
             group.retain(|planned| {
                 let triage = &all[planned.target.member as usize];
@@ -77,7 +77,7 @@ impl RestoreOperation<'_> {
             });
             let checked = match group
                 .iter()
-                .try_for_each(|it| refuse_held_references(it, &held))
+                .try_for_each(|it| refuse_references_to_undecided(it, &held))
             {
                 Ok(()) => {
                     check_reference_properties_of_targets(
@@ -102,12 +102,12 @@ impl RestoreOperation<'_> {
     }
 
     /// The jobs that have restored everything from this source to this server, newest first.
-    fn finished_jobs(&self) -> Result<Vec<State>> {
+    fn finished_restores_of_all(&self) -> Result<Vec<State>> {
         let (identity, address) = (&self.group.identity, self.client.address());
         let jobs = self
             .session
             .state
-            .last_jobs_about(identity)?
+            .candidate_jobs_for_identity(identity)?
             .into_iter()
             .rev();
         let is_own = |job: &State| {
@@ -130,20 +130,22 @@ impl RestoreOperation<'_> {
         finished: &[State],
     ) -> Result<Triage> {
         let (session, name) = (self.session, &planned.target.name);
-        for alias in planned.request.created_aliases(&planned.archive) {
+        for alias in planned.request.aliases_to_create(&planned.archive) {
             refuse_collection_named_like_alias(session, &self.client, &alias, name, None).await?;
         }
         let mut there = &planned.target.current_collection;
         if let Some(earlier) = restarted {
             // The restart deletes what the job has created.
-            if CreatedCollection::find_record_of_creation(
+            if CreatedCollection::find_creation_obligation(
                 &session.state.obligations_of(&earlier.job.job)?,
                 name,
             )
             .is_some()
             {
                 there = &Collection::Missing;
-            } else if earlier.options_for(planned).is_some_and(|it| it.fills)
+            } else if earlier
+                .options_for_same_archive(planned)
+                .is_some_and(|it| it.fills)
                 && matches!(there, Collection::Found(_))
             {
                 return Ok(Triage::Fill);
@@ -169,7 +171,7 @@ impl RestoreOperation<'_> {
                     .map(|()| Triage::Create);
             }
         };
-        let holds = self.why_not_empty(planned, found).await?;
+        let holds = self.reason_target_is_nonempty(planned, found).await?;
         if (holds.is_some() || planned.expected_object_count() == 0)
             && let Some(earlier) = self.find_finished_restore(planned, finished).await?
         {
@@ -180,16 +182,16 @@ impl RestoreOperation<'_> {
             "`{}`",
             PrintedCommand::same().with([Flag::Exclude(archived)])
         );
-        let merge = restore_command_with_linked(planned, group)?
+        let merge = restore_command_for_linked_archives(planned, group)?
             .with([Flag::Merge, Flag::on_conflict("newer"), Flag::Verify])
-            .with(planned.request.flags_to_repeat());
+            .with(planned.request.object_changing_flags());
         let removal = PrintedCommand::of(Verb::Remove, name);
         if let Some(holds) = holds {
             return Err(self
                 .nonempty_target_error(planned, holds, &merge, &without)
                 .await);
         }
-        match incompatible_schema_difference(&planned.target.fitted.definition, found)? {
+        match describe_schema_incompatibility(&planned.target.fitted.definition, found)? {
             None => self
                 .refuse_vectorization_cost(planned)
                 .await
@@ -213,16 +215,16 @@ impl RestoreOperation<'_> {
         finished: &[State],
     ) -> Result<Option<EarlierRestore>> {
         for job in finished {
-            if let Some(earlier) = EarlierRestore::of(self.session, job.clone())?
+            if let Some(earlier) = EarlierRestore::load_for_job(self.session, job.clone())?
                 && earlier
-                    .options_for(planned)
-                    .is_some_and(|it| is_same_part(it, &planned.request))
+                    .options_for_same_archive(planned)
+                    .is_some_and(|it| has_same_selection_and_schema(it, &planned.request))
                 && planned
                     .target
-                    .changes_since_finished_job(self.session, job, true)
+                    .describe_change_since_job(self.session, job, true)
                     .await?
                     .is_none()
-                && self.passes_comparison(planned, job).await?
+                && self.passes_verify_if_requested(planned, job).await?
             {
                 return Ok(Some(earlier));
             }
@@ -261,7 +263,11 @@ impl RestoreOperation<'_> {
     }
 
     /// True if a collection that this command leaves as it is lacks inactive tenants, or has got outdated ones. Warns of them.
-    async fn lacks_tenants(&self, group: &[ArchivePlan], results: &[Triage]) -> Result<bool> {
+    async fn warn_if_tenants_missing(
+        &self,
+        group: &[ArchivePlan],
+        results: &[Triage],
+    ) -> Result<bool> {
         let mut existing = Vec::new();
         let mut recorded_gaps = Vec::new();
         for (planned, result) in group.iter().zip(results) {
@@ -272,7 +278,7 @@ impl RestoreOperation<'_> {
                     let gaps = sources.into_iter().flat_map(|it| it.gaps);
                     // A later job may have added the tenants of an unusable holder.
                     let gaps = gaps.filter(|it| !matches!(it.cause, GapCause::UnusableHolder(_)));
-                    recorded_gaps.extend(gaps.map(|it| format!("`{name}`: {}", it.sentence())));
+                    recorded_gaps.extend(gaps.map(|it| format!("`{name}`: {}", it.to_sentence())));
                 }
                 Triage::Held(error) if error.kind() == Kind::TargetRefused => {}
                 _ => continue,
@@ -292,17 +298,17 @@ impl RestoreOperation<'_> {
     /// Fails if the server would compute vectors and the user has not confirmed the cost. Reads the archive only if its
     /// table of contents leaves that open.
     async fn refuse_vectorization_cost(&self, planned: &ArchivePlan) -> Result<()> {
-        if possible_vector_cost(planned)?.is_none() {
+        if describe_possible_vector_cost(planned)?.is_none() {
             return Ok(());
         }
         refuse_unconfirmed_vectorization(
-            unconfirmed_vector_cost(self.session, planned, None).await?,
+            describe_unconfirmed_vector_cost(self.session, planned, None).await?,
         )
     }
 
     /// The reason why the existing collection may hold objects, or `None` if it is empty. Counts can lag behind, so
     /// objects are read.
-    async fn why_not_empty(
+    async fn reason_target_is_nonempty(
         &self,
         planned: &ArchivePlan,
         found: &Definition,
@@ -329,7 +335,7 @@ impl RestoreOperation<'_> {
 
     /// True unless `--verify` was given and finds that the collection which the finished `job` has restored lacks
     /// archived objects. Objects that applications have written since are no difference.
-    async fn passes_comparison(&self, planned: &ArchivePlan, job: &State) -> Result<bool> {
+    async fn passes_verify_if_requested(&self, planned: &ArchivePlan, job: &State) -> Result<bool> {
         if !planned.request.verify
             || self.session.is_dry_run
             || !planned.request.restores_objects(&planned.archive)
@@ -343,7 +349,7 @@ impl RestoreOperation<'_> {
     /// The indexes of the collections without tenants that a restore of some tenants has no reason to write to. A
     /// collection that the others refer to must be restored only if it is missing on the server.
     pub async fn collections_needing_no_write(&self) -> Result<BTreeSet<usize>> {
-        let (group, mut needed) = (self.look_up_targets().await?, BTreeSet::new());
+        let (group, mut needed) = (self.look_up_and_plan_targets().await?, BTreeSet::new());
         let mut waiting = Vec::new();
         for planned in &group {
             if planned.target.wanted.definition.has_tenants()? {
@@ -365,7 +371,7 @@ impl RestoreOperation<'_> {
 
 /// A description of the vectors that the server may have to compute, judged by the archive's table of contents alone.
 /// `None` if there are none.
-pub(super) fn possible_vector_cost(planned: &ArchivePlan) -> Result<Option<String>> {
+pub(super) fn describe_possible_vector_cost(planned: &ArchivePlan) -> Result<Option<String>> {
     let archive = &planned.archive;
     let tenants = archive
         .trailer()
@@ -392,7 +398,7 @@ pub(super) fn possible_vector_cost(planned: &ArchivePlan) -> Result<Option<Strin
 /// The printed command that restores the `planned` archive, together with the archives of the `group` that are linked
 /// to it by references. A reference can be written only if its target exists, so one command must restore all these
 /// collections.
-fn restore_command_with_linked(
+fn restore_command_for_linked_archives(
     planned: &ArchivePlan,
     group: &[ArchivePlan],
 ) -> Result<PrintedCommand> {
@@ -430,7 +436,7 @@ fn restore_command_with_linked(
 }
 
 /// The first collection that `schema` refers to and for which `is_missing` is true.
-pub(super) fn first_missing_target(
+pub(super) fn first_missing_reference_target(
     schema: &Definition,
     is_missing: impl Fn(&str) -> bool,
 ) -> Result<Option<CollectionName>> {
@@ -447,7 +453,7 @@ pub(super) fn needs_user_decision(error: &Error) -> bool {
 
 /// True if the `earlier` options and the `wanted` ones select the same part of an archive, and change its schema in the
 /// same way.
-fn is_same_part(earlier: &RestoreOptions, wanted: &RestoreOptions) -> bool {
+fn has_same_selection_and_schema(earlier: &RestoreOptions, wanted: &RestoreOptions) -> bool {
     let part = |it: &RestoreOptions| {
         let flags = [it.skip_data, it.skip_vectors, it.skip_references];
         serde_json::json!([flags, it.tenants, it.subset, it.reshape])
@@ -457,9 +463,9 @@ fn is_same_part(earlier: &RestoreOptions, wanted: &RestoreOptions) -> bool {
 
 /// Fails if the collection refers to one of the `held` collections, which wait for a decision, because its references
 /// would lead to objects that are not there.
-fn refuse_held_references(planned: &ArchivePlan, held: &BTreeSet<String>) -> Result<()> {
+fn refuse_references_to_undecided(planned: &ArchivePlan, held: &BTreeSet<String>) -> Result<()> {
     let is_held = |name: &str| !planned.request.skip_references && held.contains(name);
-    match first_missing_target(planned.archive.last_definition(), is_held)? {
+    match first_missing_reference_target(planned.archive.last_definition(), is_held)? {
         None => Ok(()),
         Some(target) => {
             let message = format!(
@@ -475,7 +481,7 @@ fn refuse_held_references(planned: &ArchivePlan, held: &BTreeSet<String>) -> Res
 
 /// A description of a difference between the schemas that would make the archived objects mean something else in the
 /// collection that was `found`. `None` if there is no such difference.
-fn incompatible_schema_difference(
+fn describe_schema_incompatibility(
     wanted: &Definition,
     found: &Definition,
 ) -> Result<Option<String>> {

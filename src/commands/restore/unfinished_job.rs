@@ -4,7 +4,7 @@ use crate::archive::Selection;
 use crate::commands::compare::diff;
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::listing::pages::Pages;
-use crate::commands::live::identity::{is_at_job_address, witnesses_across_tenants};
+use crate::commands::live::identity::{is_at_job_address, read_witnesses_across_tenants};
 use crate::commands::restore::{ArchivePlan, RestoreOperation};
 use crate::commands::session::Session;
 use crate::commands::session::shares::PLANNED;
@@ -16,7 +16,7 @@ use crate::printed;
 
 const PAGE: Budget = Budget::of(1_000, 4 << 20);
 
-pub(super) async fn decide_fate(
+pub(super) async fn decide_whether_job_continues(
     session: &Session,
     planned: &ArchivePlan,
     earlier: &Earlier,
@@ -37,18 +37,18 @@ pub(super) async fn decide_fate(
     }
 
     let holds_nothing_of_others = async |found: &Definition| match PLANNED.is_in(&earlier.state) {
-        true => Box::pin(begins_with_archived_objects(session, planned, found)).await,
-        false => holds_nothing_of_others(session, planned).await,
+        true => Box::pin(target_starts_like_archive(session, planned, found)).await,
+        false => has_only_archived_objects(session, planned).await,
     };
     planned
         .target
-        .decide_whether_earlier_job_continues(session, earlier, holds_nothing_of_others)
+        .decide_earlier_job_fate(session, earlier, holds_nothing_of_others)
         .await
 }
 
 /// True if the archive holds every object of the collection, so that writing them again changes nothing. That is the
 /// case if a run was killed during its first batches.
-async fn holds_nothing_of_others(session: &Session, planned: &ArchivePlan) -> Result<bool> {
+async fn has_only_archived_objects(session: &Session, planned: &ArchivePlan) -> Result<bool> {
     // Nothing was committed, so no references were written: they follow when all objects are there.
     let mut selection = planned.selection.clone();
     let references = planned.target.fitted.definition.reference_names()?;
@@ -58,16 +58,16 @@ async fn holds_nothing_of_others(session: &Session, planned: &ArchivePlan) -> Re
             .left_out_properties
             .extend(planned.archive.last_definition().reference_names()?);
     }
-    let precheck = planned.precheck(session);
+    let precheck = planned.new_precheck(session);
     selection
         .left_out
-        .extend(precheck.recomputed_vectors(None)?);
-    diff::is_part_of(session, planned.part_to_compare(selection)).await
+        .extend(precheck.vector_names_to_recompute(None)?);
+    diff::archive_contains_whole_collection(session, planned.part_to_compare(selection)).await
 }
 
 /// True if the archive has at least one of the first objects of the target collection, or if that collection is empty.
 /// A share cannot compare all objects, because other shares are writing them.
-async fn begins_with_archived_objects(
+async fn target_starts_like_archive(
     session: &Session,
     planned: &ArchivePlan,
     found: &Definition,
@@ -75,7 +75,7 @@ async fn begins_with_archived_objects(
     let live = planned
         .target
         .handle_for_existing_collection(session, found);
-    let first = witnesses_across_tenants(&live, &live.active_tenants().await?).await?;
+    let first = read_witnesses_across_tenants(&live, &live.fetch_active_tenants().await?).await?;
     if first.is_empty() {
         return Ok(true);
     }
@@ -83,7 +83,7 @@ async fn begins_with_archived_objects(
         objects: Some(first.into_iter().map(|it| it.key).collect()),
         ..planned.selection.clone()
     });
-    let mut pages = Pages::of(
+    let mut pages = Pages::new(
         &live.policy,
         "read the archive",
         &source,
@@ -102,13 +102,13 @@ async fn begins_with_archived_objects(
 impl RestoreOperation<'_> {
     /// Refuses a new `--replace` while an unfinished job merges another archive into the same collection. A backup
     /// since that job began may have made the half-restored state the latest archive.
-    pub(super) fn check_no_other_archive(&self) -> Result<()> {
+    pub(super) fn refuse_unfinished_other_archive(&self) -> Result<()> {
         let (session, wanted) = (self.session, &self.group.identity);
 
         if !self.requests.iter().any(|it| it.replace) {
             return Ok(());
         }
-        let listed = session.state.unsettled_jobs()?;
+        let listed = session.state.jobs_with_work_left()?;
         let mut jobs = Vec::from_iter(listed.iter().filter_map(|job| job.state.as_ref().ok()));
         jobs.retain(|job| {
             let other = &job.spec.identity;

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use crate::archive::Contents;
 use crate::commands::driver::Driver;
-use crate::commands::inventory::minute;
+use crate::commands::inventory::format_to_minute;
 use crate::commands::request::{LeftOut, RestoreOptions, Work};
 use crate::commands::restore::{RestoreOperation, may_have_unfinished_job, restore};
 use crate::commands::session::Outcome;
@@ -45,10 +45,10 @@ impl RestoreOperation<'_> {
                 Err(error) if may_divide && error.unloaded().is_some() => error,
                 outcome => return (outcome, left_out),
             };
-            let more = match RestoreOperation::open(driver.session, server, all.clone()) {
+            let more = match RestoreOperation::open_archives(driver.session, server, all.clone()) {
                 // A job that has begun keeps its collections.
                 Ok(it) if !may_have_unfinished_job(driver.session, &it.group.identity) => {
-                    it.find_unloaded(&error).await
+                    it.find_unloaded_and_dependents(&error).await
                 }
                 _ => Vec::new(),
             };
@@ -69,7 +69,7 @@ impl RestoreOperation<'_> {
 
     /// Finds the collections to leave out, each with its index in the job: first those that refer to a target which is
     /// not loaded, then the unloaded targets themselves. `first` is the error that one unloaded target has caused.
-    async fn find_unloaded(&self, first: &Error) -> Vec<(usize, LeftOut)> {
+    async fn find_unloaded_and_dependents(&self, first: &Error) -> Vec<(usize, LeftOut)> {
         let (mut found, parts) = (Vec::new(), &self.group.parts);
         for (place, part) in parts.iter().enumerate() {
             let name = &part.name;
@@ -93,7 +93,7 @@ impl RestoreOperation<'_> {
                     "`{name}` is left out, and the others were not stopped by it"
                 ))
                 .with_hint_of(cause);
-            found.push((place, LeftOut::of(name.as_str(), &error)));
+            found.push((place, LeftOut::from_error(name.as_str(), &error)));
         }
         let awaited = |place: usize, found: &[(usize, LeftOut)]| {
             let referred = parts[place].wanted.definition.referred_collections().ok()?;
@@ -110,7 +110,7 @@ impl RestoreOperation<'_> {
                 0,
                 (
                     place,
-                    LeftOut::of(name.as_str(), &Error::new(first.kind(), message)),
+                    LeftOut::from_error(name.as_str(), &Error::new(first.kind(), message)),
                 ),
             );
         }
@@ -118,7 +118,7 @@ impl RestoreOperation<'_> {
     }
 
     /// Adds to the hint of `error` how the other collections of the job can be restored while one is not loaded.
-    pub(super) fn add_exclusion_hint(&self, error: Error) -> Error {
+    pub(super) fn add_exclude_flag_hint(&self, error: Error) -> Error {
         let mut parts = self.group.parts.iter();
         let broken = error
             .unloaded()
@@ -137,7 +137,7 @@ impl RestoreOperation<'_> {
 
     /// Adds to the hint of `error` the advice to delete the target with `col rm` and restore it again. Does so only if
     /// no node has loaded any shard of the target, and the restore would bring back the whole collection.
-    pub(super) fn add_removal_hint(&self, error: Error) -> Error {
+    pub(super) fn add_col_rm_hint(&self, error: Error) -> Error {
         let Some(unloaded) = error.unloaded().filter(|it| it.is_whole) else {
             return error;
         };
@@ -163,7 +163,7 @@ impl RestoreOperation<'_> {
             "as the last resort, run `{}` and repeat this restore, \
              which loses the writes since {}",
             PrintedCommand::of(Verb::Remove, &part.name),
-            minute(header.started)
+            format_to_minute(header.started)
         );
         error.with_further_hint(&last_resort)
     }

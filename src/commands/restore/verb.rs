@@ -14,11 +14,13 @@ use crate::commands::receiver::{
 };
 use crate::commands::request::RestoreOptions;
 use crate::commands::restore::collection_restore::CollectionRestore;
-use crate::commands::restore::dangling_references::find_dangling;
+use crate::commands::restore::dangling_references::count_dangling_rejects;
 use crate::commands::restore::facts::{DAMAGED, MemberFacts, RestoreFacts};
 use crate::commands::restore::precheck::selection::is_offloaded;
-use crate::commands::restore::precheck::tenants::{foreign_tenants, parse_tenant_status};
-use crate::commands::restore::replace::deletion::delete_surplus;
+use crate::commands::restore::precheck::tenants::{
+    foreign_file_tenant_states, parse_tenant_status,
+};
+use crate::commands::restore::replace::deletion::delete_objects_archive_lacks;
 use crate::commands::session::notes::{DELETED_OBJECTS, REPLACING_OBJECTS, SERVER_START_TIME};
 use crate::commands::session::report::{self, TIMES_NOT_RESTORED};
 use crate::commands::session::shares::planned_lanes_and_shares;
@@ -46,7 +48,7 @@ pub(super) struct Restore<'a> {
 }
 
 impl Restore<'_> {
-    fn stages(&self) -> Result<(Vec<Stage>, Vec<Stage>)> {
+    fn stages_around_passes(&self) -> Result<(Vec<Stage>, Vec<Stage>)> {
         let any = |is: fn(&RestoreOptions) -> bool| {
             self.receiver.members.iter().any(|it| is(&it.request))
         };
@@ -60,16 +62,16 @@ impl Restore<'_> {
     }
 
     /// Runs the stage `Create`: checks every archive, and only then creates or checks the target collections.
-    async fn create(&self, job: &Job, facts: &mut RestoreFacts) -> Result<()> {
-        self.record_server_time().await?;
+    async fn run_create_stage(&self, job: &Job, facts: &mut RestoreFacts) -> Result<()> {
+        self.record_merge_start_time().await?;
         let (mut all, mut targets, mut expected) = (Vec::new(), Vec::new(), 0);
         for (member, facts) in self.receiver.members.iter().zip(&mut facts.members) {
-            if facts.creation_result().is_ok() {
-                expected += facts.selected_part()?.expected;
+            if facts.create_stage_result().is_ok() {
+                expected += facts.selected_archive_part()?.expected;
             } else if !job.set_aside.contains_key(&member.number) {
-                let taken = member.check_selected_part().await;
+                let taken = member.check_archive_and_select().await;
                 self.record_archive_damage(member, taken.as_ref().err())?;
-                let taken = taken.map_err(|error| attribute_to_collection(member, error))?;
+                let taken = taken.map_err(|error| attribute_error_to_collection(member, error))?;
                 expected += taken.expected;
                 targets.push((&member.target, member.tenants_changed_by(&taken)?));
                 all.push((facts, taken));
@@ -106,7 +108,7 @@ impl Restore<'_> {
 
     /// Records the server's time before a merge. If the rejects of the merge are sent again, that time tells which
     /// objects were changed since.
-    async fn record_server_time(&self) -> Result<()> {
+    async fn record_merge_start_time(&self) -> Result<()> {
         let Some(member) = self
             .receiver
             .members
@@ -195,7 +197,7 @@ impl Restore<'_> {
         if is_due && !has_begun {
             for member in &self.receiver.members {
                 member.target.guard.require_same_collection().await?;
-                member.activate_used_tenants().await?;
+                member.activate_like_old_collection().await?;
             }
         }
         for (member, facts) in self.receiver.members.iter().zip(&mut facts.members) {
@@ -210,7 +212,7 @@ impl Restore<'_> {
     }
 
     /// Writes the report of an attempt that has ended with `error` after it finished some of the collections.
-    pub fn report_failure(&self, error: &Error) -> Result<()> {
+    pub fn write_failure_report(&self, error: &Error) -> Result<()> {
         let mut judged = self.judged.lock().clone();
         for failed in judged.iter_mut().filter(|it| it["exit_code"].is_null()) {
             failed["exit_code"] = error.kind().exit_code().into();
@@ -219,9 +221,9 @@ impl Restore<'_> {
     }
 
     /// Adds the results for the archives and their collections to the report.
-    pub fn complete_report(&self, summary: &Summary) -> Result<()> {
+    pub fn add_results_to_report(&self, summary: &Summary) -> Result<()> {
         if let [member] = &self.receiver.members[..] {
-            return member.complete_report(&summary.notes);
+            return member.add_details_to_report(&summary.notes);
         }
         let judged = self.judged.lock().clone();
         add_to_report(
@@ -234,7 +236,7 @@ impl Restore<'_> {
 }
 
 /// Attributes `error` to the collection `member`, so that it stops only that collection and those that refer to it.
-fn attribute_to_collection(member: &CollectionRestore<'_>, error: Error) -> Error {
+fn attribute_error_to_collection(member: &CollectionRestore<'_>, error: Error) -> Error {
     error.of_member(member.number)
 }
 
@@ -243,11 +245,11 @@ impl Verb for Restore<'_> {
     type Facts = RestoreFacts;
 
     fn before(&self, _: &RestoreFacts) -> Result<Vec<Stage>> {
-        Ok(self.stages()?.0)
+        Ok(self.stages_around_passes()?.0)
     }
 
     fn after(&self, _: &RestoreFacts) -> Result<Vec<Stage>> {
-        Ok(self.stages()?.1)
+        Ok(self.stages_around_passes()?.1)
     }
 
     fn passes(&self) -> Vec<Pass> {
@@ -265,9 +267,11 @@ impl Verb for Restore<'_> {
     async fn run(&self, stage: Stage, job: &Job, mut facts: RestoreFacts) -> Result<RestoreFacts> {
         let (receiver, all) = (&self.receiver, &mut facts.members);
         all.resize_with(receiver.members.len(), MemberFacts::default);
-        let due = receiver.prepare_stage_collections(stage, job, all).await?;
+        let due = receiver
+            .prepare_collections_for_stage(stage, job, all)
+            .await?;
         match stage {
-            Stage::Create => self.create(job, &mut facts).await?,
+            Stage::Create => self.run_create_stage(job, &mut facts).await?,
             Stage::Switch => Box::pin(self.switch_aliases(job, &mut facts)).await?,
             Stage::CheckStandbys
             | Stage::CheckConflicts
@@ -300,7 +304,7 @@ impl Verb for Restore<'_> {
     async fn ends(&self, pass: Pass, job: &Job, facts: &RestoreFacts) -> Result<Ends> {
         let mut open = self
             .receiver
-            .prepare_pass_collections(pass, job, &facts.members)
+            .prepare_collections_for_pass(pass, job, &facts.members)
             .await?;
         if open.iter().all(|it| it.0.request.everything.is_some()) {
             // After a disaster, small collections should not wait for a large one.
@@ -310,7 +314,7 @@ impl Verb for Restore<'_> {
         if pass == Pass::References {
             let mut all = Vec::new();
             for (member, facts) in open {
-                expected += facts.selected_part()?.expected;
+                expected += facts.selected_archive_part()?.expected;
                 all.push(member.prepare_second_pass(job, facts)?);
             }
             return Ok(second_pass_source_and_sink(all)
@@ -319,10 +323,10 @@ impl Verb for Restore<'_> {
         }
         let (state, mut of_shares) = (self.receiver.folder.state()?, None::<Vec<_>>);
         for (member, facts) in open {
-            let source = member.open_source(facts).await;
+            let source = member.open_archive_source(facts).await;
             let (source, objects) = (
-                source.map_err(|it| attribute_to_collection(member, it))?,
-                facts.selected_part()?.expected,
+                source.map_err(|it| attribute_error_to_collection(member, it))?,
+                facts.selected_archive_part()?.expected,
             );
             if let Some((lanes, _)) =
                 planned_lanes_and_shares(&state, &member.session.tuning, objects)?
@@ -368,8 +372,8 @@ impl Verb for Restore<'_> {
                 .collections_still_being_written(job, &facts.members)
             {
                 if member.request.replace {
-                    let made = &facts.creation_result()?.definition;
-                    gone += delete_surplus(&member.target, made, member.number)
+                    let made = &facts.create_stage_result()?.definition;
+                    gone += delete_objects_archive_lacks(&member.target, made, member.number)
                         .await?
                         .gone;
                 }
@@ -402,9 +406,9 @@ impl Supplier for CollectionRestore<'_> {
         if !self.target.definition.has_tenants()? || self.request.retry.is_some() {
             return Ok(Vec::new());
         }
-        let selection = &facts.selected_part()?.selection;
+        let selection = &facts.selected_archive_part()?.selection;
         if !self.archive.is_ours() {
-            return foreign_tenants(&self.archive, selection);
+            return foreign_file_tenant_states(&self.archive, selection);
         }
         let skipped = self.archive.skipped_tenants();
         let mut tenants = Vec::new();
@@ -437,7 +441,7 @@ impl Supplier for CollectionRestore<'_> {
     }
 
     fn tenants_with_objects(&self, facts: &MemberFacts) -> Result<BTreeSet<Tenant>> {
-        self.tenants_changed_by(facts.selected_part()?)
+        self.tenants_changed_by(facts.selected_archive_part()?)
     }
 
     fn merge_command(&self, tenant: &Tenant) -> PrintedCommand {
@@ -476,8 +480,9 @@ impl Supplier for CollectionRestore<'_> {
             match stage {
                 Stage::CheckConflicts => self.refuse_conflicts(facts).await?,
                 Stage::Delete if request.replace => {
-                    let made = &facts.creation_result()?.definition;
-                    facts.deleted = Box::pin(delete_surplus(target, made, self.number)).await?;
+                    let made = &facts.create_stage_result()?.definition;
+                    facts.deleted =
+                        Box::pin(delete_objects_archive_lacks(target, made, self.number)).await?;
                     target.folder.update_state(|state| {
                         DELETED_OBJECTS
                             .of_member(self.number)
@@ -489,17 +494,18 @@ impl Supplier for CollectionRestore<'_> {
                 }
                 Stage::MakeSearchable => Box::pin(self.make_searchable(job, facts)).await?,
                 Stage::Count => {
-                    facts.dangling = Box::pin(find_dangling(self, job, facts, group)).await?;
+                    facts.dangling =
+                        Box::pin(count_dangling_rejects(self, job, facts, group)).await?;
                     self.record_object_counts(facts).await?;
-                    Box::pin(self.find_missing_objects(job, facts)).await?;
+                    Box::pin(self.find_and_record_missing_objects(job, facts)).await?;
                 }
                 Stage::Verify if self.is_to_be_verified()? => {
-                    facts.shared.verification = Some(self.verify(facts).await?);
+                    facts.shared.verification = Some(self.verify_against_archive(facts).await?);
                 }
                 Stage::Settle => {
-                    Box::pin(self.mark_after_writing(job, facts)).await;
+                    Box::pin(self.mark_tenants_after_writing(job, facts)).await;
                     facts.dwindled = Box::pin(self.update_awaited_tenants(job, facts)).await?;
-                    let aliases = request.created_aliases(&self.archive);
+                    let aliases = request.aliases_to_create(&self.archive);
                     facts.aliases = Some(target.create_missing_aliases(&aliases).await?);
                 }
                 Stage::CheckStandbys

@@ -6,10 +6,11 @@ use std::sync::Arc;
 
 use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::identity::{
-    IdentityDoubt, IdentityMarks, IsSameCollection, identify_collection, witnesses_across_tenants,
+    IdentityDoubt, IdentityMarks, IsSameCollection, identify_collection,
+    read_witnesses_across_tenants,
 };
 use crate::commands::live::lookup;
-use crate::commands::run::outcomes::is_resumable;
+use crate::commands::run::outcomes::is_resumable_exit_code;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::job::JobId;
@@ -27,7 +28,7 @@ pub(super) struct ConfirmedCollections(BTreeMap<String, IdentityMarks>);
 impl ConfirmedCollections {
     /// Reads the identity marks of the collections with these `names`. One that is missing, forbidden or not loaded is
     /// no error here, because its job reports that.
-    pub async fn inspect(
+    pub async fn identify_on_server(
         session: &Session,
         client: &Arc<Client>,
         names: &[&CollectionName],
@@ -38,7 +39,9 @@ impl ConfirmedCollections {
             match read_identity_marks(session, client, name).await {
                 Ok(marks) => all.extend(marks.map(|marks| (name.to_string(), marks))),
                 Err(error) if error.unloaded().is_some() => {}
-                Err(error) if is_resumable(error.kind().exit_code()) => return Err(error),
+                Err(error) if is_resumable_exit_code(error.kind().exit_code()) => {
+                    return Err(error);
+                }
                 Err(_) => drop(all.insert(name.to_string(), IdentityMarks::default())),
             }
         }
@@ -52,11 +55,11 @@ impl ConfirmedCollections {
     }
 
     pub fn read(session: &Session, run: &JobId) -> Result<Self> {
-        let text = session.state.read_of_run(run, FILE)?.unwrap_or_default();
+        let text = session.state.read_run_file(run, FILE)?.unwrap_or_default();
         serde_json::from_slice(&text)
             .map(ConfirmedCollections)
             .map_err(|cause| {
-                let path = session.state.run_folder(run).join(FILE);
+                let path = session.state.run_folder_path(run).join(FILE);
                 Error::new(
                     Kind::JournalDamaged,
                     format!("`{}` is damaged", path.display()),
@@ -67,7 +70,7 @@ impl ConfirmedCollections {
     }
 
     /// Fails if the collection `name` is not the same collection that had this name when the run started.
-    pub async fn check(
+    pub async fn check_same_collection(
         &self,
         session: &Session,
         client: &Client,
@@ -115,12 +118,12 @@ async fn read_identity_marks(
     else {
         return Ok(None);
     };
-    let mut marks = IdentityMarks::of_shards(
+    let mut marks = IdentityMarks::from_shard_names(
         lookup::wait_for_shard_names(session, client, name, &definition)
             .await?
             .shards,
     );
-    if marks.need_witnesses() {
+    if marks.relies_on_witnesses() {
         let mut readable = vec![Tenant::default()];
         if definition.has_tenants()? {
             let tenants = session.server_handle(client).tenants(name).await?;
@@ -128,7 +131,7 @@ async fn read_identity_marks(
             readable = active.map(|it| Tenant::named(&it.name)).collect();
         }
         let live = CollectionHandle::new(session, client, name, &definition);
-        marks.add_witnesses(witnesses_across_tenants(&live, &readable).await?);
+        marks.add_witnesses(read_witnesses_across_tenants(&live, &readable).await?);
     }
     Ok(Some(marks))
 }

@@ -13,7 +13,7 @@ use crate::model::CollectionName;
 use crate::weaviate::{Collection, Role};
 
 /// True if the backup of a collection has failed, the user has not named it, and the server says that it does not exist.
-pub(super) async fn has_vanished(
+pub(super) async fn was_deleted_during_backup(
     driver: &Driver<'_>,
     server: &Server,
     name: &CollectionName,
@@ -44,7 +44,7 @@ pub(super) async fn has_vanished(
 
 /// Takes the `vanished` collections, given by their numbers, out of the run. If no other one is left, they count as
 /// failed after all.
-pub(super) async fn leave_out_vanished(
+pub(super) async fn leave_out_deleted_collections(
     driver: &Driver<'_>,
     server: &Server,
     vanished: Vec<(usize, Result<Outcome>)>,
@@ -63,7 +63,9 @@ pub(super) async fn leave_out_vanished(
         let note = format!("`{name}` was deleted while the backup ran, and is left out");
         session.reporter.event(&Event::Note(&note));
         outcomes.vanished.push(name.to_owned());
-        if let Err(error) = backup::discard_orphaned_backup(session, server, &all[number]).await {
+        if let Err(error) =
+            backup::discard_backup_of_deleted_collection(session, server, &all[number]).await
+        {
             session.warn(&format!("the unfinished job of `{name}` is kept: {error}"));
         }
     }

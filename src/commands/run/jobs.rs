@@ -9,7 +9,7 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::recorded_request::RecordedCommand;
-use super::{RunState, RunStatus, is_verdict_code};
+use super::{RunState, RunStatus, is_verdict_exit_code};
 use crate::commands::driver::checkpoint::{server_checking_lease_before_writes, take_over_log};
 use crate::commands::driver::partitioned::PartitionedJobShares;
 use crate::commands::earlier::first_release;
@@ -84,10 +84,10 @@ impl JobOrRun {
 
     /// Loads the recorded request that a resume of this job or run continues. Fails if the job or run is done, or if
     /// another process works on it.
-    pub fn to_resume(&self, jobs: &StateDir) -> Result<RecordedCommand> {
+    pub fn command_to_resume(&self, jobs: &StateDir) -> Result<RecordedCommand> {
         match self {
-            JobOrRun::Job(id) => RecordedCommand::to_resume(jobs, &state_of_job(jobs, id)?),
-            JobOrRun::Run(run) => RecordedCommand::of_run(jobs, RunState::clone(run)),
+            JobOrRun::Job(id) => RecordedCommand::load_for_resume(jobs, &state_of_job(jobs, id)?),
+            JobOrRun::Run(run) => RecordedCommand::load_from_run(jobs, RunState::clone(run)),
         }
     }
 }
@@ -140,7 +140,7 @@ pub(crate) fn describe_run(jobs: &StateDir, run: &RunState, listed: &[Listed]) -
 }
 
 /// The id of the run that a job belongs to.
-pub(crate) fn run_of(job: &State) -> Option<String> {
+pub(crate) fn run_id_of_job(job: &State) -> Option<String> {
     RUN.of(job).ok().flatten()
 }
 
@@ -166,7 +166,7 @@ pub fn describe_job(jobs: &StateDir, listed: &Listed) -> Result<Plan> {
         .member("collections", identity.collections.clone())
         .member("tenants", identity.tenants.clone())
         .member("properties", identity.properties.clone());
-    if let Some(run) = run_of(state) {
+    if let Some(run) = run_id_of_job(state) {
         plan.field("run", run);
     }
     if let Some((run_id, shares)) = RUN_ID.of(state)?.zip(SHARES.of(state)?) {
@@ -240,22 +240,27 @@ pub fn status(listed: &Listed) -> &'static str {
 
 /// True for a job that was given up, which shows in an exit code that no verdict has.
 fn has_failed(state: &State) -> bool {
-    state.exit_code.is_some_and(|code| !is_verdict_code(code))
+    state
+        .exit_code
+        .is_some_and(|code| !is_verdict_exit_code(code))
 }
 
 /// The options that send the rejected objects of a finished restore again. With `force_schema`, differences of the
 /// definition are accepted.
-pub(crate) fn options_for_rejects(
+pub(crate) fn options_to_resend_rejects(
     session: &Session,
     id: &JobId,
     force_schema: bool,
 ) -> Result<Vec<RestoreOptions>> {
     let job = state_of_job(&session.state, id)?;
-    let mut all = match RecordedCommand::of_job(&session.state, &job)?.request.work {
+    let mut all = match RecordedCommand::load_from_job(&session.state, &job)?
+        .request
+        .work
+    {
         Work::Restore(all) => all,
         _ => Vec::new(),
     };
-    restore::options_to_retry_rejects(session, id, &mut all)?;
+    restore::change_options_for_retry(session, id, &mut all)?;
     all.iter_mut()
         .for_each(|it| it.force_schema |= force_schema);
     Ok(all)
@@ -278,7 +283,7 @@ pub(crate) fn cancel<'a>(
     Box::pin(async move {
         let _hold = take_over_job(session, &servers.main, id).await?;
         let (folder, server) = (session.state.open_job(id)?, &servers.main);
-        let state = first_release::convert_job(&folder)?;
+        let state = first_release::convert_first_release_job(&folder)?;
         if state.is_done && folder.obligations()?.is_empty() {
             let message = format!("job {id} is finished; there is nothing to cancel");
             return Err(Error::new(Kind::Usage, message));
@@ -286,11 +291,11 @@ pub(crate) fn cancel<'a>(
         match state.spec.identity.kind {
             JobKind::Backup => backup::cancel(session, server, folder).await,
             JobKind::Restore if state.spec.identity.is_repair() => {
-                check::cancel(session, server, folder).await
+                check::cancel_repair(session, server, folder).await
             }
             JobKind::Restore => {
                 // A damaged request must not keep the job from being cancelled.
-                let archives = match RecordedCommand::of_job(&session.state, &state)
+                let archives = match RecordedCommand::load_from_job(&session.state, &state)
                     .map(|it| it.request.work)
                 {
                     Ok(Work::Restore(all)) => all.into_iter().map(|it| it.archive).collect(),
@@ -298,9 +303,9 @@ pub(crate) fn cancel<'a>(
                     _ => Vec::new(),
                 };
                 if state.spec.identity.is_drill() {
-                    return restore::drill::cancel(session, server, folder, &archives).await;
+                    return restore::drill::cancel_drill(session, server, folder, &archives).await;
                 }
-                restore::cancel(session, server, folder, &archives, remove_target).await
+                restore::cancel_restore(session, server, folder, &archives, remove_target).await
             }
             JobKind::Clear => clear::cancel(session, server, folder).await,
             JobKind::Copy => {
@@ -321,7 +326,8 @@ pub(crate) fn cancel<'a>(
 /// if no takeover is needed.
 async fn take_over_job(session: &Session, server: &Server, id: &JobId) -> Result<Option<Hold>> {
     let checkpoint = session.state.checkpoint();
-    let Some((checkpoint, log)) = checkpoint.and_then(|it| Some((it, it.log_of_job(id)?))) else {
+    let Some((checkpoint, log)) = checkpoint.and_then(|it| Some((it, it.log_name_of_job(id)?)))
+    else {
         return Ok(None);
     };
     let (server, job) = (
@@ -394,7 +400,7 @@ pub fn prune_jobs(state: &StateDir, older_than: Duration, is_dry_run: bool) -> R
             continue;
         }
         let id = listed.id.clone();
-        match prune_job(state, listed, older_than, is_dry_run) {
+        match prune_job_if_old(state, listed, older_than, is_dry_run) {
             Ok(true) => pruned.removed.push(id),
             Ok(false) => {}
             // A job with obligations, for example, cannot be removed.
@@ -404,7 +410,7 @@ pub fn prune_jobs(state: &StateDir, older_than: Duration, is_dry_run: bool) -> R
     Ok(pruned)
 }
 
-fn prune_job(
+fn prune_job_if_old(
     state: &StateDir,
     listed: Listed,
     older_than: Duration,
@@ -434,7 +440,7 @@ fn remove_job(state: &StateDir, id: &JobId) -> Result<()> {
 
 /// The path at which a job is kept: its folder, or its log in the checkpoint.
 fn job_location(jobs: &StateDir, id: &JobId) -> PathBuf {
-    let in_checkpoint = |it: &Arc<Checkpoint>| Some(it.storage().path(&it.log_of_job(id)?));
+    let in_checkpoint = |it: &Arc<Checkpoint>| Some(it.storage().path(&it.log_name_of_job(id)?));
     let log = jobs.checkpoint().and_then(in_checkpoint);
     log.unwrap_or_else(|| jobs.folder(id))
 }
@@ -442,7 +448,7 @@ fn job_location(jobs: &StateDir, id: &JobId) -> PathBuf {
 fn run_location(jobs: &StateDir, run: &RunState) -> PathBuf {
     match jobs.checkpoint() {
         Some(checkpoint) => checkpoint.storage().path(&checkpoint.log_name(&run.key)),
-        None => jobs.run_folder(&run.id),
+        None => jobs.run_folder_path(&run.id),
     }
 }
 

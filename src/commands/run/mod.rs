@@ -22,11 +22,11 @@ use futures_util::stream::{FuturesUnordered, StreamExt as _};
 
 use super::access::{self, Transfer};
 use super::backup::{self, FollowUpBackup};
-use super::check::repair;
+use super::check::repair_collection;
 use super::driver::Driver;
 use super::driver::checkpoint;
-use super::inventory::compare_with_previous;
 use super::inventory::new_archives::NewArchives;
+use super::inventory::warn_if_shrunk_or_unencrypted;
 use super::request::{BackupOptions, Request, Work};
 use super::session::question::Confirm;
 use super::session::server::{Server, Servers};
@@ -38,11 +38,11 @@ use crate::retry::Policy;
 use crate::storage::Places;
 use open::Run;
 pub use outcomes::Outcomes;
-pub(crate) use outcomes::{combined_exit_code, is_resumable};
-use partition_task::TaskOfJob;
-use recorder::Recorder;
+pub(crate) use outcomes::{combined_exit_code, is_resumable_exit_code};
+use partition_task::PartitionTask;
+use recorder::RunRecorder;
 pub use results::CollectionResult;
-pub(crate) use state::{RunState, RunStatus, is_verdict_code};
+pub(crate) use state::{RunState, RunStatus, is_verdict_exit_code};
 
 /// Gives each of the jobs that run at the same time a reporter, by the number of its slot.
 pub(crate) type SlotReporters = Arc<dyn Fn(usize) -> Arc<dyn Reporter> + Send + Sync>;
@@ -75,7 +75,7 @@ impl Caller {
         named: NamedBy<'a>,
     ) -> BoxFuture<'a, Outcomes> {
         Box::pin(async move {
-            let session = request.limits.applied_to(&self.session);
+            let session = request.limits.session_with_limits(&self.session);
             let driver = Driver {
                 confirm: Some(&*self.confirm),
                 is_resumed_by_id: !matches!(named, NamedBy::Options),
@@ -83,12 +83,12 @@ impl Caller {
             };
             let mut outcomes = Outcomes::default();
             for left_out in &request.left_out {
-                outcomes.leave_out(&*session.reporter, left_out);
+                outcomes.add_early_failure(&*session.reporter, left_out);
             }
             let ran = async {
                 if session.state.checkpoint().is_some() {
-                    request.check_for_checkpoint()?;
-                    checkpoint::protect_checkpoint(&session, request)?;
+                    request.refuse_checkpoint_conflicts()?;
+                    checkpoint::match_protection_of_archives(&session, request)?;
                 }
                 match &request.partition {
                     Some(_) if session.is_dry_run => {
@@ -97,7 +97,7 @@ impl Caller {
                         self.run_jobs(&driver, named, &mut outcomes).await
                     }
                     Some(partition) => {
-                        let task = TaskOfJob::new(self, &driver, named, partition)?;
+                        let task = PartitionTask::new(self, &driver, named, partition)?;
                         Box::pin(task.run(&mut outcomes)).await
                     }
                     None => self.run_jobs(&driver, named, &mut outcomes).await,
@@ -139,7 +139,7 @@ impl Caller {
                     restore::RestoreOperation::restore_loaded_collections(driver, server, all);
                 let (outcome, left_out) = Box::pin(restored).await;
                 for part in &left_out {
-                    outcomes.leave_out(&*session.reporter, part);
+                    outcomes.add_early_failure(&*session.reporter, part);
                 }
                 outcome?
             }
@@ -153,7 +153,7 @@ impl Caller {
                 let copied = copy::copy_loaded_collections(driver, [&source, &target], all);
                 let (outcome, left_out) = Box::pin(copied).await;
                 for part in &left_out {
-                    outcomes.leave_out(&*session.reporter, part);
+                    outcomes.add_early_failure(&*session.reporter, part);
                 }
                 outcome?
             }
@@ -164,7 +164,7 @@ impl Caller {
                 for group in all.iter().filter(|_| !session.is_dry_run) {
                     let name = group.collection.as_str();
                     if outcomes.finished().any(|(subject, _)| subject == name) {
-                        let results = restore::drill::last_results(session, group)?;
+                        let results = restore::drill::last_drill_results(session, group)?;
                         outcomes.drilled.extend(results);
                     }
                 }
@@ -177,7 +177,7 @@ impl Caller {
             }
         };
         if let Some(transfer) = &transfer {
-            transfer.mark_if_incomplete(&mut outcome);
+            transfer.mark_outcome_if_incomplete(&mut outcome);
         }
         outcomes.add(
             &*session.reporter,
@@ -196,28 +196,28 @@ impl Caller {
         outcomes: &mut Outcomes,
     ) -> Result<()> {
         let (session, request) = (driver.session, driver.request);
-        check_request(request)?;
+        check_collections_and_keep_last(request)?;
         let rules = match request.access {
-            Some(_) => Some(Box::pin(access::read_for_backup(session, server)).await?),
+            Some(_) => Some(Box::pin(access::read_rules_for_backup(session, server)).await?),
             None => None,
         };
         let run = match named {
-            NamedBy::Run(run) => Some(Run::open(driver, server, Some(run)).await?),
-            _ if request.is_run() && !session.is_dry_run => {
-                Some(Run::open(driver, server, None).await?)
+            NamedBy::Run(run) => Some(Run::resume_or_start(driver, server, Some(run)).await?),
+            _ if request.forms_run() && !session.is_dry_run => {
+                Some(Run::resume_or_start(driver, server, None).await?)
             }
             _ => None,
         };
         let mut waiting: VecDeque<usize> = match &run {
             Some(run) => run.remaining_collections(driver, outcomes)?.into(),
-            None => (0..request.work.members().len()).collect(),
+            None => (0..request.work.collections_with_own_job().len()).collect(),
         };
         let (mut recorders, new) = (Vec::new(), &NewArchives::default());
         for mut recorder in run
             .iter()
-            .flat_map(|run| Recorder::of(request, &run.state, new))
+            .flat_map(|run| RunRecorder::for_each_destination(request, &run.state, new))
         {
-            match recorder.start(session, outcomes) {
+            match recorder.record_start(session, outcomes) {
                 Ok(()) => recorders.push(recorder),
                 Err(error) => {
                     outcomes.add(&*session.reporter, "backup", Err(error));
@@ -226,7 +226,7 @@ impl Caller {
                 }
             }
         }
-        self.run_in_slots(driver, server, run.as_ref(), waiting, new, outcomes)
+        self.run_jobs_concurrently(driver, server, run.as_ref(), waiting, new, outcomes)
             .await;
         if outcomes.is_step {
             return Ok(());
@@ -235,13 +235,14 @@ impl Caller {
             recorder::update_catalogues(session, &request.work, new);
         }
         for recorder in recorders {
-            if let Err(error) = recorder.end(session, outcomes, rules.as_ref()) {
+            if let Err(error) = recorder.record_end(session, outcomes, rules.as_ref()) {
                 outcomes.add(&*session.reporter, "backup", Err(error));
             }
         }
-        if matches!(request.work, Work::Backup(_)) && !is_resumable(outcomes.exit_code()) {
+        if matches!(request.work, Work::Backup(_)) && !is_resumable_exit_code(outcomes.exit_code())
+        {
             let archives = outcomes.finished().filter_map(|(_, it)| it.archive.clone());
-            compare_with_previous(session, &archives.collect::<Vec<_>>(), new);
+            warn_if_shrunk_or_unencrypted(session, &archives.collect::<Vec<_>>(), new);
         }
         let marked = run.as_ref().map_or(Ok(()), |run| {
             retention::mark_repeated_archives(session, &run.state)
@@ -253,12 +254,12 @@ impl Caller {
             }
             _ => {}
         }
-        run.map_or(Ok(()), |run| run.close(outcomes))
+        run.map_or(Ok(()), |run| run.record_result(outcomes))
     }
 
     /// Runs the jobs of the collections with the numbers in `waiting`, as many at once as the request allows, and adds
     /// their results to `outcomes`. `open` is the run that the jobs belong to.
-    async fn run_in_slots(
+    async fn run_jobs_concurrently(
         &self,
         driver: &Driver<'_>,
         server: &Server,
@@ -268,14 +269,14 @@ impl Caller {
         outcomes: &mut Outcomes,
     ) {
         let (session, request) = (driver.session, driver.request);
-        let names = &request.work.members();
+        let names = &request.work.collections_with_own_job();
         let slots = waiting
             .len()
             .min(request.limits.parallel_collections.get() as usize);
         let servers =
             &Vec::from_iter((0..slots).map(|_| server.with_clients_reusing_connections()));
         let start = |slot: usize, number: usize| async move {
-            let session = &self.session_for_slot(session, slot, slots);
+            let session = &self.session_for_concurrent_job(session, slot, slots);
             let driver = Driver {
                 session,
                 run: open.map(|run| &run.state.id),
@@ -285,7 +286,7 @@ impl Caller {
             let job = async {
                 driver.session.stop.check()?;
                 if let Some(run) = open {
-                    run.check_confirmed(names[number]).await?;
+                    run.check_collection_was_confirmed(names[number]).await?;
                 }
                 run_collection_job(&driver, &servers[slot], number, &new.places).await
             };
@@ -294,14 +295,19 @@ impl Caller {
                 .as_ref()
                 .is_err_and(|error| error.kind() == Kind::Exhausted);
             let is_last = match open.filter(|_| is_exhausted) {
-                Some(run) => run.has_lost_the_server().await,
+                Some(run) => run.is_server_unreachable().await,
                 None => false,
             };
             let outcome =
                 outcome.map_err(|error| checkpoint::explain_lost_ownership(session, error));
             let is_last = is_last || checkpoint::lost_ownership_error(session).is_some();
-            let has_vanished =
-                deleted_collections::has_vanished(&driver, server, names[number], &outcome).await;
+            let has_vanished = deleted_collections::was_deleted_during_backup(
+                &driver,
+                server,
+                names[number],
+                &outcome,
+            )
+            .await;
             (slot, number, outcome, is_last, has_vanished)
         };
         let mut vanished = Vec::new();
@@ -323,12 +329,13 @@ impl Caller {
             running.extend(waiting.pop_front().map(|number| start(slot, number)));
         }
         drop(running);
-        deleted_collections::leave_out_vanished(driver, server, vanished, outcomes).await;
+        deleted_collections::leave_out_deleted_collections(driver, server, vanished, outcomes)
+            .await;
     }
 
     /// Returns the session for one of several jobs that run at the same time. Those jobs share the limits of rate and
     /// memory.
-    fn session_for_slot(&self, session: &Session, slot: usize, slots: usize) -> Session {
+    fn session_for_concurrent_job(&self, session: &Session, slot: usize, slots: usize) -> Session {
         Session {
             reporter: self
                 .slots
@@ -348,9 +355,9 @@ impl Caller {
 
 /// Refuses a request without collections, and one with `--keep-last` but without `--verify`, which would delete
 /// archives in favour of an unverified one.
-fn check_request(request: &Request) -> Result<()> {
+fn check_collections_and_keep_last(request: &Request) -> Result<()> {
     let message = match &request.work {
-        work if work.members().is_empty() => "no collection was named",
+        work if work.collections_with_own_job().is_empty() => "no collection was named",
         Work::Backup(all) if all.iter().any(|it| it.keep_last.is_some() && !it.verify) => {
             "--keep-last needs --verify"
         }
@@ -374,7 +381,11 @@ async fn run_collection_job(
         Work::Backup(all) => {
             let group = match all.len() {
                 1 => Vec::new(),
-                2..=MAX_NAMES_IN_HEADER => work.members().into_iter().cloned().collect(),
+                2..=MAX_NAMES_IN_HEADER => work
+                    .collections_with_own_job()
+                    .into_iter()
+                    .cloned()
+                    .collect(),
                 _ => vec![all[number].collection.clone()],
             };
             let options = BackupOptions {
@@ -394,13 +405,15 @@ async fn run_collection_job(
                     Ok(outcome) => return Ok(outcome),
                     Err(error) => error,
                 };
-            let options =
-                Box::pin(backup::alias::follow_alias(driver, server, options, error)).await?;
+            let options = Box::pin(backup::alias::options_for_alias_target(
+                driver, server, options, error,
+            ))
+            .await?;
             backup::back_up(driver, server, &options, storage, follow).await
         }
         Work::Clear(all) => clear::clear(driver, server, &all[number], None).await,
-        Work::Drill(all) => restore::drill::drill(driver, server, &all[number]).await,
-        Work::Repair(all) => repair(driver, server, &all[number]).await,
+        Work::Drill(all) => restore::drill::run_drill(driver, server, &all[number]).await,
+        Work::Repair(all) => repair_collection(driver, server, &all[number]).await,
         Work::Restore(_) | Work::Copy(_) => {
             Err(Error::new(Kind::Failed, "the work is a single job"))
         }

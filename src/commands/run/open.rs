@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::commands::backup::{self, is_recent};
+use crate::commands::backup::{self, is_recent_enough_to_reuse};
 use crate::commands::clear;
 use crate::commands::compare::verify::stage;
 use crate::commands::driver::Driver;
@@ -21,8 +21,8 @@ use crate::commands::driver::checkpoint;
 use crate::commands::live::lookup;
 use crate::commands::request::{BackupOptions, ClearMethod, ClearOptions, Request, Work};
 use crate::commands::run::confirmed_collections::ConfirmedCollections;
-use crate::commands::run::outcomes::{Outcomes, is_resumable};
-use crate::commands::run::state::{RunState, RunStatus, is_verdict_code};
+use crate::commands::run::outcomes::{Outcomes, is_resumable_exit_code};
+use crate::commands::run::state::{RunState, RunStatus, is_verdict_exit_code};
 use crate::commands::session::notes::time_since;
 use crate::commands::session::server::Server;
 use crate::commands::session::{Outcome, Session, Unfinished, with_resume_hint};
@@ -30,7 +30,7 @@ use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::{JobId, JobKind};
 use crate::journal::checkpoint::Hold;
-use crate::journal::{Listed, RunFolder, Settled, State};
+use crate::journal::{IndexEntry, Listed, RunFolder, State};
 use crate::model::CollectionName;
 use crate::printed;
 use crate::weaviate::{Client, Role};
@@ -49,7 +49,7 @@ pub(super) struct Run<'a> {
 impl<'a> Run<'a> {
     /// Continues the earlier run of this command, or starts a new one. `named` is the run that the user resumes by its
     /// id.
-    pub async fn open(
+    pub async fn resume_or_start(
         driver: &Driver<'a>,
         server: &Server,
         named: Option<&RunState>,
@@ -57,12 +57,17 @@ impl<'a> Run<'a> {
         let (session, request) = (driver.session, driver.request);
         let client = server.new_client(Role::Target)?;
         let address = client.address().to_owned();
-        let (key, options) = (run_key(request, &address)?, request.work.hash_of_options()?);
+        let (key, options) = (
+            hash_of_command(request, &address)?,
+            request.work.hash_of_options()?,
+        );
         let key = match named {
             Some(run) => run.key.clone(),
-            None => key_with_label(driver, key, &options)?,
+            None => key_with_cluster_label(driver, key, &options)?,
         };
-        named.map_or(Ok(()), |run| check_address(session, run, &address))?;
+        named.map_or(Ok(()), |run| {
+            check_server_address_matches(session, run, &address)
+        })?;
         let _hold = take_over_run_log(driver, &key, named.is_none().then_some(&options)).await?;
         let continued = match named {
             Some(run) => {
@@ -75,13 +80,13 @@ impl<'a> Run<'a> {
             None => run_to_continue(driver, &key, &options)?,
         };
         let (names, is_clear) = (
-            request.work.members(),
+            request.work.collections_with_own_job(),
             request.work.kind() == JobKind::Clear,
         );
         let confirmed = match named {
             _ if !is_clear => None,
             Some(run) => Some(ConfirmedCollections::read(session, &run.id)?),
-            None => Some(ConfirmedCollections::inspect(session, &client, &names).await?),
+            None => Some(ConfirmedCollections::identify_on_server(session, &client, &names).await?),
         };
         let (repeats_after, started, folder) = match continued {
             Some((folder, run)) => (run.repeats_after, run.started, folder),
@@ -119,19 +124,19 @@ impl<'a> Run<'a> {
 
     /// For a clear that is resumed by its id, fails if the collection `name` has no job yet and is not the same
     /// collection that the user confirmed when the run started.
-    pub async fn check_confirmed(&self, name: &CollectionName) -> Result<()> {
+    pub async fn check_collection_was_confirmed(&self, name: &CollectionName) -> Result<()> {
         match &self.confirmed {
             Some(confirmed)
                 if self
                     .state
                     .job_for_collection(
-                        &self.session.state.jobs_for_run(&self.state.id)?,
+                        &self.session.state.candidate_jobs_for_run(&self.state.id)?,
                         name.as_str(),
                     )
                     .is_none() =>
             {
                 confirmed
-                    .check(self.session, &self.client, name, &self.state.id)
+                    .check_same_collection(self.session, &self.client, name, &self.state.id)
                     .await
             }
             _ => Ok(()),
@@ -139,17 +144,17 @@ impl<'a> Run<'a> {
     }
 
     /// True if the server does not answer, so that every further job would wait in vain.
-    pub async fn has_lost_the_server(&self) -> bool {
+    pub async fn is_server_unreachable(&self) -> bool {
         !self.client.is_ready().await
     }
 
     /// Removes the earlier runs of the same collections that have no unfinished job, if this run has done their work or
     /// they have expired.
-    fn remove_earlier(&self, code: u8, jobs: &[Listed]) -> Result<()> {
-        let all = last_runs(self.session, &self.state.key)?.into_iter();
+    fn remove_superseded_runs(&self, code: u8, jobs: &[Listed]) -> Result<()> {
+        let all = recent_runs_with_key(self.session, &self.state.key)?.into_iter();
         for run in all.filter(|run| run.id != self.state.id) {
             let is_replaced =
-                is_verdict_code(code) || time_since(run.started) > self.session.resume_within;
+                is_verdict_exit_code(code) || time_since(run.started) > self.session.resume_within;
             // At a checkpoint a finished run is not kept, because every process reads all runs there.
             let is_kept =
                 run.status(jobs) == RunStatus::Done && self.session.state.checkpoint().is_none();
@@ -172,7 +177,7 @@ impl<'a> Run<'a> {
         outcomes: &mut Outcomes,
     ) -> Result<Vec<usize>> {
         let (session, mut due) = (self.session, Vec::new());
-        let jobs = session.state.jobs_for_run(&self.state.id)?;
+        let jobs = session.state.candidate_jobs_for_run(&self.state.id)?;
         for job in jobs.iter().filter_map(|job| job.state.as_ref().ok()) {
             if !job.is_done && self.state.has_started_job(job) && !self.state.has(job) {
                 let (id, name) = (&job.job, job.collection());
@@ -192,13 +197,13 @@ impl<'a> Run<'a> {
                 }
             };
             if let Work::Backup(all) = &driver.request.work
-                && let Ok(storage) = all[number].storage(session)
+                && let Ok(storage) = all[number].open_destination_storage(session)
             {
-                backup::complete_if_killed(session, &storage, job);
+                backup::complete_killed_backup_records(session, &storage, job);
             }
             let still_holds = match &driver.request.work {
-                Work::Backup(all) => is_backed_up(session, &all[number], job)?,
-                Work::Clear(all) => is_cleared(driver, &all[number], job)?,
+                Work::Backup(all) => is_backup_still_valid(session, &all[number], job)?,
+                Work::Clear(all) => is_clear_already_done(driver, &all[number], job)?,
                 Work::Drill(_) => job.exit_code == Some(0),
                 // A typed command repairs again, because the indexes may have lost objects since the job ended.
                 Work::Repair(_) => driver.is_resumed_by_id && job.exit_code == Some(0),
@@ -218,7 +223,7 @@ impl<'a> Run<'a> {
                 tally: job.tally,
                 archive: match &driver.request.work {
                     Work::Backup(all) => {
-                        archive_name(job).map(|name| all[number].destination.join(name))
+                        archive_name_of_job(job).map(|name| all[number].destination.join(name))
                     }
                     Work::Drill(_) => None,
                     _ => job.archives.first().map(Into::into),
@@ -233,16 +238,16 @@ impl<'a> Run<'a> {
 
     /// Records the result of the run. The last error gets the command that continues the run, unless its job has added
     /// one.
-    pub fn close(mut self, outcomes: &mut Outcomes) -> Result<()> {
+    pub fn record_result(mut self, outcomes: &mut Outcomes) -> Result<()> {
         let (code, jobs) = (
             outcomes.exit_code(),
-            self.session.state.jobs_for_run(&self.state.id)?,
+            self.session.state.candidate_jobs_for_run(&self.state.id)?,
         );
-        if !is_resumable(code) && self.state.members(&jobs).next().is_none() {
+        if !is_resumable_exit_code(code) && self.state.members(&jobs).next().is_none() {
             return self.folder.remove();
         }
-        if !is_resumable(code) {
-            outcomes.mention_finished_collections();
+        if !is_resumable_exit_code(code) {
+            outcomes.mention_finished_in_error();
         }
         let has_job = |name: &str| {
             self.state
@@ -250,7 +255,8 @@ impl<'a> Run<'a> {
                 .is_some_and(|job| !job.is_done)
         };
         let lacks_hint = |(subject, error): &mut (String, Error)| {
-            is_resumable(code) && !(is_resumable(error.kind().exit_code()) && has_job(subject))
+            is_resumable_exit_code(code)
+                && !(is_resumable_exit_code(error.kind().exit_code()) && has_job(subject))
         };
         if let Some((subject, error)) = outcomes.error.take_if(lacks_hint) {
             outcomes.error = Some((subject, with_resume_hint(error, &self.state.id)));
@@ -262,7 +268,7 @@ impl<'a> Run<'a> {
             .collections
             .retain(|it| !outcomes.vanished.contains(it));
         self.state.write(&self.folder)?;
-        self.remove_earlier(code, &jobs)
+        self.remove_superseded_runs(code, &jobs)
     }
 }
 
@@ -280,7 +286,7 @@ async fn take_over_run_log(
     };
     let log = checkpoint.log_name(key);
     if let Some((holder, options)) = checkpoint.active_holder(&log).zip(options) {
-        let last = last_runs(session, key)?.pop();
+        let last = recent_runs_with_key(session, key)?.pop();
         let is_other = last.is_some_and(|run| run.options != *options);
         if is_other || driver.unfinished == Unfinished::Refuse {
             return Err(checkpoint::job_in_use_error(
@@ -294,18 +300,18 @@ async fn take_over_run_log(
 
 /// Returns the runs with this key, oldest first. Finished runs are listed only back to the latest one that has
 /// succeeded or expired. A damaged run is left out, because it must not stop the next scheduled command.
-fn last_runs(session: &Session, key: &str) -> Result<Vec<RunState>> {
+fn recent_runs_with_key(session: &Session, key: &str) -> Result<Vec<RunState>> {
     let (jobs, mut runs) = (&session.state, Vec::new());
     let read = |id: &JobId| RunState::read(jobs, id).ok().flatten();
-    jobs.run_index.visit_unsettled(|id| {
+    jobs.run_index.visit_unindexed_folders(|id| {
         let run = read(id)?;
-        if run.exit_code.is_some_and(is_verdict_code) && jobs.checkpoint().is_none() {
-            return Some(Settled::new(run.started, [&run.key, ""]));
+        if run.exit_code.is_some_and(is_verdict_exit_code) && jobs.checkpoint().is_none() {
+            return Some(IndexEntry::new(run.started, [&run.key, ""]));
         }
         runs.extend((run.key == key).then_some(run));
         None
     })?;
-    let settled = jobs.run_index.settled_with_term(key)?;
+    let settled = jobs.run_index.find_ids_by_term(key)?;
     for run in settled.iter().filter_map(read).filter(|run| run.key == key) {
         let is_last = run.exit_code == Some(0) || time_since(run.started) > session.resume_within;
         runs.push(run);
@@ -325,11 +331,12 @@ fn run_to_continue(
     options: &str,
 ) -> Result<Option<(RunFolder, RunState)>> {
     let session = driver.session;
-    let all = last_runs(session, key)?.into_iter().rev();
+    let all = recent_runs_with_key(session, key)?.into_iter().rev();
     let since_success = all.take_while(|run| run.exit_code != Some(0));
     for run in since_success {
-        let is_wanted =
-            driver.unfinished == Unfinished::Resume && run.options == options && !run.is_outdated();
+        let is_wanted = driver.unfinished == Unfinished::Resume
+            && run.options == options
+            && !run.is_old_failed_backup();
         match session.state.open_run(&run.id) {
             Ok(folder) if is_wanted && time_since(run.started) <= session.resume_within => {
                 return Ok(Some((folder, run)));
@@ -337,8 +344,8 @@ fn run_to_continue(
             Ok(_) => {}
             // A run that has hung since an earlier night must not stop this one.
             Err(error)
-                if error.kind() == Kind::Locked && !is_recent(session, time_since(run.started)) => {
-            }
+                if error.kind() == Kind::Locked
+                    && !is_recent_enough_to_reuse(session, time_since(run.started)) => {}
             Err(error) => return Err(error),
         }
     }
@@ -352,25 +359,28 @@ fn time_since_first_restart(
     key: &str,
     options: &str,
 ) -> Result<Option<Duration>> {
-    let last = last_runs(session, key)?.pop();
+    let last = recent_runs_with_key(session, key)?.pop();
     let age = last
         .filter(|run| run.options == options)
         .and_then(|run| run.time_since_first_restart());
     Ok(age.filter(|it| *it <= session.resume_within))
 }
 
-fn archive_name(job: &State) -> Option<&str> {
+fn archive_name_of_job(job: &State) -> Option<&str> {
     Path::new(job.archives.first()?).file_name()?.to_str()
 }
 
 /// A hash that is equal for every run of the same command, whichever collections its patterns match.
-fn run_key(request: &Request, address: &str) -> Result<String> {
+fn hash_of_command(request: &Request, address: &str) -> Result<String> {
     let destination = match &request.work {
         Work::Backup(all) => all.first().map(|it| lookup::absolute_path(&it.destination)),
         Work::Drill(all) => all.first().map(|it| lookup::absolute_path(&it.destination)),
         _ => None,
     };
-    let names = request.selector.is_none().then(|| request.work.members());
+    let names = request
+        .selector
+        .is_none()
+        .then(|| request.work.collections_with_own_job());
     let parts = serde_json::json!([
         request.work.kind(),
         address,
@@ -383,7 +393,7 @@ fn run_key(request: &Request, address: &str) -> Result<String> {
 
 /// The `key` of a run with its cluster label mixed in, which keeps the runs of two clusters with one address apart. An
 /// unfinished run of an earlier release keeps its key.
-fn key_with_label(driver: &Driver<'_>, key: String, options: &str) -> Result<String> {
+fn key_with_cluster_label(driver: &Driver<'_>, key: String, options: &str) -> Result<String> {
     let label = match &driver.request.work {
         Work::Backup(all) => all.first().map_or("", |it| it.labels.cluster.as_str()),
         _ => "",
@@ -391,7 +401,7 @@ fn key_with_label(driver: &Driver<'_>, key: String, options: &str) -> Result<Str
     if label.is_empty() {
         return Ok(key);
     }
-    let mut runs = last_runs(driver.session, &key)?.into_iter();
+    let mut runs = recent_runs_with_key(driver.session, &key)?.into_iter();
     let last = runs.rfind(|run| run.options == options);
     if last.is_some_and(|run| run.exit_code != Some(0)) {
         return Ok(key);
@@ -401,7 +411,7 @@ fn key_with_label(driver: &Driver<'_>, key: String, options: &str) -> Result<Str
 
 /// Fails if a run is resumed at another address without `--moved`, because the collections that have no job yet must be
 /// those of the run's server, too.
-fn check_address(session: &Session, run: &RunState, here: &str) -> Result<()> {
+fn check_server_address_matches(session: &Session, run: &RunState, here: &str) -> Result<()> {
     let RunState { id, address, .. } = run;
     if address == here || session.is_moved {
         return Ok(());
@@ -417,24 +427,24 @@ fn check_address(session: &Session, run: &RunState, here: &str) -> Result<()> {
 }
 
 /// True if a finished job has made the archive that is asked for, recently, and the archive is still there.
-fn is_backed_up(session: &Session, options: &BackupOptions, job: &State) -> Result<bool> {
-    let exists = |name: &str| options.storage(session)?.exists(name);
+fn is_backup_still_valid(session: &Session, options: &BackupOptions, job: &State) -> Result<bool> {
+    let exists = |name: &str| options.open_destination_storage(session)?.exists(name);
     Ok(job.exit_code == Some(0)
-        && job.spec.identity == backup::backup_identity(options)?
+        && job.spec.identity == backup::backup_job_identity(options)?
         && (!options.verify || stage::WANTED.is_in(job))
-        && is_recent(session, time_since(job.started_at()?))
+        && is_recent_enough_to_reuse(session, time_since(job.started_at()?))
         // If the destination cannot be reached, the new backup reports it.
-        && archive_name(job).is_some_and(|name| exists(name).unwrap_or(false)))
+        && archive_name_of_job(job).is_some_and(|name| exists(name).unwrap_or(false)))
 }
 
 /// True if the finished `job` has already done the clear that `options` ask for. With `delete_schema`, that is true
 /// only for a resume by id, so a repeated command deletes a collection that exists again.
-fn is_cleared(driver: &Driver<'_>, options: &ClearOptions, job: &State) -> Result<bool> {
+fn is_clear_already_done(driver: &Driver<'_>, options: &ClearOptions, job: &State) -> Result<bool> {
     let methods = [ClearMethod::Auto, ClearMethod::Recreate, ClearMethod::ById];
     let is_same = methods
         .iter()
-        .any(|method| clear::clear_identity(options, *method) == job.spec.identity);
-    let is_recent = is_recent(driver.session, time_since(job.started_at()?));
-    Ok(job.exit_code.is_some_and(is_verdict_code)
+        .any(|method| clear::job_identity_of_clear(options, *method) == job.spec.identity);
+    let is_recent = is_recent_enough_to_reuse(driver.session, time_since(job.started_at()?));
+    Ok(job.exit_code.is_some_and(is_verdict_exit_code)
         && (driver.is_resumed_by_id || is_same && is_recent && !options.delete_schema))
 }

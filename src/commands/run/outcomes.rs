@@ -40,12 +40,12 @@ pub struct Outcomes {
 impl Outcomes {
     /// The exit code of the command line for this result.
     pub fn exit_code(&self) -> u8 {
-        combined_exit_code(self.exit_codes().map(|(_, code)| code))
+        combined_exit_code(self.exit_codes_by_subject().map(|(_, code)| code))
     }
 
     /// Returns the exit code of each job that has finished or failed, with the job's subject: its collection, or its
     /// verb.
-    pub(super) fn exit_codes(&self) -> impl Iterator<Item = (&str, u8)> {
+    pub(super) fn exit_codes_by_subject(&self) -> impl Iterator<Item = (&str, u8)> {
         let finished = self.finished().map(|(subject, it)| (subject, it.exit_code));
         let failed = self.failures.iter();
         finished.chain(failed.map(|(subject, kind)| (subject.as_str(), kind.exit_code())))
@@ -65,7 +65,7 @@ impl Outcomes {
     }
 
     /// Returns a copy of the last error with which `subject`, a collection or a verb, has failed.
-    pub(super) fn error_of(&self, subject: &str) -> Option<Error> {
+    pub(super) fn error_of_subject(&self, subject: &str) -> Option<Error> {
         let found = self.errors.iter().rfind(|it| it.subject == subject);
         found.map(LeftOut::to_error)
     }
@@ -85,7 +85,7 @@ impl Outcomes {
             Ok(outcome) => self.finished.push((subject.to_owned(), outcome)),
             Err(error) => {
                 self.failures.push((subject.to_owned(), error.kind()));
-                self.errors.push(LeftOut::of(subject, &error));
+                self.errors.push(LeftOut::from_error(subject, &error));
                 if let Some((failed, earlier)) = self.error.replace((subject.to_owned(), error)) {
                     let hint = earlier.hint().filter(|_| self.left_out.contains(&failed));
                     let hint = hint.map(|it| format!("; {it}")).unwrap_or_default();
@@ -99,14 +99,14 @@ impl Outcomes {
 
     /// Adds the error of a part of the request that has failed before any job started. No resume retries that part, so
     /// the error's hint is always shown.
-    pub(super) fn leave_out(&mut self, reporter: &dyn Reporter, part: &LeftOut) {
+    pub(super) fn add_early_failure(&mut self, reporter: &dyn Reporter, part: &LeftOut) {
         self.left_out.insert(part.subject.clone());
         self.add(reporter, &part.subject, Err(part.to_error()));
     }
 
     /// Adds the names of the finished collections to the last error's text about what is kept. That text would
     /// otherwise speak only of the collection that has failed.
-    pub(super) fn mention_finished_collections(&mut self) {
+    pub(super) fn mention_finished_in_error(&mut self) {
         let names: Vec<&str> = self.finished.iter().map(|(name, _)| &**name).collect();
         if let Some((subject, error)) = self.error.take_if(|_| !names.is_empty()) {
             let own = error.kept().map(|kept| format!("{kept} (`{subject}`); "));
@@ -123,7 +123,7 @@ impl Outcomes {
 
 /// True for the exit codes of a command that was interrupted or has run out of retries or resources, so that a resume
 /// can continue it.
-pub(crate) fn is_resumable(code: u8) -> bool {
+pub(crate) fn is_resumable_exit_code(code: u8) -> bool {
     code == Kind::Interrupted.exit_code() || code == Kind::Exhausted.exit_code()
 }
 
@@ -132,7 +132,10 @@ pub(crate) fn is_resumable(code: u8) -> bool {
 /// ones.
 pub(crate) fn combined_exit_code(codes: impl Iterator<Item = u8>) -> u8 {
     let bad: BTreeSet<u8> = codes.filter(|code| *code != 0).collect();
-    match (bad.iter().find(|code| is_resumable(**code)), bad.first()) {
+    match (
+        bad.iter().find(|code| is_resumable_exit_code(**code)),
+        bad.first(),
+    ) {
         (Some(code), _) => *code,
         (None, Some(code)) if bad.len() == 1 => *code,
         (None, Some(_)) => Kind::Failed.exit_code(),

@@ -32,7 +32,7 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 const SHARES_EXPLAINED: usize = 10;
 
 /// The task that this process has in a partitioned job: it plans the job, runs some shares, or finishes the job.
-pub(super) struct TaskOfJob<'a> {
+pub(super) struct PartitionTask<'a> {
     caller: &'a Caller,
     driver: Driver<'a>,
     named: NamedBy<'a>,
@@ -48,7 +48,7 @@ enum WholeJobState {
     Held(Hold),
 }
 
-impl<'a> TaskOfJob<'a> {
+impl<'a> PartitionTask<'a> {
     pub fn new(
         caller: &'a Caller,
         driver: &Driver<'a>,
@@ -66,7 +66,7 @@ impl<'a> TaskOfJob<'a> {
             );
         }
         let checkpoint = driver.session.state.checkpoint();
-        Ok(TaskOfJob {
+        Ok(PartitionTask {
             checkpoint: checkpoint.ok_or_else(|| usage("--partition needs --checkpoint"))?,
             driver: Driver {
                 unfinished: Unfinished::Resume,
@@ -94,7 +94,7 @@ impl<'a> TaskOfJob<'a> {
         if whole.is_done {
             return match task {
                 Task::Share(_) => Err(self.already_finished_error(&whole)),
-                Task::Rest | Task::Finish => self.add_finished_result(&whole, outcomes),
+                Task::Rest | Task::Finish => self.add_outcome_of_finished_job(&whole, outcomes),
             };
         }
         let shares = PartitionedJobShares::of_job(self.checkpoint, &whole)?
@@ -106,8 +106,13 @@ impl<'a> TaskOfJob<'a> {
         let mut own = missing.clone();
         own.retain(|index| task == Task::Share(*index) || task == Task::Rest);
         for index in &own {
-            let is_running =
-                || Ok::<_, Error>(shares.read_share_record(*index)?.and_then(|it| it.holder()));
+            let is_running = || {
+                Ok::<_, Error>(
+                    shares
+                        .read_share_record(*index)?
+                        .and_then(|it| it.active_holder()),
+                )
+            };
             if task != Task::Rest || is_running()?.is_none() {
                 self.run_share(&shares, *index, &seed).await?;
             }
@@ -117,7 +122,7 @@ impl<'a> TaskOfJob<'a> {
         }
         outcomes.shares = Some((shares.count, missing.clone()));
         match task {
-            _ if missing.is_empty() => self.finish(&shares, outcomes).await,
+            _ if missing.is_empty() => self.merge_shares_and_finish(&shares, outcomes).await,
             Task::Share(index) => {
                 self.print_note(&format!(
                     "share {index} is committed; job {} is not finished: {}",
@@ -154,7 +159,7 @@ impl<'a> TaskOfJob<'a> {
             let Some(share) = shares.read_share_record(*index)? else {
                 continue;
             };
-            self.print_note(&match (share.holder(), &share.state.stopped) {
+            self.print_note(&match (share.active_holder(), &share.state.stopped) {
                 (Some(holder), _) => format!("share {index} is running: {holder}"),
                 (None, Some(it)) => format!(
                     "share {index} has stopped with exit code {}: {}",
@@ -185,10 +190,10 @@ impl<'a> TaskOfJob<'a> {
             self.checkpoint.restrict_to_log(&log)?;
             match self.read_job_state()? {
                 Some(job) if is_ready(&job) => return Ok(WholeJobState::Ready(job.into())),
-                Some(job) => self.check_settings(&job)?,
+                Some(job) => self.check_settings_match_job(&job)?,
                 None => {}
             }
-            match self.checkpoint.hold_if_free(&log)? {
+            match self.checkpoint.take_log_if_free(&log)? {
                 Ok(hold) => {
                     return wait_for_previous_owner(session, &hold)
                         .await
@@ -216,13 +221,13 @@ impl<'a> TaskOfJob<'a> {
             .await?
         {
             WholeJobState::Ready(job) if job.is_done => Ok(*job),
-            WholeJobState::Ready(job) => self.check_settings(&job).map(|()| *job),
-            WholeJobState::Held(_hold) => self.run_until_flag(&self.driver, &PLANNED).await,
+            WholeJobState::Ready(job) => self.check_settings_match_job(&job).map(|()| *job),
+            WholeJobState::Held(_hold) => self.run_until_flag_is_set(&self.driver, &PLANNED).await,
         }
     }
 
     /// Fails if this task's server or settings differ from those of the existing job with the same `--run-id`.
-    fn check_settings(&self, job: &State) -> Result<()> {
+    fn check_settings_match_job(&self, job: &State) -> Result<()> {
         let (session, id) = (self.session(), &job.job);
         check_server_address_unchanged(
             session,
@@ -235,7 +240,7 @@ impl<'a> TaskOfJob<'a> {
         let read = |name: &str| session.state.read_about(id, name);
         let recorded = Request::load(&session.state.folder(id), read)?;
         let recorded = recorded.ok_or_else(|| self.cancelled_error())?;
-        let mut differences = recorded.work.differences(&self.driver.request.work)?;
+        let mut differences = recorded.work.differing_options(&self.driver.request.work)?;
         let (then, now) = (SHARES.of(job)?.unwrap_or(0), self.partition.count);
         if then != now {
             differences.push(("partitions".to_owned(), then.to_string(), now.to_string()));
@@ -261,12 +266,14 @@ impl<'a> TaskOfJob<'a> {
 
     /// Runs the job of the current checkpoint log through one part of its work (the planning or a share), and returns
     /// the job's state. Fails unless the job then has the `flag` that marks this part as done.
-    async fn run_until_flag(&self, driver: &Driver<'_>, flag: &Flag) -> Result<State> {
+    async fn run_until_flag_is_set(&self, driver: &Driver<'_>, flag: &Flag) -> Result<State> {
         let mut own = Outcomes::for_partition_step();
         let driven = self.caller.run_jobs(driver, self.named, &mut own).await;
         let error = driven.err().or(own.error.map(|(_, error)| error));
         match self.read_job_state()? {
-            Some(job) if flag.is_in(&job) && self.checkpoint.check_not_fenced().is_ok() => Ok(job),
+            Some(job) if flag.is_in(&job) && self.checkpoint.check_no_takeover_known().is_ok() => {
+                Ok(job)
+            }
             _ => Err(error.map_or_else(
                 || self.cancelled_error(),
                 |it| with_restart_hint(it, self.partition),
@@ -295,25 +302,25 @@ impl<'a> TaskOfJob<'a> {
             session: &own,
             ..self.driver.clone()
         };
-        let job = self.run_until_flag(&driver, &SHARE_DONE).await?.job;
+        let job = self.run_until_flag_is_set(&driver, &SHARE_DONE).await?.job;
         if let Some(owed) = session.state.obligations_of(&job)?.first() {
             let message = format!("share {index} has not undone a temporary change: {owed}");
             return Err(Error::new(Kind::Exhausted, message).with_hint("run this task again"));
         }
         // The flag is only known to be in the log once a record has followed it.
-        self.checkpoint.write_held_logs()?;
+        self.checkpoint.upload_held_logs()?;
         drop(hold);
         shares.mark_share_done_at_checkpoint(index)
     }
 
-    async fn finish(
+    async fn merge_shares_and_finish(
         &self,
         shares: &PartitionedJobShares<'_>,
         outcomes: &mut Outcomes,
     ) -> Result<()> {
         let is_done = |job: &State| job.is_done;
         let _hold = match self.wait_for_whole_job(is_done, "finishes the job").await? {
-            WholeJobState::Ready(job) => return self.add_finished_result(&job, outcomes),
+            WholeJobState::Ready(job) => return self.add_outcome_of_finished_job(&job, outcomes),
             WholeJobState::Held(hold) => hold,
         };
         outcomes.is_step = false;
@@ -337,15 +344,15 @@ impl<'a> TaskOfJob<'a> {
     }
 
     /// Adds the result of a `job` that another process has finished to `outcomes`.
-    fn add_finished_result(&self, job: &State, outcomes: &mut Outcomes) -> Result<()> {
+    fn add_outcome_of_finished_job(&self, job: &State, outcomes: &mut Outcomes) -> Result<()> {
         let (session, mut archive) = (self.session(), None);
         if let Work::Backup(all) = &self.driver.request.work {
             let log = whole_job_log_name(&self.partition.run_id);
             if let Some((options, name)) = all.first().zip(ARCHIVE.of(job)?) {
-                let storage = options.storage(session)?;
+                let storage = options.open_destination_storage(session)?;
                 // The process that has finished the job may still be writing its report.
                 if self.checkpoint.active_holder(&log).is_none() {
-                    backup::complete_if_killed(session, &storage, job);
+                    backup::complete_killed_backup_records(session, &storage, job);
                 }
                 let path = storage.path(&name);
                 match storage.exists(&name)? {

@@ -7,7 +7,7 @@ use std::path::Path;
 use super::{NamedBy, RunState, RunStatus};
 use crate::commands::live::identity;
 use crate::commands::request::{self, Limits, Request, RequiredAccess, Work};
-use crate::commands::run::released_jobs::rebuild_work;
+use crate::commands::run::released_jobs::rebuild_job_options;
 use crate::commands::session::notes::time_since;
 use crate::commands::{backup, copy, restore};
 use crate::error::{Error, Kind, Result};
@@ -26,7 +26,7 @@ pub(crate) struct Endpoint {
 
 impl Endpoint {
     /// Returns the endpoint of a job's only server or, for a copy, of its target.
-    pub fn of(job: &State) -> Self {
+    pub fn from_job_state(job: &State) -> Self {
         Endpoint {
             id: job.job.clone(),
             reached: job.reached.clone(),
@@ -40,7 +40,7 @@ impl Endpoint {
         let state = is_copy
             .then(|| identity::state_with_source_as_target(job))
             .transpose()?;
-        Ok(state.as_ref().map(Endpoint::of))
+        Ok(state.as_ref().map(Endpoint::from_job_state))
     }
 }
 
@@ -59,30 +59,30 @@ pub(crate) struct RecordedCommand {
 impl RecordedCommand {
     /// The request that a resume of `job` continues: that of the whole run, if the job belongs to one. Refuses what
     /// cannot be resumed now.
-    pub fn to_resume(jobs: &StateDir, job: &State) -> Result<Self> {
+    pub fn load_for_resume(jobs: &StateDir, job: &State) -> Result<Self> {
         let id = &job.job;
         if let Some(run) = RunState::of_job(jobs, job)?
-            && run.status(&jobs.unsettled_jobs()?) != RunStatus::Done
+            && run.status(&jobs.jobs_with_work_left()?) != RunStatus::Done
         {
-            let mut recorded = RecordedCommand::of_run(jobs, run)?;
+            let mut recorded = RecordedCommand::load_from_run(jobs, run)?;
             recorded.is_trusted &= is_private_to_user(&jobs.folder(id));
             return Ok(recorded);
         }
         check_resumable(job)?;
-        RecordedCommand::of_job(jobs, job)
+        RecordedCommand::load_from_job(jobs, job)
     }
 
     /// Loads the recorded request of a run. Fails if the run is done, or if another process works on it.
-    pub fn of_run(jobs: &StateDir, run: RunState) -> Result<Self> {
+    pub fn load_from_run(jobs: &StateDir, run: RunState) -> Result<Self> {
         let id = &run.id;
         // Refuses a run that another process works on.
         let _locked = jobs.open_run(id)?;
-        if run.status(&jobs.unsettled_jobs()?) == RunStatus::Done {
+        if run.status(&jobs.jobs_with_work_left()?) == RunStatus::Done {
             let message = format!("run {id} is done; there is nothing to resume");
             return Err(Error::new(Kind::Usage, message));
         }
-        let folder = jobs.run_folder(id);
-        let request = Request::load(&folder, |name| jobs.read_of_run(id, name))?;
+        let folder = jobs.run_folder_path(id);
+        let request = Request::load(&folder, |name| jobs.read_run_file(id, name))?;
         let mut request = request.ok_or_else(|| {
             Error::new(
                 Kind::JournalDamaged,
@@ -107,7 +107,7 @@ impl RecordedCommand {
     }
 
     /// The request of a single job, finished or not, with the options that any of its attempts has added.
-    pub fn of_job(jobs: &StateDir, job: &State) -> Result<Self> {
+    pub fn load_from_job(jobs: &StateDir, job: &State) -> Result<Self> {
         let folder = jobs.folder(&job.job);
         let mut request = match Request::load(&folder, |name| jobs.read_about(&job.job, name))? {
             Some(request) => request,
@@ -116,7 +116,7 @@ impl RecordedCommand {
                     tuning: job.spec.tuning.clone(),
                     ..Limits::default()
                 };
-                Request::new(rebuild_work(jobs, job)?, limits)
+                Request::new(rebuild_job_options(jobs, job)?, limits)
             }
         };
         match &mut request.work {
@@ -125,8 +125,8 @@ impl RecordedCommand {
                 .try_for_each(|it| backup::add_recorded_options(it, job))?,
             Work::Restore(all) => {
                 all.iter_mut()
-                    .for_each(|it| restore::add_recorded_options(it, job));
-                restore::with_own_rejects(jobs, job, all)?;
+                    .for_each(|it| restore::inherit_verify_flag(it, job));
+                restore::restrict_to_stored_rejects(jobs, job, all)?;
                 if all.iter().any(|it| it.replace) {
                     request.is_forced &=
                         time_since(job.started_at()?) <= request.limits.resume_within;
@@ -149,7 +149,7 @@ impl RecordedCommand {
         Ok(RecordedCommand {
             needs,
             request,
-            main: Endpoint::of(job),
+            main: Endpoint::from_job_state(job),
             source: Endpoint::of_copy_source(job)?,
             is_trusted: is_private_to_user(&folder),
             run: None,
@@ -169,7 +169,7 @@ pub(crate) fn check_resumable(job: &State) -> Result<()> {
         let message = format!("job {id} is done; there is nothing to resume");
         return Err(Error::new(Kind::Usage, message));
     }
-    if backup::is_piped(job) {
+    if backup::is_backup_to_pipe(job) {
         let message = format!("job {id} wrote to standard output and cannot be resumed");
         let hint = format!(
             "run `{}`, then start the backup again",

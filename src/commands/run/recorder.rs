@@ -9,7 +9,7 @@ use crate::catalog::{RunEnd, RunMember, RunRecord};
 use crate::commands::access::{losses, stored};
 use crate::commands::inventory::new_archives::NewArchives;
 use crate::commands::request::{BackupOptions, Request, Work};
-use crate::commands::run::outcomes::{Outcomes, is_resumable};
+use crate::commands::run::outcomes::{Outcomes, is_resumable_exit_code};
 use crate::commands::run::state::RunState;
 use crate::commands::session::Session;
 use crate::error::Result;
@@ -24,7 +24,7 @@ pub(super) fn update_catalogues(session: &Session, work: &Work, new: &NewArchive
     let session = session.with_short_retries();
     for options in BTreeMap::from_iter(all.iter().map(|it| (&it.destination, it))).values() {
         let storage = options.open_shared_storage(&session, &new.places);
-        if let Err(error) = storage.and_then(|it| new.catalogue(&*it)) {
+        if let Err(error) = storage.and_then(|it| new.write_to_catalogue(&*it)) {
             session.warn(&format!(
                 "the new archives are not in the catalogue: {error}"
             ));
@@ -33,7 +33,7 @@ pub(super) fn update_catalogues(session: &Session, work: &Work, new: &NewArchive
 }
 
 /// Writes the record of a run at one destination.
-pub(super) struct Recorder<'a> {
+pub(super) struct RunRecorder<'a> {
     /// The backup options of any one collection that is saved to this destination. They are needed to open the
     /// destination's storage.
     options: &'a BackupOptions,
@@ -41,9 +41,13 @@ pub(super) struct Recorder<'a> {
     new: &'a NewArchives,
 }
 
-impl<'a> Recorder<'a> {
+impl<'a> RunRecorder<'a> {
     /// One recorder for each destination of a backup; none for other verbs, and for a pipe.
-    pub fn of(request: &'a Request, run: &RunState, new: &'a NewArchives) -> Vec<Self> {
+    pub fn for_each_destination(
+        request: &'a Request,
+        run: &RunState,
+        new: &'a NewArchives,
+    ) -> Vec<Self> {
         let Work::Backup(all) = &request.work else {
             return Vec::new();
         };
@@ -51,17 +55,17 @@ impl<'a> Recorder<'a> {
             names: run.collections.clone(),
             ..Selector::default()
         });
-        let mut by_place: BTreeMap<(&Path, &str), Recorder<'a>> = BTreeMap::new();
+        let mut by_place: BTreeMap<(&Path, &str), RunRecorder<'a>> = BTreeMap::new();
         for options in all.iter().filter(|it| it.delivery.is_none()) {
             let place = (options.destination.as_path(), &*options.labels.cluster);
             let cluster = options.labels.label_or_address(&run.address);
             let record = || RunRecord::new(run.id.as_str(), run.started, cluster, selector.clone());
-            let Recorder { record, .. } = by_place.entry(place).or_insert_with(|| Recorder {
+            let RunRecorder { record, .. } = by_place.entry(place).or_insert_with(|| RunRecorder {
                 options,
                 record: record(),
                 new,
             });
-            record.is_partial |= options.is_partial();
+            record.is_partial |= options.omits_part_of_collection();
             record.collections.push(RunMember {
                 name: options.collection.to_string(),
                 exit_code: None,
@@ -73,10 +77,10 @@ impl<'a> Recorder<'a> {
 
     /// Writes the first record of the run: which collections it is to save, and the `outcomes` of those that a resumed
     /// run skips.
-    pub fn start(&mut self, session: &Session, outcomes: &Outcomes) -> Result<()> {
-        match self.save(session, outcomes, None) {
+    pub fn record_start(&mut self, session: &Session, outcomes: &Outcomes) -> Result<()> {
+        match self.write_run_record(session, outcomes, None) {
             // The destination cannot be reached, so every job would wait for it in vain.
-            Err(error) if is_resumable(error.kind().exit_code()) => Err(error),
+            Err(error) if is_resumable_exit_code(error.kind().exit_code()) => Err(error),
             // Other errors are ignored: the jobs tell better what is wrong with the destination, and the record at the
             // end of the run is whole by itself.
             _ => Ok(()),
@@ -85,7 +89,7 @@ impl<'a> Recorder<'a> {
 
     /// Writes to the destination the roles and users, and the final record that marks the run as ended. A failure to
     /// write is returned as an error only if the run would otherwise be a success.
-    pub fn end(
+    pub fn record_end(
         mut self,
         session: &Session,
         outcomes: &Outcomes,
@@ -102,7 +106,7 @@ impl<'a> Recorder<'a> {
         } else {
             session.with_short_retries()
         };
-        let Err(error) = self.save(&session, outcomes, rules) else {
+        let Err(error) = self.write_run_record(&session, outcomes, rules) else {
             return Ok(());
         };
         let error = error.within(format_args!(
@@ -118,7 +122,7 @@ impl<'a> Recorder<'a> {
         Ok(())
     }
 
-    fn save(
+    fn write_run_record(
         &mut self,
         session: &Session,
         outcomes: &Outcomes,
@@ -131,7 +135,7 @@ impl<'a> Recorder<'a> {
         let archives: BTreeMap<&str, &Path> = archives
             .filter_map(|(name, outcome)| Some((name, outcome.archive.as_deref()?)))
             .collect();
-        let exit_codes: BTreeMap<&str, u8> = outcomes.exit_codes().collect();
+        let exit_codes: BTreeMap<&str, u8> = outcomes.exit_codes_by_subject().collect();
         self.record
             .collections
             .retain(|it| !outcomes.vanished.contains(&it.name));
@@ -141,9 +145,11 @@ impl<'a> Recorder<'a> {
             let Some(path) = path.filter(|_| member.archive.is_none()) else {
                 continue;
             };
-            match self.new.entry_at(&storage, path) {
+            match self.new.get_or_read_entry(&storage, path) {
                 Ok(entry) => member.archive = Some(entry.into()),
-                Err(error) if is_resumable(error.kind().exit_code()) => return Err(error),
+                Err(error) if is_resumable_exit_code(error.kind().exit_code()) => {
+                    return Err(error);
+                }
                 Err(error) => session.warn(&format!(
                     "run {} has no archive of `{}`: {error}",
                     self.record.id, member.name
@@ -151,9 +157,9 @@ impl<'a> Recorder<'a> {
             }
         }
         if let Some(rules) = rules {
-            losses::watch_earlier_runs(session, &*storage, &self.record, rules)?;
+            losses::mark_and_warn_of_losses(session, &*storage, &self.record, rules)?;
             let encrypt_to = self.options.encrypt_to.as_ref();
-            stored::write(&mut self.record, &*storage, rules, encrypt_to)?;
+            stored::write_rules_of_run(&mut self.record, &*storage, rules, encrypt_to)?;
         }
         self.record.save(&*storage)
     }

@@ -23,7 +23,7 @@ use crate::model::{CollectionName, Definition, IdSet};
 
 /// The verb and the options of `job`, rebuilt from its state. The caller adds the options that its notes record, as for
 /// every job.
-pub(in crate::commands) fn rebuild_work(jobs: &StateDir, job: &State) -> Result<Work> {
+pub(in crate::commands) fn rebuild_job_options(jobs: &StateDir, job: &State) -> Result<Work> {
     let (identity, subset) = (&job.spec.identity, rebuild_subset(jobs, job)?);
     Ok(match identity.kind {
         JobKind::Backup => Work::Backup(vec![rebuild_backup_options(identity, subset)?]),
@@ -52,7 +52,7 @@ fn rebuild_subset(jobs: &StateDir, job: &State) -> Result<Subset> {
     })
 }
 
-fn rebuild_inactive_choice(identity: &Identity) -> Inactive {
+fn rebuild_inactive_tenant_option(identity: &Identity) -> Inactive {
     match identity.setting("inactive tenants") {
         None => Inactive::Refuse,
         Some("activated" | "woken") => Inactive::Activate,
@@ -68,7 +68,7 @@ fn rebuild_backup_options(identity: &Identity, subset: Subset) -> Result<BackupO
         schema_only: !identity.with_data,
         skip_vectors: !identity.with_vectors,
         tenants: identity.tenants.clone(),
-        inactive: rebuild_inactive_choice(identity),
+        inactive: rebuild_inactive_tenant_option(identity),
         subset,
         is_group_readable: identity.setting("readers").is_some(),
         block_writes: identity.setting("writes").map(|_| BlockedUntil::Read(None)),
@@ -155,7 +155,7 @@ fn rebuild_copy_options(identity: &Identity, subset: &Subset) -> Result<Vec<Copy
     let options = |(source, target)| {
         Ok(CopyOptions {
             tenants: identity.tenants.clone(),
-            inactive: rebuild_inactive_choice(identity),
+            inactive: rebuild_inactive_tenant_option(identity),
             subset: subset.clone(),
             skip_vectors: !identity.with_vectors,
             skip_references: identity.setting("references").is_some(),

@@ -9,7 +9,7 @@ use crate::journal::StateDir;
 
 /// True if a backup of this server without a label is unfinished.
 pub(crate) fn has_unlabelled_backup(jobs: &StateDir, address: &str) -> Result<bool> {
-    let listed = jobs.unsettled_jobs()?;
+    let listed = jobs.jobs_with_work_left()?;
     let has_job = listed.iter().flat_map(|it| &it.state).any(|job| {
         let identity = &job.spec.identity;
         !job.is_done
@@ -18,8 +18,8 @@ pub(crate) fn has_unlabelled_backup(jobs: &StateDir, address: &str) -> Result<bo
             && identity.setting(Identity::CLUSTER_LABEL).is_none()
     });
     let is_unlabelled = |run: &RunState| {
-        let request = Request::load(&jobs.run_folder(&run.id), |name| {
-            jobs.read_of_run(&run.id, name)
+        let request = Request::load(&jobs.run_folder_path(&run.id), |name| {
+            jobs.read_run_file(&run.id, name)
         });
         matches!(request, Ok(Some(Request { work: Work::Backup(all), .. })) if all.iter().all(|it| it.labels.cluster.is_empty()))
     };

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use super::{Outcomes, is_verdict_code};
+use super::{Outcomes, is_verdict_exit_code};
 use crate::catalog::split_collection_from_archive_name;
 use crate::commands::backup::alias::requested_collection_name;
 use crate::commands::request::{LeftOut, Request, RestoreOptions, Work};
@@ -54,7 +54,7 @@ impl CollectionResult {
 
 impl Outcomes {
     /// One result for each collection of `request`. `started` are the jobs that this process has worked on.
-    pub(crate) fn by_collection(
+    pub(crate) fn results_by_collection(
         &self,
         request: &Request,
         jobs: &StateDir,
@@ -63,9 +63,9 @@ impl Outcomes {
         let of_run = self
             .run
             .iter()
-            .flat_map(|id| jobs.jobs_for_run(id).unwrap_or_default());
+            .flat_map(|id| jobs.candidate_jobs_for_run(id).unwrap_or_default());
         let of_run = of_run.flat_map(|it| it.state).filter(|job| {
-            super::jobs::run_of(job).as_deref() == self.run.as_ref().map(JobId::as_str)
+            super::jobs::run_id_of_job(job).as_deref() == self.run.as_ref().map(JobId::as_str)
         });
         let own = started.iter().filter_map(|id| jobs.job(id)?.state.ok());
         let mut states = Vec::from_iter(of_run.chain(own));
@@ -75,13 +75,16 @@ impl Outcomes {
                 self.results_of_targets(&request.work, jobs, states.last())
             }
             work => {
-                let names = work.members().into_iter().map(CollectionName::as_str);
+                let names = work
+                    .collections_with_own_job()
+                    .into_iter()
+                    .map(CollectionName::as_str);
                 let names = names.filter(|name| !self.vanished.iter().any(|it| it == name));
                 Vec::from_iter(names.map(|name| {
                     let job = states
                         .iter()
                         .rfind(|job| requested_collection_name(job) == name);
-                    self.result_of_member(name, jobs, job)
+                    self.result_of_collection_job(name, jobs, job)
                 }))
             }
         };
@@ -94,7 +97,7 @@ impl Outcomes {
             .left_out
             .iter()
             .filter(|it| !it.subject.starts_with("--"));
-        all.extend(left_out.map(result_of_left_out));
+        all.extend(left_out.map(result_of_early_failure));
         all
     }
 
@@ -104,14 +107,14 @@ impl Outcomes {
         if let Some((_, outcome)) = self.finished().find(|it| it.0 == subject) {
             result.exit_code = Some(outcome.exit_code);
             result.archive = outcome.archive.as_ref().map(|it| it.display().to_string());
-        } else if let Some(error) = self.error_of(subject) {
+        } else if let Some(error) = self.error_of_subject(subject) {
             result.set_error(error);
         }
         result
     }
 
     /// The result for a collection that has a job of its own, as in a backup or a clear.
-    fn result_of_member(
+    fn result_of_collection_job(
         &self,
         name: &str,
         jobs: &StateDir,
@@ -121,7 +124,7 @@ impl Outcomes {
         let finished = job.filter(|_| result.exit_code.is_some() && result.error.is_none());
         CollectionResult {
             collection: Some(name.to_owned()),
-            is_verified: finished.and_then(|job| is_verified(jobs, job)),
+            is_verified: finished.and_then(|job| has_passed_verification(jobs, job)),
             job: job.map(|it| it.job.clone()),
             ..result
         }
@@ -151,7 +154,7 @@ impl Outcomes {
         let entries = report["collections"]
             .as_array()
             .map_or(&[][..], Vec::as_slice);
-        let is_all_verified = job.and_then(|job| is_verified(jobs, job));
+        let is_all_verified = job.and_then(|job| has_passed_verification(jobs, job));
         let mut all = Vec::new();
         for (place, (name, archive)) in targets.into_iter().enumerate() {
             let recorded = job.and_then(|job| job.spec.identity.targets().nth(place));
@@ -167,7 +170,7 @@ impl Outcomes {
                 .find(|it| it["collection"].as_str() == result.collection.as_deref());
             entry
                 .into_iter()
-                .for_each(|it| take_own_verdict(&mut result, it));
+                .for_each(|it| apply_verdict_from_report(&mut result, it));
             all.push(result);
         }
         all
@@ -176,11 +179,11 @@ impl Outcomes {
 
 /// Replaces the exit code of the whole job in `result` by the verdict in `entry`, the report's entry for this
 /// collection, if the two differ.
-fn take_own_verdict(result: &mut CollectionResult, entry: &Value) {
+fn apply_verdict_from_report(result: &mut CollectionResult, entry: &Value) {
     let code = entry["exit_code"]
         .as_u64()
         .and_then(|it| u8::try_from(it).ok());
-    if code == result.exit_code || !code.is_some_and(is_verdict_code) {
+    if code == result.exit_code || !code.is_some_and(is_verdict_exit_code) {
         return;
     }
     let was_compared = !entry["digests"].is_null() || !entry["target_digest"].is_null();
@@ -190,8 +193,8 @@ fn take_own_verdict(result: &mut CollectionResult, entry: &Value) {
 }
 
 /// Whether the comparison of `job` has found no difference, as `jobs show` reports it; `None` if there was none.
-fn is_verified(jobs: &StateDir, job: &State) -> Option<bool> {
-    let verdict = jobs.history(&job.job).verify_result();
+fn has_passed_verification(jobs: &StateDir, job: &State) -> Option<bool> {
+    let verdict = jobs.read_history(&job.job).final_verify_verdict();
     verdict.map(|it| it == Verdict::Complete)
 }
 
@@ -209,7 +212,7 @@ fn collection_of_archive(archive: &Path) -> Option<String> {
 
 /// The result for a part of the request that has failed before the job. Its subject is a collection or the path of an
 /// archive.
-fn result_of_left_out(part: &LeftOut) -> CollectionResult {
+fn result_of_early_failure(part: &LeftOut) -> CollectionResult {
     let subject = &part.subject;
     let is_collection = CollectionName::parse(subject).is_ok();
     let mut result = CollectionResult {

@@ -19,7 +19,10 @@ use crate::job::JobKind;
 /// Marks every complete archive of a run except the first one of its collection, so that retention counts the run once.
 /// In a restart loop, an earlier run has made the first one.
 pub(super) fn mark_repeated_archives(session: &Session, run: &RunState) -> Result<()> {
-    let (jobs, mut counted) = (session.state.jobs_for_run(&run.id)?, BTreeSet::new());
+    let (jobs, mut counted) = (
+        session.state.candidate_jobs_for_run(&run.id)?,
+        BTreeSet::new(),
+    );
     for job in run.members(&jobs).filter(|job| job.exit_code == Some(0)) {
         let is_repeat = !counted.insert(job.collection()) || run.repeats_after.is_some();
         if run.kind == JobKind::Backup && is_repeat {
@@ -43,7 +46,7 @@ pub(super) async fn apply_retention(
     {
         let archive = outcome.archive.as_ref().and_then(|path| path.file_name());
         if let Some(options) = all.iter().find(|it| it.collection.as_str() == name)
-            && let (Some(policy), Some(archive)) = (options.retention(), archive)
+            && let (Some(policy), Some(archive)) = (options.retention_policy(), archive)
         {
             let (from, archive) = (&options.destination, archive.to_string_lossy().into_owned());
             match requests

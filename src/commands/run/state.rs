@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::commands::backup::alias::requested_collection_name;
-use crate::commands::run::outcomes::is_resumable;
+use crate::commands::run::outcomes::is_resumable_exit_code;
 use crate::commands::session::notes::{RUN, time_since};
 use crate::error::{Error, Kind, Result};
 use crate::job::{JobId, JobKind, Verdict};
@@ -48,10 +48,10 @@ pub(crate) struct RunState {
 impl RunState {
     /// The run with this id; `None` if there is none, or if a crash has kept it from starting.
     pub fn read(jobs: &StateDir, id: &JobId) -> Result<Option<Self>> {
-        let bytes = jobs.read_of_run(id, FILE)?;
+        let bytes = jobs.read_run_file(id, FILE)?;
         let parsed = bytes.map(|bytes| serde_json::from_slice(&bytes));
         parsed.transpose().map_err(|cause| {
-            let path = jobs.run_folder(id).join(FILE);
+            let path = jobs.run_folder_path(id).join(FILE);
             Error::new(
                 Kind::JournalDamaged,
                 format!("`{}` is damaged", path.display()),
@@ -123,11 +123,11 @@ impl RunState {
     /// True for a backup run that has ended with a failure that no resume repairs, and that started more than
     /// [`RESTARTS_WITHIN`] ago. Such a run is not continued: the cause may last, and must not keep the next backup from
     /// saving the other collections.
-    pub(super) fn is_outdated(&self) -> bool {
+    pub(super) fn is_old_failed_backup(&self) -> bool {
         self.kind == JobKind::Backup
             && self
                 .exit_code
-                .is_some_and(|code| code != 0 && !is_resumable(code))
+                .is_some_and(|code| code != 0 && !is_resumable_exit_code(code))
             && time_since(self.started) > RESTARTS_WITHIN
     }
 
@@ -135,7 +135,8 @@ impl RunState {
     /// this outdated run. A restart loop is a series of runs that a scheduler starts again after each failure.
     pub(super) fn time_since_first_restart(&self) -> Option<Duration> {
         let age = time_since(self.started);
-        let is_restart = self.is_outdated() && age.saturating_sub(self.lasted?) <= RESTARTS_WITHIN;
+        let is_restart =
+            self.is_old_failed_backup() && age.saturating_sub(self.lasted?) <= RESTARTS_WITHIN;
         is_restart.then(|| age.saturating_add(self.repeats_after.unwrap_or_default()))
     }
 
@@ -143,8 +144,8 @@ impl RunState {
     pub fn status(&self, jobs: &[Listed]) -> RunStatus {
         match self.exit_code {
             _ if self.members(jobs).any(|job| !job.is_done) => RunStatus::Unfinished,
-            Some(code) if is_verdict_code(code) => RunStatus::Done,
-            Some(code) if !is_resumable(code) => RunStatus::Failed,
+            Some(code) if is_verdict_exit_code(code) => RunStatus::Done,
+            Some(code) if !is_resumable_exit_code(code) => RunStatus::Failed,
             _ => RunStatus::Unfinished,
         }
     }
@@ -161,7 +162,7 @@ pub(crate) enum RunStatus {
 }
 
 /// True for the exit code of a job that has reached its end with a verdict: complete, incomplete or different.
-pub(crate) fn is_verdict_code(code: u8) -> bool {
+pub(crate) fn is_verdict_exit_code(code: u8) -> bool {
     let verdicts = [Verdict::Complete, Verdict::Incomplete, Verdict::Different];
     verdicts.iter().any(|verdict| verdict.exit_code() == code)
 }

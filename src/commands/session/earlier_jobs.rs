@@ -20,7 +20,7 @@ impl Session {
     /// Finished backups are checked too, because a backup may have finished before the clear that it belongs to was
     /// killed.
     pub(super) fn warn_of_blocked_writes(&self) -> Result<()> {
-        for listed in self.state.unsettled_jobs()? {
+        for listed in self.state.jobs_with_work_left()? {
             let is_backup = |state: &State| state.spec.identity.kind == JobKind::Backup;
             let is_left =
                 |state: &State| !listed.is_running && (!state.is_done || is_backup(state));

@@ -91,7 +91,7 @@ pub(in crate::commands) async fn add_estimates_to_plan<S: Source>(
     };
     plan.words("size estimate", size).member(
         "size_bytes_estimate",
-        sample.estimate_compressed_size_of_objects(objects),
+        sample.extrapolate_compressed_size(objects),
     );
     let page = engine::usual_page(
         &session.tuning,
@@ -132,7 +132,7 @@ pub(in crate::commands) async fn estimate_read_time<S: Source>(
 
 /// Adds to a plan for about how long and `when` the job will block writes, and a caution about auto-schema during the
 /// block. The time is in whole seconds, at least one, because an estimate is not more precise.
-pub(in crate::commands) fn add_block_estimate(plan: &mut Plan, time: Duration, when: &str) {
+pub(in crate::commands) fn add_write_block_estimate(plan: &mut Plan, time: Duration, when: &str) {
     let (words, seconds) = round_up_to_seconds(time);
     plan.words("writes refused", format!("for about {words}, {when}"))
         .member("blocked_seconds_estimate", seconds);
@@ -210,7 +210,7 @@ impl ObjectSizeSample {
     }
 
     /// Extrapolates the compressed size of the sample to `objects` objects, in bytes.
-    fn estimate_compressed_size_of_objects(&self, objects: u64) -> u64 {
+    fn extrapolate_compressed_size(&self, objects: u64) -> u64 {
         if objects == 0 || objects == self.objects {
             return self.stored;
         }
@@ -226,7 +226,7 @@ impl ObjectSizeSample {
         }
         format!(
             "{}, from a sample of {}",
-            approximate_size_text(self.estimate_compressed_size_of_objects(objects)),
+            approximate_size_text(self.extrapolate_compressed_size(objects)),
             counted(self.objects, "object")
         )
     }

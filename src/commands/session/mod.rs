@@ -196,7 +196,7 @@ impl Session {
         }
         let what = format!(
             "the {} of {}",
-            identity.noun(),
+            identity.noun_for_messages(),
             describe_source_and_target(identity)
         );
         let claim = self.state.claim(&identity.key(), &what);
@@ -229,8 +229,8 @@ impl Session {
         &self,
         identity: &Identity,
     ) -> Result<Option<(JobFolder, State)>> {
-        for listed in self.state.unsettled_jobs()? {
-            let Some(state) = self.state_or_warning(listed.state, &listed.id)? else {
+        for listed in self.state.jobs_with_work_left()? {
+            let Some(state) = self.warn_if_state_unreadable(listed.state, &listed.id)? else {
                 continue;
             };
             if state.is_done || !state.spec.identity.is_about_the_same(identity) {
@@ -248,7 +248,7 @@ impl Session {
 
     /// Turns the failure to read a job's state into a warning and `None`, because nobody can tell what that job is
     /// about. A lack of open files says nothing about the job, so it stays an error.
-    fn state_or_warning(&self, state: Result<State>, id: &JobId) -> Result<Option<State>> {
+    fn warn_if_state_unreadable(&self, state: Result<State>, id: &JobId) -> Result<Option<State>> {
         match state {
             Err(error) if error.kind() != Kind::Exhausted => {
                 self.warn(&format!("job {id} cannot be read and is ignored: {error}"));

@@ -151,7 +151,7 @@ fn prepare_pipes_folder(session: &Session) -> Result<PathBuf> {
 /// unreadable.
 fn is_needed_by_unfinished_job(session: &Session, path: &Path) -> Result<bool> {
     let path = path.display().to_string();
-    let jobs = session.state.unsettled_jobs()?;
+    let jobs = session.state.jobs_with_work_left()?;
     Ok(jobs.iter().any(|job| match &job.state {
         Ok(state) => {
             let identity = &state.spec.identity;

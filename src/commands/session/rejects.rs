@@ -80,7 +80,7 @@ pub(in crate::commands) fn read_grouped_by_reason(
             Error::new(Kind::Failed, format!("`{}` is damaged", path.display())).with_cause(cause)
         })?;
         if only.is_none_or(|member| member == line.member) {
-            count_reject_under_its_reason(&mut kinds, line.id, line.reason);
+            add_reject_to_group(&mut kinds, line.id, line.reason);
         }
     }
     Ok(sort_by_frequency(kinds))
@@ -90,7 +90,7 @@ pub(in crate::commands) fn read_grouped_by_reason(
 pub(in crate::commands) fn group_by_reason(rejects: &[Reject]) -> Vec<RejectGroup> {
     let mut kinds = BTreeMap::new();
     for Reject { key, reason } in rejects {
-        count_reject_under_its_reason(&mut kinds, key.id.to_string(), reason.clone());
+        add_reject_to_group(&mut kinds, key.id.to_string(), reason.clone());
     }
     sort_by_frequency(kinds)
 }
@@ -104,11 +104,7 @@ fn sort_by_frequency(kinds: BTreeMap<String, RejectGroup>) -> Vec<RejectGroup> {
 
 /// Counts the rejected object `id` in the group for the reason in its error message `words`. Once there are
 /// `MAX_REASONS` groups, an object with a new reason is counted under "other reasons".
-fn count_reject_under_its_reason(
-    kinds: &mut BTreeMap<String, RejectGroup>,
-    id: String,
-    words: String,
-) {
+fn add_reject_to_group(kinds: &mut BTreeMap<String, RejectGroup>, id: String, words: String) {
     let mut reason = reason_of(&words);
     if kinds.len() >= MAX_REASONS && !kinds.contains_key(&reason.words) {
         (reason.words, reason.hint) = (String::new(), None);
@@ -134,7 +130,7 @@ mod tests {
         let mut kinds = BTreeMap::new();
         for number in 0..3 {
             let words = format!("tenant not found: \"t{number}\"");
-            count_reject_under_its_reason(&mut kinds, number.to_string(), words);
+            add_reject_to_group(&mut kinds, number.to_string(), words);
         }
         let sentences: Vec<String> = kinds.values().map(RejectGroup::to_sentence).collect();
         assert_eq!(
@@ -142,11 +138,7 @@ mod tests {
             ["3 objects, such as 0: tenant not found: \"t0\""]
         );
         for number in 0..100 {
-            count_reject_under_its_reason(
-                &mut kinds,
-                number.to_string(),
-                format!("reason x{number}"),
-            );
+            add_reject_to_group(&mut kinds, number.to_string(), format!("reason x{number}"));
         }
         assert_eq!(kinds.len(), MAX_REASONS + 1);
         assert_eq!(kinds.values().map(|some| some.count).sum::<u64>(), 103);

@@ -117,7 +117,10 @@ pub(in crate::commands) fn add_archive_details_to_report(
     }
     let rejects = RejectSummary::read(folder)?;
     let integrity = account.trailer.map(|trailer| &trailer.integrity);
-    let mut details = vec![("tenants", Detail::Tenants(tenant_lines(account, &rejects)))];
+    let mut details = vec![(
+        "tenants",
+        Detail::Tenants(tenant_report_entries(account, &rejects)),
+    )];
     let mut add = |name, value| details.push((name, Detail::Small(value)));
     let left_out = account.trailer.map(left_out_tenants).unwrap_or_default();
     let has_point = |it: &Trailer| it.note_after(Trailer::POINT_SUMMARY).is_some();
@@ -150,7 +153,7 @@ fn left_out_tenants(trailer: &Trailer) -> BTreeSet<TenantHash> {
 /// The `tenants` member of a job's report: for each selected tenant of the archive, its status, its number of objects,
 /// their digest and the number of rejected objects. Of the tenants that the archive has left out, only the first few are
 /// listed. Null if the archive lists no tenants.
-fn tenant_lines<'a>(
+fn tenant_report_entries<'a>(
     account: &ArchiveDetails<'a>,
     rejects: &RejectSummary,
 ) -> Option<Vec<TenantLine<'a>>> {
@@ -288,7 +291,7 @@ fn basic_report_text(folder: &JobFolder, state: &State, summary: &Summary) -> St
         "notes": summary.notes,
         "archives": state.archives,
     });
-    for (name, value) in History::read(folder.path(), state).members(false) {
+    for (name, value) in History::read(folder.path(), state).report_json_members(false) {
         report[name] = value;
     }
     format!("{report:#}\n")

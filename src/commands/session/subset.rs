@@ -138,13 +138,13 @@ impl Subset {
     /// Adds the selection and its number of objects to the plan that the user sees. The job reads `all` objects, and
     /// `selected` is the number of those that match, if they were counted.
     pub(crate) fn add_selection_to_plan(&self, plan: &mut Plan, all: u64, selected: Option<u64>) {
-        self.add_partly_counted_selection(plan, all, selected, 0);
+        self.add_partial_count_to_plan(plan, all, selected, 0);
     }
 
     /// Adds the selection and its number of objects to the plan of a job that also handles `uncounted` inactive
     /// tenants, whose objects the server does not count. The job reads `all` other objects, and `selected` is the
     /// number of those that match, if they were counted.
-    pub(crate) fn add_partly_counted_selection(
+    pub(crate) fn add_partial_count_to_plan(
         &self,
         plan: &mut Plan,
         all: u64,

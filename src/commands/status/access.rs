@@ -2,7 +2,7 @@
 
 use super::context::StatusContext;
 use super::finding::Finding;
-use super::recovery::run_with_access;
+use super::recovery::last_run_with_saved_roles;
 use crate::catalog::RunRecord;
 use crate::commands::access::{self, losses, stored};
 use crate::commands::session::Session;
@@ -14,7 +14,7 @@ impl StatusContext<'_> {
     /// Returns a problem for each backup run whose saved roles and users have all vanished from the server, unless that
     /// loss was accepted. Returns nothing for a server without collections or with an unfinished restore: such a server
     /// has a problem of its own, whose remedy also restores the roles and users.
-    pub async fn vanished_access_findings(
+    pub async fn vanished_roles_and_users_findings(
         &self,
         session: &Session,
         client: &Client,
@@ -26,7 +26,10 @@ impl StatusContext<'_> {
         if self.request.is_narrowed || is_recovering {
             return Vec::new();
         }
-        let (storage, last) = (&*overview.stock.storage, run_with_access(self.choice));
+        let (storage, last) = (
+            &*overview.stock.storage,
+            last_run_with_saved_roles(self.choice),
+        );
         let watched = self.choice.holdings.runs.iter().filter(|run| {
             let is_last = last.is_some_and(|it| it.id == run.id) && !run.is_access_settled();
             is_last || run.cluster == self.choice.server && run.has_vanished_access()
@@ -38,7 +41,7 @@ impl StatusContext<'_> {
             return Vec::new();
         }
         let mut findings = Vec::new();
-        let present = access::read_rules(session, client).await;
+        let present = access::read_server_rules(session, client).await;
         if let Err(error) = &present {
             findings.push(Finding::neutral_note(
                 "roles",
@@ -47,16 +50,20 @@ impl StatusContext<'_> {
         }
         for (run, summary) in saved {
             let summary = summary.as_ref();
-            let is_gone = |present: &AccessRules| losses::has_vanished(run, summary, present);
+            let is_gone =
+                |present: &AccessRules| losses::has_server_lost_access(run, summary, present);
             if present.as_ref().map_or(run.has_vanished_access(), is_gone) {
-                let message = losses::loss_sentence(run, summary);
+                let message = losses::describe_access_loss(run, summary);
                 findings.push(Finding::problem(
                     "roles",
                     message,
-                    remedy_for_loss(run, storage, summary.is_some()),
+                    vanished_access_remedy(run, storage, summary.is_some()),
                 ));
             } else if summary.is_none() && present.is_ok() {
-                findings.push(Finding::neutral_note("roles", losses::unread_sentence(run)));
+                findings.push(Finding::neutral_note(
+                    "roles",
+                    losses::describe_unreadable_access(run),
+                ));
             }
         }
         findings
@@ -66,8 +73,9 @@ impl StatusContext<'_> {
 /// The remedy for the vanished roles and users of the backup `run`: one command that restores them, and one that
 /// accepts their loss. If the saved roles and users are not readable, `status` cannot see that they are back, so only
 /// the second command ends the problem.
-fn remedy_for_loss(run: &RunRecord, storage: &dyn Storage, is_readable: bool) -> String {
-    let restore = losses::restore_command(run, storage, losses::access_restore_flags(run, storage));
+fn vanished_access_remedy(run: &RunRecord, storage: &dyn Storage, is_readable: bool) -> String {
+    let restore =
+        losses::access_restore_command(run, storage, losses::access_restore_flags(run, storage));
     let accept = losses::accept_loss_command(run, storage);
     if is_readable {
         return format!("`{restore}`; or, if the loss is intended, `{accept}`");

@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::StatusRequest;
 use super::context::StatusContext;
-use super::finding::{Finding, abridged_names, format_rough_duration, time_since};
-use super::losses::defer_repeated_backups;
+use super::finding::{Finding, format_rough_duration, join_first_few_names, time_since};
+use super::losses::keep_only_last_backup_advice;
 use crate::catalog::{DrillMark, Entry};
 use crate::commands::inventory::{CheckedCollection, Status};
 use crate::count::counted;
@@ -20,15 +20,15 @@ impl StatusContext<'_> {
     /// All findings about the backup destination: lost data, missing or old backups, obstacles to a restore, and
     /// drills. A loss is listed before any advice to make a backup, because that backup would save the damaged state.
     pub fn destination_findings(&self) -> Vec<Finding> {
-        let checked = self.freshness_checks_by_name();
+        let checked = self.backup_freshness_by_collection();
         let mut expected = self.names_needing_backup();
-        let (mut all, to_restore) = self.find_recent_losses();
+        let (mut all, to_restore) = self.find_losses_since_backup();
         all.extend(self.deleted_collection_problems());
-        all.extend(self.problems_of_losses_between_archives());
-        all.extend(self.problems_of_collections_restore_skipped(&all));
+        all.extend(self.loss_between_archives_problems());
+        all.extend(self.held_back_collection_problems(&all));
         // Awaited tenants come first: their command adds all tenants at once, which may also undo the other losses.
-        all.splice(..0, self.tenants_missing_after_restore_problems());
-        defer_repeated_backups(&mut all);
+        all.splice(..0, self.awaited_tenant_problems());
+        keep_only_last_backup_advice(&mut all);
         all.extend(self.vanished_tenants_note(&all));
         let obstacles = [
             self.restore_obstacle_findings(&expected),
@@ -42,12 +42,12 @@ impl StatusContext<'_> {
         all.extend(cold.clone());
         all.extend(self.aliases_changed_since_backup_note());
         all.extend(
-            self.summarize_restorable_collections(
+            self.restorable_collections_findings(
                 &cold.map(|it| it.collections).unwrap_or_default(),
             ),
         );
-        all.extend(self.forecast_findings());
-        all.extend(self.findings_on_due_tenants());
+        all.extend(self.restore_forecast_findings());
+        all.extend(self.due_tenant_findings());
         let mut last: BTreeMap<&str, &DrillMark> = BTreeMap::new();
         for (name, it) in expected
             .iter()
@@ -87,7 +87,7 @@ impl StatusContext<'_> {
         let names = Vec::from_iter(cold.iter().map(|it| needed[it.0]));
         let message = format!(
             "a restore of {} would fail: {error}",
-            abridged_names(&names)
+            join_first_few_names(&names)
         );
         let remedy = format!(
             "`{}`, and let the lifecycle rule of the bucket spare the newest archives \
@@ -168,7 +168,7 @@ impl StatusContext<'_> {
             let finding = match fault {
                 Some(UNKNOWN) => Finding::problem(
                     "backups",
-                    format!("{UNKNOWN}: {}", abridged_names(&names)),
+                    format!("{UNKNOWN}: {}", join_first_few_names(&names)),
                     format!(
                         "check the name; `{}` lists the collections",
                         PrintedCommand::new(Verb::List)
@@ -176,7 +176,7 @@ impl StatusContext<'_> {
                 ),
                 Some(OFFLOADED) => Finding::problem(
                     "backups",
-                    format!("{OFFLOADED}: {}", abridged_names(&names)),
+                    format!("{OFFLOADED}: {}", join_first_few_names(&names)),
                     format!(
                         "`{command}`; give scheduled backups --skip-inactive, too, or set \
                          `skip_inactive` in the profile"
@@ -184,7 +184,7 @@ impl StatusContext<'_> {
                 ),
                 Some(fault) => Finding::problem(
                     "backups",
-                    format!("{fault}: {}", abridged_names(&names)),
+                    format!("{fault}: {}", join_first_few_names(&names)),
                     format!("`{command}`"),
                 ),
                 None => Finding::good_news(
@@ -205,7 +205,7 @@ impl StatusContext<'_> {
     /// Sums up what the destination can restore: the collections, their number of objects, their age, and the restore
     /// command. Collections that the restore would stop for are not counted, such as those in `cold`, whose archives
     /// are in cold storage. Notes follow about the archives of other servers, and about files that cannot be opened.
-    fn summarize_restorable_collections(&self, cold: &[String]) -> Vec<Finding> {
+    fn restorable_collections_findings(&self, cold: &[String]) -> Vec<Finding> {
         let forecast = &self.recovery.forecast;
         let archived = self
             .collections_to_check_for_restore()
@@ -244,7 +244,7 @@ impl StatusContext<'_> {
                 let age = format_rough_duration(time_since(oldest));
                 let message = format!(
                     "`{place}` can restore {}: {objects}, at most {age} old",
-                    abridged_names(&names)
+                    join_first_few_names(&names)
                 );
                 Finding {
                     remedy: Some(format!(
@@ -274,13 +274,13 @@ impl StatusContext<'_> {
         let Some(stock) = self.overview.map(|it| &it.stock) else {
             return all;
         };
-        let others = stock.describe_others(self.choice.server);
+        let others = stock.other_clusters_message(self.choice.server);
         all.extend(others.map(|it| Finding::neutral_note("destination", it)));
         let unreadable = Vec::from_iter(stock.listing.unreadable.iter().map(|it| it.0.as_str()));
         if !unreadable.is_empty() {
             let message = format!(
                 "not counted, because they cannot be opened: {}",
-                abridged_names(&unreadable)
+                join_first_few_names(&unreadable)
             );
             all.push(Finding::neutral_note("destination", message));
         }
@@ -325,7 +325,7 @@ fn drill_findings(
             all.push(
                 Finding::problem(
                     "drill",
-                    format!("{fault}: {}", abridged_names(&names)),
+                    format!("{fault}: {}", join_first_few_names(&names)),
                     &remedy,
                 )
                 .with_collections(&names),

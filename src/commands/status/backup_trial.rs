@@ -33,7 +33,7 @@ pub(crate) struct BackupTrial {
 impl BackupTrial {
     /// Adds a finding for the outcome of one check: good news with its message, or a problem with its error. `remedy`
     /// is shown if the error has no hint of its own.
-    pub fn record_check_outcome(
+    pub fn add_finding_for_check(
         &mut self,
         topic: &'static str,
         outcome: Result<String>,
@@ -64,7 +64,7 @@ impl BackupTrial {
         let (client, version) = match contact.await {
             Ok(found) => found,
             Err(error) => {
-                return self.record_check_outcome(
+                return self.add_finding_for_check(
                     "rest",
                     Err(error),
                     "check --url and --api-key-file",
@@ -86,7 +86,7 @@ impl BackupTrial {
                 )
             }),
             (_, reached) => {
-                self.record_check_outcome("grpc", reached.map(|()| "reached".to_owned()), remedy)
+                self.add_finding_for_check("grpc", reached.map(|()| "reached".to_owned()), remedy)
             }
         }
         let policy = session.context().policy;
@@ -96,11 +96,11 @@ impl BackupTrial {
             })
             .await;
         let remedy = "grant the key the permissions listed in docs/reference/permissions.md";
-        self.record_check_outcome("permissions", permitted, remedy);
+        self.add_finding_for_check("permissions", permitted, remedy);
         // The note is only advice, and a failure to list tenants shows in the check of the permissions.
         let inactive = count_inactive_tenants(&client).await.unwrap_or(0);
-        self.findings.extend(many_inactive_note(inactive));
-        let rules = access::read_rules(session, &client).await;
+        self.findings.extend(many_inactive_tenants_note(inactive));
+        let rules = access::read_server_rules(session, &client).await;
         self.reads_access = rules.is_ok();
         let roles = match rules {
             Ok(_) => Finding::good_news("roles", "can be backed up"),
@@ -141,7 +141,7 @@ impl BackupTrial {
             Ok(format!("`{place}` can be written"))
         });
         let remedy = "let this user write there, or pass another --output";
-        self.record_check_outcome("destination", outcome.await, remedy);
+        self.add_finding_for_check("destination", outcome.await, remedy);
     }
 }
 
@@ -194,7 +194,7 @@ async fn count_inactive_tenants(client: &Client) -> Result<u64> {
 
 /// A note that backups are slow because they activate many `inactive` tenants. It suggests the setting
 /// `activate_every`, and says that a change may then be saved later. `None` if there are few such tenants.
-fn many_inactive_note(inactive: u64) -> Option<Finding> {
+fn many_inactive_tenants_note(inactive: u64) -> Option<Finding> {
     let message = format!(
         "each backup activates all {}, which is slow",
         counted(inactive, "inactive tenant")

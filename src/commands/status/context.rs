@@ -75,7 +75,7 @@ impl<'a> StatusContext<'a> {
 
     /// The result of the freshness check for each selected collection. A collection that is backed up by an alias is
     /// found both under the alias and under its own name.
-    pub fn freshness_checks_by_name(&self) -> BTreeMap<&'a str, &'a CheckedCollection> {
+    pub fn backup_freshness_by_collection(&self) -> BTreeMap<&'a str, &'a CheckedCollection> {
         let all = || self.overview.into_iter().flat_map(|it| &it.collections);
         let by_own =
             all().filter_map(|it| Some((&it.freshness.last.as_ref()?.entry.collection, it)));
@@ -116,17 +116,17 @@ impl<'a> StatusContext<'a> {
 
     /// The `col backup` command that makes a verified backup of all selected collections.
     pub fn suggested_backup_command(&self) -> PrintedCommand {
-        self.with_backup_flags(self.request.remedy_flags.backup.clone())
+        self.add_suggested_backup_flags(self.request.remedy_flags.backup.clone())
     }
 
     /// The `col backup` command that makes one verified backup of the collections in `names`.
     pub fn suggested_backup_command_for(&self, names: &[&str]) -> PrintedCommand {
-        self.with_backup_flags(PrintedCommand::new(Verb::Backup).operands(names))
+        self.add_suggested_backup_flags(PrintedCommand::new(Verb::Backup).operands(names))
     }
 
     /// Completes a suggested `backup` command with the flags for the destination, the cluster label and the encryption.
     /// If the server has offloaded tenants, also adds the flags without which the backup would exit with 3.
-    fn with_backup_flags(&self, backup: PrintedCommand) -> PrintedCommand {
+    fn add_suggested_backup_flags(&self, backup: PrintedCommand) -> PrintedCommand {
         let flags = &self.request.remedy_flags;
         let offloaded = self
             .has_offloaded_tenants()
@@ -135,16 +135,19 @@ impl<'a> StatusContext<'a> {
             .with(flags.output.clone())
             .with(offloaded.unwrap_or_default())
             .with(flags.label.clone())
-            .with(self.encryption_flags().unwrap_or_default())
+            .with(
+                self.encryption_flags_like_newest_archive()
+                    .unwrap_or_default(),
+            )
     }
 
     /// The flags that make a suggested backup use the same format and encryption as the newest archive. `None` if that
     /// archive is not encrypted, or if the destination is the one of the user's profile.
-    fn encryption_flags(&self) -> Option<Vec<Flag>> {
+    fn encryption_flags_like_newest_archive(&self) -> Option<Vec<Flag>> {
         let newest = self.choice.newest_chosen_archive();
         let entry =
             self.catalog_entry_of_archive_at(newest.filter(|_| !self.request.is_of_profile)?);
-        let recipients = self.overview?.stock.recipients_of(entry)?;
+        let recipients = self.overview?.stock.encryption_recipients(entry)?;
         let mut flags = vec![Flag::Repeated(
             "format".to_owned(),
             entry.format.to_string(),

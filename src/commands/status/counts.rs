@@ -31,7 +31,7 @@ pub(super) struct LiveCount {
 /// Counts the objects of the collection `name` on the server, and compares the count with its newest restore point.
 /// `tenants` are the collection's tenants, if it is multi-tenant. `place` is the index of its newest archive in the
 /// holdings of `stock`.
-pub(super) async fn count_collection(
+pub(super) async fn count_and_compare_with_archive(
     client: &Client,
     name: &CollectionName,
     tenants: Option<&TenantStates>,
@@ -41,9 +41,10 @@ pub(super) async fn count_collection(
     let size = match tenants {
         None => Some(PointSize::exactly(client.count(name, &Tenant::NONE).await?)),
         Some(tenants) => {
-            let active = count_active(client, name, tenants, point.at_most).await?;
+            let active =
+                count_objects_in_active_tenants(client, name, tenants, point.at_most).await?;
             active
-                .map(|it| add_inactive(it, tenants, stock, place))
+                .map(|it| add_archived_inactive_tenant_objects(it, tenants, stock, place))
                 .transpose()?
         }
     };
@@ -55,7 +56,7 @@ pub(super) async fn count_collection(
 
 /// Counts the objects in those of the `tenants` that are active. Stops and returns `None` as soon as the sum exceeds
 /// half of the `archived` number of objects, because that rules out a loss.
-async fn count_active(
+async fn count_objects_in_active_tenants(
     client: &Client,
     name: &CollectionName,
     tenants: &TenantStates,
@@ -81,7 +82,7 @@ async fn count_active(
 
 /// Adds an estimate for the `tenants` that are not active to `size`: the number of objects that these tenants have in
 /// the restore point of the archive at index `place`.
-fn add_inactive(
+fn add_archived_inactive_tenant_objects(
     mut size: PointSize,
     tenants: &TenantStates,
     stock: &DestinationContents,
@@ -91,8 +92,9 @@ fn add_inactive(
     let inactive = tenants.iter().filter(|it| *it.1 != TenantStatus::Hot);
     let inactive = inactive.map(|it| TenantHash::from_name(it.0));
     let history = holdings.history_until(place);
-    let saved =
-        holdings.last_saved_tenants(&history, inactive, &|at| stock.tenants_with_key(at))?;
+    let saved = holdings.last_saved_tenants(&history, inactive, &|at| {
+        stock.read_archive_tenants_with_key(at)
+    })?;
     let counts = saved.tenants.values().map(|it| it.restored_objects());
     size.at_least = counts
         .clone()

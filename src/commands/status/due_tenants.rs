@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use super::context::StatusContext;
-use super::finding::{Finding, abridged_names, format_rough_duration, time_since};
+use super::finding::{Finding, format_rough_duration, join_first_few_names, time_since};
 use crate::archive::short_name;
 use crate::catalog::{CatalogArchive, DroppedBackup, PointRecord, RestoreMark, TenantHash};
 use crate::count::counted;
@@ -19,12 +19,12 @@ const ONLY_CHANGED: &str = "365d";
 
 impl StatusContext<'_> {
     /// Makes a suggested `backup` read the inactive tenants that are due, whatever the profile says about them.
-    pub fn with_due_tenant_flags(&self, backup: PrintedCommand) -> PrintedCommand {
-        self.with_activation_interval(backup, ONLY_CHANGED)
+    pub fn add_due_tenant_flags(&self, backup: PrintedCommand) -> PrintedCommand {
+        self.add_activate_every_flag(backup, ONLY_CHANGED)
     }
 
     /// Gives a suggested `backup` the flag `--activate-every` with this `time`, unless the profile has that setting.
-    fn with_activation_interval(&self, backup: PrintedCommand, time: &str) -> PrintedCommand {
+    fn add_activate_every_flag(&self, backup: PrintedCommand, time: &str) -> PrintedCommand {
         let flag = Flag::ActivateEvery(time.to_owned());
         backup
             .without(&Flag::ActivateTenants)
@@ -34,33 +34,34 @@ impl StatusContext<'_> {
 
     /// The `col backup` command, between backticks, that reads the tenants that are due. It saves all collections in one
     /// run, so that the archives of those that refer to each other fit together.
-    pub fn due_backup_command(&self) -> String {
+    pub fn backup_command_for_due_tenants(&self) -> String {
         format!(
             "`{}`",
-            self.with_due_tenant_flags(self.suggested_backup_command())
+            self.add_due_tenant_flags(self.suggested_backup_command())
         )
     }
 
     /// The findings about the tenants that the next backups of the checked collections should read.
-    pub fn findings_on_due_tenants(&self) -> Vec<Finding> {
-        let mut findings = Vec::from_iter(self.dropped_backup_problem());
+    pub fn due_tenant_findings(&self) -> Vec<Finding> {
+        let mut findings = Vec::from_iter(self.abandoned_activating_backup_problem());
         for chosen in self.collections_to_check_for_restore() {
             let name = chosen.collection;
             let Some(place) = chosen.newest.filter(|_| chosen.is_included_in_restore()) else {
                 continue;
             };
             let newest = &self.choice.holdings.archives[place];
-            let mut own = Vec::from_iter(self.overdue_problem(newest));
-            if self.leaves_inactive_out(newest) && !self.is_target_of_unfinished_job(name) {
-                own.extend(self.findings_on_marks(newest));
+            let mut own = Vec::from_iter(self.overdue_tenants_problem(newest));
+            if self.backups_skip_inactive_tenants(newest) && !self.is_target_of_unfinished_job(name)
+            {
+                own.extend(self.restore_mark_findings(newest));
             }
             let lost = self
                 .overview
-                .and_then(|it| it.stock.lost_later_archive(self.choice, chosen));
+                .and_then(|it| it.stock.describe_lost_later_archive(self.choice, chosen));
             own.extend(lost.map(|why| {
                 let message =
                     format!("a restore of `{name}` will exit with 3, because the later {why}");
-                Finding::problem("backups", message, self.due_backup_command())
+                Finding::problem("backups", message, self.backup_command_for_due_tenants())
             }));
             findings.extend(own.into_iter().map(|it| it.with_collections(&[name])));
         }
@@ -69,15 +70,15 @@ impl StatusContext<'_> {
 
     /// True if the scheduled backups skip inactive tenants instead of activating them. The profile decides that, and
     /// without a profile it is inferred from the `newest` archive.
-    fn leaves_inactive_out(&self, newest: &CatalogArchive) -> bool {
+    fn backups_skip_inactive_tenants(&self, newest: &CatalogArchive) -> bool {
         if self.request.is_of_profile {
             return self.request.skips_inactive;
         }
-        newest.entry.has_left_out_tenants() && self.activation_interval(newest).is_none()
+        newest.entry.has_left_out_tenants() && self.activate_every_interval(newest).is_none()
     }
 
     /// The value of `activate_every` in the profile, or else that with which the `newest` archive was made.
-    fn activation_interval(&self, newest: &CatalogArchive) -> Option<Duration> {
+    fn activate_every_interval(&self, newest: &CatalogArchive) -> Option<Duration> {
         let recorded = newest
             .summary
             .as_ref()
@@ -90,15 +91,15 @@ impl StatusContext<'_> {
     /// The problem, if there is one, that no backup has read some inactive tenants of the `newest` archive's collection
     /// for longer than the `activate_every` interval plus `max_age`. An offloaded tenant is never overdue, because no
     /// backup can read it.
-    fn overdue_problem(&self, newest: &CatalogArchive) -> Option<Finding> {
-        let every = self.activation_interval(newest)?;
+    fn overdue_tenants_problem(&self, newest: &CatalogArchive) -> Option<Finding> {
+        let every = self.activate_every_interval(newest)?;
         let limit = every.saturating_add(self.request.max_age);
         let holders = newest.summary.as_ref()?.holders.iter();
         let old = holders.filter(|it| time_since(it.archive.started) > limit);
         let overdue: u64 = old.map(|it| it.tenants.saturating_sub(it.offloaded)).sum();
         let name = &newest.entry.collection;
         let time = humantime::format_duration(every).to_string();
-        let backup = self.with_activation_interval(self.suggested_backup_command(), &time);
+        let backup = self.add_activate_every_flag(self.suggested_backup_command(), &time);
         (overdue > 0).then(|| {
             let message = format!(
                 "no backup has read {} of `{name}` in the last {}",
@@ -112,7 +113,7 @@ impl StatusContext<'_> {
     /// The findings about tenants that a restore has changed (and marked) in the collection of the `newest` archive,
     /// and that no backup has read since. They matter for backups that activate no tenant. Once such a backup has seen
     /// a mark with its own server's address, the forecast of the restore reports that mark.
-    fn findings_on_marks(&self, newest: &CatalogArchive) -> Vec<Finding> {
+    fn restore_mark_findings(&self, newest: &CatalogArchive) -> Vec<Finding> {
         let name = &newest.entry.collection;
         let all = self.overview.iter().flat_map(|it| &it.marks);
         let marks = Vec::from_iter(all.filter(|it| it.short_name == short_name(name)).cloned());
@@ -120,16 +121,16 @@ impl StatusContext<'_> {
             return Vec::new();
         }
         let mut findings = Vec::new();
-        let changed = self.changed_inactive_tenants(newest, &marks);
+        let changed = self.inactive_tenants_changed_by_restore(newest, &marks);
         if !changed.is_empty() {
             let message = format!(
                 "a restore has changed inactive tenants of `{name}`, and no backup has read them since: {}",
-                abridged_names(&changed)
+                join_first_few_names(&changed)
             );
             findings.push(Finding::problem(
                 "backups",
                 message,
-                self.due_backup_command(),
+                self.backup_command_for_due_tenants(),
             ));
         }
         let counts = |mark: &&RestoreMark| {
@@ -145,7 +146,7 @@ impl StatusContext<'_> {
                 "a restore has changed tenants of `{name}` at {}",
                 other.address
             );
-            let backup = self.due_backup_command();
+            let backup = self.backup_command_for_due_tenants();
             findings.push(Finding {
                 remedy: Some(format!(
                     "only if that is another address of this server, run {backup}"
@@ -158,7 +159,7 @@ impl StatusContext<'_> {
 
     /// The names of the inactive tenants on the server that a restore has changed since they were last saved, according
     /// to the restores' `marks`. The next backup would record the holders of these tenants as outdated.
-    fn changed_inactive_tenants(
+    fn inactive_tenants_changed_by_restore(
         &self,
         newest: &CatalogArchive,
         marks: &[RestoreMark],
@@ -194,7 +195,7 @@ impl StatusContext<'_> {
     }
 
     /// The problem, if there is one, that a backup which was to activate tenants was replaced by one that does not.
-    fn dropped_backup_problem(&self) -> Option<Finding> {
+    fn abandoned_activating_backup_problem(&self) -> Option<Finding> {
         let dropped = &self.overview?.dropped;
         let needing = self.names_needing_backup();
         let was_dropped = |name: &&str| {
@@ -211,7 +212,7 @@ impl StatusContext<'_> {
         };
         let message = format!(
             "a backup that was to activate tenants has stopped at {}, and one that activates none has replaced it",
-            abridged_names(&names)
+            join_first_few_names(&names)
         );
         (!names.is_empty()).then(|| {
             Finding::problem("backups", message, format!("`{backup}`")).with_collections(&names)

@@ -89,7 +89,7 @@ impl Finding {
 }
 
 /// Joins names for a message, and shortens a long list to the first few: "A, B, C and 997 more".
-pub(super) fn abridged_names(names: &[&str]) -> String {
+pub(super) fn join_first_few_names(names: &[&str]) -> String {
     match names.split_at_checked(MAX_LISTED_NAMES) {
         Some((first, rest @ [_, ..])) => format!(
             "{} and {} more",

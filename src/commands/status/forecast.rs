@@ -11,7 +11,7 @@ impl StatusContext<'_> {
     /// The findings about what `col restore --all` would do with each chosen archive: the collections that it would
     /// refuse, the vectors that the server may have to compute, and the data or inactive tenants that it would leave
     /// out.
-    pub fn forecast_findings(&self) -> Vec<Finding> {
+    pub fn restore_forecast_findings(&self) -> Vec<Finding> {
         let forecast = &self.recovery.forecast;
         let mut findings = Vec::new();
         for chosen in self

@@ -7,16 +7,16 @@
 use std::collections::BTreeSet;
 
 use super::context::StatusContext;
-use super::finding::{Finding, abridged_names};
+use super::finding::{Finding, join_first_few_names};
 use super::job_history::JobStart;
 use crate::catalog::Absence;
-use crate::commands::inventory::accept_command;
+use crate::commands::inventory::accept_loss_command;
 use crate::storage::Storage;
 
 impl StatusContext<'_> {
     /// The problems about collections that an earlier `col restore --all` did not restore, and which nobody has
     /// restored or given up since. Collections that already have a problem among `others` are left out.
-    pub fn problems_of_collections_restore_skipped(&self, others: &[Finding]) -> Vec<Finding> {
+    pub fn held_back_collection_problems(&self, others: &[Finding]) -> Vec<Finding> {
         let Some(storage) = self.overview.map(|it| &*it.stock.storage) else {
             return Vec::new();
         };
@@ -35,7 +35,7 @@ impl StatusContext<'_> {
             }
             let held = self.history.held_back.get(name);
             match (
-                held.and_then(|start| self.last_archive_before_skip(name, *start)),
+                held.and_then(|start| self.last_archive_before_restore(name, *start)),
                 self.server,
             ) {
                 (Some(place), Some(server)) if server.has_collection_or_alias(name) => {
@@ -51,10 +51,10 @@ impl StatusContext<'_> {
             let names = Vec::from_iter(gone.iter().map(|it| it.collection.as_str()));
             let message = format!(
                 "held back by a restore of everything, and not on the server: {}",
-                abridged_names(&names)
+                join_first_few_names(&names)
             );
             let restore = self.recovery.suggested_restore_command_for(&names);
-            let accept = accept_command(storage, gone);
+            let accept = accept_loss_command(storage, gone);
             let remedy = format!("{restore}; or, if the loss is intended, `{accept}`");
             findings.push(Finding::problem("shrunk", message, remedy).with_collections(&names));
         }
@@ -64,7 +64,7 @@ impl StatusContext<'_> {
     /// The index of the last usable archive of the collection `name` that was finished before the start of the
     /// restore that held the collection back. `None` if there is none, or if the user has accepted the loss of its
     /// objects.
-    fn last_archive_before_skip(&self, name: &str, restore: JobStart) -> Option<usize> {
+    fn last_archive_before_restore(&self, name: &str, restore: JobStart) -> Option<usize> {
         let archives = &self.choice.holdings.archives;
         let mut own = self.choice.collections.get(name)?.archives.iter().copied();
         let last = own.rfind(|at| {
@@ -107,8 +107,8 @@ impl StatusContext<'_> {
                  since",
                 entry.file
             );
-            let merge = self.suggested_restore_command_with_merge(place);
-            let accept = accept_command(storage, [entry]);
+            let merge = self.suggested_merge_command_for_archive(place);
+            let accept = accept_loss_command(storage, [entry]);
             let remedy = format!(
                 "{merge} adds the archived objects; or, to do without them, run `{accept}`"
             );

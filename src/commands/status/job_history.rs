@@ -10,7 +10,7 @@ use jiff::Timestamp;
 
 use crate::catalog::Entry;
 use crate::commands::request::{LeftOut, RestoreOptions, Work};
-use crate::commands::run::is_verdict_code;
+use crate::commands::run::is_verdict_exit_code;
 use crate::commands::run::recorded_request::RecordedCommand;
 use crate::commands::session::notes::{DELETED_OBJECTS, LOCAL_START_TIME, REPLACING_OBJECTS};
 use crate::job::JobKind;
@@ -60,7 +60,7 @@ impl JobHistory {
             all.partition(|job| job.spec.identity.kind == JobKind::Backup);
         let mut jobs = Vec::from_iter(others.into_iter().filter(|job| {
             matches!(job.spec.identity.kind, JobKind::Restore | JobKind::Copy)
-                && job.exit_code.is_some_and(is_verdict_code)
+                && job.exit_code.is_some_and(is_verdict_exit_code)
                 && job.address.as_deref() == Some(address)
         }));
         jobs.sort_by_cached_key(|job| (job.started_at().ok(), LOCAL_START_TIME.of(job).ok()));
@@ -70,9 +70,10 @@ impl JobHistory {
             ..JobHistory::default()
         };
         for job in jobs {
-            let (Ok(RecordedCommand { request, .. }), Ok(second)) =
-                (RecordedCommand::of_job(state, &job), job.started_at())
-            else {
+            let (Ok(RecordedCommand { request, .. }), Ok(second)) = (
+                RecordedCommand::load_from_job(state, &job),
+                job.started_at(),
+            ) else {
                 continue;
             };
             let millisecond = LOCAL_START_TIME.of(&job).ok().flatten();

@@ -7,11 +7,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::StatusRequest;
-use super::finding::{Finding, abridged_names, format_rough_duration, time_since};
+use super::finding::{Finding, format_rough_duration, join_first_few_names, time_since};
 use super::server::ServerState;
 use crate::commands::copy::StandbyLag;
 use crate::commands::live::identity::IdentityMarks;
-use crate::commands::run::jobs::run_of;
+use crate::commands::run::jobs::run_id_of_job;
 use crate::commands::run::{RunState, RunStatus};
 use crate::error::{Kind, Result};
 use crate::job::{JobId, JobKind};
@@ -39,7 +39,7 @@ impl StateDirFindings {
         address: &str,
         server: Option<&ServerState>,
     ) -> Result<()> {
-        let listed = state.unsettled_jobs()?;
+        let listed = state.jobs_with_work_left()?;
         let runs = RunState::all(state)?;
         // A later run with the same key has taken over the work of an earlier one.
         let mut last = BTreeMap::new();
@@ -57,7 +57,7 @@ impl StateDirFindings {
                 let own = run
                     .members(&listed)
                     .next()
-                    .map(|it| it.spec.identity.noun());
+                    .map(|it| it.spec.identity.noun_for_messages());
                 let noun = own.unwrap_or_else(|| run.kind.to_string());
                 self.add_unfinished_job_finding(&run.id, &noun, &names, is_running);
                 reported.insert(run.id.to_string(), is_running);
@@ -91,10 +91,10 @@ impl StateDirFindings {
                 let server = server.filter(|_| !it.is_running && !identity.is_drill());
                 lost = server.and_then(|server| find_deleted_target(state, job, server));
             }
-            let run = run_of(job).and_then(|id| reported.get(&id).copied());
+            let run = run_id_of_job(job).and_then(|id| reported.get(&id).copied());
             if let Some(name) = lost {
                 let id = &it.id;
-                let noun = identity.noun();
+                let noun = identity.noun_for_messages();
                 let message =
                     format!("{noun} {id} is unfinished, and its target `{name}` no longer exists");
                 let remedy = format!("`{}`", printed::jobs_cancel(&id));
@@ -103,7 +103,7 @@ impl StateDirFindings {
             } else if !job.is_done && run.is_none() {
                 self.add_unfinished_job_finding(
                     &it.id,
-                    &job.spec.identity.noun(),
+                    &job.spec.identity.noun_for_messages(),
                     &[job.collection()],
                     it.is_running,
                 );
@@ -133,7 +133,7 @@ impl StateDirFindings {
         names: &[&str],
         is_running: bool,
     ) {
-        let what = format!("{noun} {id} of {}", abridged_names(names));
+        let what = format!("{noun} {id} of {}", join_first_few_names(names));
         let finding = if is_running {
             Finding::good_news("jobs", format!("{what} is running"))
         } else {
@@ -169,7 +169,8 @@ impl StateDirFindings {
                 tenants,
                 ..
             } if !is_running && !tenants.is_empty() => {
-                let tenants = abridged_names(&Vec::from_iter(tenants.iter().map(String::as_str)));
+                let tenants =
+                    join_first_few_names(&Vec::from_iter(tenants.iter().map(String::as_str)));
                 (
                     "tenants",
                     collection,
@@ -203,7 +204,7 @@ impl StateDirFindings {
         address: &str,
         request: &StatusRequest,
     ) -> Result<()> {
-        let all = StandbyLag::read_all(&StateDir::look(state.lasting_path()))?;
+        let all = StandbyLag::read_all(&StateDir::look(state.persistent_dir_path()))?;
         let own = all
             .iter()
             .filter(|it| it.source_address == address || it.address == address);
@@ -286,7 +287,9 @@ fn lagging_standby_remedy(standby: &StandbyLag, state: &StateDir, address: &str)
     format!(
         "`{}` with the other flags of its syncs; if it is no standby any more, remove its record \
          `{}`",
-        sync.with([Flag::StateDir(state.lasting_path().display().to_string())]),
+        sync.with([Flag::StateDir(
+            state.persistent_dir_path().display().to_string()
+        )]),
         standby.folder.display()
     )
 }

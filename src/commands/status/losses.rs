@@ -11,12 +11,12 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 
 use super::context::StatusContext;
-use super::finding::{Finding, abridged_names};
+use super::finding::{Finding, join_first_few_names};
 use super::server::ServerState;
 use crate::catalog::{
     Absence, CollectionChoice, Obstacle, OpenLoss, PointSize, is_half_or_more_lost,
 };
-use crate::commands::inventory::{Shrinkage, accept_command};
+use crate::commands::inventory::{Shrinkage, accept_loss_command};
 use crate::count::{counted, grouped};
 use crate::printed::PrintedCommand;
 use crate::storage::Storage;
@@ -35,7 +35,7 @@ struct ArchivedCollection<'a> {
 
 impl ArchivedCollection<'_> {
     /// The number of objects that the collection has on the `server`, if it was counted.
-    fn count_on(&self, server: &ServerState) -> Option<u64> {
+    fn object_count_on_server(&self, server: &ServerState) -> Option<u64> {
         *server.counts.get(self.name)?.as_ref().ok()?
     }
 }
@@ -73,7 +73,7 @@ impl<'a> StatusContext<'a> {
 
     /// Compares the server with the newest archives, and reports the collections that are missing or have lost half of
     /// their objects or more. Also returns the names of the collections that must be restored before the next backup.
-    pub fn find_recent_losses(&self) -> (Vec<Finding>, BTreeSet<String>) {
+    pub fn find_losses_since_backup(&self) -> (Vec<Finding>, BTreeSet<String>) {
         let Some(server) = self.server else {
             return Default::default();
         };
@@ -97,7 +97,7 @@ impl<'a> StatusContext<'a> {
                 names.into_iter().map(str::to_owned).collect(),
             );
         }
-        let is_large = there.is_empty() || self.is_large_loss(server, &there, &lost);
+        let is_large = there.is_empty() || self.is_half_of_server_lost(server, &there, &lost);
         // A collection that had shrunk before it disappeared gets its commands in the finding about that earlier loss.
         missing.retain(|it| !self.archives_show_unaccepted_object_loss(it.chosen));
         // Applications delete collections routinely. That is a problem only if the request names the collection, or if
@@ -107,13 +107,17 @@ impl<'a> StatusContext<'a> {
             .partition(|it| named.contains(it.name) || is_large && it.chosen.absence.is_none());
         let [wanted, routine] =
             [wanted, routine].map(|all| Vec::from_iter(all.iter().map(|it| it.name)));
-        let message =
-            |names: &[&str]| format!("archived, but not on the server: {}", abridged_names(names));
+        let message = |names: &[&str]| {
+            format!(
+                "archived, but not on the server: {}",
+                join_first_few_names(names)
+            )
+        };
         let mut findings = Vec::new();
         if !wanted.is_empty() {
-            let restore = self.commands_to_restore_missing(&wanted);
+            let restore = self.restore_commands_for_missing_collections(&wanted);
             let is_named = wanted.iter().any(|it| named.contains(*it));
-            findings.push(self.advising_backup(|backup| {
+            findings.push(self.build_finding_that_advises_backup(|backup| {
                 let otherwise = if is_named {
                     "take it out of the backups"
                 } else {
@@ -142,8 +146,12 @@ impl<'a> StatusContext<'a> {
                     counted(halving.after, halving.noun),
                     grouped(halving.before)
                 );
-                let loss = self.break_down_loss(it.place, it.count_on(server), Timestamp::MAX);
-                findings.push(self.advising_backup(|backup| {
+                let loss = self.count_lost_objects_by_cause(
+                    it.place,
+                    it.object_count_on_server(server),
+                    Timestamp::MAX,
+                );
+                findings.push(self.build_finding_that_advises_backup(|backup| {
                     self.shrunk_collection_problem(name, &loss, message.clone(), backup)
                 }));
                 to_restore.insert(name.to_owned());
@@ -172,7 +180,9 @@ impl<'a> StatusContext<'a> {
                 .collections_to_check_for_restore()
                 .iter()
                 .any(is_in_the_way)
-            && there.iter().all(|it| it.count_on(server) == Some(0))
+            && there
+                .iter()
+                .all(|it| it.object_count_on_server(server) == Some(0))
             && (!lost.is_empty() || there.len() > 1)
             && (there.is_empty() || there.iter().chain(lost).any(|it| it.size.at_most > 0))
     }
@@ -189,9 +199,12 @@ impl<'a> StatusContext<'a> {
         } else {
             "empty or not on"
         };
-        let message = format!("archived, but {how} the server: {}", abridged_names(names));
+        let message = format!(
+            "archived, but {how} the server: {}",
+            join_first_few_names(names)
+        );
         let restore = self.recovery.suggested_restore_all_command();
-        self.advising_backup(|backup| {
+        self.build_finding_that_advises_backup(|backup| {
             let mut remedy = restore.clone();
             if !are_all_missing || !server.collections.is_empty() {
                 remedy += &format!("; or, if the loss is intended, {backup}");
@@ -202,7 +215,7 @@ impl<'a> StatusContext<'a> {
 
     /// True if half of the archived objects or more are gone, counted over the collections that are still `there` and
     /// those that are `lost`.
-    fn is_large_loss(
+    fn is_half_of_server_lost(
         &self,
         server: &ServerState,
         there: &[&ArchivedCollection<'_>],
@@ -219,7 +232,7 @@ impl<'a> StatusContext<'a> {
                 .fold(0, u64::saturating_add)
         };
         let left = there.iter().map(|it| {
-            it.count_on(server)
+            it.object_count_on_server(server)
                 .unwrap_or(u64::MAX)
                 .min(it.size.estimate)
         });
@@ -229,8 +242,8 @@ impl<'a> StatusContext<'a> {
 
     /// Builds a finding whose remedy advises a backup. `build` is called twice: with the backup command, which gives
     /// the finding, and with a phrase that postpones the backup, which gives its `remedy_without_backup`.
-    fn advising_backup(&self, build: impl Fn(&str) -> Finding) -> Finding {
-        let mut finding = build(&format!("`{}`", self.backup_after_merge()));
+    fn build_finding_that_advises_backup(&self, build: impl Fn(&str) -> Finding) -> Finding {
+        let mut finding = build(&format!("`{}`", self.backup_command_after_merge()));
         let deferred = build("a backup once the other losses are solved");
         if deferred.remedy != finding.remedy {
             finding.remedy_without_backup = deferred.remedy;
@@ -240,11 +253,11 @@ impl<'a> StatusContext<'a> {
 
     /// The `col backup` command that the user should run after repairing a loss. If the profile skips inactive tenants,
     /// the command gets flags to read the inactive tenants that a merge has changed.
-    fn backup_after_merge(&self) -> PrintedCommand {
+    fn backup_command_after_merge(&self) -> PrintedCommand {
         let has_tenants = self.server.is_none_or(|it| !it.tenants.is_empty());
         match self.suggested_backup_command() {
             backup if self.request.skips_inactive && has_tenants => {
-                self.with_due_tenant_flags(backup)
+                self.add_due_tenant_flags(backup)
             }
             backup => backup,
         }
@@ -252,7 +265,7 @@ impl<'a> StatusContext<'a> {
 
     /// The number of objects that a collection still had in the archive that shows the `loss`; `None` if that is
     /// unknown. The growth of one tenant does not make up for the loss in another.
-    fn objects_left_after(&self, loss: OpenLoss) -> Option<u64> {
+    fn object_count_after_loss(&self, loss: OpenLoss) -> Option<u64> {
         let (stock, earlier) = (
             &self.overview?.stock,
             self.catalog_entry_of_archive_at(loss.before),
@@ -260,10 +273,11 @@ impl<'a> StatusContext<'a> {
         // The tenant counts of one archive say nothing about the tenants that it has left to older archives.
         let by_tenant = || {
             let then = stock
-                .tenants_of(loss.before)
+                .read_archive_tenants(loss.before)
                 .ok()
                 .filter(|_| !earlier.has_left_out_tenants())?;
-            let lost = then.objects_lost_in_later_archive(&*stock.tenants_of(loss.proof).ok()?)?;
+            let lost =
+                then.objects_lost_in_later_archive(&*stock.read_archive_tenants(loss.proof).ok()?)?;
             Some(earlier.object_count.saturating_sub(lost))
         };
         by_tenant().or(stock.holdings.point_size(loss.proof).exact())
@@ -271,21 +285,21 @@ impl<'a> StatusContext<'a> {
 
     /// The problems about collections that lost half of their objects or more between two archives, where nobody has
     /// accepted the loss.
-    pub fn problems_of_losses_between_archives(&self) -> Vec<Finding> {
+    pub fn loss_between_archives_problems(&self) -> Vec<Finding> {
         let Some(storage) = self.overview.map(|it| &*it.stock.storage) else {
             return Vec::new();
         };
-        let losses = self.losses_between_archives();
+        let losses = self.unaccepted_losses_between_archives();
         let problem = |loss: &ArchivedLoss| match loss.is_on_server {
-            true => self.archived_loss_problem(storage, loss, &losses),
-            false => self.shrunk_and_gone_problem(storage, loss),
+            true => self.problem_for_loss_between_archives(storage, loss, &losses),
+            false => self.shrunk_then_deleted_problem(storage, loss),
         };
         losses.iter().map(problem).collect()
     }
 
     /// The unaccepted losses in the archives of the checked collections, except in collections that an unfinished job
     /// writes to.
-    fn losses_between_archives(&self) -> Vec<ArchivedLoss> {
+    fn unaccepted_losses_between_archives(&self) -> Vec<ArchivedLoss> {
         let holdings = self.choice.holdings;
         let restored = self.collections_to_check_for_restore();
         let counting = BTreeSet::from_iter(
@@ -298,7 +312,7 @@ impl<'a> StatusContext<'a> {
         );
         let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
         for loss in holdings.losses.losses_protected_from_prune() {
-            let shrinkage = Shrinkage::of(holdings, loss);
+            let shrinkage = Shrinkage::from_loss(holdings, loss);
             let later = &shrinkage.later;
             let name = later.alias_used_for_backup().unwrap_or(&later.collection);
             let chosen = self.choice.collection_by_name_or_alias(name);
@@ -317,7 +331,11 @@ impl<'a> StatusContext<'a> {
             });
             found.push(ArchivedLoss {
                 name: name.to_owned(),
-                objects: self.break_down_loss(loss.before, self.objects_left_after(loss), until),
+                objects: self.count_lost_objects_by_cause(
+                    loss.before,
+                    self.object_count_after_loss(loss),
+                    until,
+                ),
                 newest: chosen.and_then(|it| it.newest),
                 is_on_server,
                 shrinkage,
@@ -327,16 +345,16 @@ impl<'a> StatusContext<'a> {
     }
 
     /// The problem for a `loss` in a collection that has since disappeared from the server.
-    fn shrunk_and_gone_problem(&self, storage: &dyn Storage, loss: &ArchivedLoss) -> Finding {
+    fn shrunk_then_deleted_problem(&self, storage: &dyn Storage, loss: &ArchivedLoss) -> Finding {
         let (name, shrinkage) = (loss.name.as_str(), &loss.shrinkage);
         let newest = loss.newest.map(|at| self.catalog_entry_of_archive_at(at));
-        let accept = accept_command(storage, [&shrinkage.earlier].into_iter().chain(newest));
+        let accept = accept_loss_command(storage, [&shrinkage.earlier].into_iter().chain(newest));
         let mut remedy = self.recovery.suggested_restore_command_for(&[name])
             + " brings it back as it was last saved";
         if loss.objects.deleted == 0 && shrinkage.earlier.collection == shrinkage.later.collection {
             remedy += &format!(
                 ", and then {} adds the objects that it had lost",
-                self.suggested_restore_command_with_merge(loss.objects.before)
+                self.suggested_merge_command_for_archive(loss.objects.before)
             );
         }
         remedy += &format!("; or, to do without it, run `{accept}`");
@@ -347,27 +365,27 @@ impl<'a> StatusContext<'a> {
     /// Builds the problem for one `loss` between two archives of a collection that is still on the server. `all` are
     /// all such losses. Losses that one merge repairs are accepted together, in the fix for the last of them, because
     /// the merge treats the tenants of a collection differently once its loss is accepted.
-    fn archived_loss_problem(
+    fn problem_for_loss_between_archives(
         &self,
         storage: &dyn Storage,
         loss: &ArchivedLoss,
         all: &[ArchivedLoss],
     ) -> Finding {
-        let merged = self.archives_merged_together(loss.objects.before);
+        let merged = self.archives_to_merge_together(loss.objects.before);
         let is_linked = |it: &&ArchivedLoss| {
-            it.is_repaired_by_merge()
+            it.can_be_repaired_by_merge()
                 && merged.contains(&it.objects.before)
                 && self
-                    .archives_merged_together(it.objects.before)
+                    .archives_to_merge_together(it.objects.before)
                     .contains(&loss.objects.before)
         };
-        let linked = match loss.is_repaired_by_merge() {
+        let linked = match loss.can_be_repaired_by_merge() {
             true => Vec::from_iter(all.iter().filter(is_linked)),
             false => vec![loss],
         };
         let problem = |steps: &str| {
             let (name, objects) = (&loss.name, &loss.objects);
-            self.recovered_loss_problem(name, objects, steps)
+            self.regrown_collection_problem(name, objects, steps)
                 .unwrap_or_else(|| {
                     self.shrunk_collection_problem(name, objects, loss.shrinkage.to_string(), steps)
                 })
@@ -378,7 +396,7 @@ impl<'a> StatusContext<'a> {
         {
             return problem(&format!("the rest of the fix for `{}`", last.name));
         }
-        let accept = accept_command(storage, linked.iter().map(|it| &it.shrinkage.earlier));
+        let accept = accept_loss_command(storage, linked.iter().map(|it| &it.shrinkage.earlier));
         let archives = if linked.len() > 1 {
             "those archives"
         } else {
@@ -393,7 +411,9 @@ impl<'a> StatusContext<'a> {
             it.objects.unexplained > 0 && it.newest.is_some_and(is_small)
         });
         match needs_backup {
-            true => self.advising_backup(|backup| problem(&format!("{backup}, and {accept}"))),
+            true => self.build_finding_that_advises_backup(|backup| {
+                problem(&format!("{backup}, and {accept}"))
+            }),
             false => problem(&accept),
         }
     }
@@ -401,7 +421,7 @@ impl<'a> StatusContext<'a> {
     /// The problem for an unaccepted loss whose collection again has at least as many objects as before it;
     /// otherwise `None`. Only the number of objects is known, not whether they are the lost ones. So the remedy still
     /// offers the merge, after the commands in `accept` that end the alarm.
-    fn recovered_loss_problem(
+    fn regrown_collection_problem(
         &self,
         name: &str,
         loss: &LossBreakdown,
@@ -418,7 +438,7 @@ impl<'a> StatusContext<'a> {
             let remedy = format!(
                 "to end this alarm, run {accept}; if the lost objects are not among these, \
                  first run {}",
-                self.suggested_restore_command_with_merge(loss.before)
+                self.suggested_merge_command_for_archive(loss.before)
             );
             Finding::problem("shrunk", message, remedy).with_collections(&[name])
         })
@@ -456,11 +476,11 @@ impl<'a> StatusContext<'a> {
                 // The collections are back or are being restored, which the next backup will record.
                 continue;
             }
-            let restore = self.commands_to_restore_missing(&gone);
-            let accept = accept_command(storage, [self.catalog_entry_of_archive_at(last)]);
+            let restore = self.restore_commands_for_missing_collections(&gone);
+            let accept = accept_loss_command(storage, [self.catalog_entry_of_archive_at(last)]);
             let message = format!(
                 "half of the server's objects or more were lost with {}",
-                abridged_names(&names)
+                join_first_few_names(&names)
             );
             let remedy = format!("{restore}; or, if the deletion is intended, `{accept}`");
             findings.push(Finding::problem("shrunk", message, remedy).with_collections(&names));
@@ -470,7 +490,12 @@ impl<'a> StatusContext<'a> {
 
     /// Works out how many objects were lost since the archive at index `before`, given that `left` objects, if that is known, remained at
     /// the time `until`, and how many of them restores with `--replace` have deleted.
-    fn break_down_loss(&self, before: usize, left: Option<u64>, until: Timestamp) -> LossBreakdown {
+    fn count_lost_objects_by_cause(
+        &self,
+        before: usize,
+        left: Option<u64>,
+        until: Timestamp,
+    ) -> LossBreakdown {
         let point = self.choice.holdings.restore_point_entry(before);
         // There is a loss, even if encrypted archives hide its size.
         let (size, left) = (self.choice.holdings.point_size(before), left.unwrap_or(0));
@@ -514,8 +539,8 @@ impl<'a> StatusContext<'a> {
                 before.collection
             )
         } else {
-            loss.loss_remedy(
-                &self.suggested_restore_command_with_merge(loss.before),
+            loss.merge_or_accept_remedy(
+                &self.suggested_merge_command_for_archive(loss.before),
                 accept,
             )
         };
@@ -525,7 +550,7 @@ impl<'a> StatusContext<'a> {
 
 /// Removes the backup command from the remedies of all findings in `losses` that advise a backup, except from the last
 /// one. An earlier backup would save the collections that the other remedies have not repaired yet.
-pub(super) fn defer_repeated_backups(losses: &mut [Finding]) {
+pub(super) fn keep_only_last_backup_advice(losses: &mut [Finding]) {
     let advising = losses
         .iter_mut()
         .filter(|it| it.remedy_without_backup.is_some());
@@ -548,7 +573,7 @@ struct ArchivedLoss {
 
 impl ArchivedLoss {
     /// True if a merge is the first thing to do, because the collection exists and no job explains the loss.
-    fn is_repaired_by_merge(&self) -> bool {
+    fn can_be_repaired_by_merge(&self) -> bool {
         let Shrinkage { earlier, later, .. } = &self.shrinkage;
         self.is_on_server
             && self.objects.deleted == 0
@@ -574,7 +599,7 @@ impl LossBreakdown {
     /// The remedy for a loss, which offers two choices and says what each does: the `merge` command that brings the
     /// objects back, and the `accept` command that gives them up. The merge comes first, unless it would mostly undo a
     /// `--replace`.
-    fn loss_remedy(&self, merge: &str, accept: &str) -> String {
+    fn merge_or_accept_remedy(&self, merge: &str, accept: &str) -> String {
         let afterwards = format!(
             "after it has exited with 0, or if the loss is intended, clear this problem with {accept}"
         );

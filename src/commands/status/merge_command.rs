@@ -4,7 +4,7 @@
 //! have all lost something, return with one command.
 
 use super::context::StatusContext;
-use super::recovery::with_key_reminder;
+use super::recovery::format_with_key_reminder;
 use crate::catalog::{Absence, Entry, is_half_or_more_lost};
 use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::weaviate::definitions_match;
@@ -12,9 +12,9 @@ use crate::weaviate::definitions_match;
 impl StatusContext<'_> {
     /// The `col restore --merge` command, between backticks, that adds the objects of the archive at index `place` and
     /// of its restore point to the existing collection.
-    pub fn suggested_restore_command_with_merge(&self, place: usize) -> String {
+    pub fn suggested_merge_command_for_archive(&self, place: usize) -> String {
         let last_whole = |at: usize| self.choice.holdings.last_point_before_loss(at);
-        let places = self.archives_merged_together(last_whole(place));
+        let places = self.archives_to_merge_together(last_whole(place));
         let places = Vec::from_iter(places.into_iter().map(last_whole));
         let mut entries = Vec::from_iter(
             places
@@ -39,19 +39,19 @@ impl StatusContext<'_> {
         let merge = restore
             .with([Flag::Merge, Flag::on_conflict("newer"), Flag::Verify])
             .with((!has_same_schemas).then_some(Flag::ForceSchema))
-            .with(self.recovery.flags_for_suggested_restore_of(names))
+            .with(self.recovery.revectorize_flag_if_needed(names))
             .with(self.request.remedy_flags.from.clone());
-        with_key_reminder(&merge, self.choice, places)
+        format_with_key_reminder(&merge, self.choice, places)
     }
 
     /// The commands, between backticks, that bring back the collections with these `names`, which the server lacks. A
     /// missing collection that is tied by references to a shrunk one is restored by the merge command of the shrunk
     /// one.
-    pub fn commands_to_restore_missing(&self, names: &[&str]) -> String {
+    pub fn restore_commands_for_missing_collections(&self, names: &[&str]) -> String {
         let (mut alone, mut commands) = (names.to_vec(), Vec::new());
         let present = self.server.iter().flat_map(|it| &it.collections);
-        for place in present.filter_map(|it| self.archive_before_halving(it)) {
-            let merged = self.archives_merged_together(place);
+        for place in present.filter_map(|it| self.last_archive_before_halving(it)) {
+            let merged = self.archives_to_merge_together(place);
             let is_merged = |name: &mut &str| {
                 let mut entries = merged
                     .iter()
@@ -59,7 +59,7 @@ impl StatusContext<'_> {
                 entries.any(|it| it.collection == *name)
             };
             if alone.extract_if(.., is_merged).count() > 0 {
-                commands.push(self.suggested_restore_command_with_merge(place));
+                commands.push(self.suggested_merge_command_for_archive(place));
             }
         }
         if !alone.is_empty() {
@@ -70,15 +70,16 @@ impl StatusContext<'_> {
 
     /// The indexes of the archives that one merge must restore together: `place`, followed by an archive for each
     /// collection that is tied to its collection by references and has also lost data.
-    pub(super) fn archives_merged_together(&self, place: usize) -> Vec<usize> {
+    pub(super) fn archives_to_merge_together(&self, place: usize) -> Vec<usize> {
         let collection_at = |at: &usize| self.catalog_entry_of_archive_at(*at).collection.as_str();
         let (mut places, mut next) = (vec![place], 0);
         while let Some(own) = places.get(next).map(collection_at) {
             for other in self.choice.collections.keys() {
                 if places.iter().all(|it| collection_at(it) != *other)
-                    && (self.refers_to(own, other) || self.refers_to(other, own))
+                    && (self.collection_has_reference_to(own, other)
+                        || self.collection_has_reference_to(other, own))
                 {
-                    places.extend(self.archive_with_lost_objects(other, place));
+                    places.extend(self.archive_holding_lost_objects(other, place));
                 }
             }
             next += 1;
@@ -88,7 +89,7 @@ impl StatusContext<'_> {
 
     /// True if the collection `name` has a reference property for `target`, on the server or in its newest archive. An
     /// encrypted archive hides its references, so it is taken to have one if the server has lost the collection.
-    fn refers_to(&self, name: &str, target: &str) -> bool {
+    fn collection_has_reference_to(&self, name: &str, target: &str) -> bool {
         let live = self.server.and_then(|it| it.schemas.get(name));
         let targets = live.and_then(|it| it.referred_collections().ok());
         let newest = self.choice.collections.get(name).and_then(|it| it.newest);
@@ -102,7 +103,7 @@ impl StatusContext<'_> {
 
     /// The index of the last archive from before the collection `name` lost half of its objects or more. The loss may
     /// show on the server, or in a later archive if nobody has accepted it. `None` if there is no such loss.
-    fn archive_before_halving(&self, name: &str) -> Option<usize> {
+    fn last_archive_before_halving(&self, name: &str) -> Option<usize> {
         let chosen = self.choice.collections.get(name)?;
         let is_halved = self.server?.halvings.contains_key(name);
         let before = self.choice.last_archive_before_loss(chosen);
@@ -112,9 +113,9 @@ impl StatusContext<'_> {
     /// The index of the archive from which the lost data of the collection `name` can be restored. `None` unless the
     /// collection is gone, has lost half of its objects, or has lost tenants that it had in the backup run that made
     /// the archive at index `beside`.
-    fn archive_with_lost_objects(&self, name: &str, beside: usize) -> Option<usize> {
+    fn archive_holding_lost_objects(&self, name: &str, beside: usize) -> Option<usize> {
         let (chosen, holdings) = (self.choice.collections.get(name)?, self.choice.holdings);
-        if let Some(before) = self.archive_before_halving(name) {
+        if let Some(before) = self.last_archive_before_halving(name) {
             return Some(before);
         }
         if !self.server?.has_collection_or_alias(name) {
@@ -135,7 +136,8 @@ impl StatusContext<'_> {
             holdings.point_size(newest).exact().is_none()
                 && is_half_or_more_lost(read(same_run), read(newest))
         });
-        (may_be_halved || !self.tenants_server_lacks(same_run).is_empty()).then_some(same_run)
+        (may_be_halved || !self.archived_tenants_missing_on_server(same_run).is_empty())
+            .then_some(same_run)
     }
 
     /// True if the collection on the server has the same schema as the archive `entry`, or if the server could not be
@@ -144,7 +146,9 @@ impl StatusContext<'_> {
         let Some(live) = self.server.and_then(|it| it.schemas.get(&entry.collection)) else {
             return self.server.is_none();
         };
-        let archive = self.overview.and_then(|it| it.stock.open(entry).ok());
+        let archive = self
+            .overview
+            .and_then(|it| it.stock.open_archive(entry).ok());
         archive.is_some_and(|it| {
             definitions_match(it.last_definition(), live).is_ok_and(|all| all.is_empty())
         })

@@ -35,7 +35,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::catalog::{self, Choice, Holdings};
-use crate::commands::backup::check_destination_is_there;
+use crate::commands::backup::check_destination_not_vanished;
 use crate::commands::inventory::{Overview, is_recent};
 use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::error::Result;
@@ -133,7 +133,7 @@ pub(crate) async fn collect_status_findings(
     let mut all = vec![server::server_health_finding(&client, &server)];
     let overview = overview.and_then(|found| {
         if request.is_of_profile {
-            check_destination_is_there(&session.state, &request.from)?;
+            check_destination_not_vanished(&session.state, &request.from)?;
         }
         Ok(found)
     });
@@ -156,7 +156,7 @@ pub(crate) async fn collect_status_findings(
     all.append(&mut local.findings);
     if let Ok(server) = &mut server {
         let found = server
-            .find_unloaded_collections(session, &client, request)
+            .record_unloaded_collections(session, &client, request)
             .await;
         all.extend(
             found
@@ -174,7 +174,7 @@ pub(crate) async fn collect_status_findings(
             unfinished_targets: &local.unfinished_targets,
         };
         check
-            .add_findings(&cluster, overview.as_ref(), server.as_mut().ok(), &mut all)
+            .add_archive_findings(&cluster, overview.as_ref(), server.as_mut().ok(), &mut all)
             .await?;
     } else if let Ok(server) = &server {
         all.extend(server.unloaded_collection_problems(&client, None));
@@ -201,7 +201,7 @@ struct BackupCheck<'a> {
 impl BackupCheck<'_> {
     /// Adds the findings about the archives with the label `cluster` to `all`. `overview` is `None` if the destination
     /// does not exist, and `server` if the server could not be read.
-    async fn add_findings(
+    async fn add_archive_findings(
         &self,
         cluster: &str,
         overview: Option<&Overview>,
@@ -229,7 +229,7 @@ impl BackupCheck<'_> {
         let mut recovery = RestoreAllForecast::new(request, &choice);
         if let (Some(server), Some(overview)) = (server, overview) {
             all.extend(
-                self.forecast_restores(&mut recovery, overview, server)
+                self.run_restore_forecasts(&mut recovery, overview, server)
                     .await?,
             );
         }
@@ -250,7 +250,11 @@ impl BackupCheck<'_> {
             all.extend(server.unloaded_collection_problems(client, Some(&context)));
         }
         all.extend(context.destination_findings());
-        all.extend(context.vanished_access_findings(session, client).await);
+        all.extend(
+            context
+                .vanished_roles_and_users_findings(session, client)
+                .await,
+        );
         let unmatched = context.unmatched_patterns_problem(all);
         all.extend(unmatched);
         Ok(())
@@ -259,7 +263,7 @@ impl BackupCheck<'_> {
     /// Runs the restore's own checks for `recovery`, and on an empty server also for the archives of other servers.
     /// Returns a problem for each other server from whose archives the empty server could be restored, and a problem if
     /// the checks could not run.
-    async fn forecast_restores(
+    async fn run_restore_forecasts(
         &self,
         recovery: &mut RestoreAllForecast<'_>,
         overview: &Overview,
@@ -273,7 +277,7 @@ impl BackupCheck<'_> {
             .run_restore_checks(session, stock, server, target()?)
             .await;
         let mut problems = Vec::new();
-        let others = other_servers_with_archives(recovery.choice, &request.selector);
+        let others = archive_choices_of_other_servers(recovery.choice, &request.selector);
         if !others.is_empty()
             && self.unfinished_targets.is_empty()
             && server.has_no_objects_or_tenants(self.client).await
@@ -299,7 +303,7 @@ impl BackupCheck<'_> {
 
 /// Finds the other servers whose archives a new server could be restored from: those with a restorable archive of a
 /// selected collection, the one with the most objects first. Empty if the checked server, `own`, has an archive itself.
-fn other_servers_with_archives<'a>(own: &Choice<'a>, selector: &Selector) -> Vec<Choice<'a>> {
+fn archive_choices_of_other_servers<'a>(own: &Choice<'a>, selector: &Selector) -> Vec<Choice<'a>> {
     if own.newest_chosen_archive().is_some() {
         return Vec::new();
     }

@@ -4,7 +4,7 @@
 //! fails.
 
 use super::context::StatusContext;
-use super::finding::{Finding, abridged_names};
+use super::finding::{Finding, join_first_few_names};
 use crate::model::{is_meant, is_pattern};
 use crate::printed::{PrintedCommand, Verb};
 
@@ -25,7 +25,7 @@ impl StatusContext<'_> {
         }
         let message = format!(
             "no collection on the server matches: {}",
-            abridged_names(&unmatched)
+            join_first_few_names(&unmatched)
         );
         let list = PrintedCommand::new(Verb::List);
         let remedy = format!("check the pattern; `{list}` lists the collections");

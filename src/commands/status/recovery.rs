@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::finding::{Finding, abridged_names};
+use super::finding::{Finding, join_first_few_names};
 use super::server::ServerState;
 use super::{RemedyFlags, StatusRequest};
 use crate::archive::Archive;
@@ -14,9 +14,11 @@ use crate::catalog::{Choice, CollectionChoice, RunRecord, TenantHash};
 use crate::commands::access::losses::access_restore_flags;
 use crate::commands::inventory::listing::map_on_threads;
 use crate::commands::inventory::points::{HolderCheck, TenantSources};
-use crate::commands::inventory::{DestinationContents, left_out, shows_names};
+use crate::commands::inventory::{
+    DestinationContents, has_readable_tenant_names, left_out_tenant_names,
+};
 use crate::commands::restore::forecast::{Forecast, Forecaster};
-use crate::commands::restore::holders::holder_search;
+use crate::commands::restore::holders::new_holder_search;
 use crate::commands::session::Session;
 use crate::error::{Kind, Result};
 use crate::printed::{Flag, PrintedCommand, Verb};
@@ -43,22 +45,22 @@ impl CheckedRestorePoint {
         place: usize,
         archive: &Archive,
     ) -> Result<Option<Self>> {
-        let shows_names = shows_names(archive);
+        let shows_names = has_readable_tenant_names(archive);
         let wanted: BTreeMap<TenantHash, String> = if shows_names {
-            let names = left_out(archive).into_iter();
+            let names = left_out_tenant_names(archive).into_iter();
             names
                 .map(|it| (TenantHash::from_name(it), it.to_owned()))
                 .collect()
         } else {
-            let shown = stock.tenants_of(place)?;
+            let shown = stock.read_archive_tenants(place)?;
             let hashes = shown.left_out.iter().flatten();
             hashes.map(|it| (*it, it.to_string())).collect()
         };
         if wanted.is_empty() {
             return Ok(None);
         }
-        let (sources, _) =
-            holder_search(session, stock, archive, HolderCheck::Summary).run(&wanted)?;
+        let (sources, _) = new_holder_search(session, stock, archive, HolderCheck::Summary)
+            .find_holders(&wanted)?;
         Ok(Some(CheckedRestorePoint {
             sources,
             shows_names,
@@ -118,14 +120,14 @@ impl<'a> RestoreAllForecast<'a> {
     ) -> Result<()> {
         let choice = self.choice;
         let holdings = self.choice.holdings;
-        if let Some(run) = run_with_access(choice) {
+        if let Some(run) = last_run_with_saved_roles(choice) {
             self.access_flags = access_restore_flags(run, &*stock.storage);
         }
         let places = Vec::from_iter(choice.collections.values().filter_map(|it| it.archive));
         let mut forecaster = Forecaster::new(session, client, &server.version);
         for some in places.chunks(OPEN_AT_ONCE) {
             session.stop.check()?;
-            let open = |at: usize| stock.open(holdings.entry_of_archive(at));
+            let open = |at: usize| stock.open_archive(holdings.entry_of_archive(at));
             for (nth, archive) in map_on_threads(&*stock.storage, some, open) {
                 let name = &holdings.entry_of_archive(some[nth]).collection;
                 match archive {
@@ -134,7 +136,9 @@ impl<'a> RestoreAllForecast<'a> {
                             session, stock, some[nth], &archive,
                         )?;
                         self.points.extend(point.map(|it| (name.clone(), it)));
-                        forecaster.add(archive, server.schemas.get(name)).await?;
+                        forecaster
+                            .add_archive(archive, server.schemas.get(name))
+                            .await?;
                     }
                     Err(error) if matches!(error.kind(), Kind::Exhausted | Kind::Interrupted) => {
                         return Err(error);
@@ -151,14 +155,14 @@ impl<'a> RestoreAllForecast<'a> {
                 .map(|at| holdings.entry_of_archive(*at).collection.as_str()),
         );
         let unopened = std::mem::take(&mut self.forecast.refusals);
-        self.forecast = forecaster.finish(&archived).await?;
+        self.forecast = forecaster.check_references_and_finish(&archived).await?;
         self.forecast.refusals.extend(unopened);
         Ok(())
     }
 
     /// The flag that a suggested restore of `collections` needs besides its archives: `--revectorize` if the server may have
     /// to compute vectors.
-    pub fn flags_for_suggested_restore_of<'n>(
+    pub fn revectorize_flag_if_needed<'n>(
         &self,
         collections: impl IntoIterator<Item = &'n str>,
     ) -> Option<Flag> {
@@ -219,10 +223,10 @@ impl<'a> RestoreAllForecast<'a> {
         };
         let restore = PrintedCommand::new(Verb::Restore)
             .with(flags)
-            .with(self.flags_for_suggested_restore_of(restored.iter().map(|it| it.collection)))
+            .with(self.revectorize_flag_if_needed(restored.iter().map(|it| it.collection)))
             .with(from.clone())
             .with(label);
-        with_key_reminder(
+        format_with_key_reminder(
             &restore,
             self.choice,
             restored.iter().filter_map(|it| it.archive),
@@ -232,7 +236,7 @@ impl<'a> RestoreAllForecast<'a> {
 
 /// Formats the command `restore` between backticks. A reminder to pass the key follows if one of the archives at the
 /// indexes `places` is encrypted, and no key was passed.
-pub(super) fn with_key_reminder(
+pub(super) fn format_with_key_reminder(
     restore: &PrintedCommand,
     choice: &Choice<'_>,
     places: impl IntoIterator<Item = usize>,
@@ -263,7 +267,7 @@ pub(super) fn empty_server_problem(other: &RestoreAllForecast<'_>) -> Finding {
     let restore = other.suggested_restore_all_command();
     let message = format!(
         "the server is empty and was never backed up, and there are archives of {server}: {}",
-        abridged_names(&names)
+        join_first_few_names(&names)
     );
     let remedy = format!(
         "if it takes the place of that server, run {restore}; otherwise back it up once it has \
@@ -273,7 +277,7 @@ pub(super) fn empty_server_problem(other: &RestoreAllForecast<'_>) -> Finding {
 }
 
 /// The backup run whose saved roles and users a restore of the chosen archives would bring back.
-pub(super) fn run_with_access<'a>(choice: &Choice<'a>) -> Option<&'a RunRecord> {
+pub(super) fn last_run_with_saved_roles<'a>(choice: &Choice<'a>) -> Option<&'a RunRecord> {
     let (holdings, newest) = (choice.holdings, choice.newest_chosen_archive()?);
     let cluster = &holdings.entry_of_archive(newest).cluster;
     let found = holdings.runs.iter().enumerate().rfind(|(rank, run)| {

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::context::StatusContext;
-use super::finding::{Finding, abridged_names};
+use super::finding::{Finding, join_first_few_names};
 use crate::catalog::Obstacle;
 use crate::commands::inventory::quoted;
 use crate::error::Error;
@@ -31,9 +31,10 @@ impl StatusContext<'_> {
             targets.extend(lacking.map(|target| (target.as_str(), name)));
             let (message, remedy) = match self.choice.obstacle_to_restore(chosen) {
                 Some(Obstacle::Refused(at)) => {
-                    let error = self
-                        .overview
-                        .and_then(|it| it.stock.error_of(self.catalog_entry_of_archive_at(at)));
+                    let error = self.overview.and_then(|it| {
+                        it.stock
+                            .open_error_of_archive(self.catalog_entry_of_archive_at(at))
+                    });
                     let why = error.map_or_else(
                         || format!("`{}`", self.catalog_entry_of_archive_at(at).file),
                         Error::to_string,
@@ -101,7 +102,7 @@ impl StatusContext<'_> {
         for group in &self.choice.mixed {
             let message = format!(
                 "they refer to each other, and are not saved by one run: {}",
-                abridged_names(group)
+                join_first_few_names(group)
             );
             findings.push(Finding::neutral_note("backups", message).with_collections(group));
         }
@@ -180,7 +181,7 @@ impl StatusContext<'_> {
         let names = Vec::from_iter(changed.map(|it| it.0.as_str()));
         let message = format!(
             "until the next backup, a restore would not set these aliases as they are now: {}",
-            abridged_names(&names)
+            join_first_few_names(&names)
         );
         (!names.is_empty()).then(|| Finding::neutral_note("backups", message))
     }

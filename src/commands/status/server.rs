@@ -9,14 +9,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures_util::{StreamExt as _, stream};
 
 use super::StatusRequest;
-use super::counts::{LiveCount, TenantStates, count_collection};
-use super::finding::{Finding, abridged_names};
+use super::counts::{LiveCount, TenantStates, count_and_compare_with_archive};
+use super::finding::{Finding, join_first_few_names};
 use crate::catalog::Halving;
 use crate::commands::inventory::DestinationContents;
 use crate::commands::inventory::quoted;
 use crate::commands::live::read_only::{self, ReadOnlyShards};
 use crate::commands::live::{lookup, permissions};
-use crate::commands::restore::drill::is_scratch;
+use crate::commands::restore::drill::is_scratch_collection;
 use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
@@ -86,7 +86,7 @@ impl ServerState {
             version,
             collections: names
                 .iter()
-                .filter(|it| !is_scratch(it))
+                .filter(|it| !is_scratch_collection(it))
                 .map(ToString::to_string)
                 .collect(),
             aliases: BTreeMap::new(),
@@ -99,7 +99,7 @@ impl ServerState {
 
     /// Finds the collections that the server lists but has not loaded, and records them in `unloaded`. If the user has
     /// narrowed the request, only the selected collections are checked.
-    pub async fn find_unloaded_collections(
+    pub async fn record_unloaded_collections(
         &mut self,
         session: &Session,
         client: &Client,
@@ -173,7 +173,7 @@ impl ServerState {
         all.retain(|it| self.has_collection_or_alias(it.0) && !is_unloaded(it.0));
         let requests = Vec::from_iter(
             all.iter()
-                .map(|(name, last)| self.read_count(client, name, (stock, *last))),
+                .map(|(name, last)| self.read_count_and_tenants(client, name, (stock, *last))),
         );
         let found: Vec<Result<_>> = stream::iter(requests)
             .buffered(COLLECTIONS_AT_ONCE)
@@ -198,7 +198,7 @@ impl ServerState {
     /// Counts the objects of the collection or alias `name`, and compares the count with its newest restore point. Also
     /// returns the collection's tenants, if it is multi-tenant. `last` is the destination with the index of the
     /// collection's newest archive.
-    async fn read_count(
+    async fn read_count_and_tenants(
         &self,
         client: &Client,
         name: &str,
@@ -206,7 +206,7 @@ impl ServerState {
     ) -> Result<(LiveCount, Option<TenantStates>)> {
         let name = CollectionName::parse(self.aliases.get(name).map_or(name, String::as_str))?;
         let tenants = self.read_tenant_states(client, &name).await?;
-        let count = count_collection(client, &name, tenants.as_ref(), last).await?;
+        let count = count_and_compare_with_archive(client, &name, tenants.as_ref(), last).await?;
         Ok((count, tenants))
     }
 
@@ -322,7 +322,7 @@ pub(super) fn server_health_finding(client: &Client, state: &Result<ServerState>
             )
         }
         Ok(state) => {
-            let nodes = abridged_names(&Vec::from_iter(
+            let nodes = join_first_few_names(&Vec::from_iter(
                 state.unhealthy_nodes.iter().map(String::as_str),
             ));
             Finding::problem(

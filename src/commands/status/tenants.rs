@@ -7,9 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::context::StatusContext;
-use super::finding::{Finding, abridged_names, format_rough_duration, time_since};
+use super::finding::{Finding, format_rough_duration, join_first_few_names, time_since};
 use crate::catalog::{CollectionChoice, TenantHash};
-use crate::commands::inventory::accept_command;
+use crate::commands::inventory::accept_loss_command;
 use crate::commands::inventory::points::{AwaitedTenants, Gap, GapCause, TenantRestore};
 use crate::count::counted;
 use crate::weaviate::TenantStatus;
@@ -23,7 +23,7 @@ impl StatusContext<'_> {
             return Vec::new();
         };
         let mut findings = Vec::new();
-        if let Some(oldest) = point.sources.oldest() {
+        if let Some(oldest) = point.sources.oldest_holder_time() {
             let supplied = point
                 .sources
                 .holders
@@ -46,7 +46,10 @@ impl StatusContext<'_> {
                 counted(point.sources.unconfirmed, "inactive tenant")
             );
             findings.push(Finding {
-                remedy: Some(format!("to save them, run {}", self.due_backup_command())),
+                remedy: Some(format!(
+                    "to save them, run {}",
+                    self.backup_command_for_due_tenants()
+                )),
                 is_always_shown: true,
                 ..Finding::neutral_note("destination", message)
             });
@@ -56,7 +59,7 @@ impl StatusContext<'_> {
             if point.shows_names {
                 which += &format!(
                     " ({})",
-                    abridged_names(&Vec::from_iter(tenants.iter().map(String::as_str)))
+                    join_first_few_names(&Vec::from_iter(tenants.iter().map(String::as_str)))
                 );
             }
             let fate = match cause {
@@ -70,9 +73,9 @@ impl StatusContext<'_> {
                 }
             };
             let message = format!("a restore of `{name}` will exit with 3: {fate}");
-            let backup = self.due_backup_command();
+            let backup = self.backup_command_for_due_tenants();
             findings.push(match cause {
-                GapCause::NoCopy if !self.is_any_tenant_expected(name, tenants) => Finding {
+                GapCause::NoCopy if !self.should_have_saved_any_tenant(name, tenants) => Finding {
                     remedy: Some(format!("to save the inactive ones, run {backup}")),
                     is_always_shown: true,
                     ..Finding::neutral_note("destination", message)
@@ -95,7 +98,7 @@ impl StatusContext<'_> {
 
     /// True if the profile's backups should have saved at least one of these `tenants` of the collection `name`: the
     /// tenant is inactive but not offloaded, and the profile does not skip inactive tenants.
-    fn is_any_tenant_expected(&self, name: &str, tenants: &[String]) -> bool {
+    fn should_have_saved_any_tenant(&self, name: &str, tenants: &[String]) -> bool {
         let states = self.server.and_then(|it| it.tenants.get(name));
         let inactive = states
             .into_iter()
@@ -114,7 +117,7 @@ impl StatusContext<'_> {
 
     /// The problem, if there is one, that a restore has left tenants missing on the checked server although an archive
     /// holds them. The remedy has the commands that add these tenants, and the command that accepts their loss.
-    pub fn tenants_missing_after_restore_problems(&self) -> Vec<Finding> {
+    pub fn awaited_tenant_problems(&self) -> Vec<Finding> {
         let Some((overview, server)) = self.overview.zip(self.server) else {
             return Vec::new();
         };
@@ -155,9 +158,9 @@ impl StatusContext<'_> {
         let mut flags = TenantRestore::merge_flags();
         flags.extend(
             self.recovery
-                .flags_for_suggested_restore_of(names.iter().copied()),
+                .revectorize_flag_if_needed(names.iter().copied()),
         );
-        let commands = TenantRestore::commands(&restores, &flags).into_iter();
+        let commands = TenantRestore::printed_commands(&restores, &flags).into_iter();
         let mut restore = Vec::from_iter(commands.map(|it| it.1)).join(" and ");
         let mut message = format!(
             "a restore has left tenants of `{}` in other archives",
@@ -169,10 +172,10 @@ impl StatusContext<'_> {
         } else {
             message += &format!(
                 ": {}",
-                abridged_names(&Vec::from_iter(tenants.iter().map(|it| it.as_str())))
+                join_first_few_names(&Vec::from_iter(tenants.iter().map(|it| it.as_str())))
             );
         }
-        let accept = accept_command(&*stock.storage, entries.into_values());
+        let accept = accept_loss_command(&*stock.storage, entries.into_values());
         let remedy = format!("{restore}; or, to do without them, `{accept}`");
         vec![Finding::problem("shrunk", message, remedy).with_collections(&names)]
     }

@@ -6,7 +6,7 @@
 use super::context::StatusContext;
 use super::finding::Finding;
 use super::server::ServerState;
-use crate::commands::inventory::minute;
+use crate::commands::inventory::format_to_minute;
 use crate::error::Unloaded;
 use crate::printed::{PrintedCommand, Verb};
 use crate::weaviate::Client;
@@ -76,7 +76,7 @@ impl StatusContext<'_> {
                 .archives_in_cold_storage(&*stock.storage, &[entry.file.as_str()])
                 .is_empty()
             && stock
-                .open(entry)
+                .open_archive(entry)
                 .is_ok_and(|it| has_all_holders || it.skipped_tenants().is_empty());
         is_restorable.then(|| {
             format!(
@@ -84,7 +84,7 @@ impl StatusContext<'_> {
                  writes since {}; see {RUNBOOK}",
                 PrintedCommand::of(Verb::Remove, name),
                 self.recovery.suggested_restore_command_for(&[name]),
-                minute(entry.timestamp)
+                format_to_minute(entry.timestamp)
             )
         })
     }

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::context::StatusContext;
-use super::finding::{Finding, abridged_names};
+use super::finding::{Finding, join_first_few_names};
 use crate::catalog::{CollectionChoice, TenantHash};
 use crate::commands::inventory::points::{AwaitedTenants, MAX_PRINTED_TENANTS, TenantRestore};
 use crate::count::counted;
@@ -15,15 +15,15 @@ use crate::printed::{Flag, PrintedCommand, Verb};
 impl StatusContext<'_> {
     /// The tenants that the restore point of the archive at index `place` holds, and that are missing from its
     /// collection on the server. Empty if the archive cannot be read; the forecast of the restore reports that archive.
-    pub fn tenants_server_lacks(&self, place: usize) -> BTreeSet<TenantHash> {
+    pub fn archived_tenants_missing_on_server(&self, place: usize) -> BTreeSet<TenantHash> {
         let name = &self.catalog_entry_of_archive_at(place).collection;
         let lacking = || {
             let (present, stock) = (self.server?.tenants.get(name)?, &self.overview?.stock);
-            let mut listed = BTreeSet::from_iter(stock.tenants_of(place).ok()?.listed());
+            let mut listed = BTreeSet::from_iter(stock.read_archive_tenants(place).ok()?.listed());
             for tenant in present.keys() {
                 listed.remove(&TenantHash::from_name(tenant));
             }
-            stock.tenants_with_a_copy(place, &listed).ok()
+            stock.tenants_in_restore_point(place, &listed).ok()
         };
         lacking().unwrap_or_default()
     }
@@ -43,7 +43,7 @@ impl StatusContext<'_> {
             .filter(|at| archives[**at].is_usable_for_restore());
         let mut all = Vec::new();
         for &place in usable.take(2) {
-            let mut tenants = self.tenants_server_lacks(place);
+            let mut tenants = self.archived_tenants_missing_on_server(place);
             tenants.retain(|it| known.insert(*it));
             all.extend((!tenants.is_empty()).then(|| AwaitedTenants {
                 place,
@@ -56,7 +56,7 @@ impl StatusContext<'_> {
 
     /// The `col restore` command for one of the `vanished` tenants, with the placeholder `--tenant NAME` for the
     /// operator to fill in. It is suggested if encrypted archives hide the names of the tenants.
-    fn unnamed_tenant_restore_command(
+    fn tenant_restore_command_with_placeholder(
         &self,
         vanished: &[AwaitedTenants],
         flags: Vec<Flag>,
@@ -112,28 +112,28 @@ impl StatusContext<'_> {
         let mut message = format!(
             "{} of {} vanished since the backup before the last",
             counted(all.len() as u64, "tenant"),
-            abridged_names(&collections)
+            join_first_few_names(&collections)
         );
         let mut flags = TenantRestore::merge_flags();
         flags.extend(
             self.recovery
-                .flags_for_suggested_restore_of(collections.iter().copied()),
+                .revectorize_flag_if_needed(collections.iter().copied()),
         );
         let remedy = if names.is_empty() {
-            let restore = self.unnamed_tenant_restore_command(&vanished, flags);
+            let restore = self.tenant_restore_command_with_placeholder(&vanished, flags);
             format!(
                 "only if that was not intended, bring one back with `{restore}` and the key of the \
                  archives (--decrypt-with or --passphrase-file)"
             )
         } else {
-            let commands = TenantRestore::commands(&restores, &flags).into_iter();
+            let commands = TenantRestore::printed_commands(&restores, &flags).into_iter();
             let commands = Vec::from_iter(commands.map(|it| it.1)).join(" and ");
             let which = if names.len() < all.len() {
                 "some of them"
             } else {
                 "them"
             };
-            message += &format!(": {}", abridged_names(&names));
+            message += &format!(": {}", join_first_few_names(&names));
             format!("only if that was not intended, bring {which} back with {commands}")
         };
         let note = Finding {

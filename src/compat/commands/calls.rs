@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::requests::{BackupRequest, ClearRequest, CopyRequest, RestoreRequest};
 use crate::commands::backup::{FollowUpBackup, back_up};
-use crate::commands::check::repair;
+use crate::commands::check::repair_collection;
 use crate::commands::clear::{self as clearing, ClearPlan};
 use crate::commands::copy::{self as copying, CopyOperation};
 use crate::commands::driver::{Driver, Operation};
@@ -17,7 +17,7 @@ use crate::commands::request::{ClearMethod, CopyOptions, Limits, Request, Restor
 use crate::commands::restore::{self as restoring, RestoreOperation};
 use crate::commands::run::jobs;
 use crate::commands::run::recorded_request::{RecordedCommand, check_resumable};
-use crate::commands::run::released_jobs::rebuild_work;
+use crate::commands::run::released_jobs::rebuild_job_options;
 use crate::commands::session::question::{Question, Risk};
 use crate::commands::session::server::{Server, Servers};
 use crate::commands::session::{OperationFuture, Outcome, Session, Unfinished};
@@ -43,8 +43,8 @@ fn request_of(session: &Session, server: &Server, work: Work) -> Request {
 
 /// The unfinished job of an operation, as the driver would find it.
 fn earlier_of(session: &Session, operation: &impl Operation) -> Result<Option<Earlier>> {
-    let earlier = Earlier::find(session, operation.job_key(), session.unfinished)?;
-    if let Some(earlier) = earlier.as_ref().filter(|it| !it.is_refused()) {
+    let earlier = Earlier::find_and_lock(session, operation.job_key(), session.unfinished)?;
+    if let Some(earlier) = earlier.as_ref().filter(|it| !it.blocks_new_command()) {
         operation.check_same_servers(&earlier.state)?;
     }
     Ok(earlier)
@@ -68,7 +68,12 @@ fn with_texts(questions: Vec<Question>) -> Vec<(Plan, String)> {
 
 /// Backs up one collection. The outcome has the path of the archive, which appears there only when it is complete.
 pub async fn backup(session: &Session, request: &BackupRequest) -> Result<Outcome> {
-    backup_into(session, request, request.options().storage(session)?).await
+    backup_into(
+        session,
+        request,
+        request.options().open_destination_storage(session)?,
+    )
+    .await
 }
 
 /// Like [`backup`], with a `storage` whose root is the destination of the request.
@@ -98,15 +103,15 @@ pub async fn plan_clear(session: &Session, request: &ClearRequest) -> Result<Cle
         Server::from_connection(&request.connection).new_client(Role::Target)?,
         request.options(),
     );
-    let key = clearing::clear_identity(&options, ClearMethod::Auto);
-    let earlier = match Earlier::find(session, &key, session.unfinished) {
+    let key = clearing::job_identity_of_clear(&options, ClearMethod::Auto);
+    let earlier = match Earlier::find_and_lock(session, &key, session.unfinished) {
         // The clear itself refuses a job that is running.
         Err(error) if error.kind() == Kind::Locked && session.unfinished == Unfinished::Refuse => {
             None
         }
         found => found?,
     };
-    if let Some(earlier) = earlier.as_ref().filter(|it| !it.is_refused()) {
+    if let Some(earlier) = earlier.as_ref().filter(|it| !it.blocks_new_command()) {
         check_server_address_unchanged(session, &earlier.state, &client)?;
     }
     clearing::plan_clear(session, &client, &options, earlier.as_ref()).await
@@ -163,7 +168,7 @@ pub fn restore_group<'a>(
 
 /// Puts archives in the order in which their job keeps them: the order in which they are named is no part of it.
 pub fn put_in_order(requests: &mut [RestoreRequest]) -> Result<()> {
-    lookup::sort_by_path(requests, |request| &request.archive)
+    lookup::sort_by_absolute_path(requests, |request| &request.archive)
 }
 
 /// The archives whose collections refer to one that is neither restored with them nor on the server, directly or through
@@ -173,7 +178,7 @@ pub async fn without_targets(
     requests: &[RestoreRequest],
 ) -> Result<Vec<(usize, Error)>> {
     let (server, options) = restore_options(requests)?;
-    RestoreOperation::open(session, &server, options)?
+    RestoreOperation::open_archives(session, &server, options)?
         .archives_lacking_reference_targets()
         .await
 }
@@ -187,8 +192,9 @@ pub async fn restart_questions(
     let Ok((server, options)) = restore_options(requests) else {
         return Ok(Vec::new());
     };
-    let operation = RestoreOperation::open(session, &server, options)?;
-    let Some(earlier) = Earlier::find(session, operation.job_key(), Unfinished::Restart)? else {
+    let operation = RestoreOperation::open_archives(session, &server, options)?;
+    let Some(earlier) = Earlier::find_and_lock(session, operation.job_key(), Unfinished::Restart)?
+    else {
         return Ok(Vec::new());
     };
     operation.check_same_servers(&earlier.state)?;
@@ -205,9 +211,9 @@ pub async fn merge_questions(
     requests: &[RestoreRequest],
 ) -> Result<Vec<(Plan, CollectionName)>> {
     let (server, options) = restore_options(requests)?;
-    let operation = RestoreOperation::open(session, &server, options)?;
+    let operation = RestoreOperation::open_archives(session, &server, options)?;
     let (group, earlier) = (
-        operation.look_up_targets().await?,
+        operation.look_up_and_plan_targets().await?,
         earlier_of(session, &operation)?,
     );
     let questions = restoring::merge_questions(session, &group, earlier.as_ref());
@@ -220,12 +226,12 @@ pub async fn vectorize_questions(
     requests: &[RestoreRequest],
 ) -> Result<Vec<(Plan, String)>> {
     let (server, options) = restore_options(requests)?;
-    let operation = RestoreOperation::open(session, &server, options)?;
+    let operation = RestoreOperation::open_archives(session, &server, options)?;
     let (group, earlier) = (
-        operation.look_up_targets().await?,
+        operation.look_up_and_plan_targets().await?,
         earlier_of(session, &operation)?,
     );
-    let questions = restoring::cost_questions(session, &group, earlier.as_ref());
+    let questions = restoring::vector_cost_questions(session, &group, earlier.as_ref());
     questions.await.map(with_texts)
 }
 
@@ -236,8 +242,8 @@ pub async fn flat_questions(
     requests: &[RestoreRequest],
 ) -> Result<Vec<(Plan, String)>> {
     let (server, options) = restore_options(requests)?;
-    let operation = RestoreOperation::open(session, &server, options)?;
-    operation.flat_questions().await.map(with_texts)
+    let operation = RestoreOperation::open_archives(session, &server, options)?;
+    operation.flat_object_questions().await.map(with_texts)
 }
 
 /// Sends the rejected objects of a finished restore again. Objects that were changed in the collection since are kept.
@@ -249,7 +255,7 @@ pub async fn retry_rejects(
     force_schema: bool,
 ) -> Result<Outcome> {
     let server = Server::from_connection(connection);
-    let options = jobs::options_for_rejects(session, id, force_schema)?;
+    let options = jobs::options_to_resend_rejects(session, id, force_schema)?;
     let request = request_of(session, &server, Work::Restore(options.clone()));
     restoring::restore(&Driver::new(session, &request), &server, &options).await
 }
@@ -345,7 +351,7 @@ fn resume<'a>(
 ) -> OperationFuture<'a, Outcome> {
     Box::pin(async move {
         let (request, server) = (
-            &RecordedCommand::of_job(&session.state, job)?.request,
+            &RecordedCommand::load_from_job(&session.state, job)?.request,
             &servers.main,
         );
         let mut driver = Driver {
@@ -357,7 +363,7 @@ fn resume<'a>(
         if work.kind() != job.spec.identity.kind {
             driver.enclosing_work = Some(std::mem::replace(
                 &mut work,
-                rebuild_work(&session.state, job)?,
+                rebuild_job_options(&session.state, job)?,
             ));
         }
         let empty = || {
@@ -373,16 +379,18 @@ fn resume<'a>(
                     &driver,
                     server,
                     options,
-                    options.storage(session)?,
+                    options.open_destination_storage(session)?,
                     FollowUpBackup::Never,
                 )
                 .await
             }
             Work::Restore(all) => restoring::restore(&driver, server, all).await,
             Work::Copy(all) => copying::copy(&driver, servers.source_of_copy()?, server, all).await,
-            Work::Repair(all) => repair(&driver, server, all.first().ok_or_else(empty)?).await,
+            Work::Repair(all) => {
+                repair_collection(&driver, server, all.first().ok_or_else(empty)?).await
+            }
             Work::Drill(all) => {
-                restoring::drill::drill(&driver, server, all.first().ok_or_else(empty)?).await
+                restoring::drill::run_drill(&driver, server, all.first().ok_or_else(empty)?).await
             }
             Work::Clear(all) => {
                 clearing::clear(&driver, server, all.first().ok_or_else(empty)?, None).await

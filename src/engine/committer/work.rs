@@ -82,7 +82,7 @@ impl CommitterThread {
         })
     }
 
-    pub fn run(mut self, messages: &Receiver<Message>) {
+    pub fn process_messages_until_closed(mut self, messages: &Receiver<Message>) {
         while let Ok(first) = messages.recv() {
             let mut group = Vec::new();
             let mut closing = None;
@@ -97,10 +97,10 @@ impl CommitterThread {
                     Message::Close { stopped, done } => closing = Some((stopped, done)),
                 }
             }
-            self.take_ready_batches(&mut group);
-            self.commit(group);
+            self.take_contiguous_batches(&mut group);
+            self.commit_group_and_reply(group);
             if let Some((stopped, done)) = closing {
-                self.close(stopped);
+                self.write_final_state(stopped);
                 // The caller may delete the journal or open it again, so close it before answering.
                 drop(self);
                 let _ = done.send(());
@@ -131,7 +131,7 @@ impl CommitterThread {
     /// Adds a request to the `group` that is committed next. A batch with bytes in a single-file archive is held back
     /// instead, until the bytes before it are committed.
     fn enqueue_request(&mut self, request: Request, group: &mut Vec<Request>) {
-        match place_of_batch(&request.ask) {
+        match batch_position_in_file(&request.ask) {
             Some(place) if place.length > 0 && self.poison.is_none() => {
                 self.waiting.insert(place.offset, request);
             }
@@ -139,12 +139,12 @@ impl CommitterThread {
         }
     }
 
-    fn take_ready_batches(&mut self, group: &mut Vec<Request>) {
+    fn take_contiguous_batches(&mut self, group: &mut Vec<Request>) {
         let Some(mut next) = self.place else {
             return;
         };
         while let Some(request) = self.waiting.remove(&next) {
-            next += place_of_batch(&request.ask).map_or(0, |place| place.length);
+            next += batch_position_in_file(&request.ask).map_or(0, |place| place.length);
             group.push(request);
         }
         if self.is_abandoned {
@@ -152,14 +152,14 @@ impl CommitterThread {
         }
     }
 
-    fn commit(&mut self, mut group: Vec<Request>) {
+    fn commit_group_and_reply(&mut self, mut group: Vec<Request>) {
         if group.is_empty() {
             return;
         }
         let phase = std::mem::discriminant(&self.job.phase);
         match self.make_durable(&mut group) {
             Ok(halves) => {
-                self.publish_progress(phase);
+                self.write_state_if_due(phase);
                 self.answer_requests(group, halves);
             }
             Err(error) => {
@@ -180,7 +180,7 @@ impl CommitterThread {
         }
         self.folder.check_space()?;
         if let Some(barrier) = &self.barrier
-            && group.iter().any(|request| is_batch(&request.ask))
+            && group.iter().any(|request| is_batch_receipt(&request.ask))
         {
             barrier()?;
         }
@@ -200,11 +200,11 @@ impl CommitterThread {
             }
             entries.push(entry);
         }
-        self.append(&entries)?;
+        self.append_to_journal(&entries)?;
         Ok(halves)
     }
 
-    fn append(&mut self, entries: &[Entry]) -> Result<()> {
+    fn append_to_journal(&mut self, entries: &[Entry]) -> Result<()> {
         let Some(store) = &mut self.store else {
             return Err(Error::new(Kind::Failed, "the journal is closed"));
         };
@@ -236,11 +236,11 @@ impl CommitterThread {
         }
     }
 
-    fn publish_progress(&mut self, phase_before: std::mem::Discriminant<Phase>) {
+    fn write_state_if_due(&mut self, phase_before: std::mem::Discriminant<Phase>) {
         let is_phase_new = phase_before != std::mem::discriminant(&self.job.phase);
         self.progress.touch();
         if is_phase_new || self.state_written.elapsed() >= MAX_STATE_AGE {
-            self.write_state(None);
+            self.write_state_file(None);
         }
     }
 
@@ -280,7 +280,7 @@ impl CommitterThread {
 
     /// Writes the job's progress to `state.json`, which `jobs ls` reads. The journal is authoritative, so a failure
     /// here is only a warning.
-    fn write_state(&mut self, stopped: Option<Stopped>) {
+    fn write_state_file(&mut self, stopped: Option<Stopped>) {
         self.state_written = Instant::now();
         let written = self.folder.note_state(|state| {
             state.stopped = stopped;
@@ -310,12 +310,14 @@ impl CommitterThread {
         }
     }
 
-    fn close(&mut self, stopped: Option<(Kind, String)>) {
-        self.write_state(stopped.map(|(kind, message)| Stopped::now(&Error::new(kind, message))));
+    fn write_final_state(&mut self, stopped: Option<(Kind, String)>) {
+        self.write_state_file(
+            stopped.map(|(kind, message)| Stopped::now(&Error::new(kind, message))),
+        );
     }
 }
 
-fn place_of_batch(ask: &CommitAction) -> Option<Place> {
+fn batch_position_in_file(ask: &CommitAction) -> Option<Place> {
     match ask {
         CommitAction::Entry(Entry {
             step: Step::Committed(_, receipt, _),
@@ -325,7 +327,7 @@ fn place_of_batch(ask: &CommitAction) -> Option<Place> {
     }
 }
 
-fn is_batch(ask: &CommitAction) -> bool {
+fn is_batch_receipt(ask: &CommitAction) -> bool {
     matches!(
         ask,
         CommitAction::Entry(Entry {

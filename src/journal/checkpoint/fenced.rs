@@ -35,7 +35,7 @@ impl FencedStorage {
     }
 
     /// Returns the storage for a change, after the checkpoint has confirmed that this process still owns the job.
-    fn storage_for_change(&self) -> Result<&dyn Storage> {
+    fn storage_if_still_owner(&self) -> Result<&dyn Storage> {
         self.check_still_owner(true).map(|()| &*self.inner)
     }
 
@@ -60,12 +60,12 @@ impl FencedStorage {
 impl Storage for FencedStorage {
     fn put(&self, key: &str, bytes: &[u8]) -> Result<()> {
         if !matches!(key.rsplit_once('/'), Some((_, MANIFEST | METADATA))) {
-            return self.storage_for_change()?.put(key, bytes);
+            return self.storage_if_still_owner()?.put(key, bytes);
         }
         let before = read_bytes(&*self.inner, key, LONGEST)?;
         // A process that takes over and finds this file also needs the job's files that were made for it, so record
         // those first.
-        self.checkpoint.write_held_logs()?;
+        self.checkpoint.upload_held_logs()?;
         if self.inner.is_append_only() {
             return self.inner.put(key, bytes);
         }
@@ -106,31 +106,31 @@ impl Storage for FencedStorage {
     }
 
     fn create(&self, key: &str, bytes: &[u8]) -> Result<bool> {
-        self.storage_for_change()?.create(key, bytes)
+        self.storage_if_still_owner()?.create(key, bytes)
     }
 
     fn swap(&self, key: &str, from: Option<&[u8]>, to: &[u8]) -> Result<Swapped> {
-        self.storage_for_change()?.swap(key, from, to)
+        self.storage_if_still_owner()?.swap(key, from, to)
     }
 
     fn append_file(&self, key: &str) -> Result<Box<dyn AppendFile>> {
-        self.storage_for_change()?.append_file(key)
+        self.storage_if_still_owner()?.append_file(key)
     }
 
     fn rename(&self, from: &str, to: &str) -> Result<()> {
-        self.storage_for_change()?.rename(from, to)
+        self.storage_if_still_owner()?.rename(from, to)
     }
 
     fn replace(&self, from: &str, to: &str) -> Result<()> {
-        self.storage_for_change()?.replace(from, to)
+        self.storage_if_still_owner()?.replace(from, to)
     }
 
     fn remove(&self, key: &str) -> Result<()> {
-        self.storage_for_change()?.remove(key)
+        self.storage_if_still_owner()?.remove(key)
     }
 
     fn remove_file(&self, key: &str) -> Result<()> {
-        self.storage_for_change()?.remove_file(key)
+        self.storage_if_still_owner()?.remove_file(key)
     }
 
     fn remove_empty(&self, folder: &str) -> Result<()> {

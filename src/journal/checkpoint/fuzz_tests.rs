@@ -45,7 +45,7 @@ fn take_over(input: &[u8]) -> bool {
     let temp = tempfile::tempdir().unwrap();
     let checkpoint = Checkpoint::open(temp.path(), temp.path(), temp.path()).unwrap();
     let (log, key) = (
-        checkpoint.log_by_name(LOG),
+        checkpoint.get_or_create_log(LOG),
         format!("{LOG}/{:010}", head.number),
     );
     std::fs::create_dir_all(temp.path().join(LOG)).unwrap();
@@ -54,13 +54,13 @@ fn take_over(input: &[u8]) -> bool {
         encode_record(&head, &folders).unwrap(),
     )
     .unwrap();
-    if log.take().is_err() {
+    if log.take_over().is_err() {
         return false;
     }
     let _ = (
-        log.previous_owner_write_time(),
+        log.previous_owner_grace_period(),
         log.check_lease(true),
-        checkpoint.read_share(LOG),
+        checkpoint.read_share_record(LOG),
     );
     let job = StateDir::open(checkpoint.path()).and_then(|jobs| jobs.open_job(&id()));
     let _ = job.and_then(|job| job.open_store());

@@ -28,7 +28,7 @@ impl Hold {
     pub(super) fn start_heartbeat(log: Arc<Log>, on_fenced: Option<OnFenced>) -> Result<Self> {
         let own = log.clone();
         let beat = move || {
-            match own.push() {
+            match own.upload_local_changes() {
                 Ok(()) => own.delete_old_records(),
                 Err(error) if matches!(error.kind(), Kind::Locked | Kind::Exhausted) => {
                     on_fenced.iter().for_each(|tell| tell());
@@ -49,17 +49,17 @@ impl Hold {
 
     /// Returns how long the previous owner of the log may still write to a server; `None` if no such process can be
     /// writing.
-    pub fn previous_owner_write_time(&self) -> Option<Duration> {
-        self.log.previous_owner_write_time()
+    pub fn previous_owner_grace_period(&self) -> Option<Duration> {
+        self.log.previous_owner_grace_period()
     }
 
     /// Notes that the previous owner of the log can no longer write to a server, or that its writes do not matter.
-    pub fn dismiss_previous_owner(&self) {
-        self.log.dismiss_previous_owner();
+    pub fn mark_previous_owner_stopped(&self) {
+        self.log.mark_previous_owner_stopped();
     }
 
     /// The ids of the jobs or runs in the log.
-    pub fn ids(&self) -> Vec<crate::job::JobId> {
+    pub fn job_and_run_ids(&self) -> Vec<crate::job::JobId> {
         let names = self.log.recorded_folder_paths();
         names
             .iter()

@@ -7,7 +7,7 @@ use std::io::{ErrorKind, Write as _};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
-use super::record::{Change, Folder, History, Segment, is_plain_name};
+use super::record::{Change, Folder, History, Segment, is_safe_file_name};
 use super::shelf::CheckpointStore;
 use crate::disk;
 use crate::error::{Error, IoContext as _, Kind, Result};
@@ -66,7 +66,7 @@ impl LocalFolder {
     ) -> Result<()> {
         self.remove()?;
         for (name, content) in &folder.files {
-            self.write(name, &shelf.read_content(log, content)?)?;
+            self.write_unpacked_file(name, &shelf.read_inline_or_blob(log, content)?)?;
         }
         self.has_history = folder.history.is_none();
         if self.has_history {
@@ -75,7 +75,7 @@ impl LocalFolder {
         // The journal is rebuilt from the history, and numbers its commits from the start.
         let mut state = read_state(&self.path, &self.id)?;
         state.commit_number = 0;
-        self.write("state.json", &state.to_json()?)
+        self.write_unpacked_file("state.json", &state.to_json()?)
     }
 
     /// Rebuilds the job's journal, rejects and subfolders from the recorded history, unless that was done already.
@@ -91,17 +91,20 @@ impl LocalFolder {
         let (mut entries, mut files) = (Vec::new(), BTreeMap::new());
         let mut rejects = Rejects::open(&self.path.join(REJECTS))?;
         rejects.truncate(0)?;
-        for change in history_changes(shelf, log, history, false)? {
+        for change in read_history_changes(shelf, log, history, false)? {
             match change {
                 Change::Step(step) => entries.push(Entry::from(step)),
-                Change::Rejects(lines) => drop(append_lines(&mut rejects, &lines)?),
+                Change::Rejects(lines) => drop(append_reject_lines(&mut rejects, &lines)?),
                 Change::File(name, content) => drop(files.insert(name, content)),
                 Change::Branched => {}
             }
         }
         files.retain(|name, _| !history.skipped.iter().any(|it| name.starts_with(it)));
         for (name, content) in &files {
-            self.write(checked_path(name)?, &shelf.read_content(log, content)?)?;
+            self.write_unpacked_file(
+                check_subfolder_path(name)?,
+                &shelf.read_inline_or_blob(log, content)?,
+            )?;
         }
         let mut intended = history.intended.clone();
         for entry in entries.iter_mut().rev() {
@@ -119,9 +122,10 @@ impl LocalFolder {
 
     /// Writes a file from the checkpoint into the local folder, and notes it as recorded. The folder is only a copy, so
     /// nothing is synced.
-    fn write(&mut self, name: &str, bytes: &[u8]) -> Result<()> {
-        let about = write_file(&self.path.join(name), bytes)?;
-        self.stamps.insert(name.to_owned(), file_stamp(&about));
+    fn write_unpacked_file(&mut self, name: &str, bytes: &[u8]) -> Result<()> {
+        let about = write_unsynced_file(&self.path.join(name), bytes)?;
+        self.stamps
+            .insert(name.to_owned(), length_and_mtime(&about));
         Ok(())
     }
 
@@ -135,13 +139,13 @@ impl LocalFolder {
 
     /// Adds journal entries to the job's history for the checkpoint, with the lines of `rejects.jsonl` that their
     /// receipts cover.
-    pub fn record_steps(&self, history: &mut History, entries: &[Entry]) -> Result<()> {
+    pub fn add_steps_to_history(&self, history: &mut History, entries: &[Entry]) -> Result<()> {
         for Entry { step, keys } in entries {
             match step {
                 Step::Intended(lane, _) => drop(history.intended.insert(*lane, keys.clone())),
                 Step::Committed(lane, receipt, _) => {
                     history.intended.remove(lane);
-                    self.record_rejects(history, receipt.rejects_length)?;
+                    self.add_rejects_to_history(history, receipt.rejects_length)?;
                 }
                 _ => {}
             }
@@ -150,7 +154,7 @@ impl LocalFolder {
         Ok(())
     }
 
-    fn record_rejects(&self, history: &mut History, length: u64) -> Result<()> {
+    fn add_rejects_to_history(&self, history: &mut History, length: u64) -> Result<()> {
         let (path, from) = (self.path.join(REJECTS), history.rejects_length);
         if length > from {
             let mut lines = vec![0; (length - from) as usize];
@@ -163,7 +167,7 @@ impl LocalFolder {
     }
 
     /// Updates the recorded `folder` with the local files that have changed, and uploads the large ones as blobs.
-    pub fn record_files(
+    pub fn record_changed_files(
         &mut self,
         shelf: &CheckpointStore,
         log: &str,
@@ -177,7 +181,7 @@ impl LocalFolder {
             if !(is_own || is_same && now.0 > ALWAYS_READ)
                 && let Some(bytes) = durable::read(&self.path.join(&name))?
             {
-                let content = shelf.store_content((log, &of_file), bytes, known)?;
+                let content = shelf.store_inline_or_as_blob((log, &of_file), bytes, known)?;
                 folder.files.insert(name.clone(), content);
                 self.stamps.insert(name, now);
             }
@@ -192,7 +196,7 @@ impl LocalFolder {
                 if self.stamps.get(&name) != Some(&now)
                     && let Some(bytes) = durable::read(&self.path.join(&name))?
                 {
-                    let content = shelf.store_content((log, &of_history), bytes, None)?;
+                    let content = shelf.store_inline_or_as_blob((log, &of_history), bytes, None)?;
                     last.changes.push(Change::File(name.clone(), content));
                     self.stamps.insert(name, now);
                 }
@@ -211,7 +215,7 @@ impl LocalFolder {
 
 /// Returns the changes in a job's history, oldest first. With `since_branch`, returns only those that a share has made
 /// itself.
-pub(super) fn history_changes(
+pub(super) fn read_history_changes(
     shelf: &CheckpointStore,
     log: &str,
     history: &History,
@@ -225,21 +229,23 @@ pub(super) fn history_changes(
             }
             backwards.push(change);
         }
-        next = before.map(|it| shelf.read_segment(log, &it)).transpose()?;
+        next = before
+            .map(|it| shelf.read_history_segment(log, &it))
+            .transpose()?;
     }
     backwards.reverse();
     Ok(backwards)
 }
 
 /// Appends lines to `rejects.jsonl`, and returns the new length of the file.
-pub(super) fn append_lines(rejects: &mut Rejects, lines: &[u8]) -> Result<u64> {
+pub(super) fn append_reject_lines(rejects: &mut Rejects, lines: &[u8]) -> Result<u64> {
     rejects.append(String::from_utf8_lossy(lines).lines())
 }
 
 /// Returns a file's path from a recorded history if it lies directly in one of [`SUBFOLDERS`], and fails otherwise.
-pub(super) fn checked_path(name: &str) -> Result<&str> {
+pub(super) fn check_subfolder_path(name: &str) -> Result<&str> {
     match name.split_once('/') {
-        Some((folder, file)) if SUBFOLDERS.contains(&folder) && is_plain_name(file) => Ok(name),
+        Some((folder, file)) if SUBFOLDERS.contains(&folder) && is_safe_file_name(file) => Ok(name),
         _ => Err(Error::new(
             Kind::JournalDamaged,
             "the checkpoint names a file outside of its job",
@@ -247,7 +253,7 @@ pub(super) fn checked_path(name: &str) -> Result<&str> {
     }
 }
 
-pub(super) fn write_file(path: &Path, bytes: &[u8]) -> Result<fs::Metadata> {
+pub(super) fn write_unsynced_file(path: &Path, bytes: &[u8]) -> Result<fs::Metadata> {
     let write = || {
         path.parent().map_or(Ok(()), disk::make_folders)?;
         let mut file = disk::new_temporary(path)?;
@@ -257,7 +263,7 @@ pub(super) fn write_file(path: &Path, bytes: &[u8]) -> Result<fs::Metadata> {
     write().doing(|| format!("cannot write `{}`", path.display()))
 }
 
-fn file_stamp(about: &fs::Metadata) -> FileStamp {
+fn length_and_mtime(about: &fs::Metadata) -> FileStamp {
     (about.len(), about.mtime(), about.mtime_nsec())
 }
 
@@ -270,8 +276,10 @@ fn list_file_stamps(folder: &Path) -> Result<Vec<(String, FileStamp)>> {
             let entry = entry?;
             let name = entry.file_name().to_string_lossy().into_owned();
             match entry.metadata() {
-                Ok(about) if about.is_file() && is_plain_name(&name) && !name.ends_with(".tmp") => {
-                    files.push((name, file_stamp(&about)));
+                Ok(about)
+                    if about.is_file() && is_safe_file_name(&name) && !name.ends_with(".tmp") =>
+                {
+                    files.push((name, length_and_mtime(&about)));
                 }
                 Err(cause) if cause.kind() != ErrorKind::NotFound => return Err(cause),
                 _ => {}

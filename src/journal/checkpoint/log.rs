@@ -48,7 +48,7 @@ pub(super) struct SharedLogState {
 }
 
 impl SharedLogState {
-    pub fn check_not_fenced(&self) -> Result<()> {
+    pub fn check_no_takeover_known(&self) -> Result<()> {
         if let Some((kind, message)) = self.outage.get() {
             return Err(Error::new(*kind, message.clone()));
         }
@@ -64,10 +64,10 @@ impl SharedLogState {
             )))
     }
 
-    fn note_takeover(&self, by: Option<Writer>) -> Result<()> {
+    fn record_takeover_and_fail(&self, by: Option<Writer>) -> Result<()> {
         let name = || by.map_or("another process".to_owned(), |it| it.holder.to_string());
         self.successor.get_or_init(name);
-        self.check_not_fenced()
+        self.check_no_takeover_known()
     }
 }
 
@@ -118,15 +118,15 @@ impl Log {
         self.known.lock()
     }
 
-    pub fn is_held(&self) -> bool {
+    pub fn is_held_by_us(&self) -> bool {
         self.lease.lock().is_some()
     }
 
-    pub fn head(&self) -> Head {
+    pub fn last_record_head(&self) -> Head {
         self.lock_cached_record().head.clone()
     }
 
-    pub fn folders(&self) -> Folders {
+    pub fn recorded_folders(&self) -> Folders {
         self.lock_cached_record().folders.clone()
     }
 
@@ -135,14 +135,14 @@ impl Log {
     }
 
     /// Reads the last record of the log into memory, and leaves the local folders as they are.
-    pub fn read(&self) -> Result<()> {
+    pub fn read_last_record(&self) -> Result<()> {
         let (shelf, mut known) = (&self.common.shelf, self.lock_cached_record());
         for _ in 0..TRIES {
-            let numbers = shelf.record_numbers(&self.name)?;
+            let numbers = shelf.list_record_numbers(&self.name)?;
             let record = match numbers.last().copied().unwrap_or(0) {
                 last if last == known.head.number => return Ok(()),
                 0 => Some(Default::default()),
-                last => shelf.read(&self.name, last)?,
+                last => shelf.read_record(&self.name, last)?,
             };
             if let Some(record) = record {
                 (known.head, known.folders) = record;
@@ -161,12 +161,12 @@ impl Log {
 
     /// Reads the last record of the log, and creates the local folders with their top-level files. Their journals are
     /// not rebuilt yet.
-    pub fn fetch(&self) -> Result<()> {
-        self.read()?;
+    pub fn fetch_and_unpack_files(&self) -> Result<()> {
+        self.read_last_record()?;
         let unpacked = self.unpack_files(&mut self.lock_cached_record());
         unpacked.or_else(|_| {
             // Try once more, because a process that has just released the log deletes the blobs of its earlier records.
-            self.read()?;
+            self.read_last_record()?;
             self.unpack_files(&mut self.lock_cached_record())
         })
     }
@@ -188,7 +188,7 @@ impl Log {
     }
 
     /// Completes the local folders of the log's jobs with their journals, rejects and subfolders.
-    pub fn unpack(&self) -> Result<()> {
+    pub fn unpack_files_and_journals(&self) -> Result<()> {
         let known = &mut *self.lock_cached_record();
         self.unpack_files(known)?;
         for (local, folder) in known.local.values_mut().zip(known.folders.values()) {
@@ -219,32 +219,32 @@ impl Log {
         }
         // Record the files anew, because the log that the folders come from may delete its blobs.
         known.folders.values_mut().for_each(|it| it.files.clear());
-        prepared.and_then(|()| self.write_record_locked(&mut known, true))
+        prepared.and_then(|()| self.upload_changes_locked(&mut known, true))
     }
 
     /// Returns the other process that holds the log, if its last record is at most [`SILENCE`] old. That age depends on
     /// the clocks of both machines.
-    pub fn active_holder(&self) -> Option<Holder> {
-        let head = self.head();
-        let rival = head.other_holder(&self.common.writer);
+    pub fn recently_active_holder(&self) -> Option<Holder> {
+        let head = self.last_record_head();
+        let rival = head.other_holding_process(&self.common.writer);
         let active = rival.filter(|_| head.age() <= SILENCE);
         active.map(|it| it.holder.clone())
     }
 
     /// Returns the other process that holds the log, unless that process is presumed dead. It is presumed dead after
     /// [`SILENCE`] without a record by this process's own clock, or if its last record is older than [`CLOCK_ERROR`].
-    pub fn awaited_holder(&self) -> Option<Holder> {
+    pub fn holder_presumed_alive(&self) -> Option<Holder> {
         let known = self.lock_cached_record();
         let is_silent = known.since.elapsed() > SILENCE || known.head.age() > CLOCK_ERROR;
-        let rival = known.head.other_holder(&self.common.writer);
+        let rival = known.head.other_holding_process(&self.common.writer);
         rival.filter(|_| !is_silent).map(|it| it.holder.clone())
     }
 
     /// Makes this process the owner of the log, even if another process holds it.
-    pub fn take(&self) -> Result<()> {
+    pub fn take_over(&self) -> Result<()> {
         for _ in 0..TRIES {
-            self.read()?;
-            if self.try_take()? {
+            self.read_last_record()?;
+            if self.try_take_over()? {
                 return Ok(());
             }
         }
@@ -253,38 +253,38 @@ impl Log {
 
     /// Tries to make this process the owner of the log. Returns false if another process has added a record since the
     /// last read.
-    pub fn try_take(&self) -> Result<bool> {
-        self.common.shelf.check_conditions()?;
+    pub fn try_take_over(&self) -> Result<bool> {
+        self.common.shelf.check_conditional_writes_work()?;
         // Unpack first, to find damage before anything is changed. That is skipped while the holder is alive, because
         // it would always add its next record meanwhile.
-        if self.active_holder().is_none() {
-            self.unpack()?;
+        if self.recently_active_holder().is_none() {
+            self.unpack_files_and_journals()?;
         }
-        if !self.write_record(&mut self.lock_cached_record(), true)? {
+        if !self.try_create_next_record(&mut self.lock_cached_record(), true)? {
             return Ok(false);
         }
-        self.unpack().map(|()| true)
+        self.unpack_files_and_journals().map(|()| true)
     }
 
     /// Returns how long the previous owner of the log may still write to a server; `None` if no such process can be
     /// writing.
-    pub fn previous_owner_write_time(&self) -> Option<Duration> {
-        let head = self.head();
+    pub fn previous_owner_grace_period(&self) -> Option<Duration> {
+        let head = self.last_record_head();
         head.is_contested
             .then(|| LEASE.saturating_add(head.write_timeout))
     }
 
     /// Notes for the next record that no previous owner of the log can write to a server any more.
-    pub fn dismiss_previous_owner(&self) {
+    pub fn mark_previous_owner_stopped(&self) {
         self.lock_cached_record().head.is_contested = false;
     }
 
     /// Creates the next record of the log. Returns false if another process has created it first.
-    fn write_record(&self, known: &mut CachedRecord, is_held: bool) -> Result<bool> {
+    fn try_create_next_record(&self, known: &mut CachedRecord, is_held: bool) -> Result<bool> {
         let (shelf, own) = (&self.common.shelf, &self.common.writer);
-        self.common.check_not_fenced()?;
+        self.common.check_no_takeover_known()?;
         let (began, last) = (Instant::now(), &known.head);
-        let has_rival = last.other_holder(own).is_some();
+        let has_rival = last.other_holding_process(own).is_some();
         let is_recent = last.age() < last.write_timeout.saturating_add(LEASE + CLOCK_ERROR);
         let is_contested = (has_rival || last.is_contested) && is_recent;
         let mut head = Head {
@@ -301,19 +301,19 @@ impl Log {
             head.write_timeout = head.write_timeout.max(last.write_timeout);
         }
         head.fences.extend(has_rival.then_some(head.number));
-        while !shelf.create(&head, &known.folders)? {
+        while !shelf.try_create_record(&head, &known.folders)? {
             // The number may be taken by an earlier try of this process whose reply was lost.
-            let there = shelf.read(&self.name, head.number)?;
+            let there = shelf.read_record(&self.name, head.number)?;
             if there.is_none_or(|(there, _)| there.writer.as_ref() != Some(own)) {
                 return Ok(false);
             }
             head.number += 1;
         }
-        if self.is_held() {
+        if self.is_held_by_us() {
             known.obsolete.extend(known.head.number..head.number);
         } else {
             // The number may have been free because a faster process has deleted its old records.
-            let numbers = shelf.record_numbers(&self.name)?;
+            let numbers = shelf.list_record_numbers(&self.name)?;
             if numbers.iter().any(|number| *number > head.number) {
                 return Ok(false);
             }
@@ -328,16 +328,17 @@ impl Log {
 
     /// Writes a record with the current content of the local folders to the log at the checkpoint. The record is
     /// durable on return.
-    pub fn push(&self) -> Result<()> {
-        self.write_record_locked(&mut self.lock_cached_record(), self.is_held())
+    pub fn upload_local_changes(&self) -> Result<()> {
+        self.upload_changes_locked(&mut self.lock_cached_record(), self.is_held_by_us())
     }
 
-    fn write_record_locked(&self, known: &mut CachedRecord, is_held: bool) -> Result<()> {
+    fn upload_changes_locked(&self, known: &mut CachedRecord, is_held: bool) -> Result<()> {
         let shelf = &self.common.shelf;
-        self.common.check_not_fenced()?;
+        self.common.check_no_takeover_known()?;
         let mut folders = known.local.values_mut().zip(known.folders.values_mut());
-        let files = folders.try_for_each(|(local, it)| local.record_files(shelf, &self.name, it));
-        let written = files.and_then(|()| self.write_record(known, is_held));
+        let files =
+            folders.try_for_each(|(local, it)| local.record_changed_files(shelf, &self.name, it));
+        let written = files.and_then(|()| self.try_create_next_record(known, is_held));
         if let Err(error) = &written
             && matches!(error.kind(), Kind::Exhausted | Kind::Interrupted)
         {
@@ -347,13 +348,18 @@ impl Log {
         if written? {
             return Ok(());
         }
-        let taken = shelf.read_head(&self.name, known.head.number + 1);
+        let taken = shelf.read_record_head(&self.name, known.head.number + 1);
         self.common
-            .note_takeover(taken.ok().flatten().and_then(|it| it.writer))
+            .record_takeover_and_fail(taken.ok().flatten().and_then(|it| it.writer))
     }
 
     /// Adds the new local folder `name` to the log, removes the `finished` ones from it, and writes a record.
-    pub fn add(&self, name: &str, history: Option<History>, finished: &[String]) -> Result<()> {
+    pub fn add_folder(
+        &self,
+        name: &str,
+        history: Option<History>,
+        finished: &[String],
+    ) -> Result<()> {
         let mut known = self.lock_cached_record();
         for name in finished {
             known.folders.remove(name);
@@ -363,15 +369,15 @@ impl Log {
         let local = LocalFolder::new(&self.common.root, name)?;
         known.folders.insert(name.into(), Folder { files, history });
         known.local.insert(name.into(), local);
-        self.write_record_locked(&mut known, self.is_held())
+        self.upload_changes_locked(&mut known, self.is_held_by_us())
     }
 
     /// Removes a job's or a run's folder from the log, and writes a record.
-    pub fn remove(&self, name: &str) -> Result<()> {
+    pub fn remove_folder(&self, name: &str) -> Result<()> {
         let mut known = self.lock_cached_record();
         known.folders.remove(name);
         known.local.remove(name);
-        self.write_record_locked(&mut known, self.is_held())
+        self.upload_changes_locked(&mut known, self.is_held_by_us())
     }
 
     /// Removes from the log the history of the job in the folder `name`, whose journal is being deleted, and writes a
@@ -381,19 +387,19 @@ impl Log {
         if let Some(folder) = known.folders.get_mut(name) {
             folder.history = None;
         }
-        self.write_record_locked(&mut known, self.is_held())
+        self.upload_changes_locked(&mut known, self.is_held_by_us())
     }
 
     /// Adds journal entries to the history of the job in the folder `name`, and writes a record. Receipts, splits and
     /// finished lanes wait for the next record, because their work is safe to repeat.
-    pub fn append(&self, name: &str, entries: &[Entry]) -> Result<()> {
+    pub fn append_journal_entries(&self, name: &str, entries: &[Entry]) -> Result<()> {
         let known = &mut *self.lock_cached_record();
         let history = known
             .folders
             .get_mut(name)
             .and_then(|it| it.history.as_mut());
         if let Some((local, history)) = known.local.get(name).zip(history) {
-            local.record_steps(history, entries)?;
+            local.add_steps_to_history(history, entries)?;
         }
         let may_wait = |entry: &Entry| {
             matches!(
@@ -402,24 +408,24 @@ impl Log {
             )
         };
         match entries.iter().all(may_wait) {
-            true => self.common.check_not_fenced(),
-            false => self.write_record_locked(known, self.is_held()),
+            true => self.common.check_no_takeover_known(),
+            false => self.upload_changes_locked(known, self.is_held_by_us()),
         }
     }
 
     /// Fails if another process has taken the log over. It asks the store only if the lease has run out, or if `always`
     /// is set.
     pub fn check_lease(&self, always: bool) -> Result<()> {
-        self.common.check_not_fenced()?;
+        self.common.check_no_takeover_known()?;
         let lease = *self.lease.lock();
         let Some((number, _)) = lease.filter(|(_, at)| always || at.elapsed() >= LEASE) else {
             return Ok(());
         };
         let began = Instant::now();
-        if let Some(next) = self.common.shelf.read_head(&self.name, number + 1)?
+        if let Some(next) = self.common.shelf.read_record_head(&self.name, number + 1)?
             && next.writer.as_ref() != Some(&self.common.writer)
         {
-            return self.common.note_takeover(next.writer);
+            return self.common.record_takeover_and_fail(next.writer);
         }
         if let Some((_, at)) = self.lease.lock().as_mut().filter(|it| it.0 == number) {
             *at = began;
@@ -430,7 +436,7 @@ impl Log {
     /// Deletes the log's old records. After the store has refused one deletion, no other is tried.
     pub fn delete_old_records(&self) {
         let obsolete = std::mem::take(&mut self.lock_cached_record().obsolete);
-        let remove = |number| self.common.shelf.remove(&self.name, number);
+        let remove = |number| self.common.shelf.delete_record(&self.name, number);
         if !self.keeps_all.load(Ordering::Relaxed) {
             let is_refused = obsolete.into_iter().try_for_each(remove).is_err();
             self.keeps_all.store(is_refused, Ordering::Relaxed);
@@ -444,11 +450,13 @@ impl Log {
         // List the blobs before the release, because a blob that appears later may belong to the next owner.
         let listed = self
             .common
-            .check_not_fenced()
+            .check_no_takeover_known()
             .and_then(|()| shelf.list_names(&data));
         let mut known = self.lock_cached_record();
-        let pushed =
-            listed.and_then(|blobs| self.write_record_locked(&mut known, false).map(|()| blobs));
+        let pushed = listed.and_then(|blobs| {
+            self.upload_changes_locked(&mut known, false)
+                .map(|()| blobs)
+        });
         *self.lease.lock() = None;
         let mut blobs = pushed?;
         for (local, folder) in known.local.values().zip(known.folders.values()) {
@@ -462,7 +470,7 @@ impl Log {
         }
         drop(known);
         self.delete_old_records();
-        let remove = |name: &String| shelf.discard(&format!("{data}/{name}"));
+        let remove = |name: &String| shelf.delete_unless_append_only(&format!("{data}/{name}"));
         blobs.iter().try_for_each(remove)
     }
 }
@@ -486,10 +494,10 @@ mod tests {
         checkpoint
             .common
             .shelf
-            .create(&head, &Folders::new())
+            .try_create_record(&head, &Folders::new())
             .unwrap();
-        let log = checkpoint.log_by_name(&head.log);
-        log.take().unwrap();
-        assert_eq!(log.previous_owner_write_time(), Some(Duration::MAX));
+        let log = checkpoint.get_or_create_log(&head.log);
+        log.take_over().unwrap();
+        assert_eq!(log.previous_owner_grace_period(), Some(Duration::MAX));
     }
 }

@@ -99,21 +99,21 @@ impl Checkpoint {
         &self.scratch.path
     }
 
-    pub(super) fn home(&self) -> &Path {
+    pub(super) fn user_state_dir(&self) -> &Path {
         &self.home
     }
 
     /// Keeps the scratch state directory for a week, instead of deleting it at the end, if it contains one of the
     /// `files`.
-    pub fn keep_scratch_for_files(&self, mut files: impl Iterator<Item = PathBuf>) {
+    pub fn keep_scratch_if_containing(&self, mut files: impl Iterator<Item = PathBuf>) {
         if files.any(|file| file.starts_with(self.path())) {
-            self.scratch.keep();
+            self.scratch.mark_as_kept();
         }
     }
 
     /// Deletes the scratch state directory, unless it was marked to be kept because a message names a file in it.
-    pub fn close(&self) {
-        self.scratch.close();
+    pub fn delete_scratch_dir(&self) {
+        self.scratch.delete_unless_kept();
     }
 
     /// The storage that holds the checkpoint's records and blobs.
@@ -122,13 +122,13 @@ impl Checkpoint {
     }
 
     /// Sets the encryption keys for all that is read from the checkpoint and written to it from now on.
-    pub fn use_keys(&self, keys: Keys) {
+    pub fn set_encryption_keys(&self, keys: Keys) {
         *self.common.shelf.keys.lock() = Some(keys);
     }
 
     /// True if this process has an encryption key for the checkpoint.
-    pub fn has_key(&self) -> bool {
-        self.common.shelf.has_key()
+    pub fn has_encryption_key(&self) -> bool {
+        self.common.shelf.has_encryption_key()
     }
 
     /// Makes the checkpoint append-only for this process, if it lies in the append-only folder `destination` or in the
@@ -150,13 +150,13 @@ impl Checkpoint {
 
     /// Deletes a file or a folder of the checkpoint that is no longer needed. It does nothing if the checkpoint is
     /// append-only.
-    pub fn discard(&self, key: &str) -> Result<()> {
-        self.common.shelf.discard(key)
+    pub fn delete_unless_append_only(&self, key: &str) -> Result<()> {
+        self.common.shelf.delete_unless_append_only(key)
     }
 
     /// Prepares the checkpoint for running jobs. It sets the retry policy for its store, the longest time that a write
     /// to a server may take, and the callback for a takeover. Only the first call sets the policy.
-    pub fn prepare_for_jobs(
+    pub fn set_retries_and_takeover_callback(
         &self,
         policy: &Policy,
         write_timeout: Duration,
@@ -178,15 +178,15 @@ impl Checkpoint {
     }
 
     /// Returns the name of the log that stores this job; `None` if no fetched log has it.
-    pub fn log_of_job(&self, id: &JobId) -> Option<String> {
+    pub fn log_name_of_job(&self, id: &JobId) -> Option<String> {
         let log = self.log_of_folder(&self.job_folder_path(id))?;
         Some(log.name.clone())
     }
 
     /// The names of the logs of all jobs and runs that are not partitioned.
-    pub fn unpartitioned_logs(&self) -> Result<Vec<String>> {
+    pub fn list_unpartitioned_logs(&self) -> Result<Vec<String>> {
         let names = self.common.shelf.list_names(JOBS)?.into_iter();
-        let names = names.filter(|name| record::is_plain_name(name));
+        let names = names.filter(|name| record::is_safe_file_name(name));
         Ok(names.map(|name| format!("{JOBS}/{name}")).collect())
     }
 
@@ -194,13 +194,13 @@ impl Checkpoint {
         self.path().join("jobs").join(id.as_str())
     }
 
-    fn log_by_name(&self, name: &str) -> Arc<Log> {
+    fn get_or_create_log(&self, name: &str) -> Arc<Log> {
         let new = || Arc::new(Log::new(name, &self.common));
         let mut logs = self.logs.lock();
         logs.entry(name.to_owned()).or_insert_with(new).clone()
     }
 
-    fn all_logs(&self) -> Vec<Arc<Log>> {
+    fn loaded_logs(&self) -> Vec<Arc<Log>> {
         self.logs.lock().values().cloned().collect()
     }
 
@@ -209,7 +209,7 @@ impl Checkpoint {
     }
 
     /// Updates the map from local folders to their logs. Call it after the folders of `log` may have changed.
-    fn update_folder_map(&self, log: &Arc<Log>) {
+    fn map_folders_to_log(&self, log: &Arc<Log>) {
         let names = log.recorded_folder_paths();
         let mut homes = self.homes.lock();
         homes.retain(|_, other| other.name != log.name);
@@ -218,11 +218,11 @@ impl Checkpoint {
 
     /// Reads a log, and copies its jobs into the scratch state directory. It does nothing if this process holds the
     /// log.
-    pub fn fetch(&self, name: &str) -> Result<()> {
-        let log = self.log_by_name(name);
-        if !log.is_held() {
-            log.fetch()?;
-            self.update_folder_map(&log);
+    pub fn fetch_log(&self, name: &str) -> Result<()> {
+        let log = self.get_or_create_log(name);
+        if !log.is_held_by_us() {
+            log.fetch_and_unpack_files()?;
+            self.map_folders_to_log(&log);
             let ids = log
                 .recorded_folder_paths()
                 .into_iter()
@@ -241,73 +241,73 @@ impl Checkpoint {
     /// go into it. The process must hold no other log.
     pub fn restrict_to_log(&self, name: &str) -> Result<()> {
         *self.focus.lock() = Some(name.to_owned());
-        for log in self.all_logs().iter().filter(|log| log.name != name) {
+        for log in self.loaded_logs().iter().filter(|log| log.name != name) {
             log.delete_local_folders()?;
             self.logs.lock().remove(&log.name);
         }
         self.homes.lock().retain(|_, log| log.name == name);
         self.sharers.lock().clear();
-        self.fetch(name)
+        self.fetch_log(name)
     }
 
     /// True if this process holds the log.
-    pub fn holds(&self, name: &str) -> bool {
-        self.log_by_name(name).is_held()
+    pub fn holds_log(&self, name: &str) -> bool {
+        self.get_or_create_log(name).is_held_by_us()
     }
 
     /// True if the last owner of the fetched log `name` has not released that log, because that process is still alive
     /// or was killed.
-    pub fn is_unreleased(&self, name: &str) -> bool {
-        self.log_by_name(name).head().is_held
+    pub fn is_log_unreleased(&self, name: &str) -> bool {
+        self.get_or_create_log(name).last_record_head().is_held
     }
 
     /// Returns the other process that works on a fetched log, if its last record is recent by the clocks of both
     /// machines.
     pub fn active_holder(&self, name: &str) -> Option<Holder> {
-        self.log_by_name(name).active_holder()
+        self.get_or_create_log(name).recently_active_holder()
     }
 
     /// Takes a log over from whoever holds it, and rebuilds the local folders of its jobs. None of those folders may be
     /// open.
     pub fn take_over_log(&self, name: &str) -> Result<Hold> {
-        let log = self.log_by_name(name);
-        log.take()?;
+        let log = self.get_or_create_log(name);
+        log.take_over()?;
         self.start_holding(log)
     }
 
     /// Takes a log like [`Checkpoint::take_over_log`], but only if the log is unchanged since it was fetched and no
     /// other process seems to work on it. Otherwise returns an inner `Err` with the other process, if that is known.
-    pub fn hold_if_free(&self, name: &str) -> Result<Result<Hold, Option<Holder>>> {
-        let log = self.log_by_name(name);
-        match log.awaited_holder() {
-            None if log.try_take()? => self.start_holding(log).map(Ok),
+    pub fn take_log_if_free(&self, name: &str) -> Result<Result<Hold, Option<Holder>>> {
+        let log = self.get_or_create_log(name);
+        match log.holder_presumed_alive() {
+            None if log.try_take_over()? => self.start_holding(log).map(Ok),
             holder => Ok(Err(holder)),
         }
     }
 
     fn start_holding(&self, log: Arc<Log>) -> Result<Hold> {
-        self.update_folder_map(&log);
+        self.map_folders_to_log(&log);
         Hold::start_heartbeat(log, self.on_fenced.lock().clone())
     }
 
     /// Fails with [`Kind::Locked`] if this process already knows that another process has taken its job over. Fails
     /// with the store's error if this process has given up on the checkpoint's store. Sends no request.
-    pub fn check_not_fenced(&self) -> Result<()> {
-        self.common.check_not_fenced()
+    pub fn check_no_takeover_known(&self) -> Result<()> {
+        self.common.check_no_takeover_known()
     }
 
-    /// Like [`Checkpoint::check_not_fenced`], but first asks the store about each log whose lease has run out. With
-    /// `always`, it asks about every log that this process holds.
+    /// Like [`Checkpoint::check_no_takeover_known`], but first asks the store about each log whose lease has run out.
+    /// With `always`, it asks about every log that this process holds.
     pub fn check_leases(&self, always: bool) -> Result<()> {
-        let logs = self.all_logs();
+        let logs = self.loaded_logs();
         logs.iter().try_for_each(|log| log.check_lease(always))
     }
 
     /// Writes a record into each log that this process holds.
-    pub fn write_held_logs(&self) -> Result<()> {
-        let logs = self.all_logs().into_iter();
-        logs.filter(|log| log.is_held())
-            .try_for_each(|it| it.push())
+    pub fn upload_held_logs(&self) -> Result<()> {
+        let logs = self.loaded_logs().into_iter();
+        logs.filter(|log| log.is_held_by_us())
+            .try_for_each(|it| it.upload_local_changes())
     }
 
     /// Wraps the destination of a backup, so that this process changes it only while it owns the job.
@@ -321,19 +321,21 @@ impl Checkpoint {
 
     /// Notes which process works on a share of a partitioned job, so that listings show the job as running. `None`
     /// removes the note.
-    pub fn note_share_worker(&self, id: &JobId, holder: Option<Holder>) {
+    pub fn set_share_worker(&self, id: &JobId, holder: Option<Holder>) {
         let (mut all, folder) = (self.sharers.lock(), self.job_folder_path(id));
         all.remove(&folder);
         all.extend(holder.map(|holder| (folder, holder)));
     }
 
     /// Returns the names of the fetched logs that have no job and no run any more, and that no process works on.
-    pub fn empty_logs(&self) -> Vec<String> {
+    pub fn empty_log_names(&self) -> Vec<String> {
         let is_empty = |log: &Arc<Log>| {
-            let has_records = log.head().number > 0;
-            has_records && log.recorded_folder_paths().is_empty() && log.active_holder().is_none()
+            let has_records = log.last_record_head().number > 0;
+            has_records
+                && log.recorded_folder_paths().is_empty()
+                && log.recently_active_holder().is_none()
         };
-        let logs = self.all_logs().into_iter().filter(is_empty);
+        let logs = self.loaded_logs().into_iter().filter(is_empty);
         logs.map(|log| log.name.clone()).collect()
     }
 }
@@ -342,13 +344,14 @@ impl Checkpoint {
 impl Checkpoint {
     /// Writes a record into the log of a folder in which a file has changed.
     pub(super) fn record_folder_change(&self, folder: &Path) -> Result<()> {
-        self.log_of_folder(folder).map_or(Ok(()), |log| log.push())
+        self.log_of_folder(folder)
+            .map_or(Ok(()), |log| log.upload_local_changes())
     }
 
     /// Adds a new job to its log, and removes the finished jobs from that log, except the latest one and those that
     /// have something to undo.
     pub(super) fn add_job(&self, key: &str, id: &JobId) -> Result<()> {
-        let log = self.log_by_name(&self.log_name(key));
+        let log = self.get_or_create_log(&self.log_name(key));
         let finished = |name: String| {
             let id = id_of_folder(&name)?;
             let folder = self.job_folder_path(&id);
@@ -364,22 +367,24 @@ impl Checkpoint {
         finished.sort();
         finished.pop();
         let finished: Vec<String> = finished.into_iter().map(|(_, name)| name).collect();
-        let added = log.add(&format!("jobs/{id}"), Some(History::default()), &finished);
-        self.update_folder_map(&log);
+        let added = log.add_folder(&format!("jobs/{id}"), Some(History::default()), &finished);
+        self.map_folders_to_log(&log);
         added
     }
 
     pub(super) fn add_run(&self, key: &str, id: &JobId) -> Result<()> {
-        let log = self.log_by_name(&self.log_name(key));
-        let added = log.add(&format!("runs/{id}"), None, &[]);
-        self.update_folder_map(&log);
+        let log = self.get_or_create_log(&self.log_name(key));
+        let added = log.add_folder(&format!("runs/{id}"), None, &[]);
+        self.map_folders_to_log(&log);
         added
     }
 
     /// Removes a job's or a run's folder from its log. Call it before the local folder is deleted.
-    pub(super) fn remove(&self, folder: &Path) -> Result<()> {
+    pub(super) fn remove_folder_from_log(&self, folder: &Path) -> Result<()> {
         let log = self.homes.lock().remove(folder);
-        log.map_or(Ok(()), |log| log.remove(&self.relative_folder_name(folder)))
+        log.map_or(Ok(()), |log| {
+            log.remove_folder(&self.relative_folder_name(folder))
+        })
     }
 
     /// Removes a job's history from its log. Call it before the local journal is deleted.
@@ -393,7 +398,7 @@ impl Checkpoint {
     /// Rebuilds a job's local journal from its log. Call it before the journal is opened.
     pub(super) fn rebuild_local_journal(&self, folder: &Path) -> Result<()> {
         self.log_of_folder(folder)
-            .map_or(Ok(()), |log| log.unpack())
+            .map_or(Ok(()), |log| log.unpack_files_and_journals())
     }
 
     /// Wraps the journal of the job in `folder`, so that each commit also goes into the job's log.
@@ -409,8 +414,8 @@ impl Checkpoint {
     }
 
     /// Returns the other process that works on the job or the run in `folder`, as far as the checkpoint shows one.
-    pub(super) fn holder(&self, folder: &Path) -> Option<Holder> {
-        let holder = self.log_of_folder(folder)?.active_holder();
+    pub(super) fn active_holder_of_folder(&self, folder: &Path) -> Option<Holder> {
+        let holder = self.log_of_folder(folder)?.recently_active_holder();
         holder.or_else(|| self.sharers.lock().get(folder).cloned())
     }
 
@@ -421,7 +426,7 @@ impl Checkpoint {
 }
 
 /// True for an error that makes only one log of a checkpoint unusable, so that the others can still be read.
-pub(crate) fn is_of_one_log(error: &Error) -> bool {
+pub(crate) fn affects_only_one_log(error: &Error) -> bool {
     // `Unauthorised` here means a missing encryption key. Wrong credentials would have failed the listing of the logs
     // already.
     matches!(
@@ -443,7 +448,7 @@ struct MirroredStore {
 impl Store for MirroredStore {
     fn append(&mut self, entries: &[Entry]) -> Result<()> {
         self.store.append(entries)?;
-        self.log.append(&self.folder, entries)
+        self.log.append_journal_entries(&self.folder, entries)
     }
 
     fn last_number(&self) -> u64 {

@@ -62,7 +62,7 @@ impl Head {
 
     /// Returns the process that holds the log according to this record; `None` if that process is `own` or is known to
     /// have ended.
-    pub fn other_holder(&self, own: &Writer) -> Option<&Writer> {
+    pub fn other_holding_process(&self, own: &Writer) -> Option<&Writer> {
         let is_rival = |it: &&Writer| self.is_held && *it != own && !it.process.has_ended();
         self.writer.as_ref().filter(is_rival)
     }
@@ -133,7 +133,7 @@ pub(super) struct EncryptedFolders {
 }
 
 impl Folder {
-    pub fn is_finished(&self) -> bool {
+    pub fn is_finished_without_obligations(&self) -> bool {
         let is_empty = |it: &Content| matches!(it, Content::Inline(bytes) if obligation::decode(bytes).is_ok_and(|all| all.is_empty()));
         let mut obligations = self.files.iter().filter(|it| is_obligation_file(it.0));
         self.history.is_none() && obligations.all(|it| is_empty(it.1))
@@ -186,7 +186,7 @@ pub(super) fn decode_record(
     let is_sound = |(name, folder): (&String, &Folder)| {
         let id = name.strip_prefix("jobs/").or(name.strip_prefix("runs/"));
         id.is_some_and(|id| JobId::parse(id).is_ok())
-            && folder.files.keys().all(|file| is_plain_name(file))
+            && folder.files.keys().all(|file| is_safe_file_name(file))
     };
     match folders.iter().all(is_sound) {
         true => Ok((head, folders)),
@@ -195,7 +195,7 @@ pub(super) fn decode_record(
 }
 
 /// True for a file name that is not empty, not hidden, and cannot lead into another folder.
-pub(super) fn is_plain_name(name: &str) -> bool {
+pub(super) fn is_safe_file_name(name: &str) -> bool {
     !name.is_empty() && !name.starts_with('.') && !name.contains(['/', '\0'])
 }
 

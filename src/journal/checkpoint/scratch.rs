@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::error::Result;
 use crate::journal::durable;
-use crate::journal::lock::{Lock, is_held, is_older_than};
+use crate::journal::lock::{Lock, is_folder_locked, is_older_than};
 
 /// The name of the marker file that keeps a scratch directory for [`KEPT_FOR`], because a message has named a file in
 /// it.
@@ -34,7 +34,7 @@ impl Scratch {
                 NEW
             };
             let is_scratch = entry.file_name().to_string_lossy().starts_with(START);
-            if is_scratch && is_older_than(&path, limit) && !is_held(&path) {
+            if is_scratch && is_older_than(&path, limit) && !is_folder_locked(&path) {
                 // A failure is ignored, because a leftover directory only takes space.
                 let _ = fs::remove_dir_all(&path);
             }
@@ -45,12 +45,12 @@ impl Scratch {
         Ok(Scratch { path, _lock })
     }
 
-    pub fn keep(&self) {
+    pub fn mark_as_kept(&self) {
         // A failure is ignored, because the checkpoint has the same files.
         let _ = fs::write(self.path.join(KEPT), "");
     }
 
-    pub fn close(&self) {
+    pub fn delete_unless_kept(&self) {
         if !self.path.join(KEPT).exists() {
             // What is left is deleted by a later process.
             let _ = fs::remove_dir_all(&self.path);

@@ -6,13 +6,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::local::{append_lines, checked_path, history_changes, write_file};
+use super::local::{
+    append_reject_lines, check_subfolder_path, read_history_changes, write_unsynced_file,
+};
 use super::log::Log;
 use super::record::{Change, Folder, Folders};
 use super::{Checkpoint, id_of_folder};
 use crate::error::{Error, Kind, Result};
 use crate::job::{Job, Step};
-use crate::journal::folder::identity_file;
+use crate::journal::folder::identity_file_name;
 use crate::journal::{Entry, Holder, JobFolder, State, Store};
 
 /// A snapshot of a whole partitioned job, from which each of its shares starts.
@@ -30,9 +32,9 @@ pub(crate) struct ShareRecord<'a> {
 impl Checkpoint {
     /// Takes the snapshot from which the shares of the fetched job start. The shares do not unpack the files whose
     /// paths begin with one of the `skipped` prefixes.
-    pub fn take_share_snapshot(&self, skipped: &[String]) -> JobSnapshot {
-        let logs = self.all_logs();
-        let mut folders: Folders = logs.iter().flat_map(|log| log.folders()).collect();
+    pub fn snapshot_job_for_shares(&self, skipped: &[String]) -> JobSnapshot {
+        let logs = self.loaded_logs();
+        let mut folders: Folders = logs.iter().flat_map(|log| log.recorded_folders()).collect();
         for history in folders.values_mut().flat_map(|it| &mut it.history) {
             history.last.changes.push(Change::Branched);
             history.skipped = skipped.to_vec();
@@ -48,17 +50,17 @@ impl Checkpoint {
         JobSnapshot(folders): &JobSnapshot,
         prepare: impl FnOnce() -> Result<()>,
     ) -> Result<()> {
-        let log = self.log_by_name(name);
+        let log = self.get_or_create_log(name);
         log.replace_folders(folders.clone(), prepare)?;
-        self.update_folder_map(&log);
-        log.unpack()
+        self.map_folders_to_log(&log);
+        log.unpack_files_and_journals()
     }
 
     /// Reads the last record in the log of a share; `None` if the share has not begun.
-    pub fn read_share(&self, name: &str) -> Result<Option<ShareRecord<'_>>> {
+    pub fn read_share_record(&self, name: &str) -> Result<Option<ShareRecord<'_>>> {
         let log = Arc::new(Log::new(name, &self.common));
-        log.read()?;
-        let Some((id, folder)) = log.folders().pop_first() else {
+        log.read_last_record()?;
+        let Some((id, folder)) = log.recorded_folders().pop_first() else {
             return Ok(None);
         };
         let (shelf, file) = (&self.common.shelf, folder.files.get("state.json"));
@@ -66,7 +68,7 @@ impl Checkpoint {
             .zip(file)
             .ok_or_else(|| incomplete_share_error(name, "state"))?;
         Ok(Some(ShareRecord {
-            state: State::parse(&shelf.read_content(name, file)?, &id)?,
+            state: State::parse(&shelf.read_inline_or_blob(name, file)?, &id)?,
             checkpoint: self,
             log,
             folder,
@@ -77,41 +79,46 @@ impl Checkpoint {
 impl ShareRecord<'_> {
     /// Returns the process that works on the share, if the share's last record is recent. That depends on the clocks of
     /// both machines.
-    pub fn holder(&self) -> Option<Holder> {
-        self.log.active_holder()
+    pub fn active_holder(&self) -> Option<Holder> {
+        self.log.recently_active_holder()
     }
 
     /// Returns the process that has written the share's last record, if that record is at most `age` old.
     pub fn recent_writer(&self, age: Duration) -> Option<Holder> {
-        let head = self.log.head();
+        let head = self.log.last_record_head();
         let is_recent = head.age() <= age;
         head.writer.filter(|_| is_recent).map(|it| it.holder)
     }
 
     /// Reads what the share has recorded to identify a collection, like [`JobFolder::identity`].
-    pub fn identity(&self, collection: Option<&str>) -> Result<Option<String>> {
-        let file = self.folder.files.get(&identity_file(collection));
+    pub fn read_collection_identity(&self, collection: Option<&str>) -> Result<Option<String>> {
+        let file = self.folder.files.get(&identity_file_name(collection));
         let shelf = &self.checkpoint.common.shelf;
         let bytes = file
-            .map(|it| shelf.read_content(&self.log.name, it))
+            .map(|it| shelf.read_inline_or_blob(&self.log.name, it))
             .transpose()?;
         Ok(bytes.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
     }
 
     /// Adds the batches of the share to the journal of the whole job in one commit, with their rejects and their files,
     /// and returns the job's new state. Fails if the batches do not continue the job's lanes exactly.
-    pub fn add_to(&self, folder: &JobFolder, store: &mut dyn Store, mut job: Job) -> Result<Job> {
+    pub fn merge_into_whole_job(
+        &self,
+        folder: &JobFolder,
+        store: &mut dyn Store,
+        mut job: Job,
+    ) -> Result<Job> {
         let (shelf, name) = (&self.checkpoint.common.shelf, &self.log.name);
         let history = self.folder.history.as_ref();
         let history = history.ok_or_else(|| incomplete_share_error(name, "batches"))?;
         let (mut rejects, mut entries) = (folder.rejects()?, Vec::new());
         rejects.truncate(job.rejects_length)?;
-        for change in history_changes(shelf, name, history, true)? {
+        for change in read_history_changes(shelf, name, history, true)? {
             match change {
-                Change::Rejects(lines) => drop(append_lines(&mut rejects, &lines)?),
+                Change::Rejects(lines) => drop(append_reject_lines(&mut rejects, &lines)?),
                 Change::File(file, content) => {
-                    let path = folder.path().join(checked_path(&file)?);
-                    write_file(&path, &shelf.read_content(name, &content)?)?;
+                    let path = folder.path().join(check_subfolder_path(&file)?);
+                    write_unsynced_file(&path, &shelf.read_inline_or_blob(name, &content)?)?;
                 }
                 Change::Step(Step::Committed(lane, mut receipt, cursor)) => {
                     receipt.rejects_length = rejects.length();

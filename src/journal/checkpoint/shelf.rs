@@ -81,7 +81,7 @@ impl CheckpointStore {
     }
 
     /// The numbers of the records of a log, in order.
-    pub fn record_numbers(&self, log: &str) -> Result<Vec<u64>> {
+    pub fn list_record_numbers(&self, log: &str) -> Result<Vec<u64>> {
         let names = self.list_names(log)?;
         let mut numbers: Vec<u64> = names.iter().filter_map(|it| it.parse().ok()).collect();
         numbers.sort_unstable();
@@ -89,8 +89,8 @@ impl CheckpointStore {
     }
 
     /// Reads and decrypts one record of a log; `None` if there is no record with this number.
-    pub fn read(&self, log: &str, number: u64) -> Result<Option<(Head, Folders)>> {
-        self.read_in(&*self.storage(), log, number, |it| {
+    pub fn read_record(&self, log: &str, number: u64) -> Result<Option<(Head, Folders)>> {
+        self.read_record_from(&*self.storage(), log, number, |it| {
             self.decrypt_folders(log, it)
         })
     }
@@ -104,7 +104,9 @@ impl CheckpointStore {
             }
             Err(error) => Err(error),
             Ok(plain) => {
-                self.found_keys.lock().insert(job_prefix(log), folders.key);
+                self.found_keys
+                    .lock()
+                    .insert(log_prefix_of_job(log), folders.key);
                 decode(&plain)
             }
         }
@@ -116,9 +118,10 @@ impl CheckpointStore {
     }
 
     /// Encrypts bytes for a log, and returns the name of the key with the result; `None` if the log is not encrypted.
-    fn encrypt(&self, log: &str, plain: &[u8]) -> Result<Option<(KeyName, Vec<u8>)>> {
+    fn encrypt_if_key_known(&self, log: &str, plain: &[u8]) -> Result<Option<(KeyName, Vec<u8>)>> {
         let own = self.keys.lock().as_ref().and_then(|it| it.own.clone());
-        let Some(key) = own.or_else(|| self.found_keys.lock().get(&job_prefix(log)).cloned())
+        let Some(key) =
+            own.or_else(|| self.found_keys.lock().get(&log_prefix_of_job(log)).cloned())
         else {
             return Ok(None);
         };
@@ -127,14 +130,14 @@ impl CheckpointStore {
     }
 
     /// True if this process has an encryption key of its own, or has decrypted a record of the checkpoint.
-    pub fn has_key(&self) -> bool {
+    pub fn has_encryption_key(&self) -> bool {
         self.keys.lock().as_ref().is_some_and(|it| it.own.is_some())
             || !self.found_keys.lock().is_empty()
     }
 
     /// Reads only the head of a record, which needs no encryption key; `None` if there is no such record. It gives up
     /// on the store after [`LOOK`].
-    pub fn read_head(&self, log: &str, number: u64) -> Result<Option<Head>> {
+    pub fn read_record_head(&self, log: &str, number: u64) -> Result<Option<Head>> {
         let hasty = match self.hasty.get() {
             Some(hasty) => hasty,
             None => {
@@ -147,18 +150,18 @@ impl CheckpointStore {
             }
         };
         Ok(self
-            .read_in(&**hasty, log, number, |_| Ok(Folders::new()))?
+            .read_record_from(&**hasty, log, number, |_| Ok(Folders::new()))?
             .map(|it| it.0))
     }
 
-    fn read_in(
+    fn read_record_from(
         &self,
         storage: &dyn Storage,
         log: &str,
         number: u64,
         decrypt: impl FnOnce(EncryptedFolders) -> Result<Folders>,
     ) -> Result<Option<(Head, Folders)>> {
-        let key = record_key(log, number);
+        let key = record_storage_key(log, number);
         let bytes = read_bytes(storage, &key, LONGEST)?;
         let record = bytes.map(|bytes| record::decode_record(&bytes, log, number, decrypt));
         record
@@ -167,11 +170,13 @@ impl CheckpointStore {
     }
 
     /// Stores a new record under the number in `head`. Returns false if a record with that number exists.
-    pub fn create(&self, head: &Head, folders: &Folders) -> Result<bool> {
-        let (storage, key) = (self.storage(), record_key(&head.log, head.number));
-        let bytes = match self.encrypt(&head.log, &encode(folders)?)? {
+    pub fn try_create_record(&self, head: &Head, folders: &Folders) -> Result<bool> {
+        let (storage, key) = (self.storage(), record_storage_key(&head.log, head.number));
+        let bytes = match self.encrypt_if_key_known(&head.log, &encode(folders)?)? {
             Some((key, stored)) => {
-                let are_finished = folders.values().all(Folder::is_finished);
+                let are_finished = folders
+                    .values()
+                    .all(Folder::is_finished_without_obligations);
                 record::encode_encrypted_record(
                     head,
                     &EncryptedFolders {
@@ -184,7 +189,7 @@ impl CheckpointStore {
             None => record::encode_record(head, folders)?,
         };
         if storage::is_remote(&self.place) {
-            self.check_conditions()?;
+            self.check_conditional_writes_work()?;
             return storage.create(&key, &bytes);
         }
         // The record is created through a hard link, because only that is exclusive on network file systems, too.
@@ -209,7 +214,7 @@ impl CheckpointStore {
 
     /// Fails if the checkpoint's store ignores conditions on writes, so that two processes could both create the same
     /// record.
-    pub fn check_conditions(&self) -> Result<()> {
+    pub fn check_conditional_writes_work(&self) -> Result<()> {
         if self.has_conditions.load(Ordering::Relaxed) {
             return Ok(());
         }
@@ -233,13 +238,13 @@ impl CheckpointStore {
         Ok(())
     }
 
-    pub fn remove(&self, log: &str, number: u64) -> Result<()> {
-        self.discard(&record_key(log, number))
+    pub fn delete_record(&self, log: &str, number: u64) -> Result<()> {
+        self.delete_unless_append_only(&record_storage_key(log, number))
     }
 
     /// Deletes a file or a folder of the checkpoint that is no longer needed. It does nothing if the checkpoint is
     /// append-only.
-    pub fn discard(&self, key: &str) -> Result<()> {
+    pub fn delete_unless_append_only(&self, key: &str) -> Result<()> {
         if self.is_append_only.load(Ordering::Relaxed) {
             return Ok(());
         }
@@ -253,7 +258,7 @@ impl CheckpointStore {
         let key = format!("{folder}/{start}{}", uuid::Uuid::new_v4().simple());
         storage.make_folder(&folder)?;
         let encrypted = self
-            .encrypt(log, bytes)?
+            .encrypt_if_key_known(log, bytes)?
             .map(|it| encode(&it))
             .transpose()?;
         let key = key + encrypted.as_ref().map_or("", |_| ENCRYPTED);
@@ -264,7 +269,7 @@ impl CheckpointStore {
 
     /// Prepares the bytes of a file for a record: short ones inline, and long ones as a blob whose name begins with
     /// `start`. The `known` blob is reused if it has the same bytes.
-    pub fn store_content(
+    pub fn store_inline_or_as_blob(
         &self,
         (log, start): (&str, &str),
         bytes: Vec<u8>,
@@ -279,20 +284,20 @@ impl CheckpointStore {
         })
     }
 
-    pub fn read_content(&self, log: &str, content: &Content) -> Result<Vec<u8>> {
+    pub fn read_inline_or_blob(&self, log: &str, content: &Content) -> Result<Vec<u8>> {
         match content {
             Content::Inline(bytes) => Ok(bytes.clone()),
             Content::Blob(blob) => self.read_blob(log, blob),
         }
     }
 
-    pub fn read_segment(&self, log: &str, blob: &Blob) -> Result<Segment> {
+    pub fn read_history_segment(&self, log: &str, blob: &Blob) -> Result<Segment> {
         decode(&self.read_blob(log, blob)?)
             .map_err(|error| self.unusable_file_error(log, &blob.key, error))
     }
 
     fn read_blob(&self, log: &str, Blob { key, hash }: &Blob) -> Result<Vec<u8>> {
-        let is_inside = key.split('/').all(record::is_plain_name);
+        let is_inside = key.split('/').all(record::is_safe_file_name);
         let bytes = is_inside.then(|| read_bytes(&*self.storage(), key, LONGEST));
         let plain = |stored: Vec<u8>| {
             if !key.ends_with(ENCRYPTED) {
@@ -331,11 +336,11 @@ pub(super) fn blob_folder(log: &str) -> String {
     format!("{log}/data")
 }
 
-fn record_key(log: &str, number: u64) -> String {
+fn record_storage_key(log: &str, number: u64) -> String {
     format!("{log}/{number:010}")
 }
 
 /// Returns the prefix that the names of the logs of a job and of its shares have in common.
-fn job_prefix(log: &str) -> String {
+fn log_prefix_of_job(log: &str) -> String {
     log.split_inclusive('/').take(2).collect()
 }

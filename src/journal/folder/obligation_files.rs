@@ -25,7 +25,7 @@ pub(super) struct ObligationFiles {
 }
 
 /// The name of the file of obligations with this number.
-pub(super) fn obligation_file(number: usize) -> String {
+pub(super) fn obligation_file_name(number: usize) -> String {
     match number {
         0 => "obligations.json".to_owned(),
         _ => format!("obligations.{number}.json"),
@@ -42,7 +42,7 @@ impl ObligationFiles {
     pub fn read(folder: &Path) -> Result<Self> {
         let mut files = ObligationFiles::default();
         for number in 0.. {
-            match read_file(&folder.join(obligation_file(number)))? {
+            match read_obligation_file(&folder.join(obligation_file_name(number)))? {
                 Some(some) => {
                     files.homes.extend(std::iter::repeat_n(number, some.len()));
                     Arc::make_mut(&mut files.all).extend(some);
@@ -58,7 +58,11 @@ impl ObligationFiles {
 
     /// Removes the `fulfilled` obligations in memory, and adds the obligation `left` unless it is present. Returns the
     /// numbers of the files to write. The file of `left` comes first, so that a crash cannot lose both.
-    pub fn exchange(&mut self, fulfilled: &[Obligation], left: Option<Obligation>) -> Vec<usize> {
+    pub fn replace_obligations(
+        &mut self,
+        fulfilled: &[Obligation],
+        left: Option<Obligation>,
+    ) -> Vec<usize> {
         let mut changed = Vec::new();
         while let Some(at) = self.all.iter().position(|it| fulfilled.contains(it)) {
             Arc::make_mut(&mut self.all).remove(at);
@@ -67,7 +71,7 @@ impl ObligationFiles {
         let replaced = changed.last().copied();
         // A file is written even if it is unchanged, because an earlier call may have failed to make it durable.
         let first = match left {
-            Some(left) => self.add(left, replaced),
+            Some(left) => self.add_if_missing(left, replaced),
             None => replaced.unwrap_or(0),
         };
         changed.retain(|number| *number != first);
@@ -78,12 +82,14 @@ impl ObligationFiles {
 
     /// Adds an obligation in memory unless it is present, and returns the number of its file. `replaced` is the number
     /// of the file that held the obligation which the new one replaces.
-    fn add(&mut self, new: Obligation, replaced: Option<usize>) -> usize {
+    fn add_if_missing(&mut self, new: Obligation, replaced: Option<usize>) -> usize {
         if let Some(at) = self.all.iter().position(|it| *it == new) {
             return self.homes[at];
         }
         let home = match &new {
-            Obligation::CreatedCollection { .. } => replaced.unwrap_or_else(|| self.open_file()),
+            Obligation::CreatedCollection { .. } => {
+                replaced.unwrap_or_else(|| self.file_number_with_room())
+            }
             _ => 0,
         };
         Arc::make_mut(&mut self.all).push(new);
@@ -94,13 +100,13 @@ impl ObligationFiles {
 
     /// Returns the number of the file that gets the obligation for the next created collection: the last file, or a new
     /// one if that is full.
-    fn open_file(&self) -> usize {
+    fn file_number_with_room(&self) -> usize {
         let held = self.homes.iter().filter(|home| **home == self.last);
         self.last + usize::from(held.count() >= OBLIGATIONS_PER_FILE)
     }
 
     /// Encodes the obligations of the file with this `number` as that file's content.
-    pub fn encode(&self, number: usize) -> Result<Vec<u8>> {
+    pub fn encode_file(&self, number: usize) -> Result<Vec<u8>> {
         let own = self
             .all
             .iter()
@@ -111,7 +117,7 @@ impl ObligationFiles {
 }
 
 /// The obligations in one file; `None` if it does not exist.
-fn read_file(path: &Path) -> Result<Option<Vec<Obligation>>> {
+fn read_obligation_file(path: &Path) -> Result<Option<Vec<Obligation>>> {
     let Some(bytes) = durable::read(path)? else {
         return Ok(None);
     };

@@ -32,7 +32,7 @@ struct FileVersion {
 }
 
 impl FileVersion {
-    fn of(path: &Path) -> std::io::Result<Option<Self>> {
+    fn read_from_metadata(path: &Path) -> std::io::Result<Option<Self>> {
         match path.metadata() {
             Ok(file) => Ok(Some(FileVersion {
                 inode: file.ino(),
@@ -48,14 +48,14 @@ impl FileVersion {
 impl ParsedFiles {
     /// Returns the cached content of the file at `path`. Calls `parse` instead if the file is not cached or has
     /// changed.
-    pub fn get<T: Any + Send + Sync>(
+    pub fn get_or_parse<T: Any + Send + Sync>(
         &self,
         path: &Path,
         parse: impl FnOnce() -> Result<T>,
     ) -> Result<Arc<T>> {
         // The lock is held while the file is read, so that `forget` cannot come between the reading and the insertion.
         let mut files = self.0.lock();
-        let Ok(version) = FileVersion::of(path) else {
+        let Ok(version) = FileVersion::read_from_metadata(path) else {
             // The reading reports why the file cannot be reached.
             return parse().map(Arc::new);
         };
@@ -70,8 +70,8 @@ impl ParsedFiles {
     }
 
     /// Caches the content that this process has just written to a file, so that the file need not be parsed again.
-    pub fn keep<T: Any + Send + Sync>(&self, path: &Path, content: Arc<T>) {
-        if let Ok(version) = FileVersion::of(path) {
+    pub fn cache_written_content<T: Any + Send + Sync>(&self, path: &Path, content: Arc<T>) {
+        if let Ok(version) = FileVersion::read_from_metadata(path) {
             let file = ParsedFile { version, content };
             self.0.lock().insert(path.to_owned(), file);
         }

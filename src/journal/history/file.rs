@@ -17,15 +17,15 @@ impl History {
         let bytes = durable::read(&folder.join(FILE)).ok().flatten();
         let mut history = bytes.and_then(|it| History::parse(&it)).unwrap_or_default();
         let retries = state.retries.min(u32::MAX.into());
-        history.dropped_retries += retries.saturating_sub(history.retries());
+        history.dropped_retries += retries.saturating_sub(history.retry_count());
         for run in &mut history.runs {
             for outage in run.outages.iter_mut().filter(|it| !it.is_over) {
                 outage.to = run.last.max(outage.from);
             }
         }
         if let Some(last) = history.runs.last_mut().filter(|it| it.ending.is_none()) {
-            last.finished(state.tally.accepted.saturating_add(state.tally.rejected));
-            last.ending = AttemptEnd::of(state, last.started);
+            last.raise_objects_done(state.tally.accepted.saturating_add(state.tally.rejected));
+            last.ending = AttemptEnd::from_job_state(state, last.started);
         }
         // A backup without its encryption key, and a restore that is verified after its end, report no result of
         // `--verify`. Their exit code 0 shows that it has passed.
@@ -44,7 +44,7 @@ impl History {
 impl AttemptEnd {
     /// Returns how the attempt that `started` at this time has ended according to the job's state; `None` if the state
     /// has no end for it.
-    pub fn of(state: &State, started: i64) -> Option<AttemptEnd> {
+    pub fn from_job_state(state: &State, started: i64) -> Option<AttemptEnd> {
         if let Some(code) = state.exit_code {
             return Some(AttemptEnd::new(code, None));
         }
@@ -57,7 +57,7 @@ impl AttemptEnd {
 
 impl StateDir {
     /// The history of a job; empty if it cannot be read.
-    pub(crate) fn history(&self, id: &JobId) -> History {
+    pub(crate) fn read_history(&self, id: &JobId) -> History {
         let folder = self.folder(id);
         read_state(&folder, id)
             .map(|state| History::read(&folder, &state))
@@ -67,7 +67,7 @@ impl StateDir {
     /// Replaces the history of a job. A failure is ignored, because the job does not need it.
     pub(crate) fn write_history(&self, id: &JobId, history: &History) {
         if let Ok(bytes) = history.to_json() {
-            let _ = durable::write_fast(&self.folder(id).join(FILE), &bytes);
+            let _ = durable::write_without_sync(&self.folder(id).join(FILE), &bytes);
         }
     }
 }

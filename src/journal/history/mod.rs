@@ -43,7 +43,7 @@ pub struct History {
     /// The plans that were shown before the job started.
     pub plans: Vec<ShownPlan>,
     /// The attempts of the job, oldest first.
-    pub runs: Vec<RunRecord>,
+    pub runs: Vec<AttemptRecord>,
     /// The number of earlier attempts that were dropped from the list to keep it short.
     pub dropped_runs: u64,
     /// The job's warnings without repetitions, at most [`MAX_WARNINGS`].
@@ -69,7 +69,7 @@ pub struct ShownPlan {
 
 /// One attempt of a job, from its first plan or request until it ended or was killed.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct RunRecord {
+pub struct AttemptRecord {
     /// When the attempt started, in Unix milliseconds.
     pub started: i64,
     /// The time of the attempt's last event, in Unix milliseconds.
@@ -140,7 +140,7 @@ pub struct AttemptEnd {
 
 impl Outage {
     /// Describes the cause of the outage: its first error, followed by the last one if that differs.
-    pub fn cause(&self) -> String {
+    pub fn describe_cause(&self) -> String {
         match self.first_error.as_ref().filter(|it| **it != self.error) {
             Some(first) => format!("{first}; then: {}", self.error),
             None => self.error.clone(),
@@ -160,7 +160,7 @@ impl AttemptEnd {
 
 impl ShownPlan {
     /// Adds a shortened copy of a plan to the list, unless the list has [`MAX_PLANS`] already.
-    pub fn add(plans: &mut Vec<ShownPlan>, title: &str, fields: &[(String, String)]) {
+    pub fn push_unless_full(plans: &mut Vec<ShownPlan>, title: &str, fields: &[(String, String)]) {
         if plans.len() < MAX_PLANS {
             let fields = fields
                 .iter()
@@ -186,7 +186,7 @@ impl History {
         let is_time = |millis: i64| jiff::Timestamp::from_millisecond(millis).is_ok();
         let is_count = |count: u64| u32::try_from(count).is_ok();
         let is_outage = |it: &Outage| is_time(it.from) && is_time(it.to) && is_count(it.retries);
-        let is_run = |run: &RunRecord| {
+        let is_run = |run: &AttemptRecord| {
             let stages = run.stages.iter().map(|(at, _)| *at);
             let stages = stages.chain(run.spent.iter().map(|it| it.1));
             run.spent.len() <= MAX_STAGES
@@ -210,7 +210,7 @@ impl History {
     }
 
     /// Adds a warning to the history, unless it has the same one or [`MAX_WARNINGS`] already.
-    pub fn warn(&mut self, text: &str) {
+    pub fn add_warning(&mut self, text: &str) {
         let text = truncate_text(text);
         if self.warnings.len() < MAX_WARNINGS && !self.warnings.contains(&text) {
             self.warnings.push(text);
@@ -219,7 +219,7 @@ impl History {
 
     /// Returns a copy of the history with one more attempt at its end. Old attempts, samples and outages are dropped or
     /// merged to stay within the limits.
-    pub fn with(&self, run: &RunRecord) -> Self {
+    pub fn with_attempt_added(&self, run: &AttemptRecord) -> Self {
         let mut history = self.clone();
         if let Some(last) = history.runs.last_mut() {
             // A killed attempt may have finished more objects than it could record here.
@@ -228,8 +228,8 @@ impl History {
         history.runs.push(run.clone());
         let excess = history.runs.len().saturating_sub(MAX_RUNS);
         for dropped in history.runs.drain(..excess) {
-            history.dropped_retries += dropped.retries();
-            history.dropped_millis += dropped.millis();
+            history.dropped_retries += dropped.retry_count();
+            history.dropped_millis += dropped.duration_millis();
         }
         history.dropped_runs += excess as u64;
         let runs = &mut history.runs;
@@ -247,9 +247,9 @@ impl History {
 /// Calls `shorten` on the longest `list` of any attempt, until the lists of all attempts together have at most `max`
 /// items.
 fn shorten_longest_lists<T>(
-    runs: &mut [RunRecord],
+    runs: &mut [AttemptRecord],
     max: usize,
-    list: impl Fn(&mut RunRecord) -> &mut Vec<T>,
+    list: impl Fn(&mut AttemptRecord) -> &mut Vec<T>,
     shorten: impl Fn(&mut Vec<T>),
 ) {
     while runs.iter_mut().map(|run| list(run).len()).sum::<usize>() > max {
@@ -287,36 +287,36 @@ fn merge_closest_outages(outages: &mut Vec<Outage>) {
     };
 }
 
-impl RunRecord {
+impl AttemptRecord {
     /// Creates the record of an attempt that starts at `now`.
-    pub fn starting(now: i64) -> Self {
-        RunRecord {
+    pub fn starting_at(now: i64) -> Self {
+        AttemptRecord {
             started: now,
             last: now,
-            ..RunRecord::default()
+            ..AttemptRecord::default()
         }
     }
 
     /// How long the attempt took, in milliseconds; at least one.
-    pub fn millis(&self) -> i64 {
+    pub fn duration_millis(&self) -> i64 {
         (self.last - self.started).max(1)
     }
 
     /// Records how many objects earlier attempts have finished. Call this once the attempt has found its job.
-    pub fn begin(&mut self, kept: u64) {
+    pub fn set_objects_done_earlier(&mut self, kept: u64) {
         (self.kept, self.done) = (kept, kept);
         self.samples.iter_mut().for_each(|sample| sample.1 = kept);
     }
 
     /// Raises the attempt's number of finished objects to `done`. The number never falls, because events of several
     /// threads may arrive in the wrong order.
-    pub fn finished(&mut self, done: u64) {
+    pub fn raise_objects_done(&mut self, done: u64) {
         self.done = self.done.max(done);
     }
 
     /// Records that the stage `doing` starts at `now`, unless it is the current stage.
-    pub fn stage(&mut self, now: i64, doing: &str) {
-        self.advance(now);
+    pub fn record_stage_start(&mut self, now: i64, doing: &str) {
+        self.advance_clock_to(now);
         self.counted = None;
         let doing = truncate_text(doing);
         if self.latest_stage() == Some(&doing) {
@@ -325,7 +325,7 @@ impl RunRecord {
         let name = stage_name_without_numbers(&doing);
         if self.spent.iter().all(|it| it.0 != name) {
             // A stage with a new name shows that an outage is over, because a retried stage only repeats its names.
-            self.end_outage(now);
+            self.end_outage_on_progress(now);
             while self.spent.len() >= MAX_STAGES {
                 let named = (0..self.spent.len()).filter(|at| self.spent[*at].0 != OTHER_STAGES);
                 let shortest = named.min_by_key(|at| self.spent[*at].1).unwrap_or(0);
@@ -348,7 +348,7 @@ impl RunRecord {
     }
 
     /// Records that the attempt is still alive at `now`, and adds the elapsed time to its current stage.
-    pub fn advance(&mut self, now: i64) {
+    pub fn advance_clock_to(&mut self, now: i64) {
         let passed = (now - self.last).max(0);
         self.last += passed;
         if let Some((_, doing)) = self.stages.last() {
@@ -356,7 +356,7 @@ impl RunRecord {
         }
     }
 
-    pub fn retries(&self) -> u64 {
+    pub fn retry_count(&self) -> u64 {
         self.outages.iter().map(|it| it.retries).sum()
     }
 
@@ -374,7 +374,7 @@ impl RunRecord {
 
     /// Records that a request has failed and is retried after `delay` milliseconds. That starts an outage or extends
     /// the last one.
-    pub fn retry(&mut self, now: i64, delay: i64, doing: &str, error: &str) {
+    pub fn record_retry(&mut self, now: i64, delay: i64, doing: &str, error: &str) {
         let (doing, error) = (truncate_text(doing), truncate_text(error));
         let until = now + delay;
         if let Some(last) = self.outages.last_mut()
@@ -401,7 +401,7 @@ impl RunRecord {
     }
 
     /// Ends the current outage, because a retry that began `ago` milliseconds ago has succeeded.
-    pub fn succeeded(&mut self, now: i64, ago: i64) {
+    pub fn record_retry_success(&mut self, now: i64, ago: i64) {
         if let Some(last) = self.outages.last_mut().filter(|last| !last.is_over) {
             (last.to, last.noticed, last.is_over) = ((now - ago).max(last.from), now, true);
         }
@@ -409,19 +409,24 @@ impl RunRecord {
 
     /// Ends the current outage because the job has made progress. Progress before the last retry has begun does not
     /// count, because it may come from pages that were read ahead.
-    pub fn end_outage(&mut self, now: i64) {
+    pub fn end_outage_on_progress(&mut self, now: i64) {
         if let Some(retried) = self
             .current_outage()
             .map(|it| it.to)
             .filter(|it| *it <= now)
         {
-            self.succeeded(now, now - retried);
+            self.record_retry_success(now, now - retried);
         }
     }
 
     /// Adds a sample of progress and memory, if enough time has passed since the last one or if `is_due` is set.
-    pub fn sample(&mut self, now: i64, is_due: bool, memory: impl FnOnce() -> Option<u64>) {
-        self.advance(now);
+    pub fn add_sample_if_due(
+        &mut self,
+        now: i64,
+        is_due: bool,
+        memory: impl FnOnce() -> Option<u64>,
+    ) {
+        self.advance_clock_to(now);
         let at = self.last - self.started;
         let spacing = SPACING.max(at / SAMPLES_OF_RUN);
         let is_time = self
@@ -468,17 +473,17 @@ mod tests {
     use super::*;
 
     /// An attempt of ten seconds with `retries` outages.
-    fn run(number: i64, retries: i64) -> RunRecord {
+    fn run(number: i64, retries: i64) -> AttemptRecord {
         let start = number * 100_000;
-        let mut run = RunRecord::starting(start);
-        run.begin(0);
+        let mut run = AttemptRecord::starting_at(start);
+        run.set_objects_done_earlier(0);
         for second in 0..10 {
-            run.finished(second * 100);
-            run.sample(start + second as i64 * 1_000, false, || Some(second));
+            run.raise_objects_done(second * 100);
+            run.add_sample_if_due(start + second as i64 * 1_000, false, || Some(second));
         }
         for retry in 0..retries {
-            run.retry(start + retry * 5_000, 10, "read", "refused");
-            run.succeeded(start + retry * 5_000 + 100, 0);
+            run.record_retry(start + retry * 5_000, 10, "read", "refused");
+            run.record_retry_success(start + retry * 5_000 + 100, 0);
         }
         run
     }
@@ -487,17 +492,17 @@ mod tests {
     fn a_job_that_is_resumed_for_weeks_keeps_a_small_history() {
         let mut history = History::default();
         for number in 0..1_000 {
-            history = history.with(&run(number, 50));
+            history = history.with_attempt_added(&run(number, 50));
         }
         assert_eq!((history.runs.len(), history.dropped_runs), (MAX_RUNS, 900));
         let samples: usize = history.runs.iter().map(|run| run.samples.len()).sum();
         let outages: usize = history.runs.iter().map(|run| run.outages.len()).sum();
         assert!(samples <= MAX_SAMPLES && outages <= MAX_OUTAGES);
         let retries =
-            |run: &RunRecord| run.outages.iter().map(|outage| outage.retries).sum::<u64>();
+            |run: &AttemptRecord| run.outages.iter().map(|outage| outage.retries).sum::<u64>();
         assert!(history.runs.iter().all(|run| retries(run) == 50));
         assert_eq!(
-            (history.attempt_count(), history.retries()),
+            (history.attempt_count(), history.retry_count()),
             (1_000, 50_000)
         );
         assert!(history.to_json().unwrap().len() < 200_000);
@@ -505,11 +510,11 @@ mod tests {
 
     #[test]
     fn a_long_run_keeps_its_first_and_last_sample_and_its_highest_memory() {
-        let mut run = RunRecord::starting(0);
+        let mut run = AttemptRecord::starting_at(0);
         for at in 0..1_000_000 {
-            run.finished(at);
+            run.raise_objects_done(at);
             let memory = if at == 777 { 9_000 } else { 10 };
-            run.sample(at as i64 * 100, at == 999_999, || Some(memory));
+            run.add_sample_if_due(at as i64 * 100, at == 999_999, || Some(memory));
         }
         let samples = &run.samples;
         assert!(samples.len() <= MAX_SAMPLES, "{}", samples.len());
@@ -527,15 +532,15 @@ mod tests {
 
     #[test]
     fn retries_without_a_success_between_them_are_one_outage() {
-        let mut run = RunRecord::starting(0);
+        let mut run = AttemptRecord::starting_at(0);
         for second in [1, 3, 60] {
-            run.retry(second * 1_000, 500, "read a page", "connection refused");
+            run.record_retry(second * 1_000, 500, "read a page", "connection refused");
         }
-        run.succeeded(61_000, 0);
-        run.succeeded(99_000, 0);
-        run.retry(62_000, 500, "read a page", "connection reset");
-        run.succeeded(63_000, 0);
-        run.retry(90_000, 500, "read a page", "connection reset");
+        run.record_retry_success(61_000, 0);
+        run.record_retry_success(99_000, 0);
+        run.record_retry(62_000, 500, "read a page", "connection reset");
+        run.record_retry_success(63_000, 0);
+        run.record_retry(90_000, 500, "read a page", "connection reset");
         let outages: Vec<_> = run
             .outages
             .iter()
@@ -546,7 +551,7 @@ mod tests {
 
     #[test]
     fn a_history_of_another_version_is_not_read() {
-        let history = History::default().with(&run(1, 1));
+        let history = History::default().with_attempt_added(&run(1, 1));
         let text = String::from_utf8(history.to_json().unwrap()).unwrap();
         let read = History::parse(text.as_bytes()).unwrap();
         assert_eq!(read.runs, history.runs);
@@ -560,9 +565,9 @@ mod tests {
     fn texts_are_bounded() {
         let mut history = History::default();
         for number in 0..100 {
-            history.warn(&format!("{number}{}", "é".repeat(10_000)));
-            history.warn("again");
-            ShownPlan::add(&mut history.plans, "title", &[]);
+            history.add_warning(&format!("{number}{}", "é".repeat(10_000)));
+            history.add_warning("again");
+            ShownPlan::push_unless_full(&mut history.plans, "title", &[]);
         }
         assert_eq!(
             (history.warnings.len(), history.plans.len()),
@@ -583,7 +588,7 @@ mod tests {
             |it| it.runs[0].outages[0].retries = u64::MAX,
         ];
         for (number, change) in changes.into_iter().enumerate() {
-            let mut history = History::default().with(&run(1, 1));
+            let mut history = History::default().with_attempt_added(&run(1, 1));
             assert!(History::parse(&history.to_json().unwrap()).is_some());
             change(&mut history);
             assert_eq!(
@@ -596,31 +601,33 @@ mod tests {
 
     #[test]
     fn the_times_of_any_number_of_stages_add_up() {
-        let mut run = RunRecord::starting(0);
+        let mut run = AttemptRecord::starting_at(0);
         for number in 0..500 {
-            run.stage(number * 100, &format!("wait {number}"));
-            run.stage(number * 100 + 90, &format!("check `C{number}`"));
+            run.record_stage_start(number * 100, &format!("wait {number}"));
+            run.record_stage_start(number * 100 + 90, &format!("check `C{number}`"));
         }
-        run.advance(50_000);
+        run.advance_clock_to(50_000);
         assert_eq!(
             (run.stages.len(), run.spent.len()),
             (MAX_STAGES, MAX_STAGES)
         );
-        let stages = History::default().with(&run).millis_by_stage();
+        let stages = History::default()
+            .with_attempt_added(&run)
+            .millis_by_stage();
         assert_eq!(stages[0], ("wait".to_owned(), 45_000));
         assert_eq!(stages.iter().map(|it| it.1).sum::<i64>(), 50_000);
     }
 
     #[test]
     fn neither_earlier_work_nor_a_repeated_stage_ends_an_outage() {
-        let mut run = RunRecord::starting(0);
-        run.stage(0, "verify");
-        run.stage(1, "compare");
-        run.retry(1_000, 5_000, "finish", "refused");
-        run.end_outage(1_100);
-        run.stage(6_000, "verify");
+        let mut run = AttemptRecord::starting_at(0);
+        run.record_stage_start(0, "verify");
+        run.record_stage_start(1, "compare");
+        run.record_retry(1_000, 5_000, "finish", "refused");
+        run.end_outage_on_progress(1_100);
+        run.record_stage_start(6_000, "verify");
         assert!(run.current_outage().is_some());
-        run.end_outage(9_000);
+        run.end_outage_on_progress(9_000);
         assert_eq!((run.current_outage(), run.outages[0].to), (None, 6_000));
     }
 }

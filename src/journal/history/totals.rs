@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{History, Outage, RunRecord, add_stage_time};
+use super::{AttemptRecord, History, Outage, add_stage_time};
 use crate::job::Verdict;
 
 impl History {
@@ -12,13 +12,23 @@ impl History {
         self.dropped_runs + self.runs.iter().filter(|it| !it.is_part).count() as u64
     }
 
-    pub fn retries(&self) -> u64 {
-        self.dropped_retries + self.runs.iter().map(RunRecord::retries).sum::<u64>()
+    pub fn retry_count(&self) -> u64 {
+        self.dropped_retries
+            + self
+                .runs
+                .iter()
+                .map(AttemptRecord::retry_count)
+                .sum::<u64>()
     }
 
     /// Returns the job's running time in milliseconds, without the time between its attempts.
-    pub fn millis(&self) -> i64 {
-        self.dropped_millis + self.runs.iter().map(RunRecord::millis).sum::<i64>()
+    pub fn running_time_millis(&self) -> i64 {
+        self.dropped_millis
+            + self
+                .runs
+                .iter()
+                .map(AttemptRecord::duration_millis)
+                .sum::<i64>()
     }
 
     /// Returns the outages of all listed attempts, oldest first.
@@ -38,35 +48,35 @@ impl History {
 
     /// Returns the result of `--verify` once the job is done, and `None` before, because other collections may still
     /// differ.
-    pub fn verify_result(&self) -> Option<Verdict> {
-        let is_done = |it: &RunRecord| it.ending.as_ref().is_some_and(|it| it.error.is_none());
+    pub fn final_verify_verdict(&self) -> Option<Verdict> {
+        let is_done = |it: &AttemptRecord| it.ending.as_ref().is_some_and(|it| it.error.is_none());
         self.verification
             .filter(|_| self.runs.last().is_none_or(is_done))
     }
 
     /// Returns the JSON members that the history adds to `report.json` and to `jobs show --json`.
-    pub fn members(&self, is_running: bool) -> [(&'static str, Value); 5] {
+    pub fn report_json_members(&self, is_running: bool) -> [(&'static str, Value); 5] {
         let time = |millis| {
             Timestamp::from_millisecond(millis)
                 .ok()
                 .map(|it| it.to_string())
         };
         let seconds = |millis: i64| millis as f64 / 1000.0;
-        let attempt = |(number, run): (usize, &RunRecord)| {
+        let attempt = |(number, run): (usize, &AttemptRecord)| {
             let ending = run.ending.as_ref();
             json!({
                 "started": time(run.started),
-                "seconds": seconds(run.millis()),
+                "seconds": seconds(run.duration_millis()),
                 "objects": run.done.saturating_sub(run.kept),
                 "exit_code": ending.map(|it| it.exit_code),
                 "error": ending.and_then(|it| it.error.as_ref()),
                 "is_killed": ending.is_none() && !(is_running && number == self.runs.len()),
             })
         };
-        let outage = |it: &Outage| json!({"started": time(it.from), "seconds": seconds(it.to - it.from), "retries": it.retries, "cause": it.cause()});
+        let outage = |it: &Outage| json!({"started": time(it.from), "seconds": seconds(it.to - it.from), "retries": it.retries, "cause": it.describe_cause()});
         let stage = |(name, millis)| json!({"stage": name, "seconds": seconds(millis)});
         [
-            ("retries", self.retries().into()),
+            ("retries", self.retry_count().into()),
             ("attempts", (1..).zip(&self.runs).map(attempt).collect()),
             ("outages", self.outages().map(outage).collect()),
             (
@@ -75,7 +85,7 @@ impl History {
             ),
             (
                 "is_verified",
-                self.verify_result()
+                self.final_verify_verdict()
                     .map(|it| it == Verdict::Complete)
                     .into(),
             ),

@@ -31,7 +31,7 @@ pub(super) fn checksum(bytes: &[u8]) -> String {
 }
 
 impl ProgressLog {
-    pub fn of(folder: &Arc<JobFolder>, collection: &str) -> Self {
+    pub fn for_collection(folder: &Arc<JobFolder>, collection: &str) -> Self {
         ProgressLog {
             folder: folder.clone(),
             stem: format!("facts/progress-{}", checksum(collection.as_bytes())),
@@ -54,7 +54,7 @@ impl ProgressLog {
     }
 
     /// Reads all files of the progress log, so that a job that replaces this one can inherit them.
-    pub fn copy_files(&self) -> Result<Vec<InheritedFile>> {
+    pub fn read_files_to_inherit(&self) -> Result<Vec<InheritedFile>> {
         let mut files = Vec::new();
         loop {
             let name = self.file_name(files.len() as u64);
@@ -66,12 +66,12 @@ impl ProgressLog {
     }
 
     /// Calls `each` for every line in order, with `None` for a damaged one. An unfinished last line is left out.
-    pub fn read(&self, mut each: impl FnMut(Option<&[u8]>)) -> Result<()> {
+    pub fn for_each_line(&self, mut each: impl FnMut(Option<&[u8]>)) -> Result<()> {
         for number in 0.. {
             let Some(bytes) = self.folder.read_bytes(&self.file_name(number))? else {
                 break;
             };
-            let whole = whole_lines(&bytes);
+            let whole = without_unfinished_line(&bytes);
             for line in whole.split_inclusive(|byte| *byte == b'\n') {
                 let parts = line.split_at_checked(CHECKSUM_DIGITS);
                 let intact = parts.filter(|(sum, text)| *sum == checksum(text).as_bytes());
@@ -124,7 +124,7 @@ impl ProgressLog {
                 file.read_exact_at(&mut last, length - 1)?;
             }
             if last != [b'\n'] {
-                length = whole_lines(&std::fs::read(&path)?).len() as u64;
+                length = without_unfinished_line(&std::fs::read(&path)?).len() as u64;
                 file.set_len(length)?;
             }
             std::io::Result::Ok((file, length))
@@ -142,7 +142,7 @@ impl ProgressLog {
 }
 
 /// Returns the start of `bytes`, up to and including the last line break.
-fn whole_lines(bytes: &[u8]) -> &[u8] {
+fn without_unfinished_line(bytes: &[u8]) -> &[u8] {
     let end = bytes.iter().rposition(|byte| *byte == b'\n');
     &bytes[..end.map_or(0, |at| at + 1)]
 }

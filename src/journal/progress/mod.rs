@@ -45,7 +45,7 @@ const STEPS_PER_DOUBLING: u64 = 20;
 /// The name of the note with the tenants that a stage covers.
 const COVERED_TENANTS: &str = "tenants";
 
-/// The argument of [`append_void_mark`] that invalidates the steps of all tenants.
+/// The argument of [`append_invalidation`] that invalidates the steps of all tenants.
 const ALL_TENANTS: Option<std::iter::Empty<Tenant>> = None;
 
 /// One line of the progress log. `stage` is a hash of the name and the basis of a stage.
@@ -88,12 +88,12 @@ struct Recorded {
 /// The line numbers in the progress log before which steps are invalid: one for all tenants, and one for each tenant
 /// that was invalidated separately.
 #[derive(Default)]
-struct VoidMarks {
+struct Invalidations {
     all: u64,
     of_tenants: BTreeMap<Tenant, u64>,
 }
 
-impl VoidMarks {
+impl Invalidations {
     fn invalidates_step(&self, line: u64, keys: &Bounds) -> bool {
         let (first, last) = match keys {
             Bounds::Keys { after, until } if !keys.is_empty() => (after.as_ref(), until.as_ref()),
@@ -111,28 +111,28 @@ impl VoidMarks {
 
 impl StageProgress {
     /// The progress of the named stage for a collection of the job. Reads and writes nothing yet.
-    pub fn of(folder: &Arc<JobFolder>, collection: &str, stage: &str) -> Self {
+    pub fn for_collection(folder: &Arc<JobFolder>, collection: &str, stage: &str) -> Self {
         StageProgress(Some(Recorded {
-            log: Arc::new(ProgressLog::of(folder, collection)),
+            log: Arc::new(ProgressLog::for_collection(folder, collection)),
             stage: checksum(stage.as_bytes()),
             outlasts_writes: false,
             flushed: Arc::new(Mutex::new(Instant::now())),
         }))
     }
 
-    /// Returns the progress of a stage like [`StageProgress::of`], for a stage that reads only the archive of the
-    /// collection. Such stages have a log of their own, which stays valid when the job writes to the collection.
-    pub fn of_archive(folder: &Arc<JobFolder>, collection: &str, stage: &str) -> Self {
-        StageProgress::of(folder, &archive_log_name(collection), stage)
+    /// Returns the progress of a stage like [`StageProgress::for_collection`], for a stage that reads only the archive
+    /// of the collection. Such stages have a log of their own, which stays valid when the job writes to the collection.
+    pub fn for_archive(folder: &Arc<JobFolder>, collection: &str, stage: &str) -> Self {
+        StageProgress::for_collection(folder, &archive_log_name(collection), stage)
     }
 
-    /// Reads the files that hold the progress of [`StageProgress::of_archive`], so that a job that replaces the one in
+    /// Reads the files that hold the progress of [`StageProgress::for_archive`], so that a job that replaces the one in
     /// `folder` can inherit them.
-    pub fn copy_archive_log(
+    pub fn archive_progress_files(
         folder: &Arc<JobFolder>,
         collection: &str,
     ) -> Result<Vec<InheritedFile>> {
-        ProgressLog::of(folder, &archive_log_name(collection)).copy_files()
+        ProgressLog::for_collection(folder, &archive_log_name(collection)).read_files_to_inherit()
     }
 
     /// The progress of work that starts again in each attempt. It records nothing and replays nothing.
@@ -145,7 +145,7 @@ impl StageProgress {
     }
 
     /// Returns a separate progress within this one, whose steps only attempts with an equal `basis` can see.
-    pub fn based_on(&self, basis: &impl Serialize) -> Result<Self> {
+    pub fn with_basis(&self, basis: &impl Serialize) -> Result<Self> {
         let Some(recorded) = &self.0 else {
             return Ok(self.clone());
         };
@@ -154,9 +154,9 @@ impl StageProgress {
         Ok(StageProgress(Some(Recorded { stage, ..recorded })))
     }
 
-    /// Returns the same progress with steps that [`StageProgress::forget_tenants`] does not invalidate. Use it for a
-    /// stage that writes objects itself.
-    pub fn outlasting_writes(mut self) -> Self {
+    /// Returns the same progress with steps that [`StageProgress::invalidate_steps_of_tenants`] does not invalidate.
+    /// Use it for a stage that writes objects itself.
+    pub fn kept_valid_after_writes(mut self) -> Self {
         if let Some(recorded) = &mut self.0 {
             recorded.outlasts_writes = true;
         }
@@ -165,31 +165,39 @@ impl StageProgress {
 
     /// Invalidates the steps of all stages that touch these tenants of a collection. Call this before the job writes to
     /// those tenants again. It is durable on return.
-    pub fn forget_tenants<'t>(
+    pub fn invalidate_steps_of_tenants<'t>(
         folder: &Arc<JobFolder>,
         collection: &str,
         tenants: impl IntoIterator<Item = &'t Tenant>,
     ) -> Result<()> {
         let tenants = tenants.into_iter().cloned();
-        append_void_mark(&ProgressLog::of(folder, collection), None, Some(tenants))
+        append_invalidation(
+            &ProgressLog::for_collection(folder, collection),
+            None,
+            Some(tenants),
+        )
     }
 
-    /// Invalidates the steps of all stages for a whole collection, as [`StageProgress::forget_tenants`] does for some
-    /// tenants.
-    pub fn forget_collection(folder: &Arc<JobFolder>, collection: &str) -> Result<()> {
-        append_void_mark(&ProgressLog::of(folder, collection), None, ALL_TENANTS)
+    /// Invalidates the steps of all stages for a whole collection, as [`StageProgress::invalidate_steps_of_tenants`]
+    /// does for some tenants.
+    pub fn invalidate_steps_of_collection(folder: &Arc<JobFolder>, collection: &str) -> Result<()> {
+        append_invalidation(
+            &ProgressLog::for_collection(folder, collection),
+            None,
+            ALL_TENANTS,
+        )
     }
 
     /// Invalidates all steps of this stage, so that it starts from the beginning.
     pub fn start_over(&self) -> Result<()> {
         self.0.as_ref().map_or(Ok(()), |it| {
-            append_void_mark(&it.log, Some(&it.stage), ALL_TENANTS)
+            append_invalidation(&it.log, Some(&it.stage), ALL_TENANTS)
         })
     }
 
     /// Declares the tenants that the stage works on in this attempt. If an earlier attempt left one of them out, the
     /// steps that have passed over it become invalid.
-    pub fn cover_tenants(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
+    pub fn declare_covered_tenants(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
         let Some(recorded) = &self.0 else {
             return Ok(());
         };
@@ -198,7 +206,7 @@ impl StageProgress {
             Some(earlier) if earlier == tenants => return Ok(()),
             Some(earlier) => {
                 let new = tenants.difference(earlier).cloned();
-                append_void_mark(&recorded.log, Some(&recorded.stage), Some(new))?;
+                append_invalidation(&recorded.log, Some(&recorded.stage), Some(new))?;
             }
             None => {}
         }
@@ -206,33 +214,37 @@ impl StageProgress {
     }
 
     /// Records that the stage has finished these keys, and what it has found there.
-    pub fn record(&self, keys: &Bounds, found: &impl Serialize) -> Result<()> {
-        self.append(|stage| {
+    pub fn record_step(&self, keys: &Bounds, found: &impl Serialize) -> Result<()> {
+        self.append_line(|stage| {
             let (keys, found) = (keys.clone(), encode(found)?);
             Ok(Line::Step { stage, keys, found })
         })
     }
 
-    /// Records, like [`StageProgress::record`], that the stage has finished all keys of the sorted `tenants`, and what
-    /// it has found there.
-    pub fn record_tenants(&self, tenants: &[Tenant], found: &impl Serialize) -> Result<()> {
+    /// Records, like [`StageProgress::record_step`], that the stage has finished all keys of the sorted `tenants`, and
+    /// what it has found there.
+    pub fn record_finished_tenants(
+        &self,
+        tenants: &[Tenant],
+        found: &impl Serialize,
+    ) -> Result<()> {
         let key = |tenant, id| Key::of(id).in_tenant(tenant);
         let keys = Bounds::Keys {
             after: tenants.first().map(|it| key(it, ObjectId::from_u128(0))),
             until: tenants.last().map(|it| key(it, ObjectId::MAX)),
         };
-        self.record(&keys, found)
+        self.record_step(&keys, found)
     }
 
     /// Records a named value that concerns the whole stage, and no particular range of keys.
     pub fn record_note(&self, name: &str, value: &impl Serialize) -> Result<()> {
-        self.append(|stage| {
+        self.append_line(|stage| {
             let (name, value) = (name.to_owned(), encode(value)?);
             Ok(Line::Note { stage, name, value })
         })
     }
 
-    fn append(&self, line: impl FnOnce(String) -> Result<Line>) -> Result<()> {
+    fn append_line(&self, line: impl FnOnce(String) -> Result<Line>) -> Result<()> {
         let Some(recorded) = &self.0 else {
             return Ok(());
         };
@@ -259,8 +271,11 @@ impl StageProgress {
     }
 
     /// Calls `each` for every valid step, in the order in which they were recorded.
-    pub fn replay<T: DeserializeOwned>(&self, mut each: impl FnMut(Bounds, T)) -> Result<()> {
-        let marks = self.read_void_marks()?;
+    pub fn for_each_valid_step<T: DeserializeOwned>(
+        &self,
+        mut each: impl FnMut(Bounds, T),
+    ) -> Result<()> {
+        let marks = self.read_invalidations()?;
         self.read_lines(|number, own, line| {
             if let Some(Line::Step { stage, keys, found }) = line
                 && stage == own.stage
@@ -273,8 +288,8 @@ impl StageProgress {
         })
     }
 
-    fn read_void_marks(&self) -> Result<VoidMarks> {
-        let mut marks = VoidMarks::default();
+    fn read_invalidations(&self) -> Result<Invalidations> {
+        let mut marks = Invalidations::default();
         self.read_lines(|number, own, line| match line {
             Some(Line::Void { stage, tenants }) => {
                 let applies = stage.map_or(!own.outlasts_writes, |it| it == own.stage);
@@ -298,7 +313,7 @@ impl StageProgress {
             return Ok(());
         };
         let mut number = 0;
-        recorded.log.read(|text| {
+        recorded.log.for_each_line(|text| {
             number += 1;
             let line = text.and_then(|it| serde_json::from_slice(it).ok());
             each(number, recorded, line);
@@ -308,7 +323,7 @@ impl StageProgress {
 
 /// Appends a line that invalidates the earlier steps of `stage` that touch these `tenants`. `None` stands for all
 /// stages or all tenants.
-fn append_void_mark(
+fn append_invalidation(
     log: &ProgressLog,
     stage: Option<&String>,
     tenants: Option<impl Iterator<Item = Tenant>>,

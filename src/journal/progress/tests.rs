@@ -22,7 +22,7 @@ fn key(tenant: &str, id: u128) -> Key {
 /// The findings that an attempt replays, and the walk that it continues.
 fn resumed(progress: &StageProgress) -> (Vec<String>, KeyWalk) {
     let mut found = Vec::new();
-    let walk = progress.resume(|it| found.push(it)).unwrap();
+    let walk = progress.resume_key_walk(|it| found.push(it)).unwrap();
     (found, walk)
 }
 
@@ -30,7 +30,7 @@ fn resumed(progress: &StageProgress) -> (Vec<String>, KeyWalk) {
 fn walk_through(progress: &StageProgress, tenants: &[&str]) {
     let (_, mut walk) = resumed(progress);
     for tenant in tenants {
-        walk.record_until(Some(&key(tenant, u128::MAX)), tenant)
+        walk.record_step_until(Some(&key(tenant, u128::MAX)), tenant)
             .unwrap();
     }
 }
@@ -39,8 +39,8 @@ fn walk_through(progress: &StageProgress, tenants: &[&str]) {
 fn an_attempt_continues_after_the_steps_of_its_stage_and_basis() {
     let (_state, folder) = job();
     let of = |collection, stage, basis: u32| {
-        let progress = StageProgress::of(&folder, collection, stage);
-        progress.based_on(&basis).unwrap()
+        let progress = StageProgress::for_collection(&folder, collection, stage);
+        progress.with_basis(&basis).unwrap()
     };
     let many = Vec::from_iter((0..500).map(|it| format!("t{it:03}")));
     let names = Vec::from_iter(many.iter().map(String::as_str));
@@ -55,19 +55,19 @@ fn an_attempt_continues_after_the_steps_of_its_stage_and_basis() {
     ] {
         assert!(!resumed(&other).1.is_resumed());
     }
-    walk.record_until(None, &"end").unwrap();
-    assert_eq!(resumed(&of("A", "verify", 1)).1.rest(), None);
+    walk.record_step_until(None, &"end").unwrap();
+    assert_eq!(resumed(&of("A", "verify", 1)).1.remaining_keys(), None);
 }
 
 #[test]
 fn a_write_makes_the_steps_void_from_its_tenant_on() {
     let (_state, folder) = job();
-    let check = StageProgress::of(&folder, "A", "verify");
-    let writer = StageProgress::of(&folder, "A", "spread").outlasting_writes();
+    let check = StageProgress::for_collection(&folder, "A", "verify");
+    let writer = StageProgress::for_collection(&folder, "A", "spread").kept_valid_after_writes();
     for progress in [&check, &writer] {
         walk_through(progress, &["a", "b", "c"]);
     }
-    StageProgress::forget_tenants(&folder, "A", [&Tenant::named("b")]).unwrap();
+    StageProgress::invalidate_steps_of_tenants(&folder, "A", [&Tenant::named("b")]).unwrap();
     assert_eq!(resumed(&check).0, ["a"]);
     assert_eq!(resumed(&writer).0, ["a", "b", "c"]);
     walk_through(&check, &["b", "d"]);
@@ -80,10 +80,10 @@ fn a_write_makes_the_steps_void_from_its_tenant_on() {
 #[test]
 fn a_tenant_that_was_left_out_is_not_done() {
     let (_state, folder) = job();
-    let progress = StageProgress::of(&folder, "A", "verify");
+    let progress = StageProgress::for_collection(&folder, "A", "verify");
     let cover = |names: &[&str]| {
         let tenants = names.iter().map(|it| Tenant::named(it)).collect();
-        progress.cover_tenants(&tenants).unwrap();
+        progress.declare_covered_tenants(&tenants).unwrap();
     };
     cover(&["a", "c", "d"]);
     walk_through(&progress, &["a", "c", "d"]);
@@ -96,7 +96,7 @@ fn a_tenant_that_was_left_out_is_not_done() {
 #[test]
 fn a_torn_line_loses_one_step_and_damage_loses_all_before_it() {
     let (_state, folder) = job();
-    let progress = StageProgress::of(&folder, "A", "verify");
+    let progress = StageProgress::for_collection(&folder, "A", "verify");
     walk_through(&progress, &["a", "b"]);
     let mut files = std::fs::read_dir(folder.path().join("facts")).unwrap();
     let path = files.next().unwrap().unwrap().path();
@@ -108,7 +108,7 @@ fn a_torn_line_loses_one_step_and_damage_loses_all_before_it() {
     change(|bytes| bytes.truncate(bytes.len() - 5));
     walk_through(&progress, &["c"]);
     assert_eq!(resumed(&progress).0, ["a", "c"]);
-    StageProgress::forget_tenants(&folder, "A", [&Tenant::named("c")]).unwrap();
+    StageProgress::invalidate_steps_of_tenants(&folder, "A", [&Tenant::named("c")]).unwrap();
     change(|bytes| *bytes.iter_mut().rfind(|it| **it == b'c').unwrap() = b'x');
     assert!(resumed(&progress).0.is_empty());
 }
@@ -116,38 +116,41 @@ fn a_torn_line_loses_one_step_and_damage_loses_all_before_it() {
 #[test]
 fn units_continue_without_a_gap_and_start_again_after_damage() {
     let (_state, folder) = job();
-    let progress = StageProgress::of(&folder, "A", "check");
+    let progress = StageProgress::for_collection(&folder, "A", "check");
     let resume = || {
         let mut found = Vec::<u64>::new();
-        let walk = progress.resume_units(9, |it| found.push(it)).unwrap();
+        let walk = progress.resume_unit_walk(9, |it| found.push(it)).unwrap();
         (found, walk)
     };
     let (_, mut walk) = resume();
-    walk.record_until(2, &20).unwrap();
-    walk.record_until(5, &50).unwrap();
+    walk.record_step_until(2, &20).unwrap();
+    walk.record_step_until(5, &50).unwrap();
     progress
-        .record(&Bounds::Frames { from: 6, to: 7 }, &70)
+        .record_step(&Bounds::Frames { from: 6, to: 7 }, &70)
         .unwrap();
-    let fail = |kind| walk.forget_if_damaged::<()>(Err(Error::new(kind, "no")));
+    let fail = |kind| walk.reset_progress_if_damaged::<()>(Err(Error::new(kind, "no")));
     fail(Kind::Interrupted).unwrap_err();
     let (found, later) = resume();
-    assert_eq!((found, later.rest()), (vec![20, 50], 5..9));
+    assert_eq!((found, later.remaining_units()), (vec![20, 50], 5..9));
     fail(Kind::Difference).unwrap_err();
-    assert_eq!(resume().1.rest(), 0..9);
+    assert_eq!(resume().1.remaining_units(), 0..9);
 }
 
 #[test]
 fn tenants_continue_in_any_order() {
     let (_state, folder) = job();
-    let progress = StageProgress::of(&folder, "A", "list");
+    let progress = StageProgress::for_collection(&folder, "A", "list");
     let [a, b] = ["a", "b"].map(Tenant::named);
-    progress.begin_tenant(&b).record_until(None, &1).unwrap();
-    let mut walk = progress.begin_tenant(&a);
-    walk.record_until(Some(&key("a", 0)), &2).unwrap();
-    walk.record_until(Some(&key("a", 7)), &3).unwrap();
+    progress
+        .new_tenant_walk(&b)
+        .record_step_until(None, &1)
+        .unwrap();
+    let mut walk = progress.new_tenant_walk(&a);
+    walk.record_step_until(Some(&key("a", 0)), &2).unwrap();
+    walk.record_step_until(Some(&key("a", 7)), &3).unwrap();
     let mut found = Vec::<u64>::new();
-    let walks = progress.resume_tenants(|it| found.push(it)).unwrap();
+    let walks = progress.resume_tenant_walks(|it| found.push(it)).unwrap();
     assert_eq!(found, [1, 2, 3]);
     assert_eq!(walks[&a].cursor(), Some(&key("a", 7)));
-    assert_eq!(walks[&b].rest(), None);
+    assert_eq!(walks[&b].remaining_keys(), None);
 }

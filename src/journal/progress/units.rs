@@ -24,13 +24,13 @@ pub(crate) struct UnitWalk {
 impl StageProgress {
     /// Returns a walk through `count` units that continues where earlier attempts have stopped. `add` gets the findings
     /// of each earlier step. A step counts only if no gap lies before it.
-    pub fn resume_units<T: DeserializeOwned>(
+    pub fn resume_unit_walk<T: DeserializeOwned>(
         &self,
         count: u64,
         mut add: impl FnMut(T),
     ) -> Result<UnitWalk> {
         let mut next = 0;
-        self.replay(|units, found| {
+        self.for_each_valid_step(|units, found| {
             if let Bounds::Frames { from, to } = units
                 && from == next
                 && to <= count
@@ -50,7 +50,7 @@ impl StageProgress {
 
 impl UnitWalk {
     /// Returns the numbers of the archive's units that the stage has still to go through.
-    pub fn rest(&self) -> Range<u64> {
+    pub fn remaining_units(&self) -> Range<u64> {
         self.rest.clone()
     }
 
@@ -64,17 +64,17 @@ impl UnitWalk {
     }
 
     /// Records a step: all units before `next` are done. `found` is what the stage has found since the previous step.
-    pub fn record_until(&mut self, next: u64, found: &impl Serialize) -> Result<()> {
+    pub fn record_step_until(&mut self, next: u64, found: &impl Serialize) -> Result<()> {
         let from = std::mem::replace(&mut self.rest.start, next);
         self.recorded_at = Instant::now();
         self.progress
-            .record(&Bounds::Frames { from, to: next }, found)
+            .record_step(&Bounds::Frames { from, to: next }, found)
     }
 
     /// Returns `read`, the result of reading a unit, unchanged. If that result reports damage, all steps of the stage
     /// are invalidated first: the user may retry with another copy of the archive, which has the same seal and may be
     /// damaged elsewhere.
-    pub fn forget_if_damaged<T>(&self, read: Result<T>) -> Result<T> {
+    pub fn reset_progress_if_damaged<T>(&self, read: Result<T>) -> Result<T> {
         if read.as_ref().is_err_and(|it| it.kind() == Kind::Difference) {
             self.progress.start_over()?;
         }

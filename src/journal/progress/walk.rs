@@ -34,14 +34,14 @@ impl StageProgress {
     /// Returns a walk for each of these ranges that continues where earlier attempts have stopped. `add` gets the index
     /// of the range and the findings of each earlier step. A step counts only if no gap lies between it and the start
     /// of its range.
-    pub fn resume_ranges<T: DeserializeOwned>(
+    pub fn resume_range_walks<T: DeserializeOwned>(
         &self,
         ranges: &[Bounds],
         mut add: impl FnMut(usize, T),
     ) -> Result<Vec<KeyWalk>> {
         let mut walks = Vec::from_iter(ranges.iter().map(|it| KeyWalk::new(self, it.clone())));
-        self.replay(|keys, found| {
-            if let Some(at) = walks.iter_mut().position(|it| it.skip_step(&keys)) {
+        self.for_each_valid_step(|keys, found| {
+            if let Some(at) = walks.iter_mut().position(|it| it.try_advance_past(&keys)) {
                 walks[at].is_resumed = true;
                 add(at, found);
             }
@@ -50,28 +50,28 @@ impl StageProgress {
     }
 
     /// Returns one walk through all keys that continues where earlier attempts have stopped, like
-    /// [`StageProgress::resume_ranges`]. `add` gets the findings of each earlier step.
-    pub fn resume<T: DeserializeOwned>(&self, mut add: impl FnMut(T)) -> Result<KeyWalk> {
-        let walks = self.resume_ranges(&[Bounds::ALL_KEYS], |_, found| add(found))?;
+    /// [`StageProgress::resume_range_walks`]. `add` gets the findings of each earlier step.
+    pub fn resume_key_walk<T: DeserializeOwned>(&self, mut add: impl FnMut(T)) -> Result<KeyWalk> {
+        let walks = self.resume_range_walks(&[Bounds::ALL_KEYS], |_, found| add(found))?;
         let fresh = || KeyWalk::new(self, Bounds::ALL_KEYS);
         Ok(walks.into_iter().next().unwrap_or_else(fresh))
     }
 
-    /// Like [`StageProgress::resume_ranges`], for a stage that goes through one tenant after another in any order.
+    /// Like [`StageProgress::resume_range_walks`], for a stage that goes through one tenant after another in any order.
     /// Returns the walks of the tenants that earlier attempts have begun.
-    pub fn resume_tenants<T: DeserializeOwned>(
+    pub fn resume_tenant_walks<T: DeserializeOwned>(
         &self,
         mut add: impl FnMut(T),
     ) -> Result<BTreeMap<Tenant, KeyWalk>> {
         let mut walks = BTreeMap::new();
-        self.replay(|keys, found| {
+        self.for_each_valid_step(|keys, found| {
             if let Bounds::Keys {
                 until: Some(last), ..
             } = &keys
             {
                 let walk = walks.entry(last.tenant.clone());
-                let walk = walk.or_insert_with(|| self.begin_tenant(&last.tenant));
-                if walk.skip_step(&keys) {
+                let walk = walk.or_insert_with(|| self.new_tenant_walk(&last.tenant));
+                if walk.try_advance_past(&keys) {
                     walk.is_resumed = true;
                     add(found);
                 }
@@ -80,8 +80,8 @@ impl StageProgress {
         Ok(walks)
     }
 
-    /// Returns a walk from the start of a tenant, which [`StageProgress::resume_tenants`] can continue.
-    pub fn begin_tenant(&self, tenant: &Tenant) -> KeyWalk {
+    /// Returns a walk from the start of a tenant, which [`StageProgress::resume_tenant_walks`] can continue.
+    pub fn new_tenant_walk(&self, tenant: &Tenant) -> KeyWalk {
         let until = Some(Key::of(ObjectId::MAX).in_tenant(tenant));
         KeyWalk::new(self, Bounds::Keys { after: None, until })
     }
@@ -100,7 +100,7 @@ impl KeyWalk {
     }
 
     /// Returns the keys that the stage has still to go through; `None` if the range is finished.
-    pub fn rest(&self) -> Option<&Bounds> {
+    pub fn remaining_keys(&self) -> Option<&Bounds> {
         self.rest.as_ref()
     }
 
@@ -114,7 +114,8 @@ impl KeyWalk {
 
     /// True if keys of this tenant may be left.
     pub fn has_keys_left_in(&self, tenant: &Tenant) -> bool {
-        self.rest().is_some_and(|it| it.reaches(tenant))
+        self.remaining_keys()
+            .is_some_and(|it| it.has_keys_left_in_tenant(tenant))
     }
 
     /// True if an earlier attempt has done a part of the range.
@@ -130,7 +131,7 @@ impl KeyWalk {
 
     /// Removes the range `keys` from the start of the walk's remaining keys. Returns false, and changes nothing, if the
     /// remaining keys do not start with that range.
-    fn skip_step(&mut self, keys: &Bounds) -> bool {
+    fn try_advance_past(&mut self, keys: &Bounds) -> bool {
         let (
             Some(Bounds::Keys { after, until }),
             Bounds::Keys {
@@ -154,7 +155,7 @@ impl KeyWalk {
     }
 
     /// Counts the work on one object, and on its tenant if that is new, towards the next step.
-    pub fn count_key(&mut self, key: &Key) {
+    pub fn count_key_as_work(&mut self, key: &Key) {
         self.work += 1;
         if self.tenant.as_ref() != Some(&key.tenant) {
             self.tenant = Some(key.tenant.clone());
@@ -163,7 +164,7 @@ impl KeyWalk {
     }
 
     /// Counts a request that has returned no object as enough work for a step.
-    pub fn count_empty_page(&mut self) {
+    pub fn count_empty_page_as_work(&mut self) {
         self.work += STEP_WORK;
     }
 
@@ -177,7 +178,7 @@ impl KeyWalk {
 
     /// Records a step: all keys up to `last` are done, or the whole range for `None`. `found` is what the stage has
     /// found since the previous step. `last` must lie within the range.
-    pub fn record_until(&mut self, last: Option<&Key>, found: &impl Serialize) -> Result<()> {
+    pub fn record_step_until(&mut self, last: Option<&Key>, found: &impl Serialize) -> Result<()> {
         let Some(mut keys) = self.rest.clone() else {
             return Ok(());
         };
@@ -185,8 +186,8 @@ impl KeyWalk {
             *until = Some(last.clone());
         }
         self.recorded = (self.work, Instant::now());
-        if self.skip_step(&keys) {
-            self.progress.record(&keys, found)?;
+        if self.try_advance_past(&keys) {
+            self.progress.record_step(&keys, found)?;
         }
         Ok(())
     }

@@ -16,7 +16,9 @@ use crate::disk::SyncFile as _;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::job::{Job, JobId};
 use crate::journal::store::ledger::{Changes, Ledger, Medium, RecordReceiver};
-use crate::journal::store::record::{Bytes, damaged_journal, decode, encode, other_version_error};
+use crate::journal::store::record::{
+    Bytes, damaged_journal_error, decode, encode, other_version_error,
+};
 use crate::journal::{KeptIds, Store};
 
 const MAGIC: [u8; 8] = *b"elysijnl";
@@ -53,17 +55,17 @@ impl FileMedium {
         Ok(FileMedium { file, path })
     }
 
-    fn failure_text(&self, what: &str) -> String {
+    fn failure_message(&self, what: &str) -> String {
         format!("cannot {what} `{}`", self.path.display())
     }
 
     /// Writes the header of a new file, or checks that of an existing one.
-    fn prepare_header(&mut self) -> Result<()> {
+    fn write_or_check_header(&mut self) -> Result<()> {
         let mut start = Vec::new();
         (&self.file)
             .take(HEADER_BYTES as u64)
             .read_to_end(&mut start)
-            .doing(|| self.failure_text("read"))?;
+            .doing(|| self.failure_message("read"))?;
         match header_version(&start) {
             Some(VERSION) => Ok(()),
             Some(version) => Err(other_version_error(
@@ -73,7 +75,7 @@ impl FileMedium {
             )),
             // A file that ends within its header has no acknowledged commits.
             None if self.length()? <= HEADER_BYTES as u64 => self.write_header(),
-            None => Err(damaged_journal(format!(
+            None => Err(damaged_journal_error(format!(
                 "`{}` is not a journal file",
                 self.path.display()
             ))),
@@ -93,7 +95,10 @@ impl FileMedium {
     }
 
     fn length(&self) -> Result<u64> {
-        let metadata = self.file.metadata().doing(|| self.failure_text("read"))?;
+        let metadata = self
+            .file
+            .metadata()
+            .doing(|| self.failure_message("read"))?;
         Ok(metadata.len())
     }
 
@@ -111,7 +116,7 @@ impl FileMedium {
     fn read_frames(&self, take: &mut RecordReceiver<'_>) -> Result<u64> {
         let (mut end, length) = (HEADER_BYTES as u64, self.length()?);
         let mut reader = BufReader::new(&self.file);
-        let mut next = || read_frame(&mut reader).doing(|| self.failure_text("read"));
+        let mut next = || read_frame(&mut reader).doing(|| self.failure_message("read"));
         while end < length
             && let Some(payload) = next()?
         {
@@ -124,15 +129,15 @@ impl FileMedium {
     }
 
     /// Fails if an intact frame follows after `end`: the bytes at `end` are then damage, not an incomplete commit.
-    fn check_tail(&self, end: u64) -> Result<()> {
+    fn check_no_frames_after(&self, end: u64) -> Result<()> {
         let (mut at, mut window) = (end + 1, vec![0; SCAN_BYTES]);
         loop {
-            let count =
-                read_some(&self.file, &mut window, at).doing(|| self.failure_text("read"))?;
+            let count = read_until_full(&self.file, &mut window, at)
+                .doing(|| self.failure_message("read"))?;
             let starts = window[..count].windows(FRAME_HEADER_BYTES);
             for (offset, start) in starts.enumerate() {
                 if payload_length(start).is_some() && self.has_frame_at(at + offset as u64) {
-                    return Err(damaged_journal(format!(
+                    return Err(damaged_journal_error(format!(
                         "commits follow after damage at byte {end} of `{}`",
                         self.path.display()
                     )));
@@ -162,11 +167,11 @@ impl Drop for FileMedium {
 
 impl Medium for FileMedium {
     fn load(&mut self, take: &mut RecordReceiver<'_>) -> Result<()> {
-        self.prepare_header()?;
+        self.write_or_check_header()?;
         let end = self.read_frames(take)?;
         let is_torn = end < self.length()?;
         if is_torn {
-            self.check_tail(end)?;
+            self.check_no_frames_after(end)?;
         }
         self.truncate_at(end)?;
         match is_torn {
@@ -263,7 +268,7 @@ fn read_frame(reader: &mut impl Read) -> std::io::Result<Option<Vec<u8>>> {
     Ok(is_sound.then_some(payload))
 }
 
-fn read_some(file: &File, window: &mut [u8], at: u64) -> std::io::Result<usize> {
+fn read_until_full(file: &File, window: &mut [u8], at: u64) -> std::io::Result<usize> {
     let mut count = 0;
     while count < window.len() {
         match file.read_at(&mut window[count..], at + count as u64)? {

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::Result;
 use crate::job::{Cursor, JobId, LaneId};
 use crate::journal::store::record::{
-    Bytes, RECORD_BYTES, RunningHash, damaged_journal, decode, encode, extend_hash,
+    Bytes, RECORD_BYTES, RunningHash, damaged_journal_error, decode, encode, extend_hash,
 };
 use crate::model::{Key, ObjectId, Tenant};
 
@@ -64,10 +64,10 @@ pub(in crate::journal) fn pack_ids(
         let mut body = encode(&Packed {
             lane,
             seq,
-            part: crate::journal::store::record::part_number(part)?,
+            part: crate::journal::store::record::checked_part_number(part)?,
             cursor: cursor.clone(),
             count: keys.len() as u32, // at most RECORD_IDS
-            runs: tenant_runs(keys),
+            runs: run_length_encode_tenants(keys),
             ids: Bytes(&ids),
         })?;
         running = extend_hash(&running, &body);
@@ -109,18 +109,21 @@ fn encoded_key_size(keys: &[Key], start: usize, at: usize) -> usize {
     }
 }
 
-fn tenant_runs(keys: &[Key]) -> Vec<(Tenant, u32)> {
+fn run_length_encode_tenants(keys: &[Key]) -> Vec<(Tenant, u32)> {
     keys.chunk_by(|one, other| one.tenant == other.tenant)
         .map(|run| (run[0].tenant.clone(), run.len() as u32)) // chunks are never empty
         .collect()
 }
 
 /// Returns the running hash at the end of a record's `body`. Fails if it does not continue the chain after `before`.
-pub(in crate::journal) fn check_link(before: &RunningHash, body: &[u8]) -> Result<RunningHash> {
+pub(in crate::journal) fn check_hash_link(
+    before: &RunningHash,
+    body: &[u8],
+) -> Result<RunningHash> {
     let (packed, running) = split_off_hash(body)?;
     match extend_hash(before, packed) == *running {
         true => Ok(*running),
-        false => Err(damaged_journal(
+        false => Err(damaged_journal_error(
             "the ids of a worker are incomplete or out of order",
         )),
     }
@@ -132,7 +135,7 @@ pub(in crate::journal) fn unpack_ids(body: &[u8]) -> Result<Part> {
     let in_runs: u64 = packed.runs.iter().map(|run| u64::from(run.1)).sum();
     let (ids, rest) = packed.ids.0.as_chunks::<16>();
     if !rest.is_empty() || in_runs != ids.len() as u64 || in_runs != u64::from(packed.count) {
-        return Err(damaged_journal("a record of ids is inconsistent"));
+        return Err(damaged_journal_error("a record of ids is inconsistent"));
     }
     let tenants = packed
         .runs
@@ -153,7 +156,7 @@ pub(in crate::journal) fn unpack_ids(body: &[u8]) -> Result<Part> {
 
 fn split_off_hash(body: &[u8]) -> Result<(&[u8], &RunningHash)> {
     body.split_last_chunk()
-        .ok_or_else(|| damaged_journal("a record of ids is truncated"))
+        .ok_or_else(|| damaged_journal_error("a record of ids is truncated"))
 }
 
 #[cfg(test)]
@@ -171,7 +174,7 @@ mod tests {
         let (mut running, mut found) = (START, Vec::new());
         for (number, body) in bodies.iter().enumerate() {
             assert!(body.len() + 5 <= RECORD_BYTES, "{}", body.len());
-            running = check_link(&running, body).unwrap();
+            running = check_hash_link(&running, body).unwrap();
             let part = unpack_ids(body).unwrap();
             assert!(part.keys.len() <= RECORD_IDS);
             assert_eq!(
@@ -216,9 +219,9 @@ mod tests {
         let cursor = Cursor::Start;
         let (one, running) = pack_ids((0, 0, &cursor), &keys(3, |_| "a".into()), START).unwrap();
         let (two, _) = pack_ids((0, 1, &cursor), &keys(3, |_| "a".into()), running).unwrap();
-        assert!(check_link(&running, &two[0]).is_ok());
-        assert!(check_link(&START, &two[0]).is_err());
-        assert!(check_link(&running, &one[0]).is_err());
+        assert!(check_hash_link(&running, &two[0]).is_ok());
+        assert!(check_hash_link(&START, &two[0]).is_err());
+        assert!(check_hash_link(&running, &one[0]).is_err());
     }
 
     proptest! {

@@ -48,9 +48,9 @@ pub(in crate::journal) struct Ledger<M> {
 impl<M: Medium> Ledger<M> {
     /// Loads and checks the journal in `medium`. Returns it with the job's recovered progress and the retained ids.
     pub(in crate::journal) fn open(mut medium: M, id: &JobId) -> Result<(Self, Job, KeptIds)> {
-        let mut loader = Loader::of(id);
-        medium.load(&mut |address, value| loader.take(address, value))?;
-        let loaded = loader.finish()?;
+        let mut loader = Loader::for_job(id);
+        medium.load(&mut |address, value| loader.add_record(address, value))?;
+        let loaded = loader.into_checked_journal()?;
         let ledger = Ledger {
             medium,
             head: loaded.head,
@@ -68,10 +68,10 @@ impl<M: Medium> Ledger<M> {
     fn commit(&mut self, entries: &[Entry]) -> Result<()> {
         let mut changes = Changes::new();
         for entry in entries {
-            self.add(entry, &mut changes)?;
+            self.add_entry_to_commit(entry, &mut changes)?;
         }
         self.head.number += 1;
-        let head = record::seal(Address::Head, &record::encode(&self.head)?);
+        let head = record::add_version_and_checksum(Address::Head, &record::encode(&self.head)?);
         changes.insert(Address::Head, Some(head));
         self.medium.write(&changes)?;
         self.medium.flush()?;
@@ -79,13 +79,13 @@ impl<M: Medium> Ledger<M> {
         self.medium.sync_data()
     }
 
-    fn add(&mut self, entry: &Entry, changes: &mut Changes) -> Result<()> {
-        let (mark, records) = self.pack_entry(entry)?;
+    fn add_entry_to_commit(&mut self, entry: &Entry, changes: &mut Changes) -> Result<()> {
+        let (mark, records) = self.pack_ids_of_entry(entry)?;
         for obsolete in self.lanes.apply_step(&entry.step, mark)? {
             changes.insert(obsolete, None);
         }
         let bytes = record::encode_step(&entry.step, mark)?;
-        let step = record::step_records(self.head.steps, &bytes)?;
+        let step = record::split_step_into_records(self.head.steps, &bytes)?;
         for (address, value) in records.into_iter().chain(step) {
             changes.insert(address, Some(value));
         }
@@ -94,17 +94,17 @@ impl<M: Medium> Ledger<M> {
         Ok(())
     }
 
-    fn pack_entry(&mut self, entry: &Entry) -> Result<(Option<IdsMark>, Records)> {
+    fn pack_ids_of_entry(&mut self, entry: &Entry) -> Result<(Option<IdsMark>, Records)> {
         match &entry.step {
             Step::Intended(lane, intent) => {
                 let lane = *lane;
                 let batch = (lane, intent.seq, &intent.end);
-                self.pack_batch(batch, &entry.keys, |part| Address::Intended { lane, part })
+                self.pack_ids_of_batch(batch, &entry.keys, |part| Address::Intended { lane, part })
             }
             Step::Committed(lane, receipt, cursor) => {
                 let (lane, seq) = (*lane, receipt.seq);
                 let place = |part| Address::Kept { lane, seq, part };
-                self.pack_batch((lane, seq, cursor), &entry.keys, place)
+                self.pack_ids_of_batch((lane, seq, cursor), &entry.keys, place)
             }
             _ if entry.keys.is_empty() => Ok((None, Vec::new())),
             _ => Err(Error::new(
@@ -114,17 +114,17 @@ impl<M: Medium> Ledger<M> {
         }
     }
 
-    fn pack_batch(
+    fn pack_ids_of_batch(
         &mut self,
         batch: (LaneId, u64, &Cursor),
         keys: &[Key],
         place: impl Fn(u16) -> Address,
     ) -> Result<(Option<IdsMark>, Records)> {
         let (bodies, running) = ids::pack_ids(batch, keys, self.lanes.running_hash(batch.0))?;
-        let parts = record::part_number(bodies.len())?;
+        let parts = record::checked_part_number(bodies.len())?;
         let records = bodies.into_iter().zip(0..parts).map(|(body, part)| {
             let address = place(part);
-            (address, record::seal(address, &body))
+            (address, record::add_version_and_checksum(address, &body))
         });
         Ok((Some(IdsMark { parts, running }), records.collect()))
     }

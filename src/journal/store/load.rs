@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use crate::error::Result;
 use crate::job::{Job, JobId, Step};
 use crate::journal::store::record;
-use crate::journal::store::record::{Address, Head, RunningHash, damaged_journal};
+use crate::journal::store::record::{Address, Head, RunningHash, damaged_journal_error};
 use crate::journal::store::retained_ids::{KeptIds, Lanes};
 
 /// A journal that was read and is complete.
@@ -35,10 +35,10 @@ pub(in crate::journal) struct Loader {
 }
 
 impl Loader {
-    pub(in crate::journal) fn of(id: &JobId) -> Self {
+    pub(in crate::journal) fn for_job(id: &JobId) -> Self {
         Loader {
             job: Some(Job::default()),
-            lanes: Lanes::of(id),
+            lanes: Lanes::for_job(id),
             head: None,
             found: BTreeMap::new(),
             steps: 0,
@@ -50,13 +50,17 @@ impl Loader {
     }
 
     /// Checks one record of the journal and adds it to what is loaded. A `value` of `None` removes the record.
-    pub(in crate::journal) fn take(&mut self, address: &[u8], value: Option<&[u8]>) -> Result<()> {
+    pub(in crate::journal) fn add_record(
+        &mut self,
+        address: &[u8],
+        value: Option<&[u8]>,
+    ) -> Result<()> {
         let address = Address::parse(address)?;
         let Some(value) = value else {
             self.found.remove(&address);
             return Ok(());
         };
-        let body = record::unseal(address, value)?;
+        let body = record::check_and_extract_body(address, value)?;
         match address {
             Address::Head => self.head = Some(record::decode(body)?),
             Address::Step { number, part } => self.add_step_part(number, part, body)?,
@@ -69,12 +73,12 @@ impl Loader {
 
     fn add_step_part(&mut self, number: u64, part: u16, body: &[u8]) -> Result<()> {
         if (number, part) != (self.steps, self.next_part) {
-            return Err(damaged_journal(format!(
+            return Err(damaged_journal_error(format!(
                 "entry {} is missing before entry {number}",
                 self.steps
             )));
         }
-        let (parts, chunk) = record::split_step_record(body)?;
+        let (parts, chunk) = record::parse_step_record(body)?;
         self.gathered.extend_from_slice(chunk);
         self.next_part += 1;
         if self.next_part < parts {
@@ -87,7 +91,9 @@ impl Loader {
 
     fn add_encoded_step(&mut self, bytes: &[u8]) -> Result<()> {
         let (step, mark) = record::decode_step(bytes)?;
-        self.lanes.apply_step(&step, mark).map_err(into_damage)?;
+        self.lanes
+            .apply_step(&step, mark)
+            .map_err(into_damaged_journal_error)?;
         self.chain = record::extend_hash(&self.chain, bytes);
         self.steps += 1;
         self.apply_step(step)
@@ -96,11 +102,13 @@ impl Loader {
     fn apply_step(&mut self, step: Step) -> Result<()> {
         // The job is `None` only after an illegal step, which stops the loading.
         let Some(job) = self.job.take() else {
-            return Err(damaged_journal("an entry follows one that is not allowed"));
+            return Err(damaged_journal_error(
+                "an entry follows one that is not allowed",
+            ));
         };
         let number = self.steps - 1;
         let next = job.next(step).map_err(|cause| {
-            damaged_journal(format!("entry {number} does not fit the entries before it"))
+            damaged_journal_error(format!("entry {number} does not fit the entries before it"))
                 .with_cause(cause)
         })?;
         self.job = Some(next);
@@ -108,11 +116,11 @@ impl Loader {
     }
 
     /// Checks that the journal is complete and returns it.
-    pub(in crate::journal) fn finish(mut self) -> Result<Loaded> {
-        let head = self.check_head()?;
+    pub(in crate::journal) fn into_checked_journal(mut self) -> Result<Loaded> {
+        let head = self.take_checked_head()?;
         let ids = self.lanes.collect_kept_ids(&mut self.found)?;
         if !self.found.is_empty() {
-            return Err(damaged_journal("some ids belong to no entry"));
+            return Err(damaged_journal_error("some ids belong to no entry"));
         }
         Ok(Loaded {
             job: self.job.take().unwrap_or_default(),
@@ -122,16 +130,19 @@ impl Loader {
         })
     }
 
-    fn check_head(&mut self) -> Result<Head> {
+    fn take_checked_head(&mut self) -> Result<Head> {
         let Some(head) = self.head.take() else {
-            return self.empty_head();
+            return self.head_of_empty_journal();
         };
         if head.job != self.id {
-            return Err(damaged_journal(format!("it belongs to job {}", head.job)));
+            return Err(damaged_journal_error(format!(
+                "it belongs to job {}",
+                head.job
+            )));
         }
         // The running hash covers all steps, so it also reveals a wrong number of steps.
         if self.next_part != 0 || head.chain != self.chain {
-            return Err(damaged_journal(format!(
+            return Err(damaged_journal_error(format!(
                 "entries are missing or were changed ({} found, {} committed)",
                 self.steps, head.steps
             )));
@@ -139,9 +150,9 @@ impl Loader {
         Ok(head)
     }
 
-    fn empty_head(&self) -> Result<Head> {
+    fn head_of_empty_journal(&self) -> Result<Head> {
         if self.steps != 0 || self.next_part != 0 || !self.found.is_empty() {
-            return Err(damaged_journal(
+            return Err(damaged_journal_error(
                 "the record with the number of entries is missing",
             ));
         }
@@ -154,6 +165,6 @@ impl Loader {
     }
 }
 
-fn into_damage(error: crate::error::Error) -> crate::error::Error {
-    damaged_journal(error.message()).with_cause(error)
+fn into_damaged_journal_error(error: crate::error::Error) -> crate::error::Error {
+    damaged_journal_error(error.message()).with_cause(error)
 }

@@ -60,10 +60,11 @@ impl Address {
 
     /// Decodes an address.
     pub(in crate::journal) fn parse(bytes: &[u8]) -> Result<Address> {
-        Self::read(bytes).ok_or_else(|| damaged_journal("a record has an unknown address"))
+        Self::try_parse(bytes)
+            .ok_or_else(|| damaged_journal_error("a record has an unknown address"))
     }
 
-    fn read(bytes: &[u8]) -> Option<Address> {
+    fn try_parse(bytes: &[u8]) -> Option<Address> {
         let (&sort, rest) = bytes.split_first()?;
         match (sort, rest.len()) {
             (b'i', 6) => Some(Address::Intended {
@@ -86,7 +87,7 @@ impl Address {
 }
 
 /// Returns the stored value of a record: the format version, `body`, and a checksum that also covers the `address`.
-pub(in crate::journal) fn seal(address: Address, body: &[u8]) -> Vec<u8> {
+pub(in crate::journal) fn add_version_and_checksum(address: Address, body: &[u8]) -> Vec<u8> {
     let mut value = Vec::with_capacity(body.len() + 5);
     value.push(VERSION);
     value.extend_from_slice(body);
@@ -96,12 +97,14 @@ pub(in crate::journal) fn seal(address: Address, body: &[u8]) -> Vec<u8> {
 }
 
 /// Checks the checksum and the version of the value that is stored at `address`, and returns its body.
-pub(in crate::journal) fn unseal(address: Address, value: &[u8]) -> Result<&[u8]> {
+pub(in crate::journal) fn check_and_extract_body(address: Address, value: &[u8]) -> Result<&[u8]> {
     let Some((sealed, sum)) = value.split_last_chunk::<4>() else {
-        return Err(damaged_journal("a record is truncated"));
+        return Err(damaged_journal_error("a record is truncated"));
     };
     if checksum(address, sealed) != u32::from_le_bytes(*sum) {
-        return Err(damaged_journal("a record does not match its checksum"));
+        return Err(damaged_journal_error(
+            "a record does not match its checksum",
+        ));
     }
     match sealed.split_first() {
         Some((&VERSION, body)) => Ok(body),
@@ -116,7 +119,7 @@ pub(in crate::journal) fn unseal(address: Address, value: &[u8]) -> Result<&[u8]
             }
             Err(error)
         }
-        None => Err(damaged_journal("a record is empty")),
+        None => Err(damaged_journal_error("a record is empty")),
     }
 }
 
@@ -182,31 +185,31 @@ pub(in crate::journal) fn decode_step(bytes: &[u8]) -> Result<(Step, Option<IdsM
 }
 
 /// Splits the encoded step with this `number` into records, and returns each with its address.
-pub(in crate::journal) fn step_records(
+pub(in crate::journal) fn split_step_into_records(
     number: u64,
     bytes: &[u8],
 ) -> Result<Vec<(Address, Vec<u8>)>> {
-    let parts = part_number(bytes.len().div_ceil(CHUNK_BYTES))?;
+    let parts = checked_part_number(bytes.len().div_ceil(CHUNK_BYTES))?;
     let chunks = bytes.chunks(CHUNK_BYTES).zip(0..parts);
     Ok(chunks
         .map(|(chunk, part)| {
             let address = Address::Step { number, part };
             let body = [&parts.to_le_bytes(), chunk].concat();
-            (address, seal(address, &body))
+            (address, add_version_and_checksum(address, &body))
         })
         .collect())
 }
 
 /// Splits the body of a step's record into the number of records that the step has, and this record's bytes of the
 /// step.
-pub(in crate::journal) fn split_step_record(body: &[u8]) -> Result<(u16, &[u8])> {
+pub(in crate::journal) fn parse_step_record(body: &[u8]) -> Result<(u16, &[u8])> {
     body.split_first_chunk::<2>()
         .map(|(parts, chunk)| (u16::from_le_bytes(*parts), chunk))
-        .ok_or_else(|| damaged_journal("an entry is truncated"))
+        .ok_or_else(|| damaged_journal_error("an entry is truncated"))
 }
 
 /// Converts a number of records to the 16 bits that an address has for it. Fails if the batch needs more.
-pub(in crate::journal) fn part_number(parts: usize) -> Result<u16> {
+pub(in crate::journal) fn checked_part_number(parts: usize) -> Result<u16> {
     u16::try_from(parts)
         .map_err(|_| Error::new(Kind::Failed, "a batch is too large for the journal"))
 }
@@ -219,11 +222,11 @@ pub(in crate::journal) fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>> {
 
 pub(in crate::journal) fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T> {
     postcard::from_bytes(bytes)
-        .map_err(|cause| damaged_journal("a record cannot be decoded").with_cause(cause))
+        .map_err(|cause| damaged_journal_error("a record cannot be decoded").with_cause(cause))
 }
 
 /// The error for a journal whose content has changed.
-pub(in crate::journal) fn damaged_journal(why: impl std::fmt::Display) -> Error {
+pub(in crate::journal) fn damaged_journal_error(why: impl std::fmt::Display) -> Error {
     Error::new(
         Kind::JournalDamaged,
         format!("the journal is damaged: {why}"),
@@ -262,17 +265,17 @@ mod tests {
     #[test]
     fn a_value_is_accepted_only_unchanged_and_at_its_own_address() {
         let (here, there) = (Address::Head, Address::Intended { lane: 256, part: 1 });
-        let value = seal(here, b"body");
-        assert_eq!(unseal(here, &value).unwrap(), b"body");
+        let value = add_version_and_checksum(here, b"body");
+        assert_eq!(check_and_extract_body(here, &value).unwrap(), b"body");
         assert_eq!(
-            unseal(there, &value).unwrap_err().kind(),
+            check_and_extract_body(there, &value).unwrap_err().kind(),
             Kind::JournalDamaged
         );
         for bit in 0..value.len() * 8 {
             let mut flipped = value.clone();
             flipped[bit / 8] ^= 1 << (bit % 8);
             assert_eq!(
-                unseal(here, &flipped).unwrap_err().kind(),
+                check_and_extract_body(here, &flipped).unwrap_err().kind(),
                 Kind::JournalDamaged,
                 "bit {bit}"
             );
@@ -283,7 +286,7 @@ mod tests {
     fn a_record_of_a_newer_release_is_refused_by_its_version() {
         let mut value = vec![VERSION + 1];
         value.extend_from_slice(&checksum(Address::Head, &value).to_le_bytes());
-        let error = unseal(Address::Head, &value).unwrap_err();
+        let error = check_and_extract_body(Address::Head, &value).unwrap_err();
         assert_eq!(error.kind(), Kind::Incompatible);
         assert!(error.message().contains("version 5"), "{error}");
     }
@@ -316,7 +319,7 @@ mod tests {
 
     #[test]
     fn a_long_step_is_spread_over_records_that_stay_small() {
-        let records = step_records(3, &[7; 150_000]).unwrap();
+        let records = split_step_into_records(3, &[7; 150_000]).unwrap();
         assert_eq!(records.len(), 3);
         assert!(records.iter().all(|(_, value)| value.len() <= RECORD_BYTES));
     }

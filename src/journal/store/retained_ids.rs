@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use crate::error::{Error, Kind, Result};
 use crate::job::{Cursor, JobId, LaneId, Step};
 use crate::journal::store::ids;
-use crate::journal::store::record::{Address, IdsMark, RunningHash, damaged_journal};
+use crate::journal::store::record::{Address, IdsMark, RunningHash, damaged_journal_error};
 use crate::model::Key;
 
 /// The number of committed batches of each lane whose ids are retained.
@@ -38,35 +38,36 @@ impl Chain {
     }
 
     /// The retained batches with their sequence numbers.
-    fn batches(&self) -> impl Iterator<Item = (u64, IdsMark)> {
+    fn retained_batches(&self) -> impl Iterator<Item = (u64, IdsMark)> {
         (self.next - self.kept.len() as u64..).zip(self.kept.iter().copied())
     }
 
-    fn addresses(&self, lane: LaneId) -> Vec<Address> {
+    fn id_record_addresses(&self, lane: LaneId) -> Vec<Address> {
         let kept = self
-            .batches()
-            .flat_map(|(seq, mark)| kept_addresses(lane, seq, mark));
-        kept.chain(pending_addresses(lane, self.pending)).collect()
+            .retained_batches()
+            .flat_map(|(seq, mark)| committed_id_addresses(lane, seq, mark));
+        kept.chain(pending_id_addresses(lane, self.pending))
+            .collect()
     }
 }
 
-fn kept_addresses(lane: LaneId, seq: u64, mark: IdsMark) -> impl Iterator<Item = Address> {
+fn committed_id_addresses(lane: LaneId, seq: u64, mark: IdsMark) -> impl Iterator<Item = Address> {
     (0..mark.parts).map(move |part| Address::Kept { lane, seq, part })
 }
 
-fn pending_addresses(lane: LaneId, mark: Option<IdsMark>) -> impl Iterator<Item = Address> {
+fn pending_id_addresses(lane: LaneId, mark: Option<IdsMark>) -> impl Iterator<Item = Address> {
     (0..mark.map_or(0, |mark| mark.parts)).map(move |part| Address::Intended { lane, part })
 }
 
 impl Lanes {
-    pub(in crate::journal) fn of(job: &JobId) -> Self {
+    pub(in crate::journal) fn for_job(job: &JobId) -> Self {
         Lanes {
             job: job.clone(),
             lanes: BTreeMap::new(),
         }
     }
 
-    fn lane_chain(&mut self, lane: LaneId) -> &mut Chain {
+    fn get_or_create_chain(&mut self, lane: LaneId) -> &mut Chain {
         let job = &self.job;
         self.lanes.entry(lane).or_insert_with(|| Chain {
             next: 0,
@@ -78,7 +79,7 @@ impl Lanes {
 
     /// The running hash that the next ids of the lane continue.
     pub(in crate::journal) fn running_hash(&mut self, lane: LaneId) -> RunningHash {
-        self.lane_chain(lane).running_hash()
+        self.get_or_create_chain(lane).running_hash()
     }
 
     /// Applies a step and returns the records that it makes obsolete. `mark` describes the ids of the step.
@@ -89,8 +90,10 @@ impl Lanes {
     ) -> Result<Vec<Address>> {
         match step {
             Step::Intended(lane, intent) => self.record_intent(*lane, intent.seq, mark),
-            Step::Committed(lane, receipt, _) => self.commit(*lane, receipt.seq, mark),
-            Step::Drained(lane) => Ok(self.release_lane_records(*lane)),
+            Step::Committed(lane, receipt, _) => {
+                self.record_committed_batch(*lane, receipt.seq, mark)
+            }
+            Step::Drained(lane) => Ok(self.remove_finished_lane(*lane)),
             _ => Ok(Vec::new()),
         }
     }
@@ -101,17 +104,22 @@ impl Lanes {
         seq: u64,
         mark: Option<IdsMark>,
     ) -> Result<Vec<Address>> {
-        let chain = self.lane_chain(lane);
-        check_sequence(lane, seq, chain.next)?;
+        let chain = self.get_or_create_chain(lane);
+        check_batch_number(lane, seq, chain.next)?;
         let obsolete = std::mem::replace(&mut chain.pending, mark);
-        Ok(pending_addresses(lane, obsolete).collect())
+        Ok(pending_id_addresses(lane, obsolete).collect())
     }
 
-    fn commit(&mut self, lane: LaneId, seq: u64, mark: Option<IdsMark>) -> Result<Vec<Address>> {
-        let chain = self.lane_chain(lane);
-        check_sequence(lane, seq, chain.next)?;
-        let mark = mark.ok_or_else(|| damaged_journal("a batch has no ids"))?;
-        let mut obsolete: Vec<Address> = pending_addresses(lane, chain.pending.take()).collect();
+    fn record_committed_batch(
+        &mut self,
+        lane: LaneId,
+        seq: u64,
+        mark: Option<IdsMark>,
+    ) -> Result<Vec<Address>> {
+        let chain = self.get_or_create_chain(lane);
+        check_batch_number(lane, seq, chain.next)?;
+        let mark = mark.ok_or_else(|| damaged_journal_error("a batch has no ids"))?;
+        let mut obsolete: Vec<Address> = pending_id_addresses(lane, chain.pending.take()).collect();
         chain.kept.push_back(mark);
         chain.next += 1;
         if chain.kept.len() > RETAINED_BATCHES
@@ -119,14 +127,14 @@ impl Lanes {
         {
             chain.before = dropped.running;
             let seq = chain.next - 1 - RETAINED_BATCHES as u64;
-            obsolete.extend(kept_addresses(lane, seq, dropped));
+            obsolete.extend(committed_id_addresses(lane, seq, dropped));
         }
         Ok(obsolete)
     }
 
-    fn release_lane_records(&mut self, lane: LaneId) -> Vec<Address> {
+    fn remove_finished_lane(&mut self, lane: LaneId) -> Vec<Address> {
         let chain = self.lanes.remove(&lane);
-        chain.map_or_else(Vec::new, |chain| chain.addresses(lane))
+        chain.map_or_else(Vec::new, |chain| chain.id_record_addresses(lane))
     }
 
     /// Takes the records of ids that the journal must have out of `found`, checks their chain of hashes, and returns
@@ -137,26 +145,26 @@ impl Lanes {
     ) -> Result<KeptIds> {
         let mut kept = BTreeMap::new();
         for (lane, chain) in &self.lanes {
-            kept.insert(*lane, collect_lane(*lane, chain, found)?);
+            kept.insert(*lane, collect_ids_of_lane(*lane, chain, found)?);
         }
         Ok(KeptIds { lanes: kept })
     }
 }
 
-fn collect_lane(
+fn collect_ids_of_lane(
     lane: LaneId,
     chain: &Chain,
     found: &mut BTreeMap<Address, Vec<u8>>,
 ) -> Result<LaneIds> {
     let (mut running, mut batches) = (chain.before, VecDeque::new());
-    for (seq, mark) in chain.batches() {
-        let bodies = take_records(kept_addresses(lane, seq, mark), found)?;
+    for (seq, mark) in chain.retained_batches() {
+        let bodies = take_records(committed_id_addresses(lane, seq, mark), found)?;
         running = check_hash_chain(running, mark, &bodies)?;
         batches.push_back((seq, bodies));
     }
     let mut pending = None;
     if let Some(mark) = chain.pending {
-        let bodies = take_records(pending_addresses(lane, Some(mark)), found)?;
+        let bodies = take_records(pending_id_addresses(lane, Some(mark)), found)?;
         check_hash_chain(running, mark, &bodies)?;
         pending = Some((chain.next, bodies));
     }
@@ -167,7 +175,7 @@ fn take_records(
     addresses: impl Iterator<Item = Address>,
     found: &mut BTreeMap<Address, Vec<u8>>,
 ) -> Result<Vec<Vec<u8>>> {
-    let missing = || damaged_journal("the ids of a batch are missing");
+    let missing = || damaged_journal_error("the ids of a batch are missing");
     addresses
         .map(|address| found.remove(&address).ok_or_else(missing))
         .collect()
@@ -176,14 +184,16 @@ fn take_records(
 fn check_hash_chain(before: RunningHash, mark: IdsMark, bodies: &[Vec<u8>]) -> Result<RunningHash> {
     let running = bodies
         .iter()
-        .try_fold(before, |before, body| ids::check_link(&before, body))?;
+        .try_fold(before, |before, body| ids::check_hash_link(&before, body))?;
     match running == mark.running {
         true => Ok(running),
-        false => Err(damaged_journal("the ids of a batch do not match its entry")),
+        false => Err(damaged_journal_error(
+            "the ids of a batch do not match its entry",
+        )),
     }
 }
 
-fn check_sequence(lane: LaneId, seq: u64, next: u64) -> Result<()> {
+fn check_batch_number(lane: LaneId, seq: u64, next: u64) -> Result<()> {
     match seq == next {
         true => Ok(()),
         false => Err(Error::new(

@@ -19,7 +19,7 @@ use crate::disk::SyncFile as _;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::job::{Job, JobId};
 use crate::journal::store::ledger::{Changes, Ledger, Medium, RecordReceiver};
-use crate::journal::store::record::damaged_journal;
+use crate::journal::store::record::damaged_journal_error;
 use crate::journal::{KeptIds, Store};
 
 const CACHE_BYTES: u64 = 16 << 20;
@@ -29,7 +29,7 @@ const CLOSING_PAUSE: Duration = Duration::from_millis(1);
 
 /// Opens and reads the database in `dir`, or creates it. The caller must hold the lock of the job.
 pub(in crate::journal) fn open(dir: &Path, id: &JobId) -> Result<(Box<dyn Store>, Job, KeptIds)> {
-    delete_unsynced_files(dir)?;
+    delete_conf_and_partial_snapshots(dir)?;
     let (dir, id) = (dir.to_owned(), id.clone());
     // Open the database on a separate thread, because sled must not run in an async task and a panic must not end the
     // caller's thread.
@@ -43,7 +43,7 @@ pub(in crate::journal) fn open(dir: &Path, id: &JobId) -> Result<(Box<dyn Store>
         .doing(|| "cannot start a thread to open the journal".into())?;
     match opening.join() {
         Ok(opened) => opened,
-        Err(panic) => Err(from_panic(panic)),
+        Err(panic) => Err(panic_to_error(panic)),
     }
 }
 
@@ -63,7 +63,7 @@ fn make_contents_private(dir: &Path) -> Result<()> {
     Ok(())
 }
 
-fn delete_unsynced_files(dir: &Path) -> Result<()> {
+fn delete_conf_and_partial_snapshots(dir: &Path) -> Result<()> {
     let listing = || format!("cannot list `{}`", dir.display());
     for entry in fs::read_dir(dir).doing(listing)? {
         let path = entry.doing(listing)?.path();
@@ -91,7 +91,7 @@ impl SledMedium {
             .cache_capacity(CACHE_BYTES)
             .flush_every_ms(None)
             .open()
-            .map_err(|error| from_sled(error, dir))?;
+            .map_err(|error| convert_sled_error(error, dir))?;
         let path = dir.join("db");
         let file = File::open(&path).doing(|| format!("cannot open `{}`", path.display()))?;
         Ok(SledMedium {
@@ -129,8 +129,8 @@ impl SledMedium {
             return Err(Error::new(Kind::Failed, "the journal is closed"));
         };
         match catch_unwind(AssertUnwindSafe(|| work(db))) {
-            Ok(outcome) => outcome.map_err(|error| from_sled(error, &self.dir)),
-            Err(panic) => Err(from_panic(panic)),
+            Ok(outcome) => outcome.map_err(|error| convert_sled_error(error, &self.dir)),
+            Err(panic) => Err(panic_to_error(panic)),
         }
     }
 }
@@ -156,7 +156,7 @@ impl Medium for SledMedium {
     }
 
     fn flush(&mut self) -> Result<()> {
-        flush_until_answered(FLUSH_PATIENCE, || {
+        repeat_flush_until_one_returns(FLUSH_PATIENCE, || {
             self.catching_panics(|db| db.flush()).map(drop)
         })
     }
@@ -171,7 +171,7 @@ impl Medium for SledMedium {
 /// Calls `flush` on a thread, and returns its first result. While no call has returned, it starts another at growing
 /// intervals. That is needed because sled does not always wake a flush when a background write fails; a later flush
 /// sees the error and wakes it.
-fn flush_until_answered(
+fn repeat_flush_until_one_returns(
     mut patience: Duration,
     flush: impl Fn() -> Result<()> + Sync,
 ) -> Result<()> {
@@ -219,7 +219,7 @@ impl SledMedium {
     }
 }
 
-fn from_sled(error: sled::Error, dir: &Path) -> Error {
+fn convert_sled_error(error: sled::Error, dir: &Path) -> Error {
     match error {
         sled::Error::Io(cause) if cause.to_string().contains("could not acquire lock") => {
             Error::new(
@@ -228,7 +228,7 @@ fn from_sled(error: sled::Error, dir: &Path) -> Error {
             )
         }
         sled::Error::Io(cause) if is_system_error(&cause) => system_failure_error(cause, dir),
-        error => damaged_journal(&error).with_cause(error),
+        error => damaged_journal_error(&error).with_cause(error),
     }
 }
 
@@ -258,12 +258,12 @@ fn is_system_error(cause: &std::io::Error) -> bool {
         )
 }
 
-fn from_panic(panic: Box<dyn std::any::Any + Send>) -> Error {
+fn panic_to_error(panic: Box<dyn std::any::Any + Send>) -> Error {
     let words = panic
         .downcast_ref::<String>()
         .cloned()
         .or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()));
-    damaged_journal(words.unwrap_or_else(|| "sled stopped without a message".into()))
+    damaged_journal_error(words.unwrap_or_else(|| "sled stopped without a message".into()))
 }
 
 #[cfg(test)]
@@ -307,7 +307,7 @@ mod tests {
             }
             Err(Error::new(Kind::Exhausted, "the disk is full"))
         };
-        let error = flush_until_answered(Duration::from_millis(1), flush).unwrap_err();
+        let error = repeat_flush_until_one_returns(Duration::from_millis(1), flush).unwrap_err();
         assert_eq!(error.kind(), Kind::Exhausted);
     }
 
@@ -336,7 +336,7 @@ mod tests {
     #[test]
     fn a_copied_error_reads_like_its_original() {
         let error = || sled::Error::Io(rustix::io::Errno::FBIG.into());
-        let message = |error| from_sled(error, Path::new("/j")).to_string();
+        let message = |error| convert_sled_error(error, Path::new("/j")).to_string();
         assert_eq!(message(error().clone().clone()), message(error()));
     }
 
@@ -346,7 +346,7 @@ mod tests {
         let kind = |kind: std::io::ErrorKind| {
             // sled's copy of an error has no error number.
             let error = std::io::Error::new(kind, "copied");
-            from_sled(sled::Error::Io(error), Path::new("/j")).kind()
+            convert_sled_error(sled::Error::Io(error), Path::new("/j")).kind()
         };
         assert_eq!(kind(StorageFull), Kind::Exhausted);
         assert_eq!(kind(UnexpectedEof), Kind::JournalDamaged);

@@ -183,7 +183,7 @@ fn a_step_for_one_of_many_created_collections_rewrites_one_small_file() {
     let before = contents();
     let left = Some(created(70, &["s"]));
     folder
-        .exchange_obligations(&[created(70, &[])], left)
+        .replace_obligations(&[created(70, &[])], left)
         .unwrap();
     let after = contents();
     assert!(before[0] == after[0] && before[1] != after[1] && before[2] == after[2]);
@@ -191,7 +191,7 @@ fn a_step_for_one_of_many_created_collections_rewrites_one_small_file() {
     assert!(contents()[0].contains("woken_tenants"));
     let mut fulfilled = Vec::from_iter((0..129).map(|it| created(it, &[])));
     fulfilled.push(woken("a"));
-    folder.exchange_obligations(&fulfilled, None).unwrap();
+    folder.replace_obligations(&fulfilled, None).unwrap();
     assert_eq!(lengths(), [0, 1, 1]);
     let id = folder.id().clone();
     drop(folder);

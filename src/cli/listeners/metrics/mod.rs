@@ -124,7 +124,7 @@ impl Metrics {
 
     /// Records the collections before their jobs start, because one that is refused has no job.
     pub(crate) fn expect(&self, work: &Work) -> Result<()> {
-        self.collections.lock().selected = work.members().len();
+        self.collections.lock().selected = work.collections_with_own_job().len();
         self.collections.lock().own_kind = match work {
             Work::Drill(_) => Some(DRILL),
             Work::Repair(_) => Some("repair"),

@@ -57,12 +57,13 @@ async fn compare(run: &Run, args: &DiffArgs) -> Result<Done> {
     replace_nodes(&mut nodes, &args.target_node_url)?;
     let second = first.of_second_end(&nodes, is_same_server);
     let access = match args.with_access {
-        true => Some(AccessDifferences::of(&session, &request).await?),
+        true => Some(AccessDifferences::read_and_compare(&session, &request).await?),
         false => None,
     };
-    let mut found = commands::diff_clusters(&session, &request, [&first, &second]).await?;
+    let mut found =
+        commands::diff_with_replica_options(&session, &request, [&first, &second]).await?;
     if let Some(access) = access {
-        access.add_to(&mut found, request.limit);
+        access.add_to_comparison(&mut found, request.limit);
     }
     let code = found.exit_code();
     run.show_comparison(&found, code)?;
@@ -111,7 +112,7 @@ pub(in crate::cli::run) async fn verify_live(
         limit: SHOWN,
         skip_inactive: args.skip_inactive,
     };
-    let found = commands::verify_cluster(
+    let found = commands::verify_live_with_replicas(
         &session,
         &request,
         &args.replicas.over(Replicas::default())?,

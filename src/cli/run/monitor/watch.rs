@@ -19,7 +19,7 @@ use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Load, Notice};
 use crate::job::{JobId, Tally};
-use crate::journal::history::{AttemptEnd, History, MOVING, RunRecord};
+use crate::journal::history::{AttemptEnd, AttemptRecord, History, MOVING};
 use crate::journal::{Holder, Listed, State, StateDir};
 use crate::printed;
 
@@ -74,7 +74,7 @@ pub(in crate::cli::run) async fn watch(
         } else {
             is_seen_ended = false;
             holder = listed.holder.clone().or(holder);
-            view.show(&listed.state?, jobs.progress(&id)?, &jobs.history(&id))?;
+            view.show(&listed.state?, jobs.progress(&id)?, &jobs.read_history(&id))?;
         }
         let every = jobs.checkpoint().map_or(EVERY, |_| AT_CHECKPOINT);
         tokio::time::sleep(every).await;
@@ -89,8 +89,8 @@ fn refresh(jobs: &StateDir, id: Option<&JobId>) -> Result<()> {
     let Some(checkpoint) = jobs.checkpoint() else {
         return Ok(());
     };
-    if let Some(log) = id.and_then(|id| checkpoint.log_of_job(id)) {
-        checkpoint.fetch(&log)?;
+    if let Some(log) = id.and_then(|id| checkpoint.log_name_of_job(id)) {
+        checkpoint.fetch_log(&log)?;
     }
     commands::sum_up_share_progress(checkpoint, id, BETWEEN_TASKS)
 }
@@ -107,7 +107,7 @@ fn only_running(jobs: &StateDir) -> Result<JobId> {
         Ok(state) => format!(
             "{} ({} of `{}`)",
             job.id,
-            state.spec.identity.noun(),
+            state.spec.identity.noun_for_messages(),
             state.collection()
         ),
         Err(_) => job.id.to_string(),
@@ -199,7 +199,7 @@ impl<'a> View<'a> {
             all[name] = value;
         }
         all["job_attempts"] = history.attempt_count().into();
-        all["job_retries"] = history.retries().into();
+        all["job_retries"] = history.retry_count().into();
         self.run.screen.data_of("status", String::new, all)
     }
 
@@ -247,7 +247,7 @@ impl<'a> View<'a> {
     }
 
     /// Takes the stage from the history, which also knows those before the job has started, and their counts.
-    fn follow_stage(&mut self, attempt: &RunRecord) {
+    fn follow_stage(&mut self, attempt: &AttemptRecord) {
         let now = self.began.elapsed();
         self.state
             .set_waiting(attempt.current_outage().is_some(), now);
@@ -283,7 +283,7 @@ impl<'a> View<'a> {
         ];
         lines.extend(
             attempt
-                .and_then(RunRecord::current_outage)
+                .and_then(AttemptRecord::current_outage)
                 .map(|it| format!("outage since {}", account::time(it.from))),
         );
         lines.extend(
@@ -301,7 +301,7 @@ impl<'a> View<'a> {
         if let Some(bar) = &self.bar {
             bar.finish_and_clear();
         }
-        let history = self.run.jobs()?.history(&ended.id);
+        let history = self.run.jobs()?.read_history(&ended.id);
         let found = ended
             .state
             .as_ref()
@@ -329,7 +329,11 @@ impl<'a> View<'a> {
 
 fn result(state: &State, ending: &AttemptEnd, history: &History) -> String {
     let code = ExitCode(ending.exit_code);
-    let what = format!("{} of `{}`", state.spec.identity.noun(), state.collection());
+    let what = format!(
+        "{} of `{}`",
+        state.spec.identity.noun_for_messages(),
+        state.collection()
+    );
     let done = [
         vec![counted(state.tally.accepted, "object")],
         account::remarks(history),
@@ -354,7 +358,7 @@ fn ending(state: &State, history: &History, holder: Option<&Holder>) -> Option<A
         Some(attempt) => attempt.ending.clone(),
         None => {
             let since = holder.and_then(|it| it.since.parse::<jiff::Timestamp>().ok());
-            AttemptEnd::of(state, since.map_or(0, |it| it.as_millisecond()))
+            AttemptEnd::from_job_state(state, since.map_or(0, |it| it.as_millisecond()))
         }
     }
 }

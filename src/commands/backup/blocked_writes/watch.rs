@@ -46,7 +46,7 @@ impl BlockWatch {
         }
     }
 
-    async fn check_shards(&self) -> Result<()> {
+    async fn record_writable_shard_if_due(&self) -> Result<()> {
         if self
             .checked
             .lock()
@@ -74,8 +74,11 @@ impl BlockWatch {
             .map_err(|_| self.time_limit_error())?
     }
 
-    async fn read(&self, page: impl Future<Output = Result<Page>>) -> Result<Page> {
-        self.check_shards().await?;
+    async fn check_shards_then_read(
+        &self,
+        page: impl Future<Output = Result<Page>>,
+    ) -> Result<Page> {
+        self.record_writable_shard_if_due().await?;
         page.await.inspect_err(|_| *self.checked.lock() = None)
     }
 
@@ -106,7 +109,11 @@ impl<S: Source> Source for BlockWatchedSource<S> {
     async fn fetch(&self, lane: &Lane, cursor: &Cursor, budget: Budget) -> Result<Page> {
         let page = Box::pin(self.source.fetch(lane, cursor, budget));
         match &self.watch {
-            Some(watch) => watch.within_time_limit(watch.read(page)).await,
+            Some(watch) => {
+                watch
+                    .within_time_limit(watch.check_shards_then_read(page))
+                    .await
+            }
             None => page.await,
         }
     }

@@ -34,7 +34,7 @@ impl ComparedIds {
         self.census.lost += later.census.lost;
         self.census.added += later.census.added;
         self.census.removed += later.census.removed;
-        self.listed.add(later.listed);
+        self.listed.add_later_part(later.listed);
         self.counted.extend(later.counted);
     }
 
@@ -64,30 +64,43 @@ impl Backup<'_> {
         progress: &StageProgress,
     ) -> Result<ComparedIds> {
         let (since, mut found, mut archive) =
-            (self.late_change_judge()?, ComparedIds::default(), None);
-        let mut walk = progress.resume(|(step, lacking): (ComparedIds, LackingPart)| {
-            found.add(step);
-            since.lacking.add_part(lacking);
-        })?;
+            (self.late_change_evidence()?, ComparedIds::default(), None);
+        let mut walk =
+            progress.resume_key_walk(|(step, lacking): (ComparedIds, LackingPart)| {
+                found.add(step);
+                since.lacking.add_earlier_findings(lacking);
+            })?;
         found.is_resumed = walk.is_resumed();
         let name = &self.request.collection;
-        found.listed.continue_read(&self.client, name);
-        if self.lineage.is_version_2() {
-            self.compare_remaining_ids(self.index_entries(job)?, &mut walk, &since, &mut found)
-                .await?;
+        found.listed.pass_evidence_to_client(&self.client, name);
+        if self.lineage.needs_archive_version_2() {
+            self.compare_remaining_ids(
+                self.archive_index_entries(job)?,
+                &mut walk,
+                &since,
+                &mut found,
+            )
+            .await?;
         } else {
             // An earlier attempt may have skipped this seal, because the collection had no replicas then.
-            if self.resumed > 0 && self.is_counted_whole(job, facts)? {
-                self.seal(job, facts, None)?;
+            if self.resumed > 0 && self.counts_prove_completeness(job, facts)? {
+                self.seal_archive(job, facts, None)?;
             }
-            let archive = archive.insert(self.unfinished_archive(facts)?.sealed()?);
-            let (source, lanes) = (archive.source(), lanes_after(archive, walk.cursor()));
+            let archive = archive.insert(self.open_unfinished_archive(facts)?.sealed()?);
+            let (source, lanes) = (
+                archive.source(),
+                archive_lanes_after_cursor(archive, walk.cursor()),
+            );
             let archived = Keys::within(&self.seen.live.policy, &source, lanes);
             self.compare_remaining_ids(archived, &mut walk, &since, &mut found)
                 .await?;
         }
         let census = &mut found.census;
-        if census.lost > 0 && self.were_stored_late(&since, job, archive.as_ref()).await? {
+        if census.lost > 0
+            && self
+                .were_missed_objects_stored_late(&since, job, archive.as_ref())
+                .await?
+        {
             census.added += std::mem::take(&mut census.lost);
         }
         Ok(found)
@@ -102,10 +115,10 @@ impl Backup<'_> {
         since: &SinceBackup,
         found: &mut ComparedIds,
     ) -> Result<()> {
-        let Some(rest) = walk.rest().cloned() else {
+        let Some(rest) = walk.remaining_keys().cloned() else {
             return Ok(());
         };
-        let listing = self.id_source(self.seen.chosen.clone());
+        let listing = self.id_listing_source(self.seen.chosen.clone());
         let listing = listing.with_read_counts(&found.listed.counts);
         let live = Keys::within(&self.seen.live.policy, &listing, vec![rest]);
         let archived = Following::after_key(walk.cursor(), archived);
@@ -114,18 +127,22 @@ impl Backup<'_> {
             let next = keys.next().await?;
             if let Some((key, pair)) = &next {
                 step.count_difference(key, pair, since);
-                walk.count_key(key);
+                walk.count_key_as_work(key);
                 if !(pair.has_second() && walk.is_step_due()) {
                     continue;
                 }
             }
-            let counts = keys.streams_mut().1.take_listed();
-            step.listed = ListedObjects::of(counts, &self.client, &self.request.collection);
+            let counts = keys.streams_mut().1.take_counts_by_tenant();
+            step.listed = ListedObjects::from_counts_and_evidence(
+                counts,
+                &self.client,
+                &self.request.collection,
+            );
             step.counted = listing.take_server_counts();
             let lacking = since
                 .lacking
                 .findings_for_tenants(step.listed.counts.keys());
-            walk.record_until(next.as_ref().map(|it| &it.0), &(&step, lacking))?;
+            walk.record_step_until(next.as_ref().map(|it| &it.0), &(&step, lacking))?;
             found.add(std::mem::take(&mut step));
             if next.is_none() {
                 return Ok(());
@@ -136,12 +153,12 @@ impl Backup<'_> {
 
 /// Returns the lanes that read an archive's frames in the order of their keys, without the frames that end at or before
 /// `cursor`.
-fn lanes_after(archive: &Archive, cursor: Option<&Key>) -> Vec<Bounds> {
+fn archive_lanes_after_cursor(archive: &Archive, cursor: Option<&Key>) -> Vec<Bounds> {
     let is_passed = |frame: u64| {
         let frames = &archive.trailer()?.integrity.frames;
         Some(frames.get(frame as usize)?.last.as_ref()?.0 <= *cursor?)
     };
-    let mut lanes = reconcile::lanes_in_order(archive);
+    let mut lanes = reconcile::archive_lanes_in_key_order(archive);
     lanes.retain(|it| !matches!(it, Bounds::Frames { from, .. } if is_passed(*from) == Some(true)));
     lanes
 }

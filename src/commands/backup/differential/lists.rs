@@ -16,7 +16,7 @@ use crate::model::Key;
 
 /// What the comparison with the base has found in the keys of one step.
 #[derive(Default, Serialize, Deserialize)]
-pub(super) struct SurveyStep {
+pub(super) struct BaseComparisonStep {
     wanted: Vec<Key>,
     outdated: Vec<Key>,
     /// The number of objects that are known to be new, changed or deleted without being read.
@@ -30,7 +30,7 @@ pub(super) struct DifferentialLists<'a> {
     pub wanted: IndexWriter<'a>,
     pub survey: DifferentialCounts,
     /// The findings of the comparison with the base since the last step that was recorded in the journal.
-    pub step: SurveyStep,
+    pub step: BaseComparisonStep,
 }
 
 impl DifferentialLists<'_> {
@@ -44,7 +44,7 @@ impl DifferentialLists<'_> {
         self.outdated.add(old)
     }
 
-    pub fn add_wanted(&mut self, key: Key) -> Result<()> {
+    pub fn add_key_to_read(&mut self, key: Key) -> Result<()> {
         let (updated, hash) = (0, [0; 32]);
         self.survey.wanted += 1;
         self.step.wanted.push(key.clone());
@@ -59,19 +59,20 @@ impl DifferentialLists<'_> {
         progress: &StageProgress,
         base: Entries,
         mut on_unchanged: impl FnMut(&Indexed),
-    ) -> Result<(KeyWalk, SurveyStep)> {
-        let (mut base, mut sums, mut outcome) = (base.peekable(), SurveyStep::default(), Ok(()));
-        let walk = progress.resume(|step: SurveyStep| {
+    ) -> Result<(KeyWalk, BaseComparisonStep)> {
+        let (mut base, mut sums, mut outcome) =
+            (base.peekable(), BaseComparisonStep::default(), Ok(()));
+        let walk = progress.resume_key_walk(|step: BaseComparisonStep| {
             sums.changes += step.changes;
-            sums.listed.add(step.listed);
+            sums.listed.add_later_part(step.listed);
             let mut wanted = step.wanted.into_iter();
             let add = || {
-                wanted.try_for_each(|key| self.add_wanted(key))?;
+                wanted.try_for_each(|key| self.add_key_to_read(key))?;
                 for key in &step.outdated {
-                    self.add_base_while(&mut base, |it| it < key, &mut on_unchanged)?;
+                    self.add_unchanged_entries_while(&mut base, |it| it < key, &mut on_unchanged)?;
                     base.next().map_or(Ok(()), |old| self.add_outdated(old?))?;
                 }
-                self.step = SurveyStep::default();
+                self.step = BaseComparisonStep::default();
                 Ok(())
             };
             if outcome.is_ok() {
@@ -80,14 +81,17 @@ impl DifferentialLists<'_> {
         })?;
         outcome?;
         if walk.is_resumed() {
-            let is_done = |key: &Key| walk.rest().is_none_or(|rest| !rest.has(key));
-            self.add_base_while(&mut base, is_done, &mut on_unchanged)?;
+            let is_done = |key: &Key| {
+                walk.remaining_keys()
+                    .is_none_or(|rest| !rest.contains_key(key))
+            };
+            self.add_unchanged_entries_while(&mut base, is_done, &mut on_unchanged)?;
         }
         Ok((walk, sums))
     }
 
     /// Adds the next entries of the base as unchanged, for as long as `holds` is true for their keys.
-    fn add_base_while(
+    fn add_unchanged_entries_while(
         &mut self,
         base: &mut Peekable<Entries>,
         holds: impl Fn(&Key) -> bool,

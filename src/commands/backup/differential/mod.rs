@@ -16,7 +16,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::archive::{Base, Indexed, List};
-use crate::commands::backup::base_and_keys::workspace;
+use crate::commands::backup::base_and_keys::job_workspace;
 use crate::commands::backup::job::Backup;
 use crate::commands::backup::versions::{LiveVersion, hash_objects};
 use crate::commands::listing::key_merge::{KeyMerge, Pair};
@@ -29,8 +29,8 @@ use crate::journal::StageProgress;
 use crate::model::{Definition, Key};
 use crate::pipe::StrayStamps;
 
-use lists::{DifferentialLists, SurveyStep};
-pub(super) use preview::preview;
+use lists::{BaseComparisonStep, DifferentialLists};
+pub(super) use preview::add_changes_to_plan;
 use sample::Sample;
 
 const FILE: &str = "survey";
@@ -62,7 +62,7 @@ enum ChangeSinceBase {
 }
 
 impl ChangeSinceBase {
-    fn of(key: Key, pair: Pair<Indexed, LiveVersion>, read_after: i64) -> Self {
+    fn classify(key: Key, pair: Pair<Indexed, LiveVersion>, read_after: i64) -> Self {
         match pair {
             Pair::First(old) => ChangeSinceBase::Missing(old),
             Pair::Second(_) => ChangeSinceBase::New(key),
@@ -77,7 +77,7 @@ impl ChangeSinceBase {
         }
     }
 
-    fn is_change(&self) -> bool {
+    fn is_certain_change(&self) -> bool {
         !matches!(
             self,
             ChangeSinceBase::Unchanged(_) | ChangeSinceBase::Doubtful(_)
@@ -86,11 +86,11 @@ impl ChangeSinceBase {
 }
 
 impl Backup<'_> {
-    /// Reads the stored result of [`Backup::compare_with_base`], or the reason why there is no base. Returns `None`
-    /// without `--differential`, and before the comparison has finished.
+    /// Reads the stored result of [`Backup::compare_with_base_once`], or the reason why there is no base. Returns
+    /// `None` without `--differential`, and before the comparison has finished.
     pub(super) fn stored_base_comparison(&self) -> Result<Option<BaseComparison>> {
         match (&self.lineage.base, &self.lineage.why_full) {
-            (Some(_), _) => workspace(&self.folder).load(FILE),
+            (Some(_), _) => job_workspace(&self.folder).load(FILE),
             (None, why) => Ok(why.clone().map(Err)),
         }
     }
@@ -102,7 +102,7 @@ impl Backup<'_> {
 
     /// A sentence for the report on what the differential stores, or on why the archive is a full one; `None` without
     /// `--differential`.
-    pub(super) fn sentence_about_base(&self, job: &Job) -> Result<Option<String>> {
+    pub(super) fn describe_differential_outcome(&self, job: &Job) -> Result<Option<String>> {
         let (survey, base) = match (self.stored_base_comparison()?, &self.lineage.base) {
             (Some(Ok(survey)), Some(base)) => (survey, base),
             (Some(Err(why)), _) => {
@@ -110,7 +110,7 @@ impl Backup<'_> {
             }
             _ => return Ok(None),
         };
-        let gone = workspace(&self.folder).sealed_changes()?.deleted;
+        let gone = job_workspace(&self.folder).sealed_changes()?.deleted;
         Ok(Some(format!(
             "a differential on `{}`: {} stored, {} deleted, {} unchanged",
             base.name,
@@ -122,23 +122,28 @@ impl Backup<'_> {
 
     /// Compares the collection with the base and stores the lists of unchanged, outdated and wanted objects, unless an
     /// earlier attempt has done so. The name of the archive depends on the result.
-    pub(super) async fn compare_with_base(&self) -> Result<()> {
+    pub(super) async fn compare_with_base_once(&self) -> Result<()> {
         let (Some(base), None) = (&self.lineage.base, self.stored_base_comparison()?) else {
             return Ok(());
         };
         let doing = &format!("compare `{}` with its base", self.request.collection);
         self.session.reporter.event(&Event::Stage { doing });
-        let surveyed = match self.session.stop.cuts_short(self.compare_with(base)).await {
+        let surveyed = match self
+            .session
+            .stop
+            .cuts_short(self.build_differential_lists(base))
+            .await
+        {
             Err(error) if error.kind() == Kind::Difference => Err(format!(
                 "the index of `{}` cannot be read: {error}",
                 base.name
             )),
             surveyed => surveyed?,
         };
-        workspace(&self.folder).save(FILE, &surveyed)
+        job_workspace(&self.folder).save(FILE, &surveyed)
     }
 
-    async fn compare_with(&self, base: &Base) -> Result<BaseComparison> {
+    async fn build_differential_lists(&self, base: &Base) -> Result<BaseComparison> {
         let index = match self
             .lineage
             .read_base_index(self.session, &self.storage, base)?
@@ -156,18 +161,18 @@ impl Backup<'_> {
             // If the base may hold the server's stray time stamps among its properties, the objects that have them are
             // stored again, so that all hashes are those of the collection.
             || !index.omits_stamps && StrayStamps::can_occur(&definition);
-        let workspace = workspace(&self.folder);
+        let workspace = job_workspace(&self.folder);
         let mut lists = DifferentialLists {
             unchanged: workspace.writer(List::Unchanged)?,
             outdated: workspace.writer(List::Outdated)?,
             wanted: workspace.writer(List::Wanted)?,
             survey: DifferentialCounts::default(),
-            step: SurveyStep::default(),
+            step: BaseComparisonStep::default(),
         };
         let mut sample = Sample::default();
         let mut offer = |old: &Indexed| {
-            if !by_content && self.is_tenant_always_active(&old.key) {
-                sample.offer(old);
+            if !by_content && self.is_tenant_active_without_job(&old.key) {
+                sample.consider_object(old);
             }
         };
         let progress = self.open_base_comparison_progress(base, by_content)?;
@@ -178,14 +183,16 @@ impl Backup<'_> {
             self.stream_live_versions(by_content.then(|| shape.clone()), &walk, &sums.listed)?;
         let mut pairs = KeyMerge::new(index.entries.after(walk.cursor()), live);
         let mut group = Vec::with_capacity(GROUP);
-        while walk.rest().is_some() {
+        while walk.remaining_keys().is_some() {
             let mut last = None;
             if let Some((key, pair)) = pairs.next().await? {
-                walk.count_key(&key);
+                walk.count_key_as_work(&key);
                 let ends_step = pair.has_second() && walk.is_step_due();
-                let state = ChangeSinceBase::of(key.clone(), pair, index.read_after);
-                lists.step.changes += u64::from(state.is_change());
-                if let Some(why) = too_many_changes(sums.changes + lists.step.changes, base) {
+                let state = ChangeSinceBase::classify(key.clone(), pair, index.read_after);
+                lists.step.changes += u64::from(state.is_certain_change());
+                if let Some(why) =
+                    describe_too_many_changes(sums.changes + lists.step.changes, base)
+                {
                     return Ok(Err(why));
                 }
                 if let ChangeSinceBase::Unchanged(old) = &state {
@@ -197,20 +204,23 @@ impl Backup<'_> {
                 }
                 last = Some((key, ends_step));
             }
-            self.add_to_lists(std::mem::take(&mut group), &shape, &mut lists)
+            self.sort_changes_into_lists(std::mem::take(&mut group), &shape, &mut lists)
                 .await?;
             if walk.is_recorded() && matches!(last, Some((_, false))) {
                 continue;
             }
             let mut step = std::mem::take(&mut lists.step);
-            step.listed = pairs.streams_mut().1.take_listed();
-            walk.record_until(last.as_ref().map(|it| &it.0), &step)?;
+            step.listed = pairs.streams_mut().1.take_listed_counts();
+            walk.record_step_until(last.as_ref().map(|it| &it.0), &step)?;
             sums.changes += step.changes;
-            sums.listed.add(step.listed);
+            sums.listed.add_later_part(step.listed);
         }
         // Such a change makes this backup a new base. On the old one, every later differential would have to find the
         // same changes by chance.
-        if self.has_silent_change(sample, &shape).await? {
+        if self
+            .sample_changed_without_update_time(sample, &shape)
+            .await?
+        {
             return Ok(Err(
                 "objects have changed without a new update time".to_owned()
             ));
@@ -236,27 +246,29 @@ impl Backup<'_> {
         if self.request.block_writes.is_some() {
             return Ok(StageProgress::unrecorded());
         }
-        let progress = self.open_progress("survey").based_on(&(base, by_content))?;
-        progress.cover_tenants(&self.seen.chosen.iter().cloned().collect())?;
+        let progress = self
+            .open_progress("survey")
+            .with_basis(&(base, by_content))?;
+        progress.declare_covered_tenants(&self.seen.chosen.iter().cloned().collect())?;
         Ok(progress)
     }
 
     /// True if the tenant of `key` is active without the help of this job. A tenant that the job has activated may be
     /// inactive again by now.
-    fn is_tenant_always_active(&self, key: &Key) -> bool {
+    fn is_tenant_active_without_job(&self, key: &Key) -> bool {
         self.seen.presence.is_active(&key.tenant)
     }
 
     /// The current update times and hashes of the objects with these `keys`. Objects that cannot be read now, such as
     /// those of inactive tenants, are left out.
-    async fn read_hashes(
+    async fn fetch_current_object_hashes(
         &self,
         mut keys: Vec<Key>,
         shape: &Arc<Shape>,
     ) -> Result<HashMap<Key, Indexed>> {
-        keys.retain(|key| self.is_tenant_always_active(key));
+        keys.retain(|key| self.is_tenant_active_without_job(key));
         let mut now: HashMap<Key, Indexed> = HashMap::new();
-        let source = self.collection_source(Vec::new(), self.seen.fields);
+        let source = self.selected_objects_source(Vec::new(), self.seen.fields);
         let most = self.seen.live.rate.max_objects_per_request().min(100);
         for keys in keys.chunks(source.ids_at_once().min(most)) {
             let page = match self
@@ -279,10 +291,14 @@ impl Backup<'_> {
     }
 
     /// True if an object of the sample has the same update time as in the base, but other contents.
-    async fn has_silent_change(&self, sample: Sample, shape: &Arc<Shape>) -> Result<bool> {
+    async fn sample_changed_without_update_time(
+        &self,
+        sample: Sample,
+        shape: &Arc<Shape>,
+    ) -> Result<bool> {
         let sample = sample.into_sorted();
         let keys = sample.iter().map(|it| it.key.clone()).collect();
-        let now = self.read_hashes(keys, shape).await?;
+        let now = self.fetch_current_object_hashes(keys, shape).await?;
         Ok(sample.iter().any(|old| {
             now.get(&old.key)
                 .is_some_and(|it| it.updated == old.updated && it.hash != old.hash)
@@ -291,7 +307,7 @@ impl Backup<'_> {
 
     /// Adds each object of `group` to the differential's lists of unchanged, outdated and wanted objects. An object
     /// whose update time leaves a change open is read and hashed first.
-    async fn add_to_lists(
+    async fn sort_changes_into_lists(
         &self,
         group: Vec<ChangeSinceBase>,
         shape: &Arc<Shape>,
@@ -301,13 +317,15 @@ impl Backup<'_> {
             ChangeSinceBase::Doubtful(old) => Some(old.key.clone()),
             _ => None,
         });
-        let now = self.read_hashes(doubtful.collect(), shape).await?;
+        let now = self
+            .fetch_current_object_hashes(doubtful.collect(), shape)
+            .await?;
         // One replica may lack an object that the others have. A read by id asks them.
         let is_replicated = self.client.checks_replicas(&self.request.collection);
         for state in group {
             let (old, is_wanted) = match state {
                 ChangeSinceBase::New(key) => {
-                    lists.add_wanted(key)?;
+                    lists.add_key_to_read(key)?;
                     continue;
                 }
                 ChangeSinceBase::Doubtful(old) if now.get(&old.key) != Some(&old) => (old, true),
@@ -322,7 +340,7 @@ impl Backup<'_> {
                 }
             };
             if is_wanted {
-                lists.add_wanted(old.key.clone())?;
+                lists.add_key_to_read(old.key.clone())?;
             }
             lists.add_outdated(old)?;
         }
@@ -337,7 +355,7 @@ fn warrants_full_backup(changes: u64, base: &Base) -> bool {
 
 /// The reason to make a full backup because of this number of `changes`; `None` if they are few enough for a
 /// differential.
-fn too_many_changes(changes: u64, base: &Base) -> Option<String> {
+fn describe_too_many_changes(changes: u64, base: &Base) -> Option<String> {
     warrants_full_backup(changes, base).then(|| {
         let (objects, name) = (grouped(base.objects), &base.name);
         format!("more than a quarter of the {objects} objects in `{name}` have changed")

@@ -10,7 +10,7 @@ use crate::event::Plan;
 
 /// For the dry run of a differential: adds the changes since the base to the plan. Returns the number of objects to
 /// store; `None` if the backup would be a full one.
-pub(in crate::commands::backup) async fn preview(
+pub(in crate::commands::backup) async fn add_changes_to_plan(
     backup: &BackupOperation<'_>,
     planned: &BackupPlan,
     plan: &mut Plan,

@@ -1,7 +1,7 @@
 //! The objects pass of a differential: reads the objects of a list by their ids.
 
 use crate::archive::{Index, List};
-use crate::commands::backup::base_and_keys::workspace;
+use crate::commands::backup::base_and_keys::job_workspace;
 use crate::commands::backup::job::Backup;
 use crate::commands::live::tenants::activation::{ActivatingSource, CollectionBackedSource};
 use crate::error::{Error, Kind, Result};
@@ -22,13 +22,13 @@ impl Backup<'_> {
     pub(in crate::commands::backup) fn changed_objects_source(
         &self,
     ) -> Result<ActivatingSource<WantedObjects>> {
-        let list = workspace(&self.folder).list(List::Wanted)?;
+        let list = job_workspace(&self.folder).list(List::Wanted)?;
         let mut tenants: Vec<Tenant> = Vec::new();
         for entry in list.after(None) {
             let tenant = entry?.key.tenant;
             tenants.extend((tenants.last() != Some(&tenant)).then_some(tenant));
         }
-        let source = self.collection_source(Vec::new(), self.seen.fields);
+        let source = self.selected_objects_source(Vec::new(), self.seen.fields);
         let wanted = WantedObjects { list, source };
         Ok(self
             .with_tenant_activation(wanted, &tenants)

@@ -14,7 +14,7 @@ use crate::catalog;
 use crate::commands::backup::lease::lease_file::{
     LeaseContent, now_in_whole_seconds, read_if_present,
 };
-use crate::commands::backup::{Session, complete_if_killed};
+use crate::commands::backup::{Session, complete_killed_backup_records};
 use crate::commands::inventory::listing::map_on_threads;
 use crate::commands::session::notes::ARCHIVE;
 use crate::error::{Error, Kind, Result};
@@ -55,41 +55,41 @@ enum WatchOutcome {
 impl LeaseRequest<'_> {
     /// Returns once no other backup of the collection is active, and what dead ones have left is cleaned up. Fails with
     /// [`Kind::Locked`] if another one is active.
-    pub async fn wait_until_free(&self) -> Result<()> {
+    pub async fn wait_until_no_rival(&self) -> Result<()> {
         let archives = self.possibly_unfinished_archives()?;
         let hidden = self.list_hidden_files()?;
         let leases = self.read_leases(&hidden)?;
         for (key, note) in &leases {
-            self.await_lease(key, note.clone(), None).await?;
+            self.wait_out_lease_or_fail(key, note.clone(), None).await?;
         }
-        self.warn_of_strays(archives, &hidden, &leases)
+        self.warn_of_ownerless_archives(archives, &hidden, &leases)
     }
 
     /// Waits until no other lease of the collection prevents the backup whose lease is `own`, or fails if one does.
     /// Returns true if a cluster with another label has a lease, too.
-    pub(super) async fn await_other_leases(&self, own: Option<&LeaseContent>) -> Result<bool> {
+    pub(super) async fn wait_out_other_leases(&self, own: Option<&LeaseContent>) -> Result<bool> {
         let mut has_neighbour = false;
         for (key, note) in self.read_leases(&self.list_hidden_files()?)? {
-            has_neighbour |= note.is_foreign_to(self.label);
-            self.await_lease(&key, note, own).await?;
+            has_neighbour |= note.is_for_other_cluster(self.label);
+            self.wait_out_lease_or_fail(&key, note, own).await?;
         }
         Ok(has_neighbour)
     }
 
-    async fn await_lease(
+    async fn wait_out_lease_or_fail(
         &self,
         key: &str,
         mut note: LeaseContent,
         own: Option<&LeaseContent>,
     ) -> Result<()> {
         loop {
-            match self.classify_lease(key, &note, own)? {
+            match self.classify_and_clean_up_lease(key, &note, own)? {
                 LeaseVerdict::Free => return Ok(()),
                 LeaseVerdict::AtWork => return Err(self.locked_error(&note)),
                 LeaseVerdict::Unsure if own.is_none() => self.warn_of_wait(&note),
                 LeaseVerdict::Unsure => {}
             }
-            match self.watch_lease(key, &note).await? {
+            match self.wait_for_lease_change(key, &note).await? {
                 WatchOutcome::Gone => return Ok(()),
                 WatchOutcome::Silent => return self.remove_dead_lease(key, &note),
                 WatchOutcome::Changed(next) if own.is_none() && next.is_at_work => {
@@ -100,24 +100,24 @@ impl LeaseRequest<'_> {
         }
     }
 
-    pub(super) fn classify_lease(
+    pub(super) fn classify_and_clean_up_lease(
         &self,
         key: &str,
         note: &LeaseContent,
         own: Option<&LeaseContent>,
     ) -> Result<LeaseVerdict> {
-        if note.is_foreign_to(self.label) {
+        if note.is_for_other_cluster(self.label) {
             return Ok(LeaseVerdict::Free);
         }
         if let Some(job) = self.local_job_of_lease(note) {
             // The job ended between its last step and the removal of its lease.
             if let Some(state) = job.state.as_ref().ok().filter(|state| state.is_done) {
-                complete_if_killed(self.session, self.storage, state);
+                complete_killed_backup_records(self.session, self.storage, state);
                 self.storage.remove(key)?;
             }
             return Ok(LeaseVerdict::Free);
         }
-        if note.is_dead(now_in_whole_seconds()) {
+        if note.is_holder_dead(now_in_whole_seconds()) {
             self.remove_dead_lease(key, note)?;
             return Ok(LeaseVerdict::Free);
         }
@@ -140,7 +140,7 @@ impl LeaseRequest<'_> {
         })
     }
 
-    async fn watch_lease(&self, key: &str, note: &LeaseContent) -> Result<WatchOutcome> {
+    async fn wait_for_lease_change(&self, key: &str, note: &LeaseContent) -> Result<WatchOutcome> {
         let (silence, stop) = (self.session.silence, &self.session.stop);
         let began = Instant::now();
         loop {
@@ -218,7 +218,7 @@ impl LeaseRequest<'_> {
     fn remove_dead_lease(&self, key: &str, note: &LeaseContent) -> Result<()> {
         let archive = note.archive.as_deref();
         if let Some(name) = archive.filter(|name| self.is_archive_unfinished(name, note)) {
-            if has_unfinished_job(&self.session.state.unsettled_jobs()?, archive) {
+            if unfinished_job_writes_archive(&self.session.state.jobs_with_work_left()?, archive) {
                 return Ok(());
             }
             let (storage, staging) = (&**self.storage, Staging::of(&**self.storage, name));
@@ -227,7 +227,7 @@ impl LeaseRequest<'_> {
             } else {
                 staging.key()
             });
-            if note.can_be_resumed(now_in_whole_seconds()) {
+            if note.is_job_resumable(now_in_whole_seconds()) {
                 self.warn_archive_kept(&path, note);
                 return Ok(());
             }
@@ -302,7 +302,7 @@ impl LeaseRequest<'_> {
 }
 
 /// True if an unfinished job in our state directory writes this archive. Names are unique at a destination.
-pub(super) fn has_unfinished_job(jobs: &[Listed], archive: Option<&str>) -> bool {
+pub(super) fn unfinished_job_writes_archive(jobs: &[Listed], archive: Option<&str>) -> bool {
     let unfinished = jobs.iter().filter_map(|job| job.state.as_ref().ok());
     let mut unfinished = unfinished.filter(|state| !state.is_done);
     unfinished.any(|state| ARCHIVE.of(state).ok().flatten().as_deref() == archive)

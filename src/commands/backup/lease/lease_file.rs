@@ -89,7 +89,7 @@ impl LeaseContent {
 
     /// True if the job of this lease can still be resumed: it lies at a checkpoint or in a state directory of this
     /// host, and was active within [`PAUSE`].
-    pub fn can_be_resumed(&self, now: Timestamp) -> bool {
+    pub fn is_job_resumable(&self, now: Timestamp) -> bool {
         let is_there = |folder: &PathBuf| folder.join("state.json").exists();
         let is_kept = self.checkpoint.is_some() || self.folder.as_ref().is_some_and(is_there);
         is_kept && now.duration_since(self.heartbeat) <= PAUSE
@@ -97,11 +97,12 @@ impl LeaseContent {
 
     /// True if nobody writes the archive of this lease any more: the lease was not renewed within [`PAUSE`], or its
     /// process has ended without marking the lease as inactive.
-    pub fn is_dead(&self, now: Timestamp) -> bool {
-        now.duration_since(self.heartbeat) > PAUSE || self.is_at_work && self.process().has_ended()
+    pub fn is_holder_dead(&self, now: Timestamp) -> bool {
+        now.duration_since(self.heartbeat) > PAUSE
+            || self.is_at_work && self.holder_process().has_ended()
     }
 
-    fn process(&self) -> Process {
+    fn holder_process(&self) -> Process {
         Process {
             pid: self.pid,
             among: self.among.clone(),
@@ -112,14 +113,14 @@ impl LeaseContent {
     /// the lease within `silence`, because process ids are reused.
     pub fn is_holder_working(&self, now: Timestamp, silence: SignedDuration) -> bool {
         let is_fresh = now.duration_since(self.heartbeat).abs() <= silence;
-        self.is_at_work && is_fresh && self.process().is_running_here()
+        self.is_at_work && is_fresh && self.holder_process().is_running_here()
     }
 
     /// True if this lease is that of a backup of a cluster with another label.
-    pub fn is_foreign_to(&self, label: &str) -> bool {
+    pub fn is_for_other_cluster(&self, label: &str) -> bool {
         self.cluster
             .as_ref()
-            .is_some_and(|it| *it != label_hash(label))
+            .is_some_and(|it| *it != cluster_label_hash(label))
     }
 
     pub fn describe_holder(&self) -> String {
@@ -129,7 +130,7 @@ impl LeaseContent {
 }
 
 /// The short hash by which a lease stores the label of a cluster, which may have any length.
-pub(super) fn label_hash(label: &str) -> String {
+pub(super) fn cluster_label_hash(label: &str) -> String {
     blake3::hash(label.as_bytes()).to_hex()[..16].to_owned()
 }
 
@@ -184,9 +185,11 @@ pub(super) mod tests {
         let mut note = note(Some("elsewhere"), 1);
         for is_at_work in [true, false] {
             note.is_at_work = is_at_work;
-            assert!(!note.is_dead(later(PAUSE)) && note.is_dead(later(PAUSE + second)));
+            assert!(
+                !note.is_holder_dead(later(PAUSE)) && note.is_holder_dead(later(PAUSE + second))
+            );
             // A clock behind ours does not show that the run is dead.
-            assert!(!note.is_dead(later(-PAUSE - second)));
+            assert!(!note.is_holder_dead(later(-PAUSE - second)));
         }
     }
 
@@ -205,7 +208,10 @@ pub(super) mod tests {
             (None, 1, false, false),
         ] {
             let note = note(among, pid);
-            let judged = (note.is_dead(now), note.is_holder_working(now, SILENCE));
+            let judged = (
+                note.is_holder_dead(now),
+                note.is_holder_working(now, SILENCE),
+            );
             assert_eq!(judged, (is_dead, is_alive), "{note:?}");
         }
         // The process id may have been reused.
@@ -228,7 +234,7 @@ pub(super) mod tests {
             return false;
         };
         let seen = (
-            note.is_dead(now_in_whole_seconds()),
+            note.is_holder_dead(now_in_whole_seconds()),
             note.is_holder_working(now_in_whole_seconds(), SILENCE),
             note.describe_holder(),
         );

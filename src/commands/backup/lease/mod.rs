@@ -53,31 +53,35 @@ struct StoredLease {
 }
 
 /// The file name of a job's lease.
-pub(super) fn key(collection: &str, job: &JobId) -> String {
+pub(super) fn job_lease_file_name(collection: &str, job: &JobId) -> String {
     lease_file::lease_file_name(collection, job.as_str())
 }
 
 /// Removes a job's lease file from the destination, and the object that names the job as the collection's writer.
-pub(super) fn remove(storage: &Arc<dyn Storage>, collection: &str, job: &JobId) -> Result<()> {
+pub(super) fn remove_lease_files(
+    storage: &Arc<dyn Storage>,
+    collection: &str,
+    job: &JobId,
+) -> Result<()> {
     if !storage.can_rename() {
-        Writer::new(storage, collection, job.as_str()).resign()?;
+        Writer::new(storage, collection, job.as_str()).remove_own_writer_file()?;
     }
-    storage.remove(&key(collection, job))
+    storage.remove(&job_lease_file_name(collection, job))
 }
 
 /// The name of the archive that the lease of a job records; `None` without a readable lease.
-pub(super) fn recorded_archive(
+pub(super) fn archive_name_in_lease(
     storage: &dyn Storage,
     collection: &str,
     job: &JobId,
 ) -> Result<Option<String>> {
-    let bytes = read_bytes(storage, &key(collection, job), 1 << 20)?;
+    let bytes = read_bytes(storage, &job_lease_file_name(collection, job), 1 << 20)?;
     Ok(bytes.and_then(|it| LeaseContent::parse(&it)?.archive))
 }
 
 impl Lease {
     /// Takes the lease of a job; [`Kind::Locked`] if another host backs up the same collection.
-    pub(super) async fn take(
+    pub(super) async fn acquire(
         session: &Session,
         storage: &Arc<dyn Storage>,
         request: &BackupOptions,
@@ -91,11 +95,11 @@ impl Lease {
         let folder = session.state.checkpoint().is_none().then_some(folder);
         let mut own = LeaseContent::of_this_process(collection, (job, folder), archive.cloned());
         own.checkpoint = session.state.checkpoint().map(|it| it.place().to_owned());
-        own.cluster = Some(lease_file::label_hash(label));
+        own.cluster = Some(lease_file::cluster_label_hash(label));
         own.is_append_only = storage.is_append_only();
         let stored = Arc::new(StoredLease {
             storage: storage.clone(),
-            key: key(collection.as_str(), job),
+            key: job_lease_file_name(collection.as_str(), job),
             note: Mutex::new(own.clone()),
             writer: OnceLock::new(),
         });
@@ -121,10 +125,10 @@ impl Lease {
                 Admission::Beside => lease.first_number = fastrand::u32(1_000..10_000),
                 Admission::Alone => {}
             });
-        match claimed.and_then(|()| lease.stored.end_start_check()) {
+        match claimed.and_then(|()| lease.stored.clear_claiming_flag()) {
             Ok(()) => Ok(lease),
             Err(error) => {
-                lease.end(true)?;
+                lease.release(true)?;
                 Err(error)
             }
         }
@@ -148,7 +152,7 @@ impl Lease {
 
     /// Stops renewing the lease, and removes it if the job `is_done`. The lease of an unfinished job stays, marked as
     /// inactive.
-    pub(super) fn end(mut self, is_done: bool) -> Result<()> {
+    pub(super) fn release(mut self, is_done: bool) -> Result<()> {
         self.heart = None;
         let ended = match is_done {
             true => self.stored.storage.remove_file(&self.stored.key),
@@ -156,7 +160,7 @@ impl Lease {
             false => self.stored.update_file(|note| note.is_at_work = false),
         };
         let writer = self.stored.writer.get();
-        ended.and(writer.map_or(Ok(()), Writer::resign))
+        ended.and(writer.map_or(Ok(()), Writer::remove_own_writer_file))
     }
 }
 
@@ -178,7 +182,7 @@ impl StoredLease {
     /// Records in the lease that the check for backups that start at the same time is over. If this job is the
     /// collection's named writer, the file is only updated with the next change, because other backups yield to a
     /// writer without reading that flag.
-    fn end_start_check(&self) -> Result<()> {
+    fn clear_claiming_flag(&self) -> Result<()> {
         if self.writer.get().is_none() {
             return self.update_file(|note| note.is_claiming = false);
         }

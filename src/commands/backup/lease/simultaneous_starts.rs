@@ -28,22 +28,22 @@ impl LeaseRequest<'_> {
         &self,
         own: &LeaseContent,
     ) -> Result<Admission> {
-        match self.become_writer(own)? {
+        match self.try_become_sole_writer(own)? {
             WriterClaim::Won(writer) => return Ok(Admission::AsWriter(writer)),
             WriterClaim::Shared => {}
             // A folder shows a new file at once, but an object store may need some time to list a rival's lease.
             WriterClaim::Undecided if !self.storage.can_rename() => {
-                self.wait_for_listings().await?
+                self.sleep_until_listings_settle().await?
             }
             WriterClaim::Undecided => {}
         }
-        if self.await_other_leases(Some(own)).await? {
+        if self.wait_out_other_leases(Some(own)).await? {
             return Ok(Admission::Beside);
         }
         Ok(Admission::Alone)
     }
 
-    async fn wait_for_listings(&self) -> Result<()> {
+    async fn sleep_until_listings_settle(&self) -> Result<()> {
         let stop = &self.session.stop;
         tokio::select! {
             () = tokio::time::sleep(self.session.silence / SETTLED) => Ok(()),
@@ -55,7 +55,7 @@ impl LeaseRequest<'_> {
     /// ended. Fails with [`Kind::Locked`] if a rival writer is running.
     ///
     /// [`Kind::Locked`]: crate::error::Kind::Locked
-    fn become_writer(&self, own: &LeaseContent) -> Result<WriterClaim> {
+    fn try_become_sole_writer(&self, own: &LeaseContent) -> Result<WriterClaim> {
         let writer = Writer::new(self.storage, self.collection.as_str(), &own.job);
         let mut known = None;
         // If another process is faster, it becomes the running writer, which ends this loop.
@@ -66,7 +66,7 @@ impl LeaseRequest<'_> {
             {
                 Swapped::Yes => return Ok(WriterClaim::Won(writer)),
                 Swapped::Unsupported => return Ok(WriterClaim::Undecided),
-                Swapped::No(Some(job)) if self.is_no_rival(&job)? => {
+                Swapped::No(Some(job)) if self.is_writer_running_non_rival(&job)? => {
                     return Ok(WriterClaim::Shared);
                 }
                 Swapped::No(job) => known = job,
@@ -76,7 +76,7 @@ impl LeaseRequest<'_> {
 
     /// True if `job`, which the destination names as the collection's writer, is running for another cluster or in this
     /// state directory; false if it has ended. Fails if it is any other running backup, because that is a rival.
-    fn is_no_rival(&self, job: &[u8]) -> Result<bool> {
+    fn is_writer_running_non_rival(&self, job: &[u8]) -> Result<bool> {
         let key =
             lease_file::lease_file_name(self.collection.as_str(), &String::from_utf8_lossy(job));
         let Some(note) =
@@ -85,12 +85,12 @@ impl LeaseRequest<'_> {
             return Ok(false);
         };
 
-        match self.classify_lease(&key, &note, None)? {
+        match self.classify_and_clean_up_lease(&key, &note, None)? {
             LeaseVerdict::Free => {
                 let is_known = self.local_job_of_lease(&note).is_some();
-                Ok((is_known || note.is_foreign_to(self.label))
+                Ok((is_known || note.is_for_other_cluster(self.label))
                     && note.is_at_work
-                    && !note.is_dead(now_in_whole_seconds()))
+                    && !note.is_holder_dead(now_in_whole_seconds()))
             }
             // Every older lease was dealt with by the first check, so this one belongs to a backup that has just
             // started.

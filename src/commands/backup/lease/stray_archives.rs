@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use super::lease_file::LeaseContent;
 use crate::archive::short_name;
 use crate::catalog;
-use crate::commands::backup::lease::acquire::{LeaseRequest, has_unfinished_job};
+use crate::commands::backup::lease::acquire::{LeaseRequest, unfinished_job_writes_archive};
 use crate::commands::inventory::listing::map_on_threads;
 use crate::error::Result;
 use crate::storage::Staging;
@@ -32,7 +32,7 @@ impl LeaseRequest<'_> {
             .iter()
             .filter_map(|it| it.0.strip_prefix(dot)?.strip_suffix(ending));
         Ok(names
-            .filter(|it| is_archive_of(it, collection))
+            .filter(|it| is_archive_name_of_collection(it, collection))
             .map(str::to_owned)
             .collect())
     }
@@ -66,7 +66,7 @@ impl LeaseRequest<'_> {
 
     /// Warns about each of `archives` that is unfinished and belongs to no known job. The archives must have been
     /// listed before the `leases` were read.
-    pub(super) fn warn_of_strays(
+    pub(super) fn warn_of_ownerless_archives(
         &self,
         archives: Vec<String>,
         hidden: &[String],
@@ -79,7 +79,10 @@ impl LeaseRequest<'_> {
                 .any(|(_, note)| note.archive.as_ref() == Some(name));
             // The backup may have ended in the meantime, or its archive was deleted after its process died.
             if has_lease
-                || has_unfinished_job(&self.session.state.unsettled_jobs()?, Some(name))
+                || unfinished_job_writes_archive(
+                    &self.session.state.jobs_with_work_left()?,
+                    Some(name),
+                )
                 || !staging.is_unfinished()?
             {
                 continue;
@@ -94,14 +97,14 @@ impl LeaseRequest<'_> {
 }
 
 /// True if the name is one that a backup of the collection gives to its archive.
-fn is_archive_of(name: &str, collection: &str) -> bool {
-    ending_after_time(name, collection)
+fn is_archive_name_of_collection(name: &str, collection: &str) -> bool {
+    name_suffix_after_timestamp(name, collection)
         .is_some_and(|ending| ending.is_empty() || ending.starts_with(".json"))
 }
 
 /// Returns the end of an archive's `name` after its time and its sequence number, such as `.json`; `None` if the name
 /// is not that of an archive of the collection.
-fn ending_after_time<'a>(name: &'a str, collection: &str) -> Option<&'a str> {
+fn name_suffix_after_timestamp<'a>(name: &'a str, collection: &str) -> Option<&'a str> {
     let rest = name.strip_prefix(short_name(collection).as_str())?;
     let rest = rest
         .strip_prefix("_full_")
@@ -135,8 +138,8 @@ mod tests {
             "A_full_20260201_103000_2",
             "A_full_20260201_103000_12.json.gz",
         ] {
-            assert!(is_archive_of(name, "A"), "{name}");
-            assert!(!is_archive_of(name, "A_full"), "{name}");
+            assert!(is_archive_name_of_collection(name, "A"), "{name}");
+            assert!(!is_archive_name_of_collection(name, "A_full"), "{name}");
         }
         for other in [
             "A_full_full_20260201_103000.json",
@@ -145,7 +148,7 @@ mod tests {
             "AB_full_20260201_103000.json",
             "A_full_20260201-103000.json",
         ] {
-            assert!(!is_archive_of(other, "A"), "{other}");
+            assert!(!is_archive_name_of_collection(other, "A"), "{other}");
         }
     }
 }

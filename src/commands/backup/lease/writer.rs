@@ -45,7 +45,7 @@ impl Writer {
     }
 
     /// Removes the object that names this job as the writer, unless it names another job by now.
-    pub fn resign(&self) -> Result<()> {
+    pub fn remove_own_writer_file(&self) -> Result<()> {
         match self.is_current_writer()? {
             true => self.storage.remove_file(&self.key),
             false => Ok(()),

@@ -30,13 +30,13 @@ impl Recreation {
     /// Deletes the collection and creates it again although applications write to it all the time. If auto-schema
     /// creates it first, that collection is deleted, too: all its objects were written during the deletion, and the user
     /// has asked for new objects to be deleted. True if the collection is created.
-    pub(super) async fn replace_despite_writers(&self, kept: &SavedSchema) -> Result<bool> {
+    pub(super) async fn recreate_despite_auto_schema(&self, kept: &SavedSchema) -> Result<bool> {
         for _ in 0..MAX_RACES {
-            if self.delete_and_create(kept).await? {
+            if self.delete_and_race_to_create(kept).await? {
                 return Ok(true);
             }
             match self.client.collection(&self.name).await? {
-                Collection::Found(found) if is_generated_schema(&found)? => {}
+                Collection::Found(found) if is_made_by_auto_schema(&found)? => {}
                 _ => break,
             }
         }
@@ -46,7 +46,7 @@ impl Recreation {
     /// Deletes the collection, and requests its creation until the server accepts it, which it does as soon as the old
     /// one is gone. Otherwise an application that writes all the time would create it first, by auto-schema and with
     /// another schema. True if the collection is created.
-    async fn delete_and_create(&self, kept: &SavedSchema) -> Result<bool> {
+    async fn delete_and_race_to_create(&self, kept: &SavedSchema) -> Result<bool> {
         let wanted = creation_requests(&kept.definition)?.create;
         let (is_deleted, is_created) = (AtomicBool::new(false), AtomicBool::new(false));
         let deletion = async {
@@ -76,17 +76,22 @@ impl Recreation {
         }
     }
 
-    pub(super) async fn create_again(&self, kept: &SavedSchema) -> Result<Option<String>> {
+    pub(super) async fn create_from_saved_schema(
+        &self,
+        kept: &SavedSchema,
+    ) -> Result<Option<String>> {
         self.record_deletion()?;
-        let made = match create_from_schema(&self.client, &kept.definition).await {
+        let made = match create_collection_from_schema(&self.client, &kept.definition).await {
             Ok(made) => made,
             Err(error) if error.is_transient() => return Err(error),
             // The reply to an earlier try may have been lost, or another client created the collection first.
             Err(error) => match self.client.collection(&self.name).await? {
-                Collection::Found(found) => match self.find_creator(kept, &found).await? {
-                    Creator::Ours => return self.finish_recreation(kept, found).await,
-                    _ => return Err(self.foreign_collection_error()),
-                },
+                Collection::Found(found) => {
+                    match self.identify_collection_creator(kept, &found).await? {
+                        Creator::Ours => return self.finish_recreation(kept, found).await,
+                        _ => return Err(self.foreign_collection_error()),
+                    }
+                }
                 Collection::Alias(_) => return Err(self.foreign_collection_error()),
                 Collection::Missing => return Err(self.recreation_refused_error(error)),
             },
@@ -124,7 +129,7 @@ impl Recreation {
         self.folder
             .update_state(|state| CREATED.set(state, &shards))?;
         let finished = self.restore_settings_and_tenants(kept, made).await;
-        finished.map_err(|error| self.explain_missing_collection(error))
+        finished.map_err(|error| self.add_deleted_state_to_error(error))
     }
 
     async fn restore_settings_and_tenants(
@@ -184,13 +189,13 @@ impl Recreation {
     }
 }
 
-fn is_generated_schema(definition: &Definition) -> Result<bool> {
+fn is_made_by_auto_schema(definition: &Definition) -> Result<bool> {
     let value = definition.value()?;
     let description = value["description"].as_str();
     Ok(description.is_some_and(|text| text.contains(GENERATED)))
 }
 
-pub(in crate::commands) async fn create_from_schema(
+pub(in crate::commands) async fn create_collection_from_schema(
     client: &Client,
     definition: &Definition,
 ) -> Result<Definition> {

@@ -8,7 +8,7 @@ use crate::commands::clear::ClearInactive;
 use crate::commands::clear::compression::creation_requests;
 use crate::commands::clear::recreate::{CREATED, DELETED, Recreation, must_recreate_collection};
 use crate::commands::live::identity::{
-    CollectionAge, IdentityDoubt, IsSameCollection, check_collection_age,
+    CollectionAge, IdentityDoubt, IsSameCollection, compare_collection_age_with_job,
     identify_existing_collection,
 };
 use crate::commands::live::obligations::definition::{SavedSchema, active_tenants_among};
@@ -39,7 +39,7 @@ pub(super) enum SchemaMatch {
 }
 
 impl Recreation {
-    pub(super) async fn find_creator(
+    pub(super) async fn identify_collection_creator(
         &self,
         kept: &SavedSchema,
         found: &Definition,
@@ -78,10 +78,12 @@ impl Recreation {
                 // No deletion was sent, and the plan of this attempt has seen this collection.
                 IsSameCollection::Unknown(
                     IdentityDoubt::NoMarks(_) | IdentityDoubt::Inactive(_),
-                ) if self.is_first_deletion()? => {
+                ) if self.is_first_attempt_to_delete()? => {
                     return Ok(Creator::Old);
                 }
-                same if same.has_no_comparable_witness() && self.is_older_than_job().await? => {
+                same if same.has_no_comparable_witness()
+                    && self.is_collection_older_than_job().await? =>
+                {
                     return Ok(Creator::Old);
                 }
                 // Inactive tenants may hide objects, so this could be the old collection or one that an earlier attempt
@@ -89,7 +91,7 @@ impl Recreation {
                 IsSameCollection::Unknown(doubt) if self.has_inactive_tenants(found).await? => {
                     return Ok(Creator::Unknown(doubt));
                 }
-                IsSameCollection::Unknown(doubt) if !self.is_empty(found).await? => {
+                IsSameCollection::Unknown(doubt) if !self.has_no_active_objects(found).await? => {
                     return Ok(Creator::Unknown(doubt));
                 }
                 IsSameCollection::Unknown(_) | IsSameCollection::No(_) => {}
@@ -98,15 +100,18 @@ impl Recreation {
         let may_be_ours = is_deleted || must_recreate_collection(&self.folder)?;
         let is_ours = may_be_ours
             && self.compare_with_saved_schema(kept, found)? != SchemaMatch::Other
-            && match self.is_empty(found).await? {
-                true => self.inactive_tenants_are_ours(kept, found).await?,
+            && match self.has_no_active_objects(found).await? {
+                true => {
+                    self.could_have_created_inactive_tenants(kept, found)
+                        .await?
+                }
                 // A collection with objects is the job's only if applications have filled it since the deletion, and
                 // nothing is left to create.
                 false => {
                     (is_deleted || self.deletes_new_objects())
-                        && self.is_same_server()?
+                        && self.was_deleted_on_this_server()?
                         && !self.has_inactive_tenants(found).await?
-                        && self.matches_saved_schema(kept, found).await?
+                        && self.has_saved_schema_and_tenants(kept, found).await?
                 }
             };
         Ok(if is_ours {
@@ -116,12 +121,12 @@ impl Recreation {
         })
     }
 
-    async fn is_older_than_job(&self) -> Result<bool> {
+    async fn is_collection_older_than_job(&self) -> Result<bool> {
         let settings = self.folder.state()?.spec.identity.settings;
         let may_activate = ClearInactive::Activate
             .identity_setting()
             .is_some_and(|it| settings.contains(&it));
-        let found = Box::pin(check_collection_age(
+        let found = Box::pin(compare_collection_age_with_job(
             &self.client,
             &self.name,
             &self.folder,
@@ -131,7 +136,7 @@ impl Recreation {
     }
 
     /// True if this attempt has planned the clear, and no earlier attempt can have deleted the collection.
-    fn is_first_deletion(&self) -> Result<bool> {
+    fn is_first_attempt_to_delete(&self) -> Result<bool> {
         let Some(planned) = &self.planned else {
             return Ok(false);
         };
@@ -140,7 +145,7 @@ impl Recreation {
 
     /// True if the collection's inactive tenants could come from this job's re-creation, which makes only those
     /// inactive that were inactive before.
-    async fn inactive_tenants_are_ours(
+    async fn could_have_created_inactive_tenants(
         &self,
         kept: &SavedSchema,
         found: &Definition,
@@ -166,7 +171,7 @@ impl Recreation {
         })
     }
 
-    async fn is_empty(&self, found: &Definition) -> Result<bool> {
+    async fn has_no_active_objects(&self, found: &Definition) -> Result<bool> {
         let tenants = match found.has_tenants()? {
             true => active_tenants_among(&self.client.tenants(&self.name).await?),
             false => vec![Tenant::NONE],

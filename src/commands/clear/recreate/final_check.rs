@@ -2,7 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use crate::commands::clear::new_plan_hint;
+use crate::commands::clear::confirm_new_plan_hint;
 use crate::commands::clear::recreate::Recreation;
 use crate::commands::live::obligations::definition::{SavedSchema, active_tenants_among};
 use crate::count::{counted, grouped};
@@ -12,13 +12,13 @@ use crate::model::Tenant;
 impl Recreation {
     /// Fails if the collection has objects or tenants that the user has not confirmed, or objects that the archive of
     /// `--backup-to` lacks. `--with-new` skips the check.
-    pub(super) async fn check_as_planned(&self, kept: &SavedSchema) -> Result<()> {
+    pub(super) async fn check_only_confirmed_data_exists(&self, kept: &SavedSchema) -> Result<()> {
         let Some(planned) = self.planned.as_ref().filter(|planned| !planned.with_new) else {
             return Ok(());
         };
         if let Some(copy) = &planned.archive {
             let kept_tenants = &kept.tenants;
-            copy.check_holds_all(&kept.definition, kept_tenants, &self.folder)
+            copy.check_holds_all_objects(&kept.definition, kept_tenants, &self.folder)
                 .await?;
             if planned.is_blocked {
                 return self.check_no_new_tenant(kept).await;
@@ -94,6 +94,6 @@ impl Recreation {
             ),
         )
         .with_kept("nothing was deleted")
-        .with_hint(new_plan_hint(delete_schema))
+        .with_hint(confirm_new_plan_hint(delete_schema))
     }
 }

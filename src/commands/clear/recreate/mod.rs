@@ -20,7 +20,7 @@ use crate::model::{CollectionName, Definition, Tenant};
 use crate::printed;
 use crate::retry::Policy;
 use crate::weaviate::{Client, Collection, TenantState, TenantStatus};
-pub(super) use creation::create_from_schema;
+pub(super) use creation::create_collection_from_schema;
 use creator::{Creator, SchemaMatch};
 
 /// The flag that is set once the old collection is gone. Any collection with its name that is found later is a new one.
@@ -71,7 +71,7 @@ pub(in crate::commands) enum UndoOutcome {
 }
 
 impl Recreation {
-    pub(in crate::commands) fn saved_schema(&self) -> Result<SavedSchema> {
+    pub(in crate::commands) fn read_saved_schema(&self) -> Result<SavedSchema> {
         SavedSchema::read(&self.folder)?.ok_or_else(|| {
             Error::new(
                 Kind::JournalDamaged,
@@ -99,12 +99,12 @@ impl Recreation {
 
     /// Deletes the collection after a last check against the confirmed plan; any collection found afterwards is a new
     /// one. Returns the schema of the new collection if this call has also re-created it, as it may with `--with-new`.
-    async fn delete_planned(
+    async fn delete_confirmed_collection(
         &self,
         kept: &SavedSchema,
         is_recreated: bool,
     ) -> Result<Option<Definition>> {
-        self.check_as_planned(kept).await?;
+        self.check_only_confirmed_data_exists(kept).await?;
         if let Some(planned) = &self.planned {
             planned.is_sent.store(true, Ordering::Relaxed);
         }
@@ -113,7 +113,7 @@ impl Recreation {
                 .save_obligation(&self.recreation_obligation(self.read_identity_marks()?.shards))?;
         }
         if is_recreated && self.deletes_new_objects() {
-            if self.replace_despite_writers(kept).await? {
+            if self.recreate_despite_auto_schema(kept).await? {
                 self.record_deletion()?;
                 return self.read_created_schema().await.map(Some);
             }
@@ -146,11 +146,11 @@ impl Recreation {
     /// differs afterwards. Without `is_checked` (the check ran on another server version, or not at all) the schema is
     /// checked before anything is deleted.
     pub async fn recreate(&self, is_checked: bool) -> Result<Option<String>> {
-        let kept = self.saved_schema()?;
+        let kept = self.read_saved_schema()?;
         let found = match self.client.collection(&self.name).await? {
             Collection::Found(found) => found,
             Collection::Missing if must_recreate_collection(&self.folder)? => {
-                return self.create_again(&kept).await;
+                return self.create_from_saved_schema(&kept).await;
             }
             Collection::Missing => {
                 return Err(Error::new(
@@ -160,11 +160,11 @@ impl Recreation {
             }
             Collection::Alias(_) => return Err(self.foreign_collection_error()),
         };
-        match self.find_creator(&kept, &found).await? {
+        match self.identify_collection_creator(&kept, &found).await? {
             Creator::Old => {}
             Creator::Ours => return self.finish_recreation(&kept, found).await,
             Creator::Others => return Err(self.foreign_collection_error()),
-            Creator::Unknown(why) => return Err(self.unidentified_error(&why)),
+            Creator::Unknown(why) => return Err(self.unidentified_collection_error(&why)),
         }
         let is_original = identify_existing_collection(
             &self.client,
@@ -187,11 +187,11 @@ impl Recreation {
             }
         };
         if is_changed || !is_checked {
-            self.check_with_scratch().await?;
+            self.check_schema_with_scratch().await?;
         }
-        match self.delete_planned(&kept, true).await? {
+        match self.delete_confirmed_collection(&kept, true).await? {
             Some(made) => self.finish_recreation(&kept, made).await,
-            None => self.create_again(&kept).await,
+            None => self.create_from_saved_schema(&kept).await,
         }
     }
 
@@ -216,7 +216,7 @@ impl Recreation {
 
     /// Adds to an error that the collection is deleted and not yet re-created, and how to resume. A transient error, or
     /// one that already says what was kept, is returned unchanged.
-    fn explain_missing_collection(&self, error: Error) -> Error {
+    fn add_deleted_state_to_error(&self, error: Error) -> Error {
         if error.is_transient() || error.kept().is_some() {
             return error;
         }
@@ -253,37 +253,43 @@ impl Recreation {
             tenants,
             ..kept
         };
-        self.folder.save_definition(&now.to_text()?)?;
+        self.folder.save_definition(&now.to_json()?)?;
         Ok((now, is_changed))
     }
 
     /// Deletes the collection for good, if it is still the one that the clear was planned for.
     pub async fn delete_without_recreating(&self) -> Result<()> {
-        let kept = self.saved_schema()?;
+        let kept = self.read_saved_schema()?;
         match self.client.collection(&self.name).await? {
-            Collection::Found(found) => match self.find_creator(&kept, &found).await? {
-                Creator::Old => self.delete_planned(&kept, false).await.map(drop),
-                Creator::Unknown(why) => Err(self.unidentified_error(&why)),
-                // Whatever is there now, the planned collection is gone.
-                _ if self.has_sent_deletion() => {
-                    self.record_deletion()?;
-                    Err(self.reappeared_collection_error())
+            Collection::Found(found) => {
+                match self.identify_collection_creator(&kept, &found).await? {
+                    Creator::Old => self
+                        .delete_confirmed_collection(&kept, false)
+                        .await
+                        .map(drop),
+                    Creator::Unknown(why) => Err(self.unidentified_collection_error(&why)),
+                    // Whatever is there now, the planned collection is gone.
+                    _ if self.has_sent_deletion() => {
+                        self.record_deletion()?;
+                        Err(self.reappeared_collection_error())
+                    }
+                    _ => {
+                        Err(self
+                            .changed_collection_error("another program deleted and re-created it"))
+                    }
                 }
-                _ => {
-                    Err(self.changed_collection_error("another program deleted and re-created it"))
-                }
-            },
+            }
             Collection::Alias(_) | Collection::Missing => self.record_deletion(),
         }
     }
 
     /// Deletes a collection that the server has not loaded. Fails if its schema has changed since the plan, or if the
     /// server has loaded it meanwhile.
-    pub async fn delete_unloaded(&self) -> Result<()> {
+    pub async fn delete_unloaded_collection(&self) -> Result<()> {
         let Collection::Found(found) = self.client.collection(&self.name).await? else {
             return self.record_deletion();
         };
-        if found.value()? != self.saved_schema()?.definition.value()? {
+        if found.value()? != self.read_saved_schema()?.definition.value()? {
             return Err(self.changed_collection_error("it has another schema"));
         }
         match self.client.expect_loaded(&self.name, None).await {
@@ -299,7 +305,7 @@ impl Recreation {
 
     /// Fulfils the job's obligations: deletes scratch collections and re-creates a deleted collection. An obligation
     /// that fails stays recorded.
-    pub async fn discharge(&self, policy: &Policy) -> Result<UndoOutcome> {
+    pub async fn fulfil_all_obligations(&self, policy: &Policy) -> Result<UndoOutcome> {
         let mut undone = UndoOutcome::Nothing;
         for owed in self.folder.obligations()? {
             let met = policy.run("undo temporary changes", || self.fulfil_obligation(&owed));
@@ -321,52 +327,60 @@ impl Recreation {
                 self.delete_scratch(&CollectionName::parse(name)?).await?;
                 UndoOutcome::Nothing
             }
-            Obligation::DroppedCollection { .. } => self.recreate_deleted().await?,
+            Obligation::DroppedCollection { .. } => self.recreate_if_deleted().await?,
             _ => return Ok(UndoOutcome::Nothing),
         };
         self.folder.discharge(owed)?;
         Ok(undone)
     }
 
-    async fn recreate_deleted(&self) -> Result<UndoOutcome> {
-        let kept = self.saved_schema()?;
+    async fn recreate_if_deleted(&self) -> Result<UndoOutcome> {
+        let kept = self.read_saved_schema()?;
         match self.client.collection(&self.name).await? {
             Collection::Missing => self
-                .create_again(&kept)
+                .create_from_saved_schema(&kept)
                 .await
                 .map(|_| UndoOutcome::Deletion),
             Collection::Alias(_) => Err(self.foreign_collection_error()),
-            Collection::Found(found) => match self.find_creator(&kept, &found).await? {
-                Creator::Old => Ok(UndoOutcome::Nothing),
-                Creator::Ours => self
-                    .finish_recreation(&kept, found)
-                    .await
-                    .map(|_| UndoOutcome::Deletion),
-                // Whoever created this collection, it has the schema and tenants of the deleted one.
-                Creator::Unknown(IdentityDoubt::NoMarks(_) | IdentityDoubt::Inactive(_))
-                    if self.matches_saved_schema(&kept, &found).await? =>
-                {
-                    Ok(UndoOutcome::Nothing)
+            Collection::Found(found) => {
+                match self.identify_collection_creator(&kept, &found).await? {
+                    Creator::Old => Ok(UndoOutcome::Nothing),
+                    Creator::Ours => self
+                        .finish_recreation(&kept, found)
+                        .await
+                        .map(|_| UndoOutcome::Deletion),
+                    // Whoever created this collection, it has the schema and tenants of the deleted one.
+                    Creator::Unknown(IdentityDoubt::NoMarks(_) | IdentityDoubt::Inactive(_))
+                        if self.has_saved_schema_and_tenants(&kept, &found).await? =>
+                    {
+                        Ok(UndoOutcome::Nothing)
+                    }
+                    // The user vouches that this is the collection that should be there.
+                    Creator::Others | Creator::Unknown(_)
+                        if self.is_vouched_for && self.was_deleted_on_this_server()? =>
+                    {
+                        Ok(match self.compare_with_saved_schema(&kept, &found)? {
+                            SchemaMatch::Equal => UndoOutcome::Nothing,
+                            _ => UndoOutcome::Replaced,
+                        })
+                    }
+                    Creator::Unknown(why) => {
+                        Err(self.unidentified_collection_error(&why).with_hint(format!(
+                            "to keep the collection as it is, run `{}`",
+                            printed::jobs_cancel(&self.folder.id()).with([printed::Flag::Moved])
+                        )))
+                    }
+                    Creator::Others => Err(self.foreign_collection_error()),
                 }
-                // The user vouches that this is the collection that should be there.
-                Creator::Others | Creator::Unknown(_)
-                    if self.is_vouched_for && self.is_same_server()? =>
-                {
-                    Ok(match self.compare_with_saved_schema(&kept, &found)? {
-                        SchemaMatch::Equal => UndoOutcome::Nothing,
-                        _ => UndoOutcome::Replaced,
-                    })
-                }
-                Creator::Unknown(why) => Err(self.unidentified_error(&why).with_hint(format!(
-                    "to keep the collection as it is, run `{}`",
-                    printed::jobs_cancel(&self.folder.id()).with([printed::Flag::Moved])
-                ))),
-                Creator::Others => Err(self.foreign_collection_error()),
-            },
+            }
         }
     }
 
-    async fn matches_saved_schema(&self, kept: &SavedSchema, found: &Definition) -> Result<bool> {
+    async fn has_saved_schema_and_tenants(
+        &self,
+        kept: &SavedSchema,
+        found: &Definition,
+    ) -> Result<bool> {
         let tenants = match found.has_tenants()? {
             true => self.client.tenants(&self.name).await?,
             false => Vec::new(),
@@ -414,7 +428,7 @@ impl Recreation {
     }
 
     /// True if the client's address is that of the server on which the job has deleted the collection.
-    fn is_same_server(&self) -> Result<bool> {
+    fn was_deleted_on_this_server(&self) -> Result<bool> {
         let owed = self.folder.obligations()?;
         let mut places = owed.iter().filter(|it| is_recreation_obligation(it));
         Ok(places.any(|it| {
@@ -424,7 +438,7 @@ impl Recreation {
     }
 
     /// The error for a collection that is not identified as that of the job.
-    fn unidentified_error(&self, why: &IdentityDoubt) -> Error {
+    fn unidentified_collection_error(&self, why: &IdentityDoubt) -> Error {
         let hint = match must_recreate_collection(&self.folder) {
             // `--moved` is not offered, because nobody can vouch that a sent deletion did not happen.
             Ok(true) => {
@@ -449,7 +463,7 @@ impl Recreation {
 
     fn record_deletion(&self) -> Result<()> {
         // The blocked shards are gone with the collection.
-        blocked_writes::forget_write_blocks(&self.folder)?;
+        blocked_writes::remove_write_block_records(&self.folder)?;
         if DELETED.is_in(&self.folder.state()?) {
             return Ok(());
         }
@@ -459,7 +473,7 @@ impl Recreation {
 }
 
 /// True if the job has deleted the collection or was about to: the collection with its name may be a new one.
-pub(in crate::commands) fn may_have_deleted(folder: &JobFolder) -> Result<bool> {
+pub(in crate::commands) fn may_have_deleted_collection(folder: &JobFolder) -> Result<bool> {
     Ok(DELETED.is_in(&folder.state()?) || must_recreate_collection(folder)?)
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::end::InspectedEnd;
-use super::live::{KEPT, NAMED, as_target_error, is_new_since};
+use super::live::{KEPT, NAMED, as_target_error, is_object_new_since};
 use super::merge::{ComputedVectors, Judge, Judgement};
 use super::{ComparisonOptions, compare_ends};
 use crate::archive::Selection;
@@ -58,22 +58,23 @@ pub(crate) struct CopiedPart<'a> {
 /// Compares every object of the target with the source, before the tenants of the target get their final states.
 pub(crate) async fn verify_copy(session: &Session, mut part: CopiedPart<'_>) -> Result<Comparison> {
     // The source is the second end, because the times of the second end decide whether a difference is explained.
-    let one = InspectedEnd::of_collection(session, part.target, part.target_name).await;
+    let one = InspectedEnd::from_live_collection(session, part.target, part.target_name).await;
     let mut one = one.map_err(as_target_error)?;
-    one.allow_activation(part.to_activate_in_target);
-    let mut two = InspectedEnd::of_collection(session, part.source, part.source_name).await?;
+    one.allow_tenant_activation(part.to_activate_in_target);
+    let mut two =
+        InspectedEnd::from_live_collection(session, part.source, part.source_name).await?;
     match part.presence {
-        Some(presence) => two.follow_tenant_states(presence, &part.to_activate.folder),
-        None => two.allow_activation(part.to_activate),
+        Some(presence) => two.use_tenant_tracker(presence, &part.to_activate.folder),
+        None => two.allow_tenant_activation(part.to_activate),
     }
     two.limit_to_selection(&part.selection);
     if let Some(moved) = part.moved {
         part.selection.tenants = Some([moved.to.clone()].into());
-        two.present_as_tenant(moved);
+        two.read_tenant_under_other_name(moved);
     }
     if let Some(conversion) = part.conversion {
         two.set_conversion(conversion);
-        one.expect_converted_objects();
+        one.mark_objects_as_converted();
     }
     // The objects are compared as the target has stored them.
     two.definition = with_names(&one.definition, &part.renames.reversed())?;
@@ -160,7 +161,7 @@ impl Judge for CopyJudge {
             Change::Extra | Change::Different if self.rejected.contains(key) => {
                 Judgement::Explained("objects that were rejected")
             }
-            Change::Extra if is_new_since(times, self.began, self.is_filtered) => {
+            Change::Extra if is_object_new_since(times, self.began, self.is_filtered) => {
                 Judgement::Explained("objects added to the source after the start of the copy")
             }
             Change::Different if times.updated >= self.began => {

@@ -15,7 +15,7 @@ use crate::weaviate::{
 
 /// Compares the schemas, tenants and aliases of two ends, and adds the differences to `found`. All differences are
 /// counted, and at most `limit` are listed.
-pub(super) fn compare_definitions(
+pub(super) fn compare_schemas_tenants_and_aliases(
     (one, two): (&InspectedEnd, &InspectedEnd),
     names: &Renames,
     scope: &Scope,
@@ -58,7 +58,10 @@ fn setting_differences(
         notes.extend(SettingDifference::take_dropped_tuning(&mut differences));
         Ok::<_, Error>(differences)
     };
-    let mut differences = match (is_less_detailed(one, two), is_less_detailed(two, one)) {
+    let mut differences = match (
+        may_omit_settings_of_other(one, two),
+        may_omit_settings_of_other(two, one),
+    ) {
         (true, false) => in_newer(ours, theirs)?,
         (false, true) => in_newer(theirs, ours)?
             .into_iter()
@@ -66,7 +69,7 @@ fn setting_differences(
             .collect(),
         _ => definitions_match(ours, theirs)?,
     };
-    differences.extend(tenant_flag_differences(ours, theirs)?);
+    differences.extend(auto_tenant_setting_differences(ours, theirs)?);
     let releases = [one, two].map(|it| it.version.as_str().into());
     differences.extend(SettingDifference::in_repair(ours, theirs, &releases)?);
     let mut details: Vec<String> = differences.iter().map(describe_difference).collect();
@@ -79,17 +82,20 @@ fn setting_differences(
 
 /// True if the schema of `one` may omit settings that the schema of `two` has: `one` is a file of another program and
 /// `two` is not, or `one` comes from an older or unknown server version.
-fn is_less_detailed(one: &InspectedEnd, two: &InspectedEnd) -> bool {
-    if one.is_ours() != two.is_ours() {
-        return !one.is_ours();
+fn may_omit_settings_of_other(one: &InspectedEnd, two: &InspectedEnd) -> bool {
+    if one.is_live_or_own_archive() != two.is_live_or_own_archive() {
+        return !one.is_live_or_own_archive();
     }
-    match (major_and_minor(&one.version), major_and_minor(&two.version)) {
+    match (
+        parse_major_minor_version(&one.version),
+        parse_major_minor_version(&two.version),
+    ) {
         (Some(one), Some(two)) => one < two,
         (one, two) => one.is_none() && two.is_some(),
     }
 }
 
-fn major_and_minor(version: &str) -> Option<(u32, u32)> {
+fn parse_major_minor_version(version: &str) -> Option<(u32, u32)> {
     let mut numbers = version.split(['.', '-']);
     Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
 }
@@ -110,7 +116,10 @@ fn swap_sides(difference: SettingDifference) -> SettingDifference {
 
 /// Returns the differences between two schemas in `autoTenantCreation` and `autoTenantActivation`. These settings are
 /// compared separately, because a restore creates a collection without them and sets them at its end.
-fn tenant_flag_differences(one: &Definition, two: &Definition) -> Result<Vec<SettingDifference>> {
+fn auto_tenant_setting_differences(
+    one: &Definition,
+    two: &Definition,
+) -> Result<Vec<SettingDifference>> {
     let (one, two) = (one.value()?, two.value()?);
     let paths = ["autoTenantCreation", "autoTenantActivation"]
         .map(|flag| format!("/multiTenancyConfig/{flag}"));
@@ -177,7 +186,7 @@ fn alias_differences(
         return Ok(Vec::new());
     }
     let (Some(ours), Some(theirs)) = (&one.aliases, &two.aliases) else {
-        match one.is_ours() && two.is_ours() {
+        match one.is_live_or_own_archive() && two.is_live_or_own_archive() {
             true => found
                 .left_out
                 .push("aliases, because the key has no permission to list them".to_owned()),
@@ -212,7 +221,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = make(folder.path(), Format::Json, Codec::None, 1, 9);
         let end = |version: &str, value: u32| {
-            let mut seen = InspectedEnd::of_archive(Archive::open(&path).unwrap());
+            let mut seen = InspectedEnd::from_archive(Archive::open(&path).unwrap());
             seen.version = version.to_owned();
             let definition = format!(r#"{{"class":"A","setting":{value}}}"#);
             seen.definition = Definition::parse(definition).unwrap();

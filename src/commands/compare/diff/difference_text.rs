@@ -30,7 +30,7 @@ impl fmt::Display for Difference {
 impl Difference {
     /// Describes the difference in a sentence for the result of a job, with `one` and `two` as the words for the two
     /// ends. The sentence has no value from an object.
-    pub(super) fn sentence(&self, [one, two]: [&str; 2]) -> String {
+    pub(super) fn describe_without_values(&self, [one, two]: [&str; 2]) -> String {
         let state = |change: &Change| match change {
             Change::Missing => format!("is in {one}, but not in {two}"),
             Change::Extra => format!("is in {two}, but not in {one}"),

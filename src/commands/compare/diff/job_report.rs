@@ -44,7 +44,7 @@ fn write_tenants<S: Serializer>(tallies: &[TenantTally], to: S) -> Result<S::Ok,
 
 impl Comparison {
     /// Returns the result of the comparison as the member `verification` of a job's report.
-    pub(crate) fn report(&self) -> ReportedComparison<'_> {
+    pub(crate) fn to_job_report(&self) -> ReportedComparison<'_> {
         let counts = &self.counts;
         ReportedComparison {
             differences: counts.differences(),

@@ -47,7 +47,7 @@ impl LackingObjects {
 
     /// Notes an object that the archive lacks. `is_recent` is true if its time is less than [`SLOWEST_WRITE`] before
     /// the backup; an older object was certainly missed.
-    pub(super) fn add(&self, key: &Key, is_recent: bool) {
+    pub(super) fn note_lacking_object(&self, key: &Key, is_recent: bool) {
         let mut found = self.found.lock();
         found.has_missed |= !is_recent;
         match &self.listed {
@@ -71,7 +71,7 @@ impl LackingObjects {
     }
 
     /// Adds the findings of an earlier attempt about the objects that the archive lacks.
-    pub fn add_part(&self, part: LackingPart) {
+    pub fn add_earlier_findings(&self, part: LackingPart) {
         let mut found = self.found.lock();
         found.has_missed |= part.has_missed;
         found.undecided.extend(part.undecided);
@@ -79,7 +79,7 @@ impl LackingObjects {
 
     /// Returns the tenants in which a lacking object may have been either missed or stored late; `None` if an object
     /// was certainly missed.
-    pub fn undecided_tenants(&self) -> Option<BTreeSet<Tenant>> {
+    pub fn tenants_with_possibly_late_writes(&self) -> Option<BTreeSet<Tenant>> {
         let found = self.found.lock();
         (!found.has_missed).then(|| found.undecided.clone())
     }

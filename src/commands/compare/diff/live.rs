@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::end::{End, Inspected, InspectedEnd};
+use super::end::{End, InspectedCollection, InspectedEnd};
 use super::late_writes::{LATE, LackingObjects, SLOWEST_WRITE};
 use super::merge::{ComputedVectors, Judge, Judgement};
 use super::surplus::{KeyWriter, SurveyFiles};
@@ -47,12 +47,12 @@ pub async fn verify_live(
         limit,
         skip_inactive,
     };
-    verify_cluster(session, &request, &Replicas::default()).await
+    verify_live_with_replicas(session, &request, &Replicas::default()).await
 }
 
 /// Compares an archive, the first end of `request`, with a live collection like [`verify_live`]. `replicas` are the
 /// options for reading the replicas of that collection.
-pub(crate) async fn verify_cluster(
+pub(crate) async fn verify_live_with_replicas(
     session: &Session,
     request: &DiffRequest,
     replicas: &Replicas,
@@ -63,11 +63,12 @@ pub(crate) async fn verify_cluster(
     let archive = Archive::open_by(path, &session.context().policy)?;
     // Warnings are dropped here, because the earlier check for damage has already reported a destination that cannot be
     // written.
-    let _in_use = ArchivesInUse::of_comparison([&archive])?;
-    let one = InspectedEnd::of_archive(archive.clone());
+    let _in_use = ArchivesInUse::mark_for_comparison([&archive])?;
+    let one = InspectedEnd::from_archive(archive.clone());
     let mut two = InspectedEnd::inspect(session, &request.two, replicas).await?;
     let policy = session.context().policy;
-    two.adopt_archive_selection(&one, None, &policy).await?;
+    two.limit_to_other_archive_selection(&one, None, &policy)
+        .await?;
     let wanted = ComparisonOptions {
         limit: request.limit,
         skip_inactive: request.skip_inactive,
@@ -111,22 +112,22 @@ pub(crate) async fn verify_backup(
     client: &Client,
     since: &SinceBackup,
     folder: &Arc<JobFolder>,
-    source: Option<Inspected>,
+    source: Option<InspectedCollection>,
     rules: BackupComparison,
 ) -> Result<Comparison> {
     let name = archive.header().collection.clone();
-    let one = InspectedEnd::of_archive(archive);
+    let one = InspectedEnd::from_archive(archive);
     let mut two = match source {
-        Some(source) => InspectedEnd::of_inspected(source),
-        None => InspectedEnd::of_collection(session, client, &name).await?,
+        Some(source) => InspectedEnd::from_inspected_collection(source),
+        None => InspectedEnd::from_live_collection(session, client, &name).await?,
     };
     // Undo the block's settings in the schema, because writes may still be blocked for a clear that follows.
     two.definition = blocked_writes::schema_with_settings_before_block(folder, two.definition)?;
     if let Some(presence) = &since.presence {
-        two.follow_tenant_states(presence, folder);
+        two.use_tenant_tracker(presence, folder);
     }
     let policy = session.context().policy;
-    two.adopt_archive_selection(&one, since.ids.as_ref(), &policy)
+    two.limit_to_other_archive_selection(&one, since.ids.as_ref(), &policy)
         .await?;
     let wanted = ComparisonOptions {
         limit: NAMED,
@@ -167,12 +168,12 @@ pub(crate) async fn verify_restore(
     session: &Session,
     part: RestoredPart<'_>,
 ) -> Result<Comparison> {
-    verify_restore_activating(session, part, None, StageProgress::unrecorded()).await
+    verify_restore_activating_tenants(session, part, None, StageProgress::unrecorded()).await
 }
 
 /// Compares the restored objects with the archive like [`verify_restore`], but activates the tenants in `to_activate`
 /// in order to read them, and continues from the steps recorded in `progress`.
-pub(crate) async fn verify_restore_activating(
+pub(crate) async fn verify_restore_activating_tenants(
     session: &Session,
     mut part: RestoredPart<'_>,
     to_activate: Option<TenantsToActivate>,
@@ -187,26 +188,26 @@ pub(crate) async fn verify_restore_activating(
             is_target_first: false,
         },
     };
-    compare_restored(session, part, &judge, to_activate, progress).await
+    compare_archive_with_target(session, part, &judge, to_activate, progress).await
 }
 
-async fn compare_restored(
+async fn compare_archive_with_target(
     session: &Session,
     part: RestoredPart<'_>,
     judge: &dyn Judge,
     to_activate: Option<TenantsToActivate>,
     progress: StageProgress,
 ) -> Result<Comparison> {
-    let mut one = InspectedEnd::of_archive(part.archive);
+    let mut one = InspectedEnd::from_archive(part.archive);
     // The objects in the archive refer to the old names.
     one.definition = with_names(&part.definition, &part.renames.reversed())?;
     one.limit_to_selection(&part.selection);
-    let mut two = InspectedEnd::of_collection(session, part.client, part.name).await?;
+    let mut two = InspectedEnd::from_live_collection(session, part.client, part.name).await?;
     if let Some(to_activate) = to_activate {
-        two.allow_activation(to_activate);
+        two.allow_tenant_activation(to_activate);
     }
     if one.archive().and_then(Archive::conversion).is_some() {
-        two.expect_converted_objects();
+        two.mark_objects_as_converted();
     }
     let wanted = ComparisonOptions {
         limit: NAMED,
@@ -224,8 +225,11 @@ async fn compare_restored(
 }
 
 /// True if the archive holds every object of the collection, unchanged.
-pub(crate) async fn is_part_of(session: &Session, part: RestoredPart<'_>) -> Result<bool> {
-    let found = compare_restored(
+pub(crate) async fn archive_contains_whole_collection(
+    session: &Session,
+    part: RestoredPart<'_>,
+) -> Result<bool> {
+    let found = compare_archive_with_target(
         session,
         part,
         &SubsetJudge,
@@ -239,14 +243,14 @@ pub(crate) async fn is_part_of(session: &Session, part: RestoredPart<'_>) -> Res
 /// Compares an archive with the collection for `--replace`, and records in `files` which objects only the collection
 /// has (the surplus), which both have, and which are equal. Returns the comparison, and the latest update time of the
 /// objects that differ. `began` is the start of the comparison by the server's clock.
-pub(crate) async fn find_surplus(
+pub(crate) async fn compare_and_record_surplus(
     session: &Session,
     part: RestoredPart<'_>,
     files: Option<&SurveyFiles>,
     to_activate: Option<TenantsToActivate>,
     began: Option<i64>,
 ) -> Result<(Comparison, i64)> {
-    let writer = |file| KeyWriter::into_file(file, &session.state).map(Mutex::new);
+    let writer = |file| KeyWriter::new(file, &session.state).map(Mutex::new);
     let judge = ReplaceJudge {
         last_update: Mutex::new(0),
         began,
@@ -257,8 +261,10 @@ pub(crate) async fn find_surplus(
     };
     // No recorded progress is used, because the result permits deletions.
     let progress = StageProgress::unrecorded();
-    let found = compare_restored(session, part, &judge, to_activate, progress).await?;
-    judge.key_writers().try_for_each(|it| it.lock().finish())?;
+    let found = compare_archive_with_target(session, part, &judge, to_activate, progress).await?;
+    judge
+        .key_writers()
+        .try_for_each(|it| it.lock().write_remaining_keys())?;
     let last_update = if found.counts.unreadable == 0 {
         *judge.last_update.lock()
     } else {
@@ -289,39 +295,39 @@ impl<'a> ReplaceJudge<'a> {
             .began
             .filter(|_| self.is_repeated.load(Ordering::Relaxed))
         {
-            Some(began) => Version::read_after(times.updated, began),
+            Some(began) => Version::from_update_time(times.updated, began),
             None => Version::Updated(times.updated),
         }
     }
 }
 
 impl Judge for ReplaceJudge<'_> {
-    fn start(&self) {
+    fn reset_for_new_read(&self) {
         for file in self.key_writers() {
-            file.lock().start();
+            file.lock().set_previous_keys_aside();
         }
     }
 
-    fn begin_repeated_read(&self) {
+    fn note_repeated_read(&self) {
         self.is_repeated.store(true, Ordering::Relaxed);
     }
 
     fn note_common_object(&self, key: &Key, times: Times) {
         if let Some(common) = &self.common {
-            common.lock().add(key, self.version_to_record(times));
+            common.lock().add_key(key, self.version_to_record(times));
         }
     }
 
     fn note_equal_object(&self, key: &Key, times: Times) {
         if let (Some(equal), Some(began)) = (&self.equal, self.began) {
-            let version = Version::read_after(times.updated, began);
-            equal.lock().add(key, version);
+            let version = Version::from_update_time(times.updated, began);
+            equal.lock().add_key(key, version);
         }
     }
 
     fn classify_difference(&self, change: Change, key: &Key, times: Option<Times>) -> Judgement {
         if let (Change::Extra, Some(times), Some(surplus)) = (change, times, &self.surplus) {
-            surplus.lock().add(key, self.version_to_record(times));
+            surplus.lock().add_key(key, self.version_to_record(times));
         }
         if let (Change::Different, Some(times)) = (change, times) {
             let mut last = self.last_update.lock();
@@ -357,7 +363,7 @@ pub(crate) const DELETED_SINCE: &str = "objects deleted after the start of the b
 
 /// True if an object was created at or after `since`. With a filter, an object that was updated since counts too,
 /// because it may match only after that change.
-pub(super) fn is_new_since(times: Times, since: i64, is_filtered: bool) -> bool {
+pub(super) fn is_object_new_since(times: Times, since: i64, is_filtered: bool) -> bool {
     times.created >= since || is_filtered && times.updated >= since
 }
 
@@ -387,11 +393,11 @@ pub(crate) fn recreated_source_error(why: &str) -> Error {
 }
 
 impl SinceBackup {
-    fn is_recent(&self, time: i64) -> bool {
+    fn is_within_slow_write_period(&self, time: i64) -> bool {
         time > 0 && time >= self.started - SLOWEST_WRITE
     }
 
-    fn is_unreadable(&self, key: &Key) -> bool {
+    fn is_in_unreadable_tenant(&self, key: &Key) -> bool {
         let obstacle = self
             .presence
             .as_ref()
@@ -431,7 +437,7 @@ impl Judge for SinceBackup {
             (Judgement::Differs, [Some(then), Some(now)])
                 if self.has_true_versions
                     && then.updated != now.updated
-                    && self.is_recent(now.updated) =>
+                    && self.is_within_slow_write_period(now.updated) =>
             {
                 Judgement::Explained(LATE)
             }
@@ -441,7 +447,8 @@ impl Judge for SinceBackup {
                 } else {
                     now.created
                 };
-                self.lacking.add(key, self.is_recent(time));
+                self.lacking
+                    .note_lacking_object(key, self.is_within_slow_write_period(time));
                 Judgement::Differs
             }
             (judgement, _) => judgement,
@@ -451,14 +458,14 @@ impl Judge for SinceBackup {
     fn classify_difference(&self, change: Change, key: &Key, times: Option<Times>) -> Judgement {
         let times = times.unwrap_or_default();
         match change {
-            Change::Missing if self.is_unreadable(key) => Judgement::Explained(
+            Change::Missing if self.is_in_unreadable_tenant(key) => Judgement::Explained(
                 "objects that were not compared, because their tenant was deactivated",
             ),
             Change::Missing => Judgement::Explained(DELETED_SINCE),
             Change::Extra if self.rejected.contains(key) => {
                 Judgement::Explained("objects that the backup could not read")
             }
-            Change::Extra if is_new_since(times, self.started, self.is_filtered) => {
+            Change::Extra if is_object_new_since(times, self.started, self.is_filtered) => {
                 Judgement::Explained("objects added after the start of the backup")
             }
             Change::Different if times.updated >= self.started => {
@@ -521,7 +528,7 @@ impl Comparison {
         let mut sentences: Vec<String> = self
             .shown
             .iter()
-            .map(|difference| difference.sentence(self.ends))
+            .map(|difference| difference.describe_without_values(self.ends))
             .collect();
         let more = counts.differences().saturating_sub(self.shown.len() as u64);
         if more > 0 {

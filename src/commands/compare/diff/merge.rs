@@ -47,7 +47,7 @@ pub(super) trait Judge: Sync {
     }
 
     /// Tells the judge that both ends were read completely and are about to be read again, because a replica was stale.
-    fn begin_repeated_read(&self) {}
+    fn note_repeated_read(&self) {}
 
     /// Tells the judge that both ends have this object. `times` are those at the second end.
     fn note_common_object(&self, _key: &Key, _times: Times) {}
@@ -56,7 +56,7 @@ pub(super) trait Judge: Sync {
     fn note_equal_object(&self, _key: &Key, _times: Times) {}
 
     /// Tells the judge that a read of both ends starts, so that its judgements from an earlier read no longer count.
-    fn start(&self) {}
+    fn reset_for_new_read(&self) {}
 
     /// Returns the judge's record of the objects that the archive lacks, if the judge keeps such a record. A resumed
     /// comparison adds the findings of earlier attempts to that record.
@@ -87,7 +87,7 @@ pub(super) struct ComputedVectors {
 impl ComputedVectors {
     const WHY: &str = "objects with a vector that the server has computed";
 
-    fn explains(&self, part: &Part) -> bool {
+    fn explains_differing_part(&self, part: &Part) -> bool {
         let Part::VectorForm { name, one, two } = part else {
             return false;
         };
@@ -188,7 +188,7 @@ pub(super) struct Progress<'a> {
 }
 
 impl Progress<'_> {
-    fn report(&self) {
+    fn emit_progress_event(&self) {
         let [one, two] = self.read.each_ref().map(|it| it.load(Ordering::Relaxed));
         let (objects, total) = (one.max(two), self.total);
         self.reporter.event(&Event::Compared { objects, total });
@@ -230,22 +230,26 @@ impl<'a> Merge<'a> {
 
     /// Compares the objects of both ends up to the end of the range. If `steps` is given, the differences are moved to
     /// that recorder, and do not stay in `counts` and `shown`.
-    pub async fn run(&mut self, mut steps: Option<&mut StepRecorder<'_>>) -> Result<(), Stop> {
+    pub async fn compare_whole_range(
+        &mut self,
+        mut steps: Option<&mut StepRecorder<'_>>,
+    ) -> Result<(), Stop> {
         let mut reported = [0; 2];
         while let Some((key, pair)) = self.sides.next().await? {
-            let any = |is: fn(&HashedObject) -> bool| pair.sides().into_iter().flatten().any(is);
+            let any =
+                |is: fn(&HashedObject) -> bool| pair.as_options().into_iter().flatten().any(is);
             let page_end = any(|it| it.is_last_of_page).then(|| key.clone());
             let is_key_over = !any(|it| it.is_repeated_next);
             if let Some(steps) = &mut steps {
-                steps.count_pair(&key, &pair);
+                steps.tally_objects_at_key(&key, &pair);
             }
             if let Some(pair) = pair.filter(|it| it.kind == EntryKind::Object) {
-                self.compare_pair(key, pair);
+                self.compare_objects_at_key(key, pair);
             }
             if let Some(key) = page_end {
                 // Finish the objects of this page now, because reading the next object drops it.
-                self.classify_undecided()?;
-                self.add_differing_parts()?;
+                self.classify_computed_vector_differences()?;
+                self.add_details_to_listed_differences()?;
                 let (one, two) = self.sides.streams();
                 let read = [one.tallies.count(), two.tallies.count()];
                 for (end, sum) in self.progress.read.iter().enumerate() {
@@ -258,7 +262,7 @@ impl<'a> Merge<'a> {
                 {
                     self.record_step(steps, Some(&key))?;
                 }
-                self.progress.report();
+                self.progress.emit_progress_event();
             }
         }
         Ok(steps.map_or(Ok(()), |steps| self.record_step(steps, None))?)
@@ -272,7 +276,7 @@ impl<'a> Merge<'a> {
         steps.record_step(last, std::mem::take(&mut self.counts), shown)
     }
 
-    fn compare_pair(&mut self, key: Key, pair: Pair<HashedObject, HashedObject>) {
+    fn compare_objects_at_key(&mut self, key: Key, pair: Pair<HashedObject, HashedObject>) {
         if let Pair::Both(_, two) = &pair {
             self.judge.note_common_object(&key, two.times);
         }
@@ -308,13 +312,13 @@ impl<'a> Merge<'a> {
         {
             self.undecided.insert(key, times);
         } else {
-            self.count_difference(change, key, times);
+            self.classify_and_count_difference(change, key, times);
         }
     }
 
     /// Decides for each differing object on the current pages whether only computed vectors differ, and counts it as
     /// explained or as different.
-    fn classify_undecided(&mut self) -> Result<()> {
+    fn classify_computed_vector_differences(&mut self) -> Result<()> {
         let undecided = std::mem::take(&mut self.undecided);
         let Some(computed) = self
             .judge
@@ -323,9 +327,10 @@ impl<'a> Merge<'a> {
         else {
             return Ok(());
         };
-        let parts = self.differing_parts(&undecided.keys().cloned().collect())?;
-        let are_computed =
-            |parts: &Vec<Part>| !parts.is_empty() && parts.iter().all(|it| computed.explains(it));
+        let parts = self.differing_properties_and_vectors(&undecided.keys().cloned().collect())?;
+        let are_computed = |parts: &Vec<Part>| {
+            !parts.is_empty() && parts.iter().all(|it| computed.explains_differing_part(it))
+        };
         for (key, times) in undecided {
             if parts.get(&key).is_some_and(are_computed) {
                 *self
@@ -334,7 +339,7 @@ impl<'a> Merge<'a> {
                     .entry(ComputedVectors::WHY)
                     .or_default() += 1;
             } else {
-                self.count_difference(Change::Different, key, times);
+                self.classify_and_count_difference(Change::Different, key, times);
             }
         }
         Ok(())
@@ -342,7 +347,10 @@ impl<'a> Merge<'a> {
 
     /// Returns, for each `wanted` object on the current pages, the selected properties and vectors in which the two
     /// ends differ.
-    fn differing_parts(&mut self, wanted: &BTreeSet<Key>) -> Result<BTreeMap<Key, Vec<Part>>> {
+    fn differing_properties_and_vectors(
+        &mut self,
+        wanted: &BTreeSet<Key>,
+    ) -> Result<BTreeMap<Key, Vec<Part>>> {
         let (one, two) = self.sides.streams();
         let (ones, mut twos) = (
             one.parse_wanted_objects(wanted)?,
@@ -350,24 +358,29 @@ impl<'a> Merge<'a> {
         );
         let compared = ones.into_iter().map(|(key, one)| {
             let mut parts = one.parts_that_differ(&twos.remove(&key).unwrap_or_default());
-            parts.retain(|part| is_selected(part, &self.selection));
+            parts.retain(|part| is_part_selected(part, &self.selection));
             (key, parts)
         });
         Ok(compared.collect())
     }
 
-    fn count_difference(&mut self, change: Change, key: Key, times: [Option<Times>; 2]) {
+    fn classify_and_count_difference(
+        &mut self,
+        change: Change,
+        key: Key,
+        times: [Option<Times>; 2],
+    ) {
         match self.judge.classify_with_both_times(change, &key, times) {
             Judgement::Ignored => {}
             Judgement::Explained(why) => *self.counts.explained.entry(why).or_default() += 1,
             Judgement::Differs => {
-                self.counts.count(change);
-                self.list_difference(change, key);
+                self.counts.count_object_difference(change);
+                self.list_difference_within_limit(change, key);
             }
         }
     }
 
-    fn list_difference(&mut self, change: Change, key: Key) {
+    fn list_difference_within_limit(&mut self, change: Change, key: Key) {
         if self.shown.len() >= self.limit {
             return;
         }
@@ -383,12 +396,12 @@ impl<'a> Merge<'a> {
     }
 
     /// Adds to each listed difference on the current pages the properties and vectors that differ.
-    fn add_differing_parts(&mut self) -> Result<()> {
+    fn add_details_to_listed_differences(&mut self) -> Result<()> {
         if self.pending.is_empty() {
             return Ok(());
         }
         let wanted: BTreeSet<Key> = self.pending.keys().cloned().collect();
-        for (key, mut differing) in self.differing_parts(&wanted)? {
+        for (key, mut differing) in self.differing_properties_and_vectors(&wanted)? {
             let place = self.pending.get(&key).copied().unwrap_or(usize::MAX);
             if let Some(Difference::Object {
                 parts, part_count, ..
@@ -404,7 +417,7 @@ impl<'a> Merge<'a> {
     }
 }
 
-fn is_selected(part: &Part, selection: &Selection) -> bool {
+fn is_part_selected(part: &Part, selection: &Selection) -> bool {
     match part {
         Part::Property { .. } => true,
         Part::VectorForm { name, .. } | Part::VectorNumber { name, .. } => {
@@ -421,7 +434,7 @@ mod tests {
     use super::super::end::{InspectedEnd, Scope};
     use super::super::reading::{Feed, ReadRange};
     use super::super::sort::Sorted;
-    use super::super::steps::resume_ranges;
+    use super::super::steps::resume_range_recorders;
     use super::*;
     use crate::archive::tests::make;
     use crate::archive::{Archive, Format};
@@ -497,7 +510,7 @@ mod tests {
             is_resumed: false,
             has_marks: false,
         };
-        let reading = ReadTask::begin(feed, reach, shape.clone(), &scope);
+        let reading = ReadTask::spawn(feed, reach, shape.clone(), &scope);
         Side::new(reading, shape)
     }
 
@@ -512,7 +525,7 @@ mod tests {
         };
         let mut merge = Merge::new(one, two, &StrictJudge, &progress);
         merge.limit = 5;
-        assert!(merge.run(None).await.is_ok());
+        assert!(merge.compare_whole_range(None).await.is_ok());
         // Every third object of the first end is also in the second one, up to the end of the first.
         let (all, both) = (PAGES * OBJECTS, PAGES * OBJECTS / 3);
         let counts = (merge.counts.missing, merge.counts.extra);
@@ -532,30 +545,38 @@ mod tests {
         seen: &InspectedEnd,
         steps: &StageProgress,
     ) -> u64 {
-        let (mut all, _) = resume_ranges(steps, &[Bounds::ALL_KEYS], [seen, seen], None).unwrap();
+        let (mut all, _) =
+            resume_range_recorders(steps, &[Bounds::ALL_KEYS], [seen, seen], None).unwrap();
         let recorder = &mut all[0];
         let reach = ReadRange {
-            range: recorder.walk.rest().unwrap().clone(),
+            range: recorder.walk.remaining_keys().unwrap().clone(),
             is_resumed: recorder.walk.is_resumed(),
             has_marks: false,
         };
         let side = |feed: Feed| {
             let shape = Shape::of(&seen.definition).unwrap();
-            let reading = ReadTask::begin(feed, reach.clone(), shape.clone(), &Scope::default());
+            let reading = ReadTask::spawn(feed, reach.clone(), shape.clone(), &Scope::default());
             Side::new(reading, shape)
         };
         let mut distinct = keys.to_vec();
         distinct.dedup();
         let mut distinct = Sorted::of_keys(state, &distinct).unwrap();
         let one = side(Feed::Sorted(Sorted::of_keys(state, keys).unwrap()));
-        let two = side(Feed::Scripted(Box::new(move || distinct.next().unwrap())));
+        let two = side(Feed::Scripted(Box::new(move || {
+            distinct.next_page().unwrap()
+        })));
         let progress = Progress {
             reporter: &Silent,
             total: None,
             read: Default::default(),
         };
         let mut merge = Merge::new(one, two, &StrictJudge, &progress);
-        assert!(merge.run(Some(&mut *recorder)).await.is_ok());
+        assert!(
+            merge
+                .compare_whole_range(Some(&mut *recorder))
+                .await
+                .is_ok()
+        );
         recorder.found.counts.repeated
     }
 
@@ -564,23 +585,23 @@ mod tests {
         let (folder, job) = job_for_tests();
         let state = StateDir::look(folder.path());
         let archive = Archive::open(&make(folder.path(), Format::Json, Codec::None, 1, 1));
-        let seen = InspectedEnd::of_archive(archive.unwrap());
+        let seen = InspectedEnd::from_archive(archive.unwrap());
         // The first page ends with the second of four objects with one id. A page of the other end ends with the second
         // repeated id, and another one with an id that is not repeated.
         let ids = (0..3_500).chain([998; 3]).chain([1_999; 3]);
         let mut keys = Vec::from_iter(ids.map(|id| Key::of(ObjectId::from_u128(id))));
         keys.sort();
-        let whole = StageProgress::of(&job, "A", "whole");
+        let whole = StageProgress::for_collection(&job, "A", "whole");
         assert_eq!(count_repeats(&state, &keys, &seen, &whole).await, 6);
         let mut steps = Vec::<(Bounds, serde_json::Value)>::new();
         whole
-            .replay(|range, found| steps.push((range, found)))
+            .for_each_valid_step(|range, found| steps.push((range, found)))
             .unwrap();
         assert!(steps.len() > 1);
         for kept in 1..steps.len() {
-            let interrupted = StageProgress::of(&job, "A", &kept.to_string());
+            let interrupted = StageProgress::for_collection(&job, "A", &kept.to_string());
             for (range, found) in &steps[..kept] {
-                interrupted.record(range, found).unwrap();
+                interrupted.record_step(range, found).unwrap();
             }
             assert_eq!(
                 count_repeats(&state, &keys, &seen, &interrupted).await,

@@ -37,13 +37,14 @@ use crate::weaviate::Replicas;
 
 pub(crate) use after_copy::{CopiedPart, verify_copy};
 pub use end::End;
-pub(crate) use end::Inspected;
+pub(crate) use end::InspectedCollection;
 pub(crate) use late_writes::{LATE, LackingObjects, LackingPart, SLOWEST_WRITE};
-pub(crate) use live::verify_cluster;
 pub use live::verify_live;
+pub(crate) use live::verify_live_with_replicas;
 pub(crate) use live::{
-    BackupComparison, DELETED_SINCE, RestoredPart, SinceBackup, as_target_error, find_surplus,
-    is_part_of, recreated_source_error, verify_backup, verify_restore, verify_restore_activating,
+    BackupComparison, DELETED_SINCE, RestoredPart, SinceBackup, archive_contains_whole_collection,
+    as_target_error, compare_and_record_surplus, recreated_source_error, verify_backup,
+    verify_restore, verify_restore_activating_tenants,
 };
 pub use report::{Change, Comparison, Counts, Difference, EndTally, MAX_LISTED_PARTS};
 pub(crate) use surplus::SurveyFiles;
@@ -71,11 +72,11 @@ pub struct DiffRequest {
 /// Compares two collections or archives, and returns the result after every object of both was read. Differences are
 /// not an error.
 pub async fn diff(session: &Session, request: &DiffRequest) -> Result<Comparison> {
-    diff_clusters(session, request, [&Replicas::default(); 2]).await
+    diff_with_replica_options(session, request, [&Replicas::default(); 2]).await
 }
 
 /// Compares two collections or archives like [`diff`]. `replicas` are the options for reading the replicas of each end.
-pub(crate) async fn diff_clusters(
+pub(crate) async fn diff_with_replica_options(
     session: &Session,
     request: &DiffRequest,
     replicas: [&Replicas; 2],
@@ -83,8 +84,10 @@ pub(crate) async fn diff_clusters(
     let mut one = InspectedEnd::inspect(session, &request.one, replicas[0]).await?;
     let mut two = InspectedEnd::inspect(session, &request.two, replicas[1]).await?;
     let policy = session.context().policy;
-    one.adopt_archive_selection(&two, None, &policy).await?;
-    two.adopt_archive_selection(&one, None, &policy).await?;
+    one.limit_to_other_archive_selection(&two, None, &policy)
+        .await?;
+    two.limit_to_other_archive_selection(&one, None, &policy)
+        .await?;
     let wanted = ComparisonOptions {
         limit: request.limit,
         skip_inactive: request.skip_inactive,
@@ -100,7 +103,7 @@ pub(crate) async fn diff_clusters(
         .into_iter()
         .filter_map(|seen| seen.archive().cloned())
         .collect();
-    let in_use = ArchivesInUse::of_comparison(&archives)?;
+    let in_use = ArchivesInUse::mark_for_comparison(&archives)?;
     in_use.warnings.iter().for_each(|why| session.warn(why));
     compare_ends(session, one, two, &wanted, &StrictJudge).await
 }
@@ -144,21 +147,21 @@ fn compare_ends<'a>(
     wanted: &'a ComparisonOptions,
     judge: &'a dyn Judge,
 ) -> OperationFuture<'a, Comparison> {
-    Box::pin(plan_and_compare(session, one, two, wanted, judge))
+    Box::pin(show_plan_and_compare(session, one, two, wanted, judge))
 }
 
-async fn plan_and_compare(
+async fn show_plan_and_compare(
     session: &Session,
     one: InspectedEnd,
     two: InspectedEnd,
     wanted: &ComparisonOptions,
     judge: &dyn Judge,
 ) -> Result<Comparison> {
-    let scope = Scope::of(&one, &two, &wanted.selection, wanted.skip_inactive)?;
+    let scope = Scope::common_to_both_ends(&one, &two, &wanted.selection, wanted.skip_inactive)?;
     session.show_plan(&comparison_plan(&one, &two, &scope));
     let mut found = Comparison {
-        one: EndTally::empty_for_end(&one.title),
-        two: EndTally::empty_for_end(&two.title),
+        one: EndTally::empty_with_title(&one.title),
+        two: EndTally::empty_with_title(&two.title),
         left_out: scope.inactive.clone(),
         ..Comparison::default()
     };
@@ -177,13 +180,22 @@ async fn plan_and_compare(
     }
     let names = match &wanted.renames {
         Some(renames) => renames.clone(),
-        None => renamed_references::derive_renames(&one.definition, &two.definition)?,
+        None => renamed_references::derive_collection_renames(&one.definition, &two.definition)?,
     };
     found
         .notes
-        .extend(renamed_references::rename_notes(&one.definition, &names)?);
+        .extend(renamed_references::describe_renamed_references(
+            &one.definition,
+            &names,
+        )?);
     if wanted.is_definition_compared {
-        definition::compare_definitions((&one, &two), &names, &scope, wanted.limit, &mut found)?;
+        definition::compare_schemas_tenants_and_aliases(
+            (&one, &two),
+            &names,
+            &scope,
+            wanted.limit,
+            &mut found,
+        )?;
     }
     // Prefer the name of the live collection, because the archive may have the name of another one, which is not read
     // at all.
@@ -199,9 +211,11 @@ async fn plan_and_compare(
     };
     found = ends.compare_objects(session, wanted, judge, &found).await?;
     for end in [&ends.one, &ends.two] {
-        found.left_out.extend(end.check_identity(session).await?);
+        found
+            .left_out
+            .extend(end.check_collection_not_replaced(session).await?);
     }
-    check_digests(&found)?;
+    check_digests_agree(&found)?;
     let selection = &wanted.selection;
     let may_match_nothing =
         selection.selects_objects() || selection.tenants.as_ref().is_some_and(|it| it.is_empty());
@@ -210,7 +224,7 @@ async fn plan_and_compare(
         if !(may_match_nothing || wanted.may_be_empty && is_empty) {
             found
                 .left_out
-                .extend(ends.scope.unread_archive_note(seen, read));
+                .extend(ends.scope.describe_archive_if_unread(seen, read));
         }
     }
     let replicas = [&ends.one, &ends.two]
@@ -225,7 +239,7 @@ async fn plan_and_compare(
         for (seen, read) in [(&ends.one, &found.one), (&ends.two, &found.two)] {
             found
                 .notes
-                .extend(seen.concurrent_change_note(session, read).await?);
+                .extend(seen.recount_and_describe_changes(session, read).await?);
         }
     }
     Ok(found)
@@ -254,7 +268,7 @@ fn comparison_plan(one: &InspectedEnd, two: &InspectedEnd, scope: &Scope) -> Pla
 
 /// Fails if all objects were found equal but the digests of the two ends differ. The digests thus check the comparison
 /// independently.
-fn check_digests(found: &Comparison) -> Result<()> {
+fn check_digests_agree(found: &Comparison) -> Result<()> {
     let counts = &found.counts;
     let is_equal = counts.objects() == 0 && counts.unreadable == 0 && counts.explained.is_empty();
     let (one, two) = (&found.one, &found.two);

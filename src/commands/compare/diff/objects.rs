@@ -9,7 +9,7 @@ use super::end::{InspectedEnd, Scope};
 use super::merge::{Judge, Merge, Progress, Side};
 use super::reading::{ReadRange, ReadTask, Stop};
 use super::report::{Comparison, EndTally};
-use super::steps::{RangeFindings, StepRecorder, resume_ranges};
+use super::steps::{RangeFindings, StepRecorder, resume_range_recorders};
 use crate::archive::{Assurance, Selection};
 use crate::commands::live::progress::ListedObjects;
 use crate::commands::session::Session;
@@ -50,33 +50,33 @@ impl Ends {
         before: &Comparison,
     ) -> Result<Comparison> {
         let policy = session.context().policy.apart();
-        let progress = self.comparison_progress(&wanted.progress)?;
+        let progress = self.stage_progress_for_these_ends(&wanted.progress)?;
         let round = |is_unsorted| {
             Ok::<_, Error>(Round {
                 session,
                 judge,
                 limit: wanted.limit.saturating_sub(before.shown.len()),
                 is_unsorted,
-                progress: progress.based_on(&is_unsorted)?,
+                progress: progress.with_basis(&is_unsorted)?,
             })
         };
         let rounds = [round(false)?, round(true)?];
         let mut checks = Vec::new();
         for (end, place) in [(&self.one, "first end"), (&self.two, "second end")] {
-            let check = end.replica_check(session, &policy, &self.scope);
-            let progress = progress.based_on(&place)?;
-            checks.extend(check.map(|check| (end, check.with_recorded_start(progress))));
+            let check = end.new_stale_replica_check(session, &policy, &self.scope);
+            let progress = progress.with_basis(&place)?;
+            checks.extend(check.map(|check| (end, check.with_recorded_read_start(progress))));
         }
         'again: loop {
             for (_, check) in &mut checks {
                 check.prepare_for_read().await?;
             }
             let (mut found, mut unproven) = (before.clone(), Vec::new());
-            self.merge_in_any_order(&rounds, &mut found).await?;
+            self.compare_sorting_if_needed(&rounds, &mut found).await?;
             for (end, check) in &mut checks {
                 match check.accept_or_repeat_read().await? {
                     ControlFlow::Continue(()) => {
-                        judge.begin_repeated_read();
+                        judge.note_repeated_read();
                         rounds.iter().try_for_each(|it| it.progress.start_over())?;
                         continue 'again;
                     }
@@ -93,17 +93,21 @@ impl Ends {
 
     /// Returns the part of a stage's progress that belongs to a comparison of the same properties and vectors of the
     /// same two ends.
-    fn comparison_progress(&self, of_stage: &StageProgress) -> Result<StageProgress> {
+    fn stage_progress_for_these_ends(&self, of_stage: &StageProgress) -> Result<StageProgress> {
         let parts = Selection {
             tenants: None,
             ..self.scope.selection.clone()
         };
-        of_stage.based_on(&(self.one.fingerprint(), self.two.fingerprint(), parts))
+        of_stage.with_basis(&(
+            self.one.identifying_strings(),
+            self.two.identifying_strings(),
+            parts,
+        ))
     }
 
     /// Compares the objects of both ends, and adds the findings to `found`. If an archive turns out to be unsorted,
     /// sorts that archive and starts again.
-    async fn merge_in_any_order(
+    async fn compare_sorting_if_needed(
         &self,
         [sorted, unsorted]: &[Round<'_>; 2],
         found: &mut Comparison,
@@ -111,8 +115,8 @@ impl Ends {
         if !self.scope.objects {
             return Ok(());
         }
-        let outcome = match self.compare_one_round(sorted, found).await {
-            Err(Stop::Disorder) => self.compare_one_round(unsorted, found).await,
+        let outcome = match self.compare_all_ranges_once(sorted, found).await {
+            Err(Stop::Disorder) => self.compare_all_ranges_once(unsorted, found).await,
             outcome => outcome,
         };
         outcome.map_err(|stop| match stop {
@@ -121,25 +125,25 @@ impl Ends {
         })
     }
 
-    async fn compare_one_round(
+    async fn compare_all_ranges_once(
         &self,
         round: &Round<'_>,
         found: &mut Comparison,
     ) -> Result<(), Stop> {
-        round.judge.start();
+        round.judge.reset_for_new_read();
         let ends = [&self.one, &self.two];
         let ranges = match round.is_unsorted {
             true => vec![Bounds::ALL_KEYS],
             false => self
                 .one
-                .parallel_ranges_with(&self.two, &round.session.tuning),
+                .parallel_key_ranges(&self.two, &round.session.tuning),
         };
         if round.progress.is_recorded() {
             round
                 .progress
-                .cover_tenants(&self.scope.compared_tenants(ends))?;
+                .declare_covered_tenants(&self.scope.compared_tenants(ends))?;
         }
-        let (mut recorders, listed) = resume_ranges(
+        let (mut recorders, listed) = resume_range_recorders(
             &round.progress,
             &ranges,
             ends,
@@ -158,12 +162,12 @@ impl Ends {
         let mut shown = Vec::new();
         for recorder in recorders {
             let RangeFindings { counts, .. } = recorder.found;
-            found.counts.add_objects(counts);
+            found.counts.add_object_counts(counts);
             shown.extend(recorder.found.shown);
         }
         let [one, two] = tallies;
-        found.one = EndTally::of(self.one.title.clone(), one);
-        found.two = EndTally::of(self.two.title.clone(), two);
+        found.one = EndTally::from_tallies(self.one.title.clone(), one);
+        found.two = EndTally::from_tallies(self.two.title.clone(), two);
         found.shown.extend(shown.into_iter().take(round.limit));
         Ok(())
     }
@@ -179,23 +183,25 @@ impl Ends {
     ) -> Result<(), Stop> {
         let reach = |it: &StepRecorder<'_>| {
             Some(ReadRange {
-                range: it.walk.rest()?.clone(),
+                range: it.walk.remaining_keys()?.clone(),
                 is_resumed: it.walk.is_resumed(),
                 has_marks: round.progress.is_recorded(),
             })
         };
         let reaches = Vec::from_iter(recorders.iter().filter_map(reach));
-        let ones = self.open_sides(round, &self.one, &self.names, &reaches, &listed[0]);
+        let ones = self.open_object_streams(round, &self.one, &self.names, &reaches, &listed[0]);
         let ones = ones.await?;
         let same_names = Renames::default();
-        let twos = self.open_sides(round, &self.two, &same_names, &reaches, &listed[1]);
+        let twos = self.open_object_streams(round, &self.two, &same_names, &reaches, &listed[1]);
         let twos = twos.await?;
         let progress = Progress {
             reporter: &*round.session.reporter,
             total: self.one.total.max(self.two.total),
             read: tallies.each_ref().map(|it| it.count().into()),
         };
-        let open = recorders.iter_mut().filter(|it| it.walk.rest().is_some());
+        let open = recorders
+            .iter_mut()
+            .filter(|it| it.walk.remaining_keys().is_some());
         let merges = ones.into_iter().zip(twos).zip(open);
         let merges = merges.map(|((one, two), recorder)| {
             let mut merge = Merge::new(one, two, round.judge, &progress);
@@ -206,7 +212,7 @@ impl Ends {
         let mut merges = Vec::from_iter(merges);
         let mut running = Vec::new();
         for (merge, recorder) in &mut merges {
-            running.push(merge.run(Some(&mut **recorder)));
+            running.push(merge.compare_whole_range(Some(&mut **recorder)));
         }
         try_join_all(running).await?;
         for (mut merge, _) in merges {
@@ -218,7 +224,7 @@ impl Ends {
     }
 
     /// Starts to read one end, and returns a stream of its objects for each of the `reaches`.
-    async fn open_sides(
+    async fn open_object_streams(
         &self,
         round: &Round<'_>,
         end: &InspectedEnd,
@@ -226,7 +232,7 @@ impl Ends {
         reaches: &[ReadRange],
         listed: &ListedObjects,
     ) -> Result<Vec<Side>> {
-        end.continue_replica_check(listed);
+        end.resume_replica_check(listed);
         if reaches.is_empty() {
             return Ok(Vec::new());
         }
@@ -235,7 +241,7 @@ impl Ends {
             shape = shape.aligned_with(&*Shape::of(&other.definition)?);
         }
         let ranges = Vec::from_iter(reaches.iter().map(|it| it.range.clone()));
-        let feeds = end.open_feeds(
+        let feeds = end.open_sorted_feeds(
             round.session,
             &self.scope,
             &ranges,
@@ -244,11 +250,11 @@ impl Ends {
         );
         let side = |(feed, reach): (_, &ReadRange)| {
             let reach = ReadRange {
-                has_marks: reach.has_marks && end.can_mark_positions(),
+                has_marks: reach.has_marks && end.has_keys_as_page_cursors(),
                 ..reach.clone()
             };
             Side::new(
-                ReadTask::begin(feed, reach, shape.clone(), &self.scope),
+                ReadTask::spawn(feed, reach, shape.clone(), &self.scope),
                 shape.clone(),
             )
         };

@@ -42,8 +42,8 @@ impl Feed {
             Feed::Tenants(pages) => pages.next().await,
             Feed::Activated(pages) => pages.next().await,
             Feed::Archived(pages) => pages.next().await,
-            Feed::Sorted(sorted) => sorted.next(),
-            Feed::SortedTenants(sorted) => sorted.next().await,
+            Feed::Sorted(sorted) => sorted.next_page(),
+            Feed::SortedTenants(sorted) => sorted.next_page().await,
             #[cfg(test)]
             Feed::Scripted(next) => Ok(next()),
         }
@@ -51,7 +51,7 @@ impl Feed {
 
     /// Returns the reason to stop reading because `key` does not come after the previous key. For an archive, the
     /// reason asks for a sort; for any other feed it is a failure.
-    fn out_of_order_stop(&self, key: &Key) -> Stop {
+    fn out_of_order_error(&self, key: &Key) -> Stop {
         match self {
             Feed::Archived(_) => Stop::Disorder,
             _ => Stop::Failed(Error::new(
@@ -157,7 +157,7 @@ pub(super) struct ReadTask {
 
 impl ReadTask {
     /// Starts the task that reads and hashes the pages of `feed`. All its keys must lie within `reach`.
-    pub fn begin(feed: Feed, reach: ReadRange, shape: Arc<Shape>, scope: &Scope) -> Self {
+    pub fn spawn(feed: Feed, reach: ReadRange, shape: Arc<Shape>, scope: &Scope) -> Self {
         let (sender, pages) = mpsc::channel(1);
         let mut hashing = ObjectHasher::new(shape, scope.clone());
         if let (true, Bounds::Keys { after, .. }) = (reach.is_resumed, &reach.range) {
@@ -177,7 +177,7 @@ impl ReadTask {
         ReadTask {
             pages,
             may_split_repeats,
-            _task: AbortOnDropHandle::new(tokio::spawn(reader.run(sender))),
+            _task: AbortOnDropHandle::new(tokio::spawn(reader.send_all_pages(sender))),
         }
     }
 
@@ -201,10 +201,10 @@ struct Reader {
 }
 
 impl Reader {
-    async fn run(mut self, pages: mpsc::Sender<Result<HashedPage, Stop>>) {
+    async fn send_all_pages(mut self, pages: mpsc::Sender<Result<HashedPage, Stop>>) {
         // Wait for a free slot before reading, so that no third page is in memory.
         while let Ok(room) = pages.reserve().await {
-            match self.next().await {
+            match self.next_hashed_page().await {
                 Ok(Some(page)) => room.send(Ok(page)),
                 Ok(None) => return,
                 Err(stop) => return room.send(Err(stop)),
@@ -212,7 +212,7 @@ impl Reader {
         }
     }
 
-    async fn next(&mut self) -> Result<Option<HashedPage>, Stop> {
+    async fn next_hashed_page(&mut self) -> Result<Option<HashedPage>, Stop> {
         let Some(page) = self.feed.next().await? else {
             return Ok(None);
         };
@@ -229,9 +229,9 @@ impl Reader {
             entries.sort_by(|one, two| one.key.cmp(&two.key));
         }
         if self.reach.has_marks {
-            self.add_marks(&page, &mut entries);
+            self.add_position_entries(&page, &mut entries);
         }
-        self.check_order(&entries)?;
+        self.check_key_order(&entries)?;
         Ok(Some(HashedPage {
             entries,
             objects: page.objects,
@@ -241,8 +241,9 @@ impl Reader {
 
     /// Adds to the sorted `entries` of a page those that only mark a position: one for each unselected object, or one
     /// for the page's cursor if the page has no objects at all.
-    fn add_marks(&self, page: &Page, entries: &mut Vec<Entry>) {
-        let is_ahead = |key: &&Key| self.reach.range.has(key) && self.last.as_ref() < Some(*key);
+    fn add_position_entries(&self, page: &Page, entries: &mut Vec<Entry>) {
+        let is_ahead =
+            |key: &&Key| self.reach.range.contains_key(key) && self.last.as_ref() < Some(*key);
         let objects = entries.len();
         let unselected = page.unselected.iter().filter(is_ahead).cloned();
         entries.extend(unselected.map(|key| Entry::without_contents(key, EntryKind::Unselected)));
@@ -259,15 +260,15 @@ impl Reader {
         }
     }
 
-    fn check_order(&mut self, entries: &[Entry]) -> Result<(), Stop> {
+    fn check_key_order(&mut self, entries: &[Entry]) -> Result<(), Stop> {
         let may_repeat = self.feed.may_repeat_keys();
         for entry in entries {
             let is_ordered = match &self.last {
                 Some(last) => entry.key > *last || (may_repeat && entry.key == *last),
                 None => true,
             };
-            if !is_ordered || !self.reach.range.has(&entry.key) {
-                return Err(self.feed.out_of_order_stop(&entry.key));
+            if !is_ordered || !self.reach.range.contains_key(&entry.key) {
+                return Err(self.feed.out_of_order_error(&entry.key));
             }
             self.last = Some(entry.key.clone());
         }
@@ -285,7 +286,7 @@ struct DoneKeys {
 impl DoneKeys {
     /// True if an earlier attempt has compared `key`, the feed's next key. It is false for a key in the wrong order, so
     /// that the reader notices the disorder.
-    fn skip_key(&mut self, key: &Key) -> bool {
+    fn advance_and_should_skip(&mut self, key: &Key) -> bool {
         let last = self.last.replace(key.clone());
         *key <= self.until && last.is_none_or(|it| it < *key || self.may_repeat && it == *key)
     }
@@ -315,8 +316,8 @@ impl ObjectHasher {
 
 impl Visit for ObjectHasher {
     fn object(&mut self, key: &Key, times: Times) -> Result<()> {
-        self.done.take_if(|done| !done.skip_key(key));
-        let is_wanted = self.done.is_none() && self.scope.has(&key.tenant);
+        self.done.take_if(|done| !done.advance_and_should_skip(key));
+        let is_wanted = self.done.is_none() && self.scope.includes_tenant(&key.tenant);
         self.at = is_wanted.then(|| (key.clone(), times));
         match self.at {
             Some(_) => self.digester.object(key, times),

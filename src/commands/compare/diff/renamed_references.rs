@@ -9,7 +9,7 @@ use crate::model::{CollectionName, Definition, Renames};
 /// that it refers to, to the names at the same places in the second schema. If those places contradict each other, only
 /// the collection's own name is mapped. If the collection has kept its name, nothing is mapped, so that a reference to
 /// another collection is a difference.
-pub(super) fn derive_renames(one: &Definition, two: &Definition) -> Result<Renames> {
+pub(super) fn derive_collection_renames(one: &Definition, two: &Definition) -> Result<Renames> {
     let own = (one.name()?, two.name()?);
     if own.0 == own.1 {
         return Ok(Renames::default());
@@ -35,7 +35,10 @@ pub(super) fn derive_renames(one: &Definition, two: &Definition) -> Result<Renam
 }
 
 /// Returns a note for each referenced collection whose name is treated as renamed in the comparison.
-pub(super) fn rename_notes(one: &Definition, names: &Renames) -> Result<Vec<String>> {
+pub(super) fn describe_renamed_references(
+    one: &Definition,
+    names: &Renames,
+) -> Result<Vec<String>> {
     let own = one.name()?;
     let mut targets: Vec<CollectionName> = Vec::new();
     for reference in one.references()? {
@@ -68,11 +71,11 @@ mod tests {
     fn a_renamed_group_is_recognised_by_its_definitions() {
         let one = definition("A", &[&["B"], &["A", "B", "C"]]);
         let two = definition("A2", &[&["B2"], &["A2", "B2", "C"]]);
-        let names = derive_renames(&one, &two).unwrap();
+        let names = derive_collection_renames(&one, &two).unwrap();
         let renamed = ["A", "B", "C"].map(|old| names.name(old));
         assert_eq!(renamed, ["A2", "B2", "C"]);
         assert_eq!(
-            rename_notes(&one, &names).unwrap(),
+            describe_renamed_references(&one, &names).unwrap(),
             ["references to `B` are compared with references to `B2`"]
         );
     }
@@ -80,7 +83,10 @@ mod tests {
     #[test]
     fn a_reference_to_another_collection_is_different_if_the_name_was_kept() {
         let (one, two) = (definition("A", &[&["B"]]), definition("A", &[&["B2"]]));
-        assert_eq!(derive_renames(&one, &two).unwrap().name("B"), "B");
+        assert_eq!(
+            derive_collection_renames(&one, &two).unwrap().name("B"),
+            "B"
+        );
     }
 
     #[test]
@@ -91,7 +97,7 @@ mod tests {
             definition("A2", &[&["B2"], &["B3"], &["C"]]),
             definition("A2", &[&["C"], &["C"], &["C"]]),
         ] {
-            let names = derive_renames(&one, &two).unwrap();
+            let names = derive_collection_renames(&one, &two).unwrap();
             assert_eq!((names.name("B"), names.name("C")), ("B", "C"));
             assert_eq!(names.name("A"), two.name().unwrap().as_str());
         }

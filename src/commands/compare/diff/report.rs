@@ -113,7 +113,7 @@ impl Counts {
 
     /// Adds the numbers of differing, unreadable and explained objects from `objects`. The numbers of settings, aliases
     /// and tenants stay as they are.
-    pub(super) fn add_objects(&mut self, objects: Counts) {
+    pub(super) fn add_object_counts(&mut self, objects: Counts) {
         self.missing += objects.missing;
         self.extra += objects.extra;
         self.different += objects.different;
@@ -124,7 +124,7 @@ impl Counts {
         }
     }
 
-    pub(super) fn count(&mut self, change: Change) {
+    pub(super) fn count_object_difference(&mut self, change: Change) {
         let counter = match change {
             Change::Missing => &mut self.missing,
             Change::Extra => &mut self.extra,
@@ -150,14 +150,14 @@ pub struct EndTally {
 
 impl EndTally {
     /// Creates the tally of an end with this title, at which no object has been read yet.
-    pub(super) fn empty_for_end(title: &str) -> Self {
+    pub(super) fn empty_with_title(title: &str) -> Self {
         EndTally {
             title: title.to_owned(),
             ..EndTally::default()
         }
     }
 
-    pub(super) fn of(title: String, tallies: Tallies) -> Self {
+    pub(super) fn from_tallies(title: String, tallies: Tallies) -> Self {
         EndTally {
             title,
             objects: tallies.count(),

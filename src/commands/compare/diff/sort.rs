@@ -35,10 +35,10 @@ pub(super) async fn sort_by_key<S: Source, R: Deref<Target = S> + Send + Sync>(
     while let Some(page) = pages.next().await? {
         page.objects.walk(&mut sorter.run)?;
         if sorter.run.writer.text().len() >= sorter.run_bytes {
-            sorter.write_sorted_file()?;
+            sorter.flush_buffer_to_sorted_file()?;
         }
     }
-    sorter.finish()
+    sorter.into_sorted_objects()
 }
 
 struct Sorter {
@@ -100,22 +100,22 @@ impl Sorter {
         }
     }
 
-    fn write_sorted_file(&mut self) -> Result<()> {
+    fn flush_buffer_to_sorted_file(&mut self) -> Result<()> {
         if self.run.places.is_empty() {
             return Ok(());
         }
         // A stable sort: objects with the same key keep their order.
         self.run.places.sort_by(|one, two| one.0.cmp(&two.0));
-        let mut out = self.begin_file()?;
+        let mut out = self.create_scratch_file()?;
         for (key, start, end) in &self.run.places {
-            write_record(&mut out, key, &self.run.writer.text()[*start..*end])?;
+            write_key_and_line(&mut out, key, &self.run.writer.text()[*start..*end])?;
         }
-        let file = finish_file(out)?;
+        let file = flush_and_rewind(out)?;
         self.run = SortBuffer::new();
-        self.add(0, file)
+        self.add_file_and_merge_level(0, file)
     }
 
-    fn add(&mut self, level: usize, file: File) -> Result<()> {
+    fn add_file_and_merge_level(&mut self, level: usize, file: File) -> Result<()> {
         if self.levels.len() == level {
             self.levels.push(Vec::new());
         }
@@ -124,34 +124,34 @@ impl Sorter {
             return Ok(());
         }
         let runs = std::mem::take(&mut self.levels[level]);
-        let mut out = self.begin_file()?;
-        let mut merge = Merge::of(runs)?;
+        let mut out = self.create_scratch_file()?;
+        let mut merge = Merge::from_sorted_files(runs)?;
         while let Some((key, line)) = merge.next()? {
-            write_record(&mut out, &key, line.as_bytes())?;
+            write_key_and_line(&mut out, &key, line.as_bytes())?;
         }
-        let merged = finish_file(out)?;
-        self.add(level + 1, merged)
+        let merged = flush_and_rewind(out)?;
+        self.add_file_and_merge_level(level + 1, merged)
     }
 
-    fn begin_file(&self) -> Result<BufWriter<File>> {
+    fn create_scratch_file(&self) -> Result<BufWriter<File>> {
         Ok(BufWriter::with_capacity(
             1 << 20,
             self.state.scratch_file()?,
         ))
     }
 
-    fn finish(mut self) -> Result<Sorted> {
-        self.write_sorted_file()?;
+    fn into_sorted_objects(mut self) -> Result<Sorted> {
+        self.flush_buffer_to_sorted_file()?;
         // Runs that were merged more often are older.
         let runs = self.levels.into_iter().rev().flatten().collect();
-        Merge::of(runs).map(Sorted)
+        Merge::from_sorted_files(runs).map(Sorted)
     }
 }
 
 const WRITING: &str = "cannot write into the state directory";
 const READING: &str = "cannot read back from the state directory";
 
-fn write_record(out: &mut impl Write, key: &Key, line: &[u8]) -> Result<()> {
+fn write_key_and_line(out: &mut impl Write, key: &Key, line: &[u8]) -> Result<()> {
     let tenant = key.tenant.as_str().as_bytes();
     let lengths =
         u32::try_from(tenant.len()).and_then(|tenant| Ok((tenant, u32::try_from(line.len())?)));
@@ -170,7 +170,7 @@ fn write_record(out: &mut impl Write, key: &Key, line: &[u8]) -> Result<()> {
     .doing(|| WRITING.to_owned())
 }
 
-fn finish_file(out: BufWriter<File>) -> Result<File> {
+fn flush_and_rewind(out: BufWriter<File>) -> Result<File> {
     let mut file = out
         .into_inner()
         .map_err(|error| error.into_error())
@@ -189,7 +189,7 @@ struct Merge {
 }
 
 impl Merge {
-    fn of(files: Vec<File>) -> Result<Self> {
+    fn from_sorted_files(files: Vec<File>) -> Result<Self> {
         let runs: Vec<BufReader<File>> = files
             .into_iter()
             .map(|file| BufReader::with_capacity(BUFFER, file))
@@ -206,7 +206,7 @@ impl Merge {
     fn read_next_key(&mut self, run: usize) -> Result<()> {
         let reader = &mut self.runs[run];
         let mut head = [0; 24];
-        let is_over = read_or_end(reader, &mut head).doing(|| READING.to_owned())?;
+        let is_over = fill_buffer_or_eof(reader, &mut head).doing(|| READING.to_owned())?;
         if is_over {
             return Ok(());
         }
@@ -215,7 +215,7 @@ impl Merge {
         };
         let mut id = [0; 16];
         id.copy_from_slice(&head[8..]);
-        let tenant = read_text(reader, length(0))?;
+        let tenant = read_string_of_length(reader, length(0))?;
         let key = Key {
             tenant: Tenant::named(&tenant),
             id: ObjectId(id),
@@ -230,7 +230,7 @@ impl Merge {
         let Some(Reverse((key, run))) = self.heads.pop() else {
             return Ok(None);
         };
-        let line = read_text(&mut self.runs[run], self.lengths[run])?;
+        let line = read_string_of_length(&mut self.runs[run], self.lengths[run])?;
         self.read_next_key(run)?;
         Ok(Some((key, line)))
     }
@@ -238,14 +238,14 @@ impl Merge {
 
 /// Fills `buffer` from `reader`, and returns false. Returns true instead if the reader was already at the end of its
 /// file.
-fn read_or_end(reader: &mut impl Read, buffer: &mut [u8]) -> std::io::Result<bool> {
+fn fill_buffer_or_eof(reader: &mut impl Read, buffer: &mut [u8]) -> std::io::Result<bool> {
     match reader.read(&mut buffer[..1])? {
         0 => Ok(true),
         _ => reader.read_exact(&mut buffer[1..]).map(|()| false),
     }
 }
 
-fn read_text(reader: &mut impl Read, length: usize) -> Result<String> {
+fn read_string_of_length(reader: &mut impl Read, length: usize) -> Result<String> {
     if length > MAX_LINE * 2 {
         return Err(Error::new(Kind::Failed, READING));
     }
@@ -266,10 +266,10 @@ impl Sorted {
             sorter.run.object(key, Times::default())?;
             sorter.run.end()?;
         }
-        sorter.finish()
+        sorter.into_sorted_objects()
     }
 
-    pub fn next(&mut self) -> Result<Option<Page>> {
+    pub fn next_page(&mut self) -> Result<Option<Page>> {
         let (mut lines, mut previous) = (Lines::default(), None);
         while let Some((key, line)) = self.0.next()? {
             lines.push(&line)?;
@@ -324,13 +324,13 @@ mod tests {
             sorter.run.property("n", &value.to_string()).unwrap();
             sorter.run.end().unwrap();
             if sorter.run.writer.text().len() >= sorter.run_bytes {
-                sorter.write_sorted_file().unwrap();
+                sorter.flush_buffer_to_sorted_file().unwrap();
             }
         }
         assert!(sorter.levels.len() > 3);
-        let mut sorted = sorter.finish().unwrap();
+        let mut sorted = sorter.into_sorted_objects().unwrap();
         let mut found = Values(Vec::new());
-        while let Some(page) = sorted.next().unwrap() {
+        while let Some(page) = sorted.next_page().unwrap() {
             page.objects.walk(&mut found).unwrap();
         }
         keys.sort_by(|one, two| one.0.cmp(&two.0));

@@ -76,7 +76,7 @@ pub(super) struct StepRecorder<'a> {
 /// Prepares the comparison of these ranges to continue where earlier attempts have stopped. Returns a recorder for each
 /// range, and what those attempts have listed at each end. Their findings about objects that the archive lacks are
 /// added to `lacking`.
-pub(super) fn resume_ranges<'a>(
+pub(super) fn resume_range_recorders<'a>(
     progress: &StageProgress,
     ranges: &[Bounds],
     ends: [&'a InspectedEnd; 2],
@@ -84,9 +84,9 @@ pub(super) fn resume_ranges<'a>(
 ) -> Result<(Vec<StepRecorder<'a>>, [ListedObjects; 2])> {
     let mut found = Vec::from_iter(ranges.iter().map(|_| RangeFindings::default()));
     let mut listed = <[ListedObjects; 2]>::default();
-    let walks = progress.resume_ranges(ranges, |at, step: Step| {
+    let walks = progress.resume_range_walks(ranges, |at, step: Step| {
         let found = &mut found[at];
-        found.counts.add_objects(step.counts.into());
+        found.counts.add_object_counts(step.counts.into());
         found.shown.extend(step.shown);
         let tallies = [&step.one, step.two.as_ref().unwrap_or(&step.one)];
         for (earlier, tallies) in found.earlier.iter_mut().zip(tallies) {
@@ -95,10 +95,10 @@ pub(super) fn resume_ranges<'a>(
             }
         }
         for (all, part) in listed.iter_mut().zip(step.listed) {
-            all.add(part);
+            all.add_later_part(part);
         }
         if let Some(lacking) = lacking {
-            lacking.add_part(step.lacking);
+            lacking.add_earlier_findings(step.lacking);
         }
     })?;
     let recorder = |(walk, found)| StepRecorder {
@@ -115,21 +115,21 @@ pub(super) fn resume_ranges<'a>(
 impl StepRecorder<'_> {
     /// Adds the objects that the two ends have at `key` to the counts and digests that the next step will record. Does
     /// nothing if the progress is not recorded.
-    pub fn count_pair(&mut self, key: &Key, pair: &Pair<HashedObject, HashedObject>) {
+    pub fn tally_objects_at_key(&mut self, key: &Key, pair: &Pair<HashedObject, HashedObject>) {
         if !self.walk.is_recorded() {
             return;
         }
-        self.walk.count_key(key);
-        for (end, object) in pair.sides().into_iter().enumerate() {
+        self.walk.count_key_as_work(key);
+        for (end, object) in pair.as_options().into_iter().enumerate() {
             let Some(object) = object else { continue };
             if object.kind == EntryKind::EndOfEmptyPage {
-                self.walk.count_empty_page();
+                self.walk.count_empty_page_as_work();
                 continue;
             }
             if let Some(hash) = object.hash {
                 self.tallies[end].add(&key.tenant, 1, Digest(hash), None);
             }
-            self.ends[end].count_listed(&mut self.listed[end], &key.tenant);
+            self.ends[end].count_listed_object(&mut self.listed[end], &key.tenant);
         }
     }
 
@@ -141,10 +141,10 @@ impl StepRecorder<'_> {
         counts: Counts,
         shown: Vec<Difference>,
     ) -> Result<()> {
-        let [one, two] = std::mem::take(&mut self.tallies).map(|it| step_tallies(&it));
+        let [one, two] = std::mem::take(&mut self.tallies).map(|it| to_step_tallies(&it));
         let mut listed = std::mem::take(&mut self.listed);
         for (end, listed) in self.ends.iter().zip(&mut listed) {
-            end.add_evidence_to(listed);
+            end.copy_replica_evidence_to(listed);
         }
         let tenants = listed[1].counts.keys();
         let step = Step {
@@ -158,14 +158,14 @@ impl StepRecorder<'_> {
                 .unwrap_or_default(),
             listed,
         };
-        self.walk.record_until(last, &step)?;
-        self.found.counts.add_objects(counts);
+        self.walk.record_step_until(last, &step)?;
+        self.found.counts.add_object_counts(counts);
         self.found.shown.extend(step.shown);
         Ok(())
     }
 }
 
-fn step_tallies(tallies: &Tallies) -> Vec<StepTally> {
+fn to_step_tallies(tallies: &Tallies) -> Vec<StepTally> {
     let all = tallies.list().iter().map(|it| StepTally {
         tenant: it.tenant.clone(),
         count: it.count,

@@ -33,7 +33,7 @@ pub(super) struct KeyWriter<'a> {
 }
 
 impl<'a> KeyWriter<'a> {
-    pub fn into_file(file: &'a Versions, state: &StateDir) -> Result<Self> {
+    pub fn new(file: &'a Versions, state: &StateDir) -> Result<Self> {
         Ok(KeyWriter {
             file,
             earlier: Versions::temporary(state)?,
@@ -44,9 +44,9 @@ impl<'a> KeyWriter<'a> {
 
     /// Moves the keys that the previous read has written from the file to a temporary one, from which they are added
     /// again at the end. Call this before each read of the collection.
-    pub fn start(&mut self) {
+    pub fn set_previous_keys_aside(&mut self) {
         let set_aside = |writer: &mut Self| {
-            writer.finish()?;
+            writer.write_remaining_keys()?;
             writer.earlier.clear()?;
             writer.earlier.add_all(writer.file)?;
             writer.file.clear()
@@ -54,7 +54,7 @@ impl<'a> KeyWriter<'a> {
         self.failure = set_aside(self).err();
     }
 
-    pub fn add(&mut self, key: &Key, version: Version) {
+    pub fn add_key(&mut self, key: &Key, version: Version) {
         let last = |range: &[(Key, Version)]| range.last().map(|it| it.0.clone());
         let entry = (key.clone(), version);
         let before = self
@@ -72,7 +72,7 @@ impl<'a> KeyWriter<'a> {
         range.push(entry);
     }
 
-    pub fn finish(&mut self) -> Result<()> {
+    pub fn write_remaining_keys(&mut self) -> Result<()> {
         self.failure.take().map_or(Ok(()), Err)?;
         self.ranges
             .drain(..)

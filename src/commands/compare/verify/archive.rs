@@ -18,7 +18,7 @@ pub fn verify(path: &Path) -> Result<Verdict> {
             record::remove_from_catalogue(path);
         }
     })?;
-    let mut in_use = ArchivesInUse::of_comparison([&archive])?;
+    let mut in_use = ArchivesInUse::mark_for_comparison([&archive])?;
     let verdict = archive.verify();
     let is_good = match &verdict {
         Ok(_) => Some(true),
@@ -28,7 +28,8 @@ pub fn verify(path: &Path) -> Result<Verdict> {
         record::save_verification(&archive, is_good)
     });
     let mut verdict = verdict?;
-    runs::check_roles(&archive).map_err(|error| error.with_kept("the archive itself is intact"))?;
+    runs::check_stored_roles_intact(&archive)
+        .map_err(|error| error.with_kept("the archive itself is intact"))?;
     // If the mark of a reader could not be written beside the archive, the record of the verification cannot be either,
     // so one warning is enough.
     let is_writable = in_use.warnings.is_empty();

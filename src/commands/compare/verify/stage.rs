@@ -52,7 +52,7 @@ pub(crate) async fn run_verification(
 ) -> Result<Verification> {
     let found = session.stop.cuts_short(comparison).await?;
     // The details go to a file, because the list of tenants may be too long for the journal.
-    let details = serde_json::to_string_pretty(&found.report());
+    let details = serde_json::to_string_pretty(&found.to_job_report());
     folder.write_verification(&details.map_err(|cause| {
         Error::new(Kind::Failed, "cannot record the verification of the job").with_cause(cause)
     })?)?;
@@ -67,7 +67,7 @@ pub(crate) async fn run_verification(
 }
 
 /// Adds the content of `verification.json` to the report of the job, if there was a comparison.
-pub(crate) fn complete_report(folder: &JobFolder) -> Result<()> {
+pub(crate) fn add_verification_to_report(folder: &JobFolder) -> Result<()> {
     let Some(text) = folder.verification()? else {
         return Ok(());
     };
@@ -81,7 +81,7 @@ pub(crate) fn complete_report(folder: &JobFolder) -> Result<()> {
 
 /// The number of objects that were added or changed since the backup started and that the archive lacks or has in an
 /// earlier version; 0 without a comparison.
-pub(crate) fn count_unarchived(folder: &JobFolder) -> Result<u64> {
+pub(crate) fn count_objects_newer_than_archive(folder: &JobFolder) -> Result<u64> {
     #[derive(serde::Deserialize)]
     struct Found {
         explained: BTreeMap<String, u64>,

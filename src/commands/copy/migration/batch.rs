@@ -58,14 +58,22 @@ impl Copier {
     }
 
     /// Reads the objects with these sorted keys from the source, and writes them to the target.
-    pub async fn copy(&self, member: &CollectionCopy<'_>, keys: &[Key]) -> Result<BatchOutcome> {
-        self.write(member, self.comparison.source.read(keys).await?)
+    pub async fn copy_objects(
+        &self,
+        member: &CollectionCopy<'_>,
+        keys: &[Key],
+    ) -> Result<BatchOutcome> {
+        self.write_page(member, self.comparison.source.read_objects(keys).await?)
             .await
     }
 
     /// Writes a page of the source's objects to the target, with their references, and returns which of them arrived
     /// whole.
-    pub async fn write(&self, member: &CollectionCopy<'_>, page: Page) -> Result<BatchOutcome> {
+    pub async fn write_page(
+        &self,
+        member: &CollectionCopy<'_>,
+        page: Page,
+    ) -> Result<BatchOutcome> {
         let policy = &self.comparison.policy;
         let mut written = page.times()?;
         let sinks = (&self.objects, self.references.as_ref());
@@ -101,9 +109,13 @@ impl Copier {
 
     /// Deletes from the target those of these objects that the source no longer has, or that no longer match the
     /// filter. Returns the keys of the deleted ones.
-    pub async fn delete(&self, member: &CollectionCopy<'_>, keys: &[Key]) -> Result<Vec<Key>> {
+    pub async fn delete_if_gone_from_source(
+        &self,
+        member: &CollectionCopy<'_>,
+        keys: &[Key],
+    ) -> Result<Vec<Key>> {
         let target = &member.target;
-        let there = self.comparison.source.read(keys).await?;
+        let there = self.comparison.source.read_objects(keys).await?;
         // Check the source's identity, because every object would look deleted if the source were gone or replaced.
         member.source_guard.require_same_collection().await?;
         target.guard.require_same_collection().await?;
@@ -127,7 +139,7 @@ impl Copier {
             page.keys
                 .retain(|key| stuck.iter().all(|it| it.key != *key));
             target
-                .replicate_objects(page.keys.clone(), Effect::Deleted)
+                .ensure_replicas_agree(page.keys.clone(), Effect::Deleted)
                 .await?;
         }
         Ok(page.keys)

@@ -15,7 +15,7 @@ use futures_util::future::try_join_all;
 use crate::commands::copy::changes::{Change, Changes, Comparison};
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::{CaughtUp, MemberFacts, PassResult};
-use crate::commands::copy::job_settings::recorded_block_settings;
+use crate::commands::copy::job_settings::recorded_write_block_settings;
 use crate::commands::copy::migration::batch::Copier;
 use crate::commands::copy::tenants::SourceTenants;
 use crate::commands::listing::key_merge::{KeyMerge, Pair};
@@ -70,7 +70,7 @@ impl<'a> CatchUp<'a> {
     pub fn new(member: &'a CollectionCopy<'a>, facts: &'a MemberFacts) -> Result<Self> {
         let copied = member.open_source_versions()?;
         if member.is_to_be_verified()?
-            && recorded_block_settings(&member.target.folder.state()?)?.is_some()
+            && recorded_write_block_settings(&member.target.folder.state()?)?.is_some()
         {
             // Forget the versions, so that all contents are compared before the block. Then no alias leads to a copy
             // that `--verify` would reject.
@@ -123,8 +123,8 @@ impl<'a> CatchUp<'a> {
         }
         self.current.writes_blocked = writes_blocked;
         let (began, mut restarts) = (Instant::now(), 0);
-        while let Err(error) = self.try_pass().await {
-            if restarts == MAX_RESTARTS || !self.has_lost_tenants().await? {
+        while let Err(error) = self.run_pass_once().await {
+            if restarts == MAX_RESTARTS || !self.is_any_compared_tenant_unavailable().await? {
                 return Err(error);
             }
             restarts += 1;
@@ -144,20 +144,20 @@ impl<'a> CatchUp<'a> {
         if keys.is_empty() {
             return Ok(());
         }
-        let (began, copier) = (Instant::now(), self.add_new_properties().await?);
-        self.copied.set(&keys, Version::Uncertain)?;
+        let (began, copier) = (Instant::now(), self.update_schema_and_build_copier().await?);
+        self.copied.set_version_of_keys(&keys, Version::Uncertain)?;
         for some in keys.chunks(copier.comparison.objects_per_request()) {
             let unreadable = copier
                 .comparison
                 .source
-                .read_listing_unreadable(some)
+                .read_objects_listing_unreadable(some)
                 .await?
                 .unreadable;
             let mut readable = some.to_vec();
             readable.retain(|key| unreadable.iter().all(|it| it.key != *key));
             self.is_stuck |= !unreadable.is_empty();
             self.add_rejects(unreadable);
-            self.copy_again(&copier, &readable).await?;
+            self.copy_changed_objects(&copier, &readable).await?;
         }
         self.current.milliseconds += whole_millis(began.elapsed());
         Ok(())
@@ -165,7 +165,7 @@ impl<'a> CatchUp<'a> {
 
     /// Adds the current pass, including its retries of rejected objects, to the finished passes. Returns the number of
     /// objects that the pass has copied or deleted.
-    pub fn end_pass(&mut self) -> u64 {
+    pub fn record_finished_pass(&mut self) -> u64 {
         let pass = std::mem::take(&mut self.current);
         self.done.passes.push(pass);
         pass.copied + pass.deleted
@@ -178,17 +178,19 @@ impl<'a> CatchUp<'a> {
     }
 
     /// True if a tenant that the last pass compared is gone or inactive.
-    async fn has_lost_tenants(&self) -> Result<bool> {
+    async fn is_any_compared_tenant_unavailable(&self) -> Result<bool> {
         if self.compared == [Tenant::NONE] {
             return Ok(false);
         }
-        let now = self.member.source_tenants(self.facts, &self.done.tenants);
+        let now = self
+            .member
+            .compare_and_activate_tenants(self.facts, &self.done.tenants);
         let now = now.await?;
         let is_lost = |tenant: &Tenant| now.active.binary_search(tenant).is_err();
         Ok(self.compared.iter().any(is_lost))
     }
 
-    async fn try_pass(&mut self) -> Result<()> {
+    async fn run_pass_once(&mut self) -> Result<()> {
         let session = self.member.session;
         session.stop.check()?;
         let doing = "copy what was changed in the source";
@@ -202,10 +204,10 @@ impl<'a> CatchUp<'a> {
             .is_blocked(&self.member.request.collection);
         self.started = if is_still { i64::MAX } else { time };
         let before = self.done.tenants.created.clone();
-        let tenants = self.follow_tenants().await?;
+        let tenants = self.create_and_delete_target_tenants().await?;
         let created = &self.done.tenants.created - &before;
         self.left = Changes::default();
-        tenants.count_uncompared_tenants(&mut self.left);
+        tenants.set_tenant_counts_in_changes(&mut self.left);
         // A tenant that was inactive during the last pass may have older changes.
         if tenants.active.iter().any(|tenant| {
             self.compared.binary_search(tenant).is_err() && !created.contains(tenant.as_str())
@@ -213,13 +215,13 @@ impl<'a> CatchUp<'a> {
             self.knows_target = false;
         }
         self.compared = tenants.active;
-        let (copier, member) = (self.add_new_properties().await?, self.member);
+        let (copier, member) = (self.update_schema_and_build_copier().await?, self.member);
         let (name, waiting) = (&member.request.collection, policy.apart());
         if self.current.writes_blocked {
             let mut counts =
                 ReadCompletenessCheck::new(&waiting, &member.source, name, self.compared.clone());
             counts.reset_and_count_before_read().await?;
-            self.handle_changes(&copier).await?;
+            self.apply_changes_to_target(&copier).await?;
             self.unproven = match counts.require_proof_of_complete_read().await {
                 Err(error) if error.kind() != Kind::Exhausted => return Err(error),
                 proof => proof.err(),
@@ -235,37 +237,40 @@ impl<'a> CatchUp<'a> {
         );
         loop {
             check.prepare_for_read().await?;
-            self.handle_changes(&copier).await?;
+            self.apply_changes_to_target(&copier).await?;
             if check.accept_or_repeat_read().await?.is_break() {
                 return Ok(());
             }
         }
     }
 
-    async fn handle_changes(&mut self, copier: &Copier) -> Result<()> {
+    async fn apply_changes_to_target(&mut self, copier: &Copier) -> Result<()> {
         let knew_target = std::mem::take(&mut self.knows_target);
         // Nothing else writes to a collection that the job has created, so the source alone shows what was changed.
-        if self.current.writes_blocked && knew_target && self.member.owns_target(self.facts)? {
-            self.pass_over_source(copier).await?;
+        if self.current.writes_blocked
+            && knew_target
+            && self.member.is_target_created_by_job(self.facts)?
+        {
+            self.apply_changes_listing_source_only(copier).await?;
         } else {
-            self.pass_over_both(copier).await?;
+            self.apply_changes_listing_both_ends(copier).await?;
         }
         self.knows_target = true;
         Ok(())
     }
 
     /// Adds the source's new properties to the target, and returns a copier for the current schemas.
-    async fn add_new_properties(&mut self) -> Result<Copier> {
+    async fn update_schema_and_build_copier(&mut self) -> Result<Copier> {
         let member = self.member;
         let mut now = member.read_both_schemas().await?;
-        if now.has_other_vectors_than(&self.definition)? {
+        if now.source_vector_names_differ_from(&self.definition)? {
             self.copied.clear()?;
             self.knows_target = false;
         }
         self.definition = now.source.clone();
-        let new = member.new_properties(self.facts, &now)?;
+        let new = member.properties_missing_in_target(self.facts, &now)?;
         if !new.is_empty() {
-            now.target = member.add_properties(&new).await?;
+            now.target = member.add_properties_to_target(&new).await?;
         }
         let comparison = Comparison {
             copied: Some(self.copied.clone()),
@@ -276,10 +281,10 @@ impl<'a> CatchUp<'a> {
     }
 
     /// Finds the changes by listing both source and target, and applies them to the target.
-    async fn pass_over_both(&mut self, copier: &Copier) -> Result<()> {
-        let mut differences = copier.comparison.differences();
+    async fn apply_changes_listing_both_ends(&mut self, copier: &Copier) -> Result<()> {
+        let mut differences = copier.comparison.difference_reader();
         while let Some(found) = differences.next().await? {
-            self.record_versions(found.equal)?;
+            self.record_copied_versions(found.equal)?;
             let (mut changed, mut deleted) = (Vec::new(), Vec::new());
             for (key, change) in found.changed {
                 match change {
@@ -288,31 +293,35 @@ impl<'a> CatchUp<'a> {
                 }
             }
             changed.sort();
-            self.copy_again(copier, &changed).await?;
-            self.delete(copier, &deleted).await?;
+            self.copy_changed_objects(copier, &changed).await?;
+            self.delete_from_target(copier, &deleted).await?;
         }
         Ok(())
     }
 
     /// Finds the changes by listing only the source and comparing it with the recorded versions, and applies them to
     /// the target. This takes half the time of listing both, which matters while writes are blocked.
-    async fn pass_over_source(&mut self, copier: &Copier) -> Result<()> {
+    async fn apply_changes_listing_source_only(&mut self, copier: &Copier) -> Result<()> {
         let parts = parallel_key_ranges(&self.compared).into_iter();
-        let lists = parts.map(|part| self.list_changed(&copier.comparison, part));
+        let lists = parts.map(|part| self.list_changed_and_deleted_keys(&copier.comparison, part));
         let (parts, group) = (
             try_join_all(lists).await?,
             copier.comparison.objects_per_request(),
         );
         for some in parts.iter().flat_map(|part| part.changed.chunks(group)) {
-            self.copy_again(copier, some).await?;
+            self.copy_changed_objects(copier, some).await?;
         }
         for some in parts.iter().flat_map(|part| part.deleted.chunks(group)) {
-            self.delete(copier, some).await?;
+            self.delete_from_target(copier, some).await?;
         }
         Ok(())
     }
 
-    async fn list_changed(&self, comparison: &Comparison, part: KeyRange) -> Result<ChangedKeys> {
+    async fn list_changed_and_deleted_keys(
+        &self,
+        comparison: &Comparison,
+        part: KeyRange,
+    ) -> Result<ChangedKeys> {
         let source = comparison
             .source
             .live
@@ -324,7 +333,7 @@ impl<'a> CatchUp<'a> {
             |key: &Key| key.in_tenant(&self.member.request.tenant_in_target(&key.tenant));
         let copied = self
             .copied
-            .between(after.as_ref().map(recorded), until.as_ref().map(recorded));
+            .reader_for_range(after.as_ref().map(recorded), until.as_ref().map(recorded));
         let listed = Keys::within(
             &comparison.policy,
             &source,
@@ -345,17 +354,17 @@ impl<'a> CatchUp<'a> {
     }
 
     /// Records that the target has these objects, each with its update time in the source.
-    fn record_versions(&self, objects: Vec<(Key, i64)>) -> Result<()> {
-        let version = |(key, updated)| (key, Version::read_after(updated, self.started));
+    fn record_copied_versions(&self, objects: Vec<(Key, i64)>) -> Result<()> {
+        let version = |(key, updated)| (key, Version::from_update_time(updated, self.started));
         self.copied.add(objects.into_iter().map(version))
     }
 
     /// Creates the source's new tenants in the target, and deletes those that the source no longer has. Returns the
     /// source's tenants as they compare with the target afterwards.
-    async fn follow_tenants(&mut self) -> Result<SourceTenants> {
+    async fn create_and_delete_target_tenants(&mut self) -> Result<SourceTenants> {
         let (member, facts) = (self.member, self.facts);
         let policy = member.session.context().policy;
-        let look = || member.source_tenants(facts, &self.done.tenants);
+        let look = || member.compare_and_activate_tenants(facts, &self.done.tenants);
         let found = policy.run("list tenants", look).await?;
         let new = found.new.iter();
         let new = new.filter(|tenant| tenant.status == TenantStatus::Hot);
@@ -377,23 +386,23 @@ impl<'a> CatchUp<'a> {
                 .server_handle(client)
                 .delete_tenants(name, &deleted)
                 .await?;
-            self.done.tenants.delete(&deleted);
+            self.done.tenants.mark_deleted(&deleted);
         }
         let names: Vec<String> = new.iter().map(|tenant| tenant.name.clone()).collect();
         member.target.create_active_tenants(new).await?;
-        self.done.tenants.create(names.into_iter());
-        let look = || member.source_tenants(facts, &self.done.tenants);
+        self.done.tenants.mark_created(names.into_iter());
+        let look = || member.compare_and_activate_tenants(facts, &self.done.tenants);
         policy.run("list tenants", look).await
     }
 
     /// Copies the current version of the objects with these sorted keys, and updates the recorded versions and rejects.
-    async fn copy_again(&mut self, copier: &Copier, keys: &[Key]) -> Result<()> {
+    async fn copy_changed_objects(&mut self, copier: &Copier, keys: &[Key]) -> Result<()> {
         self.member.session.stop.check()?;
         if keys.is_empty() {
             return Ok(());
         }
-        self.copied.set(keys, Version::Uncertain)?;
-        let copied = copier.copy(self.member, keys).await?;
+        self.copied.set_version_of_keys(keys, Version::Uncertain)?;
+        let copied = copier.copy_objects(self.member, keys).await?;
         self.current.copied += copied.written.len() as u64;
         self.is_stuck |= !copied.refused.is_empty();
         for key in keys {
@@ -404,13 +413,13 @@ impl<'a> CatchUp<'a> {
         if self.current.writes_blocked {
             let mut others = keys.to_vec();
             others.retain(|key| !self.rejected.contains_key(key));
-            let left = copier.comparison.count_among(&others).await?;
-            self.left.add(left);
+            let left = copier.comparison.count_differences_among(&others).await?;
+            self.left.add_object_counts(left);
             if !left.is_empty() {
                 return Ok(());
             }
         }
-        self.record_versions(copied.written)
+        self.record_copied_versions(copied.written)
     }
 
     fn add_rejects(&mut self, rejects: Vec<Reject>) {
@@ -420,25 +429,25 @@ impl<'a> CatchUp<'a> {
 
     /// Deletes from the target those of these objects that the source no longer has. A merge into an existing
     /// collection or tenant keeps them.
-    async fn delete(&mut self, copier: &Copier, keys: &[Key]) -> Result<()> {
+    async fn delete_from_target(&mut self, copier: &Copier, keys: &[Key]) -> Result<()> {
         if keys.is_empty() {
             return Ok(());
         }
-        self.copied.set(keys, Version::Uncertain)?;
-        let deleted = if self.member.owns_target(self.facts)? {
-            copier.delete(self.member, keys).await?
+        self.copied.set_version_of_keys(keys, Version::Uncertain)?;
+        let deleted = if self.member.is_target_created_by_job(self.facts)? {
+            copier.delete_if_gone_from_source(self.member, keys).await?
         } else {
             Vec::new()
         };
         self.current.deleted += deleted.len() as u64;
         if self.current.writes_blocked {
-            let left = copier.comparison.count_in_target(keys).await?;
+            let left = copier.comparison.count_present_in_target(keys).await?;
             self.left.removed += left;
             if left > 0 {
                 return Ok(());
             }
         }
-        self.copied.set(&deleted, Version::Deleted)
+        self.copied.set_version_of_keys(&deleted, Version::Deleted)
     }
 }
 

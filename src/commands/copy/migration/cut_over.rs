@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use crate::archive::Assurance;
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::{CutOver, MemberFacts};
-use crate::commands::copy::job_settings::{recorded_block_settings, switches_aliases};
+use crate::commands::copy::job_settings::{recorded_write_block_settings, switches_aliases};
 use crate::commands::copy::migration::catch_up::{CatchUp, whole_millis};
 use crate::commands::copy::migration::left_blocked;
 use crate::commands::copy::migration::rounds::{Participant, Rounds};
@@ -47,17 +47,17 @@ pub(in crate::commands::copy) async fn cut_over(
     let Some(&(first, _)) = group.first() else {
         return Ok(());
     };
-    let Some(asked) = recorded_block_settings(&first.target.folder.state()?)? else {
+    let Some(asked) = recorded_write_block_settings(&first.target.folder.state()?)? else {
         return Ok(());
     };
-    let outcome = cut_over_remaining(job, group, asked.at_most).await;
+    let outcome = cut_over_unswitched_collections(job, group, asked.at_most).await;
     let stays = asked.stays
         && outcome
             .as_ref()
             .is_ok_and(|all| all.iter().all(CutOver::is_complete));
     if !stays {
         // This wait does not count as blocked time, because applications already write to the target.
-        drain::wait_before_unblocking(first.session, &first.target.folder, &first.source).await?;
+        drain::wait_out_drain_time(first.session, &first.target.folder, &first.source).await?;
     }
     let (ending, mut ended) = (Instant::now(), Ok(()));
     for (member, _) in &*group {
@@ -67,8 +67,8 @@ pub(in crate::commands::copy) async fn cut_over(
                 .warn(&format!("cannot check the schema after the block: {error}"));
         }
         ended = ended.and(match stays {
-            true => member.leave_blocked().await,
-            false => member.allow_writes().await,
+            true => member.keep_source_blocked().await,
+            false => member.unblock_source_writes().await,
         });
     }
     let ending = whole_millis(ending.elapsed());
@@ -87,7 +87,7 @@ pub(in crate::commands::copy) async fn cut_over(
         if done.blocked_ms > 0 {
             done.blocked_ms += ending;
         }
-        member.target.record_final_counts().await?;
+        member.target.count_objects_and_record().await?;
         facts.record_cut_over(done);
     }
     Ok(())
@@ -95,7 +95,7 @@ pub(in crate::commands::copy) async fn cut_over(
 
 /// Runs the cut-over for the collections whose aliases an earlier attempt has not switched yet. Returns the results of
 /// all collections, in order.
-async fn cut_over_remaining(
+async fn cut_over_unswitched_collections(
     job: &Job,
     group: &[Participant<'_>],
     at_most: Duration,
@@ -103,7 +103,7 @@ async fn cut_over_remaining(
     let mut earlier = Vec::new();
     for (member, facts) in group {
         earlier.push(match member.alias_leads_to_target().await? {
-            true => member.recorded_last_pass(facts)?,
+            true => member.read_recorded_cut_over(facts)?,
             false => None,
         });
     }
@@ -112,7 +112,7 @@ async fn cut_over_remaining(
     for ((member, facts), earlier) in group.iter().zip(&mut earlier) {
         if has_moved && member.alias_to_switch()?.is_none() {
             // This collection has no alias, so applications reach it through references from those that were switched.
-            *earlier = member.recorded_last_pass(facts)?;
+            *earlier = member.read_recorded_cut_over(facts)?;
         }
         if earlier.is_none() {
             // The long wait for the index comes before the passes and the block.
@@ -120,7 +120,9 @@ async fn cut_over_remaining(
             rounds.members.push(CatchUp::new(member, facts)?);
         }
     }
-    let mut moved = copy_last_changes(job, rounds, at_most).await?.into_iter();
+    let mut moved = catch_up_and_cut_over(job, rounds, at_most)
+        .await?
+        .into_iter();
     let all = earlier
         .into_iter()
         .filter_map(|done| done.or_else(|| moved.next()));
@@ -129,7 +131,7 @@ async fn cut_over_remaining(
 
 /// Copies the sources' changes until few are left, blocks writes, copies the rest, and switches the aliases if the
 /// targets lack nothing. Returns the result for each collection.
-async fn copy_last_changes(
+async fn catch_up_and_cut_over(
     job: &Job,
     mut rounds: Rounds<'_>,
     at_most: Duration,
@@ -154,11 +156,11 @@ async fn copy_last_changes(
     let mut drain_time = Duration::ZERO;
     for member in &members {
         member
-            .write_block()
-            .warn_of_foreign_blocks(&member.session.context().policy)
+            .source_write_block()
+            .warn_if_blocked_by_others(&member.session.context().policy)
             .await?;
-        member.prepare_for_applications().await?;
-        drain_time = drain_time.max(member.drain_time().await?);
+        member.prepare_target_for_applications().await?;
+        drain_time = drain_time.max(member.block_time_after_alias_switch().await?);
     }
     let mut attempts = 0;
     let (source_time, target_time, began) = loop {
@@ -166,7 +168,8 @@ async fn copy_last_changes(
         let target_time = first.target.client.server_time().await?.unwrap_or_default();
         left_blocked::record_block_start(&first.target.folder)?;
         let began = Instant::now();
-        let Some(unproven) = run_blocked_rounds(&members, &mut rounds, at_most).await? else {
+        let Some(unproven) = block_writes_and_copy_changes(&members, &mut rounds, at_most).await?
+        else {
             break (source_time, target_time, began);
         };
         attempts += 1;
@@ -177,19 +180,19 @@ async fn copy_last_changes(
             "{unproven}; writes are allowed, and blocked again later"
         ));
         for member in &members {
-            member.allow_writes().await?;
+            member.unblock_source_writes().await?;
         }
         rounds.run_until_few_changes().await?;
     };
     if switches_aliases(&first.target.folder.state()?) {
         let indexed = tokio::time::timeout(
             at_most.saturating_sub(began.elapsed()),
-            index_last_changes(job, &rounds),
+            make_last_changes_searchable(job, &rounds),
         );
         let late = |_| {
-            too_slow_error(&format!(
+            block_time_limit_error(&format!(
                 "the last changes were not indexed within {}",
-                format_millis(at_most)
+                format_duration_in_whole_millis(at_most)
             ))
         };
         indexed.await.map_err(late)??;
@@ -197,12 +200,12 @@ async fn copy_last_changes(
     for member in &members {
         let is_replicated = member.source.checks_replicas(&member.request.collection);
         member
-            .assurance_record()
+            .source_assurance_record()
             .record_and_warn_if_unproven(is_replicated.then_some(Assurance::Proven))?;
     }
     let mut results = Vec::new();
     for passes in &mut rounds.members {
-        passes.left.uncounted = passes.member.mismatched_tenant_count()?;
+        passes.left.uncounted = passes.member.count_tenants_changed_while_read()?;
         results.push(CutOver {
             caught_up: passes.progress_so_far(),
             changes: passes.left,
@@ -217,7 +220,7 @@ async fn copy_last_changes(
         prepare_alias_switch(&rounds, at_most).await?;
         drain::record_pending_drain_time(&first.target.folder, drain_time)?;
     }
-    switch_if_complete(&members, &mut results, at_most).await?;
+    switch_aliases_if_complete(&members, &mut results, at_most).await?;
     let blocked_ms = whole_millis(began.elapsed());
     Ok(results
         .into_iter()
@@ -237,13 +240,13 @@ async fn catch_up_before_block(
     rounds.make_searchable(job).await?;
     if rounds.took > at_most || caught_up.elapsed() > at_most / 2 {
         // The first round compares more than later ones, and applications write while the index is built.
-        rounds.run(false).await?;
+        rounds.run_one_round(false).await?;
         rounds.make_searchable(job).await?;
     }
     if rounds.took > at_most {
-        return Err(too_slow_error(&format!(
+        return Err(block_time_limit_error(&format!(
             "a pass over the changes takes {}",
-            format_millis(rounds.took)
+            format_duration_in_whole_millis(rounds.took)
         )));
     }
     Ok(())
@@ -260,14 +263,14 @@ async fn prepare_alias_switch(rounds: &Rounds<'_>, at_most: Duration) -> Result<
     }
     for CatchUp { member, facts, .. } in &rounds.members {
         member
-            .record_inactive_tenants(facts, &member.retry_policy_within(at_most))
+            .record_tenants_to_deactivate(facts, &member.retry_policy_within(at_most))
             .await?;
     }
     Ok(())
 }
 
 /// Waits until searches in the target find what was copied during the block, and fails if they miss some of it.
-async fn index_last_changes(job: &Job, rounds: &Rounds<'_>) -> Result<()> {
+async fn make_last_changes_searchable(job: &Job, rounds: &Rounds<'_>) -> Result<()> {
     rounds.make_searchable(job).await?;
     for CatchUp { member, .. } in &rounds.members {
         let mut notes = Vec::new();
@@ -301,7 +304,7 @@ async fn compare_without_blocking(job: &Job, rounds: &Rounds<'_>) -> Result<Vec<
 
 /// Blocks writes and copies the remaining changes. It starts again, within `at_most`, if the source has accepted writes
 /// in the meantime. Returns the reason if the pass is not proven to have seen every replica, and `None` if it is.
-async fn run_blocked_rounds(
+async fn block_writes_and_copy_changes(
     members: &[&CollectionCopy<'_>],
     rounds: &mut Rounds<'_>,
     at_most: Duration,
@@ -317,21 +320,22 @@ async fn run_blocked_rounds(
             // The deadline does not cut this request short, because an abandoned request could still block a shard
             // later.
             member
-                .write_block()
-                .block(&member.retry_policy_within(at_most))
+                .source_write_block()
+                .block_writes(&member.retry_policy_within(at_most))
                 .await?;
         }
-        let Ok(handled) = tokio::time::timeout_at(deadline, rounds.run(true)).await else {
-            return Err(too_slow_error(&format!(
+        let Ok(handled) = tokio::time::timeout_at(deadline, rounds.run_one_round(true)).await
+        else {
+            return Err(block_time_limit_error(&format!(
                 "the last changes were not copied within {}",
-                format_millis(at_most)
+                format_duration_in_whole_millis(at_most)
             )));
         };
         let handled = handled?;
         let mut is_exact = true;
         for member in members {
             is_exact &= member
-                .is_still_blocked(&member.retry_policy_within(at_most))
+                .is_source_still_blocked(&member.retry_policy_within(at_most))
                 .await?;
         }
         if !is_exact {
@@ -350,7 +354,7 @@ async fn run_blocked_rounds(
 
 /// If every collection is complete, records the results of the last pass and then switches the aliases. Otherwise marks
 /// the aliases as not switched.
-async fn switch_if_complete(
+async fn switch_aliases_if_complete(
     members: &[&CollectionCopy<'_>],
     results: &mut [CutOver],
     at_most: Duration,
@@ -359,7 +363,7 @@ async fn switch_if_complete(
     for (member, done) in members.iter().zip(results) {
         done.is_switched = member.alias_to_switch()?.map(|_| is_complete);
         if is_complete {
-            member.record_last_pass(done)?;
+            member.record_cut_over_result(done)?;
         }
     }
     if is_complete {
@@ -385,16 +389,20 @@ pub(in crate::commands::copy) async fn switch_aliases(
             .target
             .is_alias_switched(&member.session.context().policy)
             .await?;
-        let changes = facts.changes()?;
+        let changes = facts.remaining_differences()?;
         is_complete &=
             changes.is_empty() && member.rejected_keys(facts)?.len() as u64 <= changes.gone;
         is_complete &= member.describe_uncopyable_parts(job, facts)?.is_empty();
         is_complete &= member.target.has_passed_search_check()?;
-        is_complete &=
-            member.assurance_record().verdict_on_read_completeness()? == Verdict::Complete;
+        is_complete &= member
+            .source_assurance_record()
+            .verdict_on_read_completeness()?
+            == Verdict::Complete;
         let verifies = member.is_to_be_verified()?;
-        is_complete &=
-            facts.shared.content_verdict(verifies, &mut Vec::new())? == Verdict::Complete;
+        is_complete &= facts
+            .shared
+            .content_verdict_with_notes(verifies, &mut Vec::new())?
+            == Verdict::Complete;
     }
     for (member, facts) in group {
         if is_complete {
@@ -420,7 +428,7 @@ impl CollectionCopy<'_> {
 
     /// Checks the identities and replicas of source and target, and restores the target's settings, because
     /// applications may use it in a moment.
-    async fn prepare_for_applications(&self) -> Result<()> {
+    async fn prepare_target_for_applications(&self) -> Result<()> {
         let target = &self.target;
         self.source_guard.require_same_collection().await?;
         target.guard.require_same_collection().await?;
@@ -436,12 +444,16 @@ impl CollectionCopy<'_> {
     }
 
     /// Records the tenants that are active only for the copy, so that a cancellation after the switch deactivates them.
-    async fn record_inactive_tenants(&self, facts: &MemberFacts, policy: &Policy) -> Result<()> {
+    async fn record_tenants_to_deactivate(
+        &self,
+        facts: &MemberFacts,
+        policy: &Policy,
+    ) -> Result<()> {
         let inactive = |tenants: &[TenantState]| {
             let inactive = tenants.iter().filter(|it| it.status == TenantStatus::Cold);
             BTreeSet::from_iter(inactive.map(|it| Tenant::named(&it.name)))
         };
-        let mut created = inactive(&facts.created()?.tenants);
+        let mut created = inactive(&facts.recorded_copy_setup()?.tenants);
         created.retain(|it| !self.target.inactive.manages_tenant(it));
         if created.is_empty() || self.request.merge || self.alias_to_switch()?.is_none() {
             return Ok(());
@@ -455,11 +467,11 @@ impl CollectionCopy<'_> {
     }
 
     /// How long the source must stay blocked after its alias is switched.
-    async fn drain_time(&self) -> Result<Duration> {
+    async fn block_time_after_alias_switch(&self) -> Result<Duration> {
         if self.alias_to_switch()?.is_none() {
             return Ok(Duration::ZERO);
         }
-        let asked = recorded_block_settings(&self.target.folder.state()?)?;
+        let asked = recorded_write_block_settings(&self.target.folder.state()?)?;
         if let Some(time) = asked.and_then(|asked| asked.drain) {
             return Ok(time);
         }
@@ -474,10 +486,10 @@ impl CollectionCopy<'_> {
         ))
     }
 
-    async fn is_still_blocked(&self, policy: &Policy) -> Result<bool> {
-        let block = self.write_block();
+    async fn is_source_still_blocked(&self, policy: &Policy) -> Result<bool> {
+        let block = self.source_write_block();
         let ready = policy
-            .run("check the shards", || block.writable_shards())
+            .run("check the shards", || block.fetch_writable_shard_names())
             .await?;
         if let Some(shard) = ready.first() {
             self.session.warn(&format!(
@@ -490,7 +502,7 @@ impl CollectionCopy<'_> {
         Ok(ready.is_empty())
     }
 
-    fn write_block(&self) -> WriteBlock<'_> {
+    fn source_write_block(&self) -> WriteBlock<'_> {
         WriteBlock {
             session: self.session,
             client: &self.source,
@@ -507,12 +519,15 @@ impl CollectionCopy<'_> {
             return Ok(());
         }
         let mut found = Vec::from_iter(
-            self.write_block()
+            self.source_write_block()
                 .describe_unindexed_new_properties()
                 .await?,
         );
         if is_copied
-            && let Some(tenant) = self.write_block().find_tenant_added_since_block().await?
+            && let Some(tenant) = self
+                .source_write_block()
+                .find_tenant_added_since_block()
+                .await?
         {
             found.push(format!(
                 "tenant `{tenant}` of `{}` was created or activated after the last pass, and what was written to it since is not copied",
@@ -530,7 +545,7 @@ impl CollectionCopy<'_> {
         Ok(())
     }
 
-    async fn allow_writes(&self) -> Result<()> {
+    async fn unblock_source_writes(&self) -> Result<()> {
         let (folder, guard) = (&self.target.folder, &self.source_guard);
         obligations::check_identity_and_undo_changes(self.session, folder, &self.source, guard)
             .await
@@ -538,9 +553,9 @@ impl CollectionCopy<'_> {
 
     /// Blocks writes to the source and records that they stay blocked after the job, for `--leave-blocked`. It blocks
     /// them again because an earlier attempt may have allowed them.
-    async fn leave_blocked(&self) -> Result<()> {
-        let block = self.write_block();
-        block.block(&self.session.context().policy).await?;
+    async fn keep_source_blocked(&self) -> Result<()> {
+        let block = self.source_write_block();
+        block.block_writes(&self.session.context().policy).await?;
         if !(self.seen.to_activate.is_empty() && self.seen.skipped.is_empty()) {
             self.session.warn(&format!("inactive tenants of `{}` cannot be blocked; they accept writes if somebody activates them", self.request.collection));
         }
@@ -549,12 +564,12 @@ impl CollectionCopy<'_> {
 
     /// Returns the cut-over result of an earlier attempt that has switched an alias. If that attempt did not block
     /// writes, the result is built from its comparison; `None` if it has made none.
-    fn recorded_last_pass(&self, facts: &MemberFacts) -> Result<Option<CutOver>> {
+    fn read_recorded_cut_over(&self, facts: &MemberFacts) -> Result<Option<CutOver>> {
         let state = self.target.folder.state()?;
 
         let Some(passed) = PASSED.of_member(self.number).of(&state)? else {
             // An attempt without --block-writes may have switched it after its comparison.
-            return Ok(facts.changes().ok().map(|changes| CutOver {
+            return Ok(facts.remaining_differences().ok().map(|changes| CutOver {
                 caught_up: facts.catch_up_result().cloned().unwrap_or_default(),
                 changes: *changes,
                 is_switched: Some(true),
@@ -570,7 +585,7 @@ impl CollectionCopy<'_> {
 
     /// Saves the result of the last pass with blocked writes in the job's state, for an attempt that resumes after the
     /// alias was switched.
-    fn record_last_pass(&self, done: &CutOver) -> Result<()> {
+    fn record_cut_over_result(&self, done: &CutOver) -> Result<()> {
         let text = serde_json::to_string(done).map_err(|cause| {
             Error::new(Kind::Failed, "cannot record the result of the last pass").with_cause(cause)
         })?;
@@ -580,12 +595,12 @@ impl CollectionCopy<'_> {
     }
 }
 
-fn too_slow_error(what: &str) -> Error {
+fn block_time_limit_error(what: &str) -> Error {
     Error::new(Kind::Exhausted, format!("{what}, and --block-writes-at-most does not allow that"))
         .with_kept("the source accepts writes, and no alias was changed")
         .with_hint("run the command again with --resume and a higher --block-writes-at-most, or when applications write less")
 }
 
-fn format_millis(time: Duration) -> humantime::FormattedDuration {
+fn format_duration_in_whole_millis(time: Duration) -> humantime::FormattedDuration {
     humantime::format_duration(Duration::from_millis(whole_millis(time)))
 }

@@ -51,7 +51,7 @@ impl Rounds<'_> {
     pub async fn run_until_few_changes(&mut self) -> Result<()> {
         let mut before = u64::MAX;
         for _ in 0..MAX_ROUNDS {
-            let handled = self.run(false).await?;
+            let handled = self.run_one_round(false).await?;
             if handled <= SMALL || handled >= before && !self.lift_rate_limits() {
                 break;
             }
@@ -84,7 +84,7 @@ impl Rounds<'_> {
 
     /// Runs one pass over the changes of each collection, and retries the rejected objects. Returns the number of
     /// objects that were copied or deleted.
-    pub async fn run(&mut self, writes_blocked: bool) -> Result<u64> {
+    pub async fn run_one_round(&mut self, writes_blocked: bool) -> Result<u64> {
         if writes_blocked {
             self.rate_limiters().for_each(RateLimiter::remove_limits);
         }
@@ -112,7 +112,11 @@ impl Rounds<'_> {
             }
         }
         self.took = began.elapsed().saturating_sub(self.take_rate_wait_time());
-        Ok(self.members.iter_mut().map(CatchUp::end_pass).sum())
+        Ok(self
+            .members
+            .iter_mut()
+            .map(CatchUp::record_finished_pass)
+            .sum())
     }
 
     /// Waits until searches in the targets find the objects that the rounds have copied, and has missed objects indexed

@@ -33,7 +33,7 @@ const MARGIN: i64 = 180_000;
 
 /// Awaits `run`. If the job is a sync or catches up in a collection or tenant of its own, it records the target's time
 /// every [`INTERVAL`] meanwhile.
-pub(in crate::commands::copy) async fn with_heartbeat<T>(
+pub(in crate::commands::copy) async fn run_recording_target_time<T>(
     member: &CollectionCopy<'_>,
     run: impl Future<Output = Result<T>>,
 ) -> Result<T> {
@@ -103,7 +103,7 @@ pub(in crate::commands::copy) async fn check_targets_unused(
         return Ok(());
     }
     for planned in watched() {
-        let count = count_written(session, planned, since).await?;
+        let count = count_target_writes_since(session, planned, since).await?;
         if count > 0 {
             let what = format!("others have written {}", counted(count, "object"));
             return Err(target_in_use_error(planned, state, &what));
@@ -114,7 +114,11 @@ pub(in crate::commands::copy) async fn check_targets_unused(
 
 /// Counts the objects in active tenants of the target that were created or changed after `since`, in Unix milliseconds
 /// by the target's clock.
-async fn count_written(session: &Session, planned: &CollectionPlan, since: i64) -> Result<u64> {
+async fn count_target_writes_since(
+    session: &Session,
+    planned: &CollectionPlan,
+    since: i64,
+) -> Result<u64> {
     let Collection::Found(found) = &planned.target.current_collection else {
         return Ok(0);
     };

@@ -7,7 +7,7 @@ use crate::commands::live::assurance::check_complete_read_is_provable;
 use crate::commands::live::handle::Fields;
 use crate::commands::session::Session;
 use crate::commands::session::estimate::{
-    add_block_estimate, check_write_block_within_limit, estimate_read_time,
+    add_write_block_estimate, check_write_block_within_limit, estimate_read_time,
 };
 use crate::error::Result;
 use crate::event::Plan;
@@ -17,7 +17,7 @@ const PER_SHARD: Duration = Duration::from_millis(2);
 
 /// Estimates how long `--block-writes` refuses writes, and stores that in each plan. It is the sum for all collections,
 /// because all wait for the last one. Fails if a complete read of a source could not be proven.
-pub(in crate::commands::copy) async fn estimate_block_time(
+pub(in crate::commands::copy) async fn set_estimated_block_time(
     session: &Session,
     group: &mut [CollectionPlan],
 ) -> Result<()> {
@@ -28,7 +28,7 @@ pub(in crate::commands::copy) async fn estimate_block_time(
     for planned in &*group {
         let (source, name) = (&planned.ends.source, &planned.request.collection);
         check_complete_read_is_provable(session, source, name, "--block-writes").await?;
-        time = time.saturating_add(estimate_last_pass(session, planned).await?);
+        time = time.saturating_add(estimate_last_pass_time(session, planned).await?);
     }
     group.iter_mut().for_each(|it| it.blocked_for = Some(time));
     Ok(())
@@ -36,7 +36,7 @@ pub(in crate::commands::copy) async fn estimate_block_time(
 
 /// Estimates how long the last pass over one collection takes: the time to list its ids, and to block and release its
 /// shards.
-async fn estimate_last_pass(session: &Session, planned: &CollectionPlan) -> Result<Duration> {
+async fn estimate_last_pass_time(session: &Session, planned: &CollectionPlan) -> Result<Duration> {
     let seen = &planned.seen;
     let shards = u32::try_from(seen.counts.len()).unwrap_or(u32::MAX);
     let largest = seen.counts.iter().max_by_key(|(_, count)| count);
@@ -49,11 +49,11 @@ async fn estimate_last_pass(session: &Session, planned: &CollectionPlan) -> Resu
 }
 
 /// Adds to the plan how long writes will be blocked, and the time of `--drain`.
-pub(super) fn describe_block(plan: &mut Plan, planned: &CollectionPlan) {
+pub(super) fn add_block_time_to_plan(plan: &mut Plan, planned: &CollectionPlan) {
     let request = &planned.request;
     if let (Some(block), Some(time)) = (&request.block_writes, planned.blocked_for) {
         let limit = humantime::format_duration(block.at_most);
-        add_block_estimate(
+        add_write_block_estimate(
             plan,
             time,
             &format!("at most {limit}, at the end of the copy"),
@@ -69,7 +69,7 @@ pub(super) fn describe_block(plan: &mut Plan, planned: &CollectionPlan) {
 
 impl CollectionPlan {
     /// Fails if writes are expected to be blocked for longer than `--block-writes-at-most`.
-    pub(in crate::commands::copy) fn check_estimate(&self) -> Result<()> {
+    pub(in crate::commands::copy) fn check_block_time_within_limit(&self) -> Result<()> {
         let request = &self.request;
         let (Some(block), Some(time)) = (&request.block_writes, self.blocked_for) else {
             return Ok(());

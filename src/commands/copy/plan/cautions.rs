@@ -18,12 +18,12 @@ impl CollectionPlan {
     /// Chooses the vectors that are not copied: those that only the target has, and with `--revectorize` those of an
     /// old model. A resumed job keeps its `recorded` choice, so that a collection never gets vectors of two models.
     /// Returns the names of the vectors that only the target has, each with words for the objects that lack it.
-    pub fn choose_vectors(
+    pub fn choose_vectors_to_leave_out(
         &mut self,
         recorded: Option<BTreeSet<String>>,
     ) -> Result<Vec<(String, String)>> {
         if self.request.skip_vectors {
-            return self.describe_computed(&[]).map(|()| Vec::new());
+            return self.add_revectorize_cautions(&[]).map(|()| Vec::new());
         }
         let (source, rules) = (
             &self
@@ -63,7 +63,7 @@ impl CollectionPlan {
                     .push(model.old_vectors_kept_warning(flags));
             }
         }
-        self.describe_computed(&models)?;
+        self.add_revectorize_cautions(&models)?;
         Ok(lacking
             .into_iter()
             .map(|it| (it, "any object".to_owned()))
@@ -72,11 +72,11 @@ impl CollectionPlan {
 
     /// Adds cautions to the plan that say which vectors `--revectorize` computes. For a standby, only the first sync
     /// adds them.
-    fn describe_computed(&mut self, models: &[VectorModelChange]) -> Result<()> {
+    fn add_revectorize_cautions(&mut self, models: &[VectorModelChange]) -> Result<()> {
         if self.request.revectorize && !self.is_standby {
             let keeps_vectors = !self.request.skip_vectors;
-            let said = self.with_vector_computation(|it, objects| {
-                it.plan_cautions_for_revectorize_flag(models, keeps_vectors, objects)
+            let said = self.query_vector_computation(|it, objects| {
+                it.revectorize_cautions(models, keeps_vectors, objects)
             })?;
             self.target.cautions.extend(said);
         }
@@ -85,11 +85,11 @@ impl CollectionPlan {
 
     /// Describes the vectors that the target's server would compute for every object, so that the user can confirm the
     /// cost. Returns `None` if there are none, or if that is confirmed already.
-    pub fn unconfirmed_vector_cost(&self) -> Result<Option<String>> {
+    pub fn describe_unconfirmed_vector_cost(&self) -> Result<Option<String>> {
         if self.request.revectorize || self.is_standby && !self.request.skip_vectors {
             return Ok(None);
         }
-        self.with_vector_computation(|it, objects| {
+        self.query_vector_computation(|it, objects| {
             it.describe_vectors_server_will_compute("would compute", objects)
         })
     }
@@ -97,7 +97,7 @@ impl CollectionPlan {
     /// Calls `ask` with the schemas that decide which vectors the target's server computes, and returns its result.
     /// `ask` also gets a function that takes the names of a vector and returns a phrase such as "at least 5 objects"
     /// for the objects that need it computed, or `None` if the vector is copied.
-    pub fn with_vector_computation<T>(
+    pub fn query_vector_computation<T>(
         &self,
         ask: impl FnOnce(&VectorComputation<'_>, &dyn Fn(&[String]) -> Option<String>) -> Result<T>,
     ) -> Result<T> {
@@ -122,7 +122,7 @@ impl CollectionPlan {
 
     /// Adds a caution to the plan if objects that are alive in the source have expired by the target's time to live. It
     /// counts only active tenants.
-    pub async fn warn_of_expired_objects(&mut self, session: &Session) -> Result<()> {
+    pub async fn add_expired_objects_caution(&mut self, session: &Session) -> Result<()> {
         let (source, rules) = (&self.ends.found.definition, self.request.target_rules());
         let there = self.target.schema_to_merge_into();
         let target = there.unwrap_or(&self.target.fitted.definition);

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use crate::commands::copy::changes::{Changes, Comparison};
 use crate::commands::copy::collection_plan::CollectionPlan;
-use crate::commands::copy::plan::{plan, plan_with_counts};
+use crate::commands::copy::plan::{build_displayed_plan, build_displayed_plan_with_counts};
 use crate::commands::copy::sync;
 use crate::commands::earlier::Earlier;
 use crate::commands::live::source::add_aliases_to_plan;
@@ -26,11 +26,13 @@ pub(in crate::commands::copy) async fn dry_run(
 ) -> Result<()> {
     let request = &planned.request;
     if planned.is_standby {
-        let mut plan = plan(planned);
+        let mut plan = build_displayed_plan(planned);
         let decided = async {
-            planned.check(session, group, earlier).await?;
+            planned
+                .run_checks_before_copy(session, group, earlier)
+                .await?;
 
-            sync::describe_sync(session, planned, &mut plan).await
+            sync::preview_sync_in_plan(session, planned, &mut plan).await
         };
         let decided = decided.await;
         session.show_plan(&plan);
@@ -40,12 +42,13 @@ pub(in crate::commands::copy) async fn dry_run(
         .seen
         .count_matching_objects(session, &planned.selection)
         .await?;
-    let decided = check_and_count_conflicts(session, planned, group, earlier, selected).await;
+    let decided =
+        run_checks_and_describe_conflicts(session, planned, group, earlier, selected).await;
     let conflicts = match &decided {
         Ok(Some(conflicts)) => conflicts.clone(),
         _ => planned.target.describe_possible_conflicts().to_owned(),
     };
-    let mut plan = plan_with_counts(planned, &conflicts, selected);
+    let mut plan = build_displayed_plan_with_counts(planned, &conflicts, selected);
     let (ends, seen) = (&planned.ends, &planned.seen);
     let fate = if request.name == request.collection {
         "created for the copy"
@@ -85,7 +88,7 @@ pub(in crate::commands::copy) async fn dry_run(
 
 /// Runs the checks that the real copy makes before its first write, and fails where it would. For a merge, returns the
 /// plan's text about the conflicts.
-async fn check_and_count_conflicts(
+async fn run_checks_and_describe_conflicts(
     session: &Session,
     planned: &CollectionPlan,
     group: &[CollectionPlan],
@@ -94,7 +97,9 @@ async fn check_and_count_conflicts(
 ) -> Result<Option<String>> {
     let request = &planned.request;
 
-    planned.check(session, group, earlier).await?;
+    planned
+        .run_checks_before_copy(session, group, earlier)
+        .await?;
     if earlier.is_some() {
         return Ok(Some(
             "not counted: an unfinished job writes to this collection".to_owned(),
@@ -106,7 +111,7 @@ async fn check_and_count_conflicts(
         return Ok(None);
     };
 
-    let changes = count_conflicts(session, planned, found).await?;
+    let changes = count_differences_from_existing_target(session, planned, found).await?;
 
     let new = changes.added + changes.lost;
     let all = selected.unwrap_or(planned.seen.count);
@@ -115,12 +120,12 @@ async fn check_and_count_conflicts(
         equal: all.saturating_sub(changes.changed + new),
         new,
     };
-    counts.check_conflict_policy(&planned.target)?;
+    counts.fail_if_policy_forbids_conflicts(&planned.target)?;
     Ok(Some(counts.describe_counts_for_plan(request.on_conflict)))
 }
 
 /// Compares every selected object in the active tenants with the existing target, and counts the differences.
-async fn count_conflicts(
+async fn count_differences_from_existing_target(
     session: &Session,
     planned: &CollectionPlan,
     found: &Definition,
@@ -141,10 +146,13 @@ async fn count_conflicts(
         (&ends.target, found),
         (&active, planned.target.renames.clone()),
     )?
-    .only(&planned.selection);
+    .with_selection(&planned.selection);
     let TargetPlan { rules, fitted, .. } = &planned.target;
     comparison
         .hidden
         .extend(rules.target_only_properties(&fitted.definition, found)?);
-    session.stop.cuts_short(comparison.count()).await
+    session
+        .stop
+        .cuts_short(comparison.count_differences())
+        .await
 }

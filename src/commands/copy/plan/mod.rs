@@ -14,13 +14,13 @@ use crate::event::Plan;
 
 /// Builds the plan of one collection's copy as the user sees it, without counting its conflicts or its selected
 /// objects.
-pub(in crate::commands::copy) fn plan(planned: &CollectionPlan) -> Plan {
-    plan_with_counts(planned, planned.target.describe_possible_conflicts(), None)
+pub(in crate::commands::copy) fn build_displayed_plan(planned: &CollectionPlan) -> Plan {
+    build_displayed_plan_with_counts(planned, planned.target.describe_possible_conflicts(), None)
 }
 
 /// Builds the plan of one collection's copy as the user sees it. `conflicts` is the text about existing objects, and
 /// `selected` is the number of objects that match the selection, if they were counted.
-pub(in crate::commands::copy) fn plan_with_counts(
+pub(in crate::commands::copy) fn build_displayed_plan_with_counts(
     planned: &CollectionPlan,
     conflicts: &str,
     selected: Option<u64>,
@@ -39,14 +39,14 @@ pub(in crate::commands::copy) fn plan_with_counts(
     );
     plan.field("source", source);
     planned.target.add_target_to_plan(&mut plan);
-    request.subset.add_partly_counted_selection(
+    request.subset.add_partial_count_to_plan(
         &mut plan,
         seen.count,
         selected,
         seen.to_activate.len(),
     );
     planned.target.add_schema_lines_to_plan(&mut plan);
-    describe_tenants(&mut plan, planned);
+    add_tenants_to_plan(&mut plan, planned);
     if request.skip_vectors {
         plan.field("vectors of objects", "left out");
     }
@@ -54,7 +54,7 @@ pub(in crate::commands::copy) fn plan_with_counts(
         plan.field("cross-references", "left out");
     }
     if let Ok(Some(words)) =
-        TimeToLiveRule::note_that_writing_restarts_lifetimes(&planned.target.fitted.definition)
+        TimeToLiveRule::restarted_lifetimes_note(&planned.target.fitted.definition)
     {
         plan.field(
             "time to live",
@@ -81,12 +81,12 @@ pub(in crate::commands::copy) fn plan_with_counts(
     if let Some(now) = &planned.target.aliased {
         plan.field("alias leads now to", now);
     }
-    blocked_writes::describe_block(&mut plan, planned);
+    blocked_writes::add_block_time_to_plan(&mut plan, planned);
     plan.field("protocol", lookup::write_protocol_name(&ends.target));
     plan
 }
 
-fn describe_tenants(plan: &mut Plan, planned: &CollectionPlan) {
+fn add_tenants_to_plan(plan: &mut Plan, planned: &CollectionPlan) {
     let request = &planned.request;
     let seen = &planned.seen;
     if let Some(moved) = &request.moved {

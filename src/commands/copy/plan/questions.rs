@@ -1,7 +1,7 @@
 //! What the user must confirm before a copy: each question comes with its plan.
 
 use crate::commands::copy::collection_plan::CollectionPlan;
-use crate::commands::copy::plan::plan;
+use crate::commands::copy::plan::build_displayed_plan;
 use crate::commands::earlier::Earlier;
 use crate::commands::receiver::vectorization_cost_question;
 use crate::commands::session::Session;
@@ -12,12 +12,12 @@ use crate::weaviate::reports_refused_batches;
 /// The questions before a copy: a merge into a collection with data, an alias that leads to a third collection, writes
 /// that an old server would lose, and vectors that the target's server would compute. Empty if there is nothing to ask,
 /// or if the user has already confirmed the unfinished job.
-pub(in crate::commands::copy) async fn questions(
+pub(in crate::commands::copy) async fn questions_before_copy(
     session: &Session,
     group: &[CollectionPlan],
     earlier: Option<&Earlier>,
 ) -> Result<Vec<Question>> {
-    let mut is_confirmed = earlier.is_some_and(Earlier::continues);
+    let mut is_confirmed = earlier.is_some_and(Earlier::will_be_resumed);
     for planned in group.iter().filter(|planned| planned.request.merge) {
         is_confirmed = is_confirmed
             && planned
@@ -38,34 +38,39 @@ async fn questions_for_collection(
 ) -> Result<Vec<Question>> {
     let (request, mut questions) = (&planned.request, Vec::new());
     if request.merge {
-        planned.check_not_in_use()?;
+        planned.refuse_already_aliased_target()?;
     }
     if let Some(third) = planned
         .target
         .aliased
         .as_ref()
-        .filter(|it| request.is_third_collection(it))
+        .filter(|it| request.is_neither_source_nor_target(it))
     {
-        let mut plan = plan(planned);
+        let mut plan = build_displayed_plan(planned);
         plan.field(
             "applications that use the alias",
             format!("will no longer see the objects of `{third}`"),
         );
         questions.push(Risk::DataLoss(third.clone()).into_question(plan));
     }
-    if let Some(cost) = planned.unconfirmed_vector_cost()? {
-        questions.push(vectorization_cost_question(plan(planned), cost));
+    if let Some(cost) = planned.describe_unconfirmed_vector_cost()? {
+        questions.push(vectorization_cost_question(
+            build_displayed_plan(planned),
+            cost,
+        ));
     }
     let version = &planned.ends.found.version;
     if request.block_writes.is_some() && !reports_refused_batches(version) {
-        let mut plan = plan(planned);
+        let mut plan = build_displayed_plan(planned);
         plan.field("applications that write in batches", format!(
             "while writes are refused, Weaviate {version} reports only the first object of a batch; the others are lost without an error"
         ));
         questions.push(Risk::DataLoss(request.collection.clone()).into_question(plan));
     }
     if request.merge && planned.target.collection_may_hold_objects(session).await? {
-        questions.push(Risk::DataLoss(request.name.clone()).into_question(plan(planned)));
+        questions.push(
+            Risk::DataLoss(request.name.clone()).into_question(build_displayed_plan(planned)),
+        );
     }
     Ok(questions)
 }

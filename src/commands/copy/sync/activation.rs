@@ -65,9 +65,9 @@ impl Standby<'_> {
     }
 
     /// Activates the given tenants in the source and in the standby, and stores their names in `done`. Call
-    /// [`Standby::deactivate`] afterwards, also after an error. The job records the tenants, so that `jobs cancel`
-    /// deactivates them after a kill.
-    pub async fn activate(
+    /// [`Standby::deactivate_tenants_at_both_ends`] afterwards, also after an error. The job records the tenants, so
+    /// that `jobs cancel` deactivates them after a kill.
+    pub async fn activate_tenants_at_both_ends(
         &self,
         source: &[Tenant],
         standby: &[Tenant],
@@ -86,7 +86,7 @@ impl Standby<'_> {
             .await
     }
 
-    pub async fn deactivate(&self, done: ActivatedNames) -> Result<()> {
+    pub async fn deactivate_tenants_at_both_ends(&self, done: ActivatedNames) -> Result<()> {
         if let Some(folder) = self.folder {
             let (policy, name) = (self.session.context().policy, &self.request.collection);
             TenantScope::new(&policy, folder, self.source, name)

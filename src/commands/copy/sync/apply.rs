@@ -16,7 +16,7 @@ use crate::commands::copy::sync::activation::{
     ActivatedNames, Window, divide_into_windows, tenant_names,
 };
 use crate::commands::copy::sync::record;
-use crate::commands::copy::sync::scan::{Scan, next_keys};
+use crate::commands::copy::sync::scan::{Scan, read_key_batch};
 use crate::commands::copy::sync::searchable::SyncedObjects;
 use crate::commands::copy::sync::standby::Standby;
 use crate::commands::copy::sync::tenants::{TenantPair, Treatment};
@@ -60,10 +60,13 @@ pub(super) async fn sync_objects(group: &mut [StandbyUpdater<'_>]) -> Result<()>
         pairs.any(|it| it.needs_source_activation() || it.is_inactive_in_standby())
     };
     for window in divide_into_windows(tenants.collect(), wakes) {
-        while let Err(error) = sync_activated_window(group, &window).await {
+        while let Err(error) = activate_and_sync_window(group, &window).await {
             let mut has_lost = false;
             for follower in &mut *group {
-                has_lost |= follower.standby.notice_lost_tenants(&error).await?;
+                has_lost |= follower
+                    .standby
+                    .exclude_unavailable_source_tenants(&error)
+                    .await?;
                 follower
                     .rejected
                     .lock()
@@ -77,33 +80,40 @@ pub(super) async fn sync_objects(group: &mut [StandbyUpdater<'_>]) -> Result<()>
     Ok(())
 }
 
-async fn sync_activated_window(group: &[StandbyUpdater<'_>], window: &Window) -> Result<()> {
+async fn activate_and_sync_window(group: &[StandbyUpdater<'_>], window: &Window) -> Result<()> {
     let has_references = group.iter().any(|it| it.copier.writes_references());
     let mut activated: Vec<ActivatedNames> =
         group.iter().map(|_| ActivatedNames::default()).collect();
     let outcome = async {
         for (follower, done) in group.iter().zip(&mut activated) {
-            follower.activate(window, has_references, done).await?;
+            follower
+                .activate_window_tenants(window, has_references, done)
+                .await?;
         }
-        sync_group_window(group, window).await?;
+        sync_objects_in_window(group, window).await?;
         for follower in group {
             follower.make_searchable(window).await?;
             let (standby, changed) = (&follower.standby, &follower.scan.tenants);
             let woken = standby.window_tenants_where(window, |tenant, it| {
                 changed.contains(tenant) && it.needs_source_activation()
             });
-            Box::pin(follower.member.train_standby(&standby.now.target, woken)).await?;
+            Box::pin(
+                follower
+                    .member
+                    .train_standby_compression(&standby.now.target, woken),
+            )
+            .await?;
         }
         Ok(())
     };
     let mut outcome = outcome.await;
     for (follower, done) in group.iter().zip(activated) {
-        outcome = outcome.and(follower.standby.deactivate(done).await);
+        outcome = outcome.and(follower.standby.deactivate_tenants_at_both_ends(done).await);
     }
     outcome
 }
 
-async fn sync_group_window(group: &[StandbyUpdater<'_>], window: &Window) -> Result<()> {
+async fn sync_objects_in_window(group: &[StandbyUpdater<'_>], window: &Window) -> Result<()> {
     // Standbys with centroid vectors come last, because a centroid is computed from the vectors that the standby has at
     // that moment.
     let mut ordered = Vec::from_iter(group);
@@ -121,7 +131,7 @@ async fn sync_group_window(group: &[StandbyUpdater<'_>], window: &Window) -> Res
         }
         for (follower, keys) in group.iter().zip(rejected) {
             for some in keys.chunks(follower.batch_size()) {
-                follower.copy(some).await?;
+                follower.copy_differing_objects(some).await?;
             }
         }
     }
@@ -130,7 +140,7 @@ async fn sync_group_window(group: &[StandbyUpdater<'_>], window: &Window) -> Res
 impl<'a> StandbyUpdater<'a> {
     /// Records that the sync begins to change a standby, and gives the standby the properties and the tenants of its
     /// source. Returns the updater that then copies and deletes its objects.
-    pub async fn begin(
+    pub async fn begin_with_schema_and_tenants(
         member: &'a CollectionCopy<'a>,
         mut standby: Standby<'a>,
         mut scan: Scan,
@@ -141,13 +151,13 @@ impl<'a> StandbyUpdater<'a> {
             .session
             .reporter
             .event(&Event::Stage { doing: &doing });
-        let created = standby.new_tenants();
+        let created = standby.tenants_to_create();
         let deleted = standby.tenants_where(|it| it.treatment == Treatment::Delete);
         let about = &mut standby.record.about;
         about.tenants.extend(created.iter().cloned());
         about.last_created = about.last_created.max(scan.counts.last_created);
         about.deleted_tenants = deleted.iter().cloned().collect();
-        standby.record_ends()?;
+        standby.save_addresses_and_source_schema()?;
         let target = &member.target;
         target
             .folder
@@ -158,16 +168,16 @@ impl<'a> StandbyUpdater<'a> {
                 "the sync overwrites {count} of which `{name}` may have the later version"
             ));
         }
-        let new = standby.new_properties()?;
+        let new = standby.properties_missing_in_standby()?;
         if !new.is_empty() {
-            standby.now.target = member.add_properties(&new).await?;
+            standby.now.target = member.add_properties_to_target(&new).await?;
         }
         // The schema no longer identifies the standby, because the server adds new members of nested objects to it by
         // itself.
         target
             .guard
-            .change_and_save_identity_marks(|marks| marks.definition = None)?;
-        replace_tenants(member, &standby, &deleted, &created).await?;
+            .update_and_save_marks(|marks| marks.definition = None)?;
+        delete_and_create_tenants(member, &standby, &deleted, &created).await?;
         for tenant in &deleted {
             standby.tenants.remove(tenant);
         }
@@ -175,7 +185,7 @@ impl<'a> StandbyUpdater<'a> {
             let pair = standby.tenants.entry(tenant.clone());
             pair.and_modify(|it| it.standby = Some(TenantStatus::Hot));
         }
-        if member.target.must_check_earlier_writes()? {
+        if member.target.must_search_for_earlier_writes()? {
             scan.tenants
                 .extend(standby.tenants_where(|it| it.treatment == Treatment::Follow));
         }
@@ -202,10 +212,10 @@ impl<'a> StandbyUpdater<'a> {
         let tenants =
             standby.window_tenants_where(window, |tenant, _| self.scan.tenants.contains(tenant));
         let has_written = self.done.lock().copied > 0 || !self.rejected.lock().is_empty();
-        if tenants.is_empty() || !has_written && !target.must_check_earlier_writes()? {
+        if tenants.is_empty() || !has_written && !target.must_search_for_earlier_writes()? {
             return Ok(());
         }
-        let keys = if target.must_check_earlier_writes()? {
+        let keys = if target.must_search_for_earlier_writes()? {
             &standby.record.standby
         } else {
             &self.scan.changed
@@ -228,7 +238,7 @@ impl<'a> StandbyUpdater<'a> {
     /// Activates the window's inactive tenants that have changes, in source and standby. With `has_references` it
     /// activates all of them, because a reference can be written only while the tenant is active in the collection that
     /// it points to.
-    async fn activate(
+    async fn activate_window_tenants(
         &self,
         window: &Window,
         has_references: bool,
@@ -241,31 +251,40 @@ impl<'a> StandbyUpdater<'a> {
         let inactive = standby.window_tenants_where(window, |tenant, it| {
             (has_references || changed.contains(tenant)) && it.is_inactive_in_standby()
         });
-        standby.activate(&source, &inactive, done).await
+        standby
+            .activate_tenants_at_both_ends(&source, &inactive, done)
+            .await
     }
 
     async fn apply_window_changes(&self, window: &Window) -> Result<()> {
         let (after, until) = (&window.after, &window.until);
-        let mut deleted = self.scan.deleted.between(after.clone(), until.clone());
-        while let Some(keys) = self.next_batch(&mut deleted).await? {
-            self.delete(&keys).await?;
+        let mut deleted = self
+            .scan
+            .deleted
+            .reader_for_range(after.clone(), until.clone());
+        while let Some(keys) = self.next_key_batch(&mut deleted).await? {
+            self.delete_objects_from_standby(&keys).await?;
         }
-        let mut changed = self.scan.changed.between(after.clone(), until.clone());
-        while let Some(keys) = self.next_batch(&mut changed).await? {
+        let mut changed = self
+            .scan
+            .changed
+            .reader_for_range(after.clone(), until.clone());
+        while let Some(keys) = self.next_key_batch(&mut changed).await? {
             // The standby has an outdated version of an object that the source has deleted since the scan.
-            let vanished = self.copy(&keys).await?;
+            let vanished = self.copy_differing_objects(&keys).await?;
             if !vanished.is_empty() {
                 let more = vanished.len() as u64;
                 let all = self.vanished.fetch_add(more, Ordering::Relaxed) + more;
-                self.standby.check_losses(&self.scan.counts.losses, all)?;
-                self.delete(&vanished).await?;
+                self.standby
+                    .check_max_deletes(&self.scan.counts.losses, all)?;
+                self.delete_objects_from_standby(&vanished).await?;
             }
         }
         Ok(())
     }
 
-    async fn next_batch(&self, keys: &mut VersionReader<'_>) -> Result<Option<Vec<Key>>> {
-        while let Some(mut batch) = next_keys(keys, self.batch_size()).await? {
+    async fn next_key_batch(&self, keys: &mut VersionReader<'_>) -> Result<Option<Vec<Key>>> {
+        while let Some(mut batch) = read_key_batch(keys, self.batch_size()).await? {
             batch.retain(|key| self.standby.syncs_tenant(&key.tenant));
             if !batch.is_empty() {
                 return Ok(Some(batch));
@@ -286,23 +305,30 @@ impl<'a> StandbyUpdater<'a> {
 
     /// Deletes from the standby those of these objects that the source still lacks, and records that. The others are
     /// copied instead.
-    async fn delete(&self, keys: &[Key]) -> Result<()> {
+    async fn delete_objects_from_standby(&self, keys: &[Key]) -> Result<()> {
         self.member.session.stop.check()?;
         let (standby, comparison) = (&self.standby, &self.copier.comparison);
-        let found = standby.read_own(comparison, keys).await?;
+        let found = standby
+            .read_hashes_refusing_foreign_changes(comparison, keys)
+            .await?;
         let record = &standby.record;
         record.record_intents(
             keys.iter()
                 .map(|key| (key.clone(), Version::Uncertain))
                 .collect(),
         )?;
-        let deleted = self.copier.delete(self.member, keys).await?;
+        let deleted = self
+            .copier
+            .delete_if_gone_from_source(self.member, keys)
+            .await?;
         self.done.lock().deleted +=
             deleted.iter().filter(|key| found.contains_key(key)).count() as u64;
-        record.source.set(&deleted, Version::Deleted)?;
+        record
+            .source
+            .set_version_of_keys(&deleted, Version::Deleted)?;
         let mut kept = keys.to_vec();
         kept.retain(|key| deleted.binary_search(key).is_err());
-        record.confirm_versions(
+        record.record_versions_and_clear_intents(
             deleted
                 .into_iter()
                 .map(|key| (key, Version::Deleted))
@@ -310,7 +336,7 @@ impl<'a> StandbyUpdater<'a> {
         )?;
         // An object that was not deleted is back in the source, or the standby cannot delete it.
         if !kept.is_empty() {
-            let stuck = self.copy(&kept).await?.into_iter();
+            let stuck = self.copy_differing_objects(&kept).await?.into_iter();
             let reason = "it was deleted from the source, and the standby does not delete it";
             self.rejected
                 .lock()
@@ -321,16 +347,23 @@ impl<'a> StandbyUpdater<'a> {
 
     /// Copies those of these objects that differ between source and standby, and records their versions. Returns the
     /// keys of those that only the standby has.
-    async fn copy(&self, keys: &[Key]) -> Result<Vec<Key>> {
+    async fn copy_differing_objects(&self, keys: &[Key]) -> Result<Vec<Key>> {
         let (standby, comparison) = (&self.standby, &self.copier.comparison);
         self.member.session.stop.check()?;
-        let page = comparison.source.read_listing_unreadable(keys).await?;
+        let page = comparison
+            .source
+            .read_objects_listing_unreadable(keys)
+            .await?;
         let mut ours = standby.hash_page(&comparison.source, &page)?;
-        let theirs = standby.read_own(comparison, keys).await?;
-        let dangling = self.find_dangling_objects(&ours, &theirs).await?;
+        let theirs = standby
+            .read_hashes_refusing_foreign_changes(comparison, keys)
+            .await?;
+        let dangling = self
+            .record_objects_with_dangling_references(&ours, &theirs)
+            .await?;
         ours.retain(|key, _| !dangling.contains(key));
         let mut rejects = page.unreadable.clone();
-        rejects.extend(self.write(page, &ours, &theirs).await?);
+        rejects.extend(self.write_differing_objects(page, &ours, &theirs).await?);
         let failed: BTreeMap<Key, String> =
             rejects.into_iter().map(|it| (it.key, it.reason)).collect();
         // Mark the failed objects as uncertain, or the next sync would trust the version that an earlier one has
@@ -339,12 +372,12 @@ impl<'a> StandbyUpdater<'a> {
             standby
                 .record
                 .source
-                .set(&Vec::from_iter(failed.keys().cloned()), Version::Uncertain)?;
+                .set_version_of_keys(&Vec::from_iter(failed.keys().cloned()), Version::Uncertain)?;
         }
         // While a replica is down, no version is recorded, so that a later sync brings the objects to that replica.
         if self.member.target.client.degraded().is_none() {
             let complete = ours.iter().filter(|(key, _)| !failed.contains_key(key));
-            let version = |updated| Version::read_after(updated, standby.source_time);
+            let version = |updated| Version::from_update_time(updated, standby.source_time);
             let versions = complete.map(|(key, it)| (key.clone(), version(it.times.updated)));
             standby.record.source.add(versions)?;
         }
@@ -364,7 +397,11 @@ impl<'a> StandbyUpdater<'a> {
 
     /// Returns the keys of the objects that the standby has in full, except for references to objects that the source
     /// does not have either. It also records them for the next sync.
-    async fn find_dangling_objects(&self, ours: &Contents, theirs: &Contents) -> Result<Vec<Key>> {
+    async fn record_objects_with_dangling_references(
+        &self,
+        ours: &Contents,
+        theirs: &Contents,
+    ) -> Result<Vec<Key>> {
         let policy = &self.copier.comparison.policy;
         let mut dangling = DanglingReferenceFinder::new(
             &self.member.source,
@@ -375,7 +412,10 @@ impl<'a> StandbyUpdater<'a> {
         let found = dangling
             .objects_lacking_only_dangling_references(ours, theirs)
             .await?;
-        self.standby.record.source.set(&found, Version::Uncertain)?;
+        self.standby
+            .record
+            .source
+            .set_version_of_keys(&found, Version::Uncertain)?;
         self.dangling.lock().extend(found.iter().cloned());
         Ok(found)
     }
@@ -387,14 +427,14 @@ impl<'a> StandbyUpdater<'a> {
 
     /// Returns those of these objects whose centroid vectors an interrupted sync may have left out of the index. They
     /// must be written again in full, because the server would undo a change of the vector alone.
-    fn possibly_unindexed_centroids(&self, keys: &[Key]) -> Result<BTreeSet<Key>> {
+    fn keys_with_possibly_unindexed_centroids(&self, keys: &[Key]) -> Result<BTreeSet<Key>> {
         let mut doubted = BTreeSet::new();
         if !self.has_centroid_vectors() {
             return Ok(doubted);
         }
-        let mut versions = self.standby.record.source.around(keys);
+        let mut versions = self.standby.record.source.reader_for_keys(keys);
         for key in keys {
-            if versions.of(key)? == Some(Version::Uncertain) {
+            if versions.version_of_key(key)? == Some(Version::Uncertain) {
                 doubted.insert(key.clone());
             }
         }
@@ -403,15 +443,20 @@ impl<'a> StandbyUpdater<'a> {
 
     /// Writes the objects of the page that differ, and records the versions that the standby gives them. Returns the
     /// rejected ones.
-    async fn write(&self, page: Page, ours: &Contents, theirs: &Contents) -> Result<Vec<Reject>> {
+    async fn write_differing_objects(
+        &self,
+        page: Page,
+        ours: &Contents,
+        theirs: &Contents,
+    ) -> Result<Vec<Reject>> {
         let target = &self.member.target;
         let (mut differing, mut equal, mut intents) = (BTreeSet::new(), Vec::new(), Vec::new());
-        let doubted = self.possibly_unindexed_centroids(&page.keys)?;
+        let doubted = self.keys_with_possibly_unindexed_centroids(&page.keys)?;
         for (key, content) in ours {
             if doubted.contains(key)
                 || theirs
                     .get(key)
-                    .is_none_or(|it| !content.is_matched_by_existing_object(it))
+                    .is_none_or(|it| !content.equals_existing_object(it))
             {
                 differing.insert(key.clone());
             } else if target.has_replicas() {
@@ -423,7 +468,7 @@ impl<'a> StandbyUpdater<'a> {
             }
             intents.push((
                 key.clone(),
-                Version::Updated(content.hash_without_references_as_i64()),
+                Version::Updated(content.checksum_without_references()),
             ));
         }
         if intents.is_empty() {
@@ -437,7 +482,7 @@ impl<'a> StandbyUpdater<'a> {
             record.replaced.add(replaced.map(|(key, it)| {
                 (
                     key.clone(),
-                    Version::Updated(it.hash_without_references_as_i64()),
+                    Version::Updated(it.checksum_without_references()),
                 )
             }))?;
         }
@@ -448,27 +493,33 @@ impl<'a> StandbyUpdater<'a> {
                 objects: Some(differing),
                 ..Selection::default()
             });
-            let copied = self.copier.write(self.member, selection.of(page)?).await?;
+            let copied = self
+                .copier
+                .write_page(self.member, selection.of(page)?)
+                .await?;
             self.done.lock().copied += copied.written.len() as u64;
             rejects = [copied.refused, copied.unlinked].concat();
         }
         if !equal.is_empty() {
-            target.replicate_objects(equal, Effect::Written).await?;
+            target.ensure_replicas_agree(equal, Effect::Written).await?;
         }
-        let stored = self.standby.read(&self.copier.comparison, &sorted).await?;
+        let stored = self
+            .standby
+            .read_content_hashes(&self.copier.comparison, &sorted)
+            .await?;
         let version = |key: Key| {
             let time = stored.get(&key).map(|it| it.times.updated);
             (key, time.map_or(Version::Deleted, Version::Updated))
         };
         self.standby
             .record
-            .confirm_versions(sorted.into_iter().map(version).collect())?;
+            .record_versions_and_clear_intents(sorted.into_iter().map(version).collect())?;
         Ok(rejects)
     }
 
     /// Ends the sync of one standby: sets the states of its tenants, creates its aliases, and saves its record and the
     /// result.
-    pub async fn finish(mut self) -> Result<()> {
+    pub async fn finish_and_save_record(mut self) -> Result<()> {
         let member = self.member;
         member.source_guard.require_same_collection().await?;
         member.target.guard.require_same_collection().await?;
@@ -476,7 +527,7 @@ impl<'a> StandbyUpdater<'a> {
         let is_active =
             |it: TenantPair| it.treatment == Treatment::Follow && !it.needs_source_activation();
         let active = self.standby.tenants_where(is_active);
-        Box::pin(member.train_standby(&self.standby.now.target, active)).await?;
+        Box::pin(member.train_standby_compression(&self.standby.now.target, active)).await?;
         replicas::record_missing_replicas(member.session, &member.source, &member.target.folder)?;
         replicas::record_missing_replicas(
             member.session,
@@ -484,7 +535,7 @@ impl<'a> StandbyUpdater<'a> {
             &member.target.folder,
         )?;
         member
-            .assurance_record()
+            .source_assurance_record()
             .record_and_warn_if_unproven(self.scan.assurance)?;
         let mut left_out = self.sync_aliases().await?;
         left_out.extend(empty_blob_hashes_warning(&self.standby.now.target)?);
@@ -528,7 +579,7 @@ impl<'a> StandbyUpdater<'a> {
     }
 
     /// True if the standby still has a tenant that the source deleted during this pass.
-    pub fn has_stale_tenant(&self) -> bool {
+    pub fn has_tenant_deleted_in_source(&self) -> bool {
         self.standby.has_stale_tenant
     }
 
@@ -568,7 +619,9 @@ impl<'a> StandbyUpdater<'a> {
         let mut left = policy.run("create aliases", make).await?;
         for alias in std::mem::take(&mut left.taken) {
             match policy
-                .run("move an alias", || self.move_alias(&alias))
+                .run("move an alias", || {
+                    self.move_alias_from_other_standby(&alias)
+                })
                 .await
             {
                 Ok(true) => {}
@@ -576,14 +629,14 @@ impl<'a> StandbyUpdater<'a> {
                 _ => left.taken.push(alias),
             }
         }
-        let mut missing = left.explanations();
+        let mut missing = left.describe_for_report();
         missing.extend(unlisted.map(|why| format!("the aliases were not copied: {why}")));
         Ok(missing)
     }
 
     /// Points an alias at this standby if it leads to another standby of the same source server. Returns false if the
     /// name belongs to anything else.
-    async fn move_alias(&self, alias: &str) -> Result<bool> {
+    async fn move_alias_from_other_standby(&self, alias: &str) -> Result<bool> {
         let (member, target) = (self.member, &self.member.target);
         let Some(old) = target
             .client
@@ -592,7 +645,7 @@ impl<'a> StandbyUpdater<'a> {
         else {
             return Ok(false);
         };
-        if !record::is_standby(member.session, &old, [&member.source, &target.client])? {
+        if !record::is_recorded_standby(member.session, &old, [&member.source, &target.client])? {
             return Ok(false);
         }
         target.client.point_alias(alias, &target.name).await?;
@@ -615,7 +668,7 @@ fn unsynced_tenants_note(tenants: &[Tenant], noun: &str, which: &str) -> Option<
 
 /// Deletes the tenants in `deleted` from the standby, after checking that no other program has written to them, and
 /// creates the tenants in `created`.
-async fn replace_tenants(
+async fn delete_and_create_tenants(
     member: &CollectionCopy<'_>,
     standby: &Standby<'_>,
     deleted: &[Tenant],
@@ -626,7 +679,7 @@ async fn replace_tenants(
         // Check the source's identity, because every tenant would look deleted if the source were gone or replaced.
         member.source_guard.require_same_collection().await?;
         target.guard.require_same_collection().await?;
-        Box::pin(standby.check_own_tenants(deleted)).await?;
+        Box::pin(standby.refuse_foreign_changes_in_tenants(deleted)).await?;
         let deleted = tenant_names(deleted);
         member
             .session

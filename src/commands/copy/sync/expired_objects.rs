@@ -19,7 +19,7 @@ use crate::weaviate::SKEW;
 impl Standby<'_> {
     /// Returns the rule that says which objects of the source may have expired by now; `None` if it had no time to live
     /// at the last sync.
-    pub fn expiry_rule(&self) -> Result<Option<TimeToLiveRule<'_>>> {
+    pub fn source_expiry_rule(&self) -> Result<Option<TimeToLiveRule<'_>>> {
         let passed = (Timestamp::now().as_second() - self.started) * 1_000;
         TimeToLiveRule::from_schema_at_time(
             self.source_time + passed + SKEW,
@@ -29,28 +29,37 @@ impl Standby<'_> {
 
     /// Counts how many of the objects with these sorted keys have expired in the source. The keys are those of objects
     /// that only the standby has.
-    pub async fn count_expired(&self, comparison: &Comparison, keys: &[Key]) -> Result<u64> {
-        let Some(expiry) = self.expiry_rule()? else {
+    pub async fn count_expired_in_source(
+        &self,
+        comparison: &Comparison,
+        keys: &[Key],
+    ) -> Result<u64> {
+        let Some(expiry) = self.source_expiry_rule()? else {
             return Ok(0);
         };
         let record = &self.record;
         if TimeToLiveRule::counts_from_date_property(&record.about.source_definition)? {
             let expired = Arc::new(expiry.narrow_selection_to_expired(Selection::default())?);
-            let page = comparison.target.read(keys).await?;
+            let page = comparison.target.read_objects(keys).await?;
             // The standby may have deleted some of them already.
             let gone = keys.len().saturating_sub(page.keys.len());
             return Ok((gone + expired.of(page)?.keys.len()) as u64);
         }
-        let (mut starts, mut copied) = (record.lifetimes.around(keys), record.source.around(keys));
+        let (mut starts, mut copied) = (
+            record.lifetimes.reader_for_keys(keys),
+            record.source.reader_for_keys(keys),
+        );
         let mut expired = 0;
         for key in keys {
-            expired += u64::from(match starts.of(key)?.or(copied.of(key)?) {
-                Some(Version::Updated(start)) => start <= expiry.limit,
-                // Without a recorded time, the object counts as expired only before the first complete sync, when it
-                // came and went during the first copy.
-                Some(_) => record.about.synced.is_none(),
-                None => false,
-            });
+            expired += u64::from(
+                match starts.version_of_key(key)?.or(copied.version_of_key(key)?) {
+                    Some(Version::Updated(start)) => start <= expiry.limit,
+                    // Without a recorded time, the object counts as expired only before the first complete sync, when it
+                    // came and went during the first copy.
+                    Some(_) => record.about.synced.is_none(),
+                    None => false,
+                },
+            );
         }
         Ok(expired)
     }

@@ -34,7 +34,7 @@ impl<'a> CheckedStandbyKeys<'a> {
         let recorded = standby
             .record
             .standby
-            .between(window.after.clone(), window.until.clone());
+            .reader_for_range(window.after.clone(), window.until.clone());
         let size = comparison.source.keys.keys_at_once();
         let keys = Keys::of(&comparison.policy, &comparison.target.keys).with_page_size(size);
         CheckedStandbyKeys {
@@ -46,13 +46,16 @@ impl<'a> CheckedStandbyKeys<'a> {
         }
     }
 
-    async fn check_suspects(&mut self) -> Result<()> {
+    async fn check_objects_with_unexpected_versions(&mut self) -> Result<()> {
         let (standby, suspects) = (self.standby, std::mem::take(&mut self.suspects));
         if standby.record.is_adopted {
             return standby.record.standby.add(suspects);
         }
         let keys: Vec<Key> = suspects.into_iter().map(|(key, _)| key).collect();
-        standby.read_own(self.comparison, &keys).await.map(drop)
+        standby
+            .read_hashes_refusing_foreign_changes(self.comparison, &keys)
+            .await
+            .map(drop)
     }
 
     /// True if the standby has the tenant of this object, but that tenant is not being listed.
@@ -70,7 +73,7 @@ impl KeyStream for CheckedStandbyKeys<'_> {
     async fn next(&mut self) -> Next<Version, Error> {
         while let Some((key, pair)) = self.keys.next().await? {
             if self.suspects.len() >= self.comparison.objects_per_request() {
-                self.check_suspects().await?;
+                self.check_objects_with_unexpected_versions().await?;
             }
             let version = match pair {
                 Pair::Both(version, times) if version == Version::Updated(times.updated) => version,
@@ -89,26 +92,29 @@ impl KeyStream for CheckedStandbyKeys<'_> {
             };
             return Ok(Some((key, version)));
         }
-        self.check_suspects().await.map(|()| None)
+        self.check_objects_with_unexpected_versions()
+            .await
+            .map(|()| None)
     }
 }
 
 impl Standby<'_> {
     /// Fails unless these tenants of the standby still hold exactly what the syncs have left. Nothing else identifies a
     /// standby with tenants.
-    pub async fn check_own_tenants(&self, tenants: &[Tenant]) -> Result<()> {
+    pub async fn refuse_foreign_changes_in_tenants(&self, tenants: &[Tenant]) -> Result<()> {
         for window in divide_into_windows(tenants.iter().cloned().collect(), |_| true) {
             let inactive = self.window_tenants_where(&window, |_, it| it.is_inactive_in_standby());
             let mut activated = ActivatedNames::default();
             let outcome = async {
-                self.activate(&[], &inactive, &mut activated).await?;
+                self.activate_tenants_at_both_ends(&[], &inactive, &mut activated)
+                    .await?;
                 let comparison = self.build_comparison(&window.tenants)?;
                 let mut own = CheckedStandbyKeys::new(self, &window, &comparison, &window.tenants);
                 while own.next().await?.is_some() {}
                 Ok(())
             };
             let outcome = outcome.await;
-            outcome.and(self.deactivate(activated).await)?;
+            outcome.and(self.deactivate_tenants_at_both_ends(activated).await)?;
         }
         Ok(())
     }

@@ -46,17 +46,17 @@ impl<'a> RepairedStandby<'a> {
 
     /// Durably records that the objects with these sorted keys are about to be written again with the contents that
     /// they have. An object that another program has changed is left out, so that the next sync still notices it.
-    pub async fn intend(&self, keys: &[Key]) -> Result<()> {
+    pub async fn record_rewrite_intents(&self, keys: &[Key]) -> Result<()> {
         let about = &self.record.about;
         let (name, shape) = (self.definition.name()?, Shape::of(&self.definition)?);
         let hasher =
             ContentHasher::ignoring_properties(shape.clone(), self.definition.reference_names()?);
         let live = CollectionHandle::new(self.session, &self.client, &name, &self.definition);
-        let end = End::new(live, &[], about.has_vectors(), shape);
+        let end = End::new(live, &[], about.syncs_vectors(), shape);
         let mut intents = Vec::new();
         for keys in keys.chunks(AT_ONCE) {
             self.session.stop.check()?;
-            let page = end.read(keys).await?;
+            let page = end.read_objects(keys).await?;
             let found = hasher.hash_objects(&*page.objects)?;
             for (key, expected) in keys.iter().zip(self.record.expected_versions(keys)?) {
                 if let Some(content) = found.get(key)
@@ -64,7 +64,7 @@ impl<'a> RepairedStandby<'a> {
                 {
                     intents.push((
                         key.clone(),
-                        Version::Updated(content.hash_without_references_as_i64()),
+                        Version::Updated(content.checksum_without_references()),
                     ));
                 }
             }

@@ -32,7 +32,7 @@ impl StandbyLag {
                 source_address: about.source_address,
                 synced: about.synced.and_then(|it| Timestamp::from_second(it).ok()),
                 is_promoted: about.is_promoted,
-                folder: folder.file(""),
+                folder: folder.file_path(""),
             }));
         }
         all.sort_by_key(|it| it.synced);

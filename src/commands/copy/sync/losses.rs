@@ -25,7 +25,7 @@ pub(super) struct Losses {
 impl Standby<'_> {
     /// Fails if the sync would delete or overwrite more objects than `--max-deletes` allows. `later` is the number of
     /// further deletions that were found after the scan.
-    pub fn check_losses(&self, losses: &Losses, later: u64) -> Result<()> {
+    pub fn check_max_deletes(&self, losses: &Losses, later: u64) -> Result<()> {
         let deleted = losses.deleted - losses.expired + losses.in_deleted_tenants + later;
         let lost = deleted + losses.overwritten;
         let limit = match self.request.sync.unwrap_or_default() {
@@ -33,7 +33,7 @@ impl Standby<'_> {
             MaxDeletes::Default if self.is_source_new => MaxDeletes::TENTH,
             limit => limit,
         };
-        if limit.allows(lost, losses.all) {
+        if limit.allows_deleting(lost, losses.all) {
             return Ok(());
         }
         let (source, name) = (&self.request.collection, &self.request.name);

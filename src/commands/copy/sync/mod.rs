@@ -47,30 +47,30 @@ const MAX_RESTARTS: u32 = 3;
 
 /// Scans a standby for a dry run, and adds to the plan what a sync would change. Fails where the real sync would refuse
 /// to run.
-pub(super) async fn describe_sync(
+pub(super) async fn preview_sync_in_plan(
     session: &Session,
     planned: &CollectionPlan,
     plan: &mut Plan,
 ) -> Result<()> {
-    let mut standby = Standby::of_plan(session, planned).await?;
+    let mut standby = Standby::open_for_checks(session, planned).await?;
     let scan = session.stop.cuts_short(standby.find_differences()).await?;
-    standby.describe(&scan, plan)?;
-    standby.check_losses(&scan.counts.losses, 0)
+    standby.add_changes_to_plan(&scan, plan)?;
+    standby.check_max_deletes(&scan.counts.losses, 0)
 }
 
 /// Scans the existing standbys without changing their objects, and fails if another program has written to one or if
 /// its sync would exceed `--max-deletes`.
-pub(super) async fn check_standbys(group: &[Participant<'_>]) -> Result<()> {
+pub(super) async fn check_standbys_may_be_synced(group: &[Participant<'_>]) -> Result<()> {
     for (member, _) in group.iter().filter(|(member, _)| member.is_standby) {
-        let mut standby = Standby::of_member(member).await?;
+        let mut standby = Standby::open_for_running_job(member).await?;
         let scan = standby.find_differences().await?;
-        standby.check_losses(&scan.counts.losses, 0)?;
+        standby.check_max_deletes(&scan.counts.losses, 0)?;
     }
     Ok(())
 }
 
 /// Refuses to continue a sync that creates standbys if applications have written to any of its targets since it stopped.
-pub(super) async fn check_not_promoted(
+pub(super) async fn refuse_targets_written_by_others(
     session: &Session,
     group: &[CollectionPlan],
     folder: &JobFolder,
@@ -86,7 +86,7 @@ pub(super) async fn check_not_promoted(
             continue;
         };
         if planned.is_standby {
-            match Standby::of_plan(session, planned)
+            match Standby::open_for_checks(session, planned)
                 .await?
                 .find_differences()
                 .await
@@ -102,14 +102,14 @@ pub(super) async fn check_not_promoted(
             (&active[..], planned.target.renames.clone()),
         );
         let comparison = Comparison::new(session, request, source, (target, found), tenants)?
-            .only(&planned.selection);
+            .with_selection(&planned.selection);
         if let Some(sent) = SentObjects::open(folder, member, &comparison)?
             && let Some(key) = session
                 .stop
-                .cuts_short(sent.first_foreign_object(&comparison.target))
+                .cuts_short(sent.find_first_unsent_object(&comparison.target))
                 .await?
         {
-            let error = standby::promotion_error(
+            let error = standby::foreign_write_error(
                 &request.name,
                 target,
                 &format!("object {key} was added or changed"),
@@ -122,7 +122,7 @@ pub(super) async fn check_not_promoted(
 
 /// Creates the lasting record of a new standby that the job has just filled, with the update times of its objects in
 /// source and standby.
-pub(super) async fn record_standby(
+pub(super) async fn create_standby_record(
     member: &CollectionCopy<'_>,
     job: &Job,
     facts: &MemberFacts,
@@ -130,17 +130,17 @@ pub(super) async fn record_standby(
     let doing = "record the versions in the standby";
     member.session.reporter.event(&Event::Stage { doing });
     member.target.guard.require_same_collection().await?;
-    member.target.record_final_counts().await?;
+    member.target.count_objects_and_record().await?;
     let mut record = StandbyRecord::create(
         member,
-        StandbyDescription::of_created(member, facts.created()?)?,
+        StandbyDescription::for_new_standby(member, facts.recorded_copy_setup()?)?,
     )?;
     let copied = member.open_source_versions()?;
-    copied.set(
+    copied.set_version_of_keys(
         &Vec::from_iter(member.rejected_keys(facts)?),
         Version::Uncertain,
     )?;
-    let (mut versions, mut count) = (copied.between(None, None), 0);
+    let (mut versions, mut count) = (copied.reader_for_range(None, None), 0);
     let mut of_source = Appender::for_file(&record.source);
     while let Some((key, version)) = versions.next().await? {
         of_source.push(key, version)?;
@@ -166,7 +166,7 @@ pub(super) async fn record_standby(
     )
     .without_count_checks();
     let listed = Keys::of(&comparison.policy, &stored).with_page_size(size);
-    let mut keys = KeyMerge::new(copied.between(None, None), listed);
+    let mut keys = KeyMerge::new(copied.reader_for_range(None, None), listed);
     let mut of_standby = Appender::for_file(&record.standby);
     while let Some((key, pair)) = keys.next().await? {
         match pair {
@@ -177,17 +177,17 @@ pub(super) async fn record_standby(
             Pair::First(_) | Pair::Second(_) => {}
         }
     }
-    of_source.finish()?;
+    of_source.flush()?;
     if member.target.client.degraded().is_some() {
         // Forget the source's versions, so that a later sync brings every object to the replica that is down.
         record.source.clear()?;
     }
-    of_standby.finish()?;
+    of_standby.flush()?;
     record.save()
 }
 
 /// Brings every standby of the group to the state of its source. None is changed unless all pass their checks.
-pub(super) async fn sync(group: &mut [Participant<'_>]) -> Result<()> {
+pub(super) async fn sync_standbys(group: &mut [Participant<'_>]) -> Result<()> {
     let members: Vec<&CollectionCopy<'_>> = group.iter().map(|(member, _)| *member).collect();
     let mut results = vec![Synced::default(); members.len()];
     let renewals = || {
@@ -203,7 +203,7 @@ pub(super) async fn sync(group: &mut [Participant<'_>]) -> Result<()> {
             // Scan again. That tells an import from a source that was restored, and finds the deleted tenants.
             Ok(_) => {}
             Err(error) if error.kind() == Kind::SourceRefused && restarts < MAX_RESTARTS => {}
-            Err(error) => return Err(with_kept_note(error)),
+            Err(error) => return Err(add_standby_state_to_error(error)),
         }
     }
     for ((_, facts), done) in group.iter_mut().zip(results) {
@@ -226,7 +226,7 @@ pub(super) async fn sync_referenced_standbys(group: &[CollectionCopy<'_>]) -> Re
     }
     let mut results = vec![Synced::default(); standbys.len()];
     let synced = Box::pin(sync_once(&standbys, &mut results)).await;
-    synced.map_err(with_kept_note)?;
+    synced.map_err(add_standby_state_to_error)?;
     for (member, done) in standbys.iter().zip(results) {
         let (name, copied) = (&member.target.name, counted(done.copied, "object"));
         let note = format!(
@@ -248,19 +248,23 @@ enum SyncOutcome {
 async fn sync_once(members: &[&CollectionCopy<'_>], results: &mut [Synced]) -> Result<SyncOutcome> {
     let mut scanned = Vec::new();
     for member in members {
-        let mut standby = Standby::of_member(member).await?;
+        let mut standby = Standby::open_for_running_job(member).await?;
         let scan = standby.find_differences().await?;
-        standby.check_losses(&scan.counts.losses, 0)?;
+        standby.check_max_deletes(&scan.counts.losses, 0)?;
         scanned.push((*member, standby, scan));
     }
     let mut followers = Vec::new();
     for ((member, standby, scan), done) in scanned.into_iter().zip(results) {
-        followers.push(StandbyUpdater::begin(member, standby, scan, done).await?);
+        followers.push(
+            StandbyUpdater::begin_with_schema_and_tenants(member, standby, scan, done).await?,
+        );
     }
     apply::sync_objects(&mut followers).await?;
-    let is_stale = followers.iter().any(StandbyUpdater::has_stale_tenant);
+    let is_stale = followers
+        .iter()
+        .any(StandbyUpdater::has_tenant_deleted_in_source);
     for follower in followers {
-        follower.finish().await?;
+        follower.finish_and_save_record().await?;
     }
     Ok(if is_stale {
         SyncOutcome::WithStaleTenants
@@ -269,7 +273,7 @@ async fn sync_once(members: &[&CollectionCopy<'_>], results: &mut [Synced]) -> R
     })
 }
 
-fn with_kept_note(error: Error) -> Error {
+fn add_standby_state_to_error(error: Error) -> Error {
     match error.kept() {
         Some(_) => error,
         None => error.with_kept("the standby keeps what was copied, and the next sync continues"),

@@ -77,7 +77,7 @@ impl StandbyDescription {
             version: VERSION,
             source_address: source.address().to_owned(),
             standby_address: standby.address().to_owned(),
-            settings: standby_settings(request)?,
+            settings: settings_every_sync_must_share(request)?,
             source_definition: source_definition.clone(),
             source_shards: Vec::new(),
             standby_shards: Vec::new(),
@@ -91,7 +91,7 @@ impl StandbyDescription {
     }
 
     /// Describes a new standby that the job has created, with its tenants and shards.
-    pub fn of_created(member: &CollectionCopy<'_>, created: &Created) -> Result<Self> {
+    pub fn for_new_standby(member: &CollectionCopy<'_>, created: &Created) -> Result<Self> {
         let ends = [&*member.source, &*member.target.client];
         Ok(StandbyDescription {
             source_shards: member.seen.incarnation.shards.clone(),
@@ -108,11 +108,11 @@ impl StandbyDescription {
 
     /// Reads the `record.json` in a standby's folder; `None` if the folder has none.
     pub fn read(folder: &StandbyFolder) -> Result<Option<Self>> {
-        let Some(text) = folder.read()? else {
+        let Some(text) = folder.read_record()? else {
             return Ok(None);
         };
         let unreadable = |why: String| {
-            let path = folder.file("");
+            let path = folder.file_path("");
             let message = format!("cannot read the record in `{}`: {why}", path.display());
             mismatch_error(message, "delete that folder, and pass --adopt")
         };
@@ -128,11 +128,11 @@ impl StandbyDescription {
         let text = serde_json::to_vec(self).map_err(|cause| {
             Error::new(Kind::Failed, "cannot record the standby").with_cause(cause)
         })?;
-        folder.save(&text)
+        folder.save_record(&text)
     }
 
     /// True if the syncs copy vectors to the standby.
-    pub fn has_vectors(&self) -> bool {
+    pub fn syncs_vectors(&self) -> bool {
         self.settings.with_vectors
     }
 
@@ -145,8 +145,8 @@ impl StandbyDescription {
 
 /// Returns the options that every sync of a standby must share. The choice of tenants is not among them, because each
 /// sync may select others.
-fn standby_settings(request: &CopyOptions) -> Result<Identity> {
-    job_settings::copy_identity(&[CopyOptions {
+fn settings_every_sync_must_share(request: &CopyOptions) -> Result<Identity> {
+    job_settings::job_identity_of_copy(&[CopyOptions {
         tenants: Vec::new(),
         inactive: Inactive::Refuse,
         ..request.clone()
@@ -160,7 +160,7 @@ fn mismatch_error(message: String, hint: &str) -> Error {
 }
 
 /// The records of the standbys with this name, at any server.
-fn standby_records(
+fn read_standby_records(
     session: &Session,
     name: &CollectionName,
 ) -> Result<Vec<(StandbyFolder, StandbyDescription)>> {
@@ -182,12 +182,12 @@ pub(in crate::commands::copy) fn require_recorded_standby(
 
 /// Returns the description of the named collection on the server `standby`, if it is recorded as a standby of the
 /// server `source`.
-fn standby_between(
+fn find_standby_between_servers(
     session: &Session,
     name: &CollectionName,
     [source, standby]: [&Client; 2],
 ) -> Result<Option<StandbyDescription>> {
-    let mut all = standby_records(session, name)?
+    let mut all = read_standby_records(session, name)?
         .into_iter()
         .map(|(_, about)| about);
     Ok(all.find(|it| {
@@ -196,17 +196,17 @@ fn standby_between(
 }
 
 /// True if the named collection is recorded as a standby on the second server of `ends`, with its source on the first.
-pub(super) fn is_standby(
+pub(super) fn is_recorded_standby(
     session: &Session,
     name: &CollectionName,
     ends: [&Client; 2],
 ) -> Result<bool> {
-    Ok(standby_between(session, name, ends)?.is_some())
+    Ok(find_standby_between_servers(session, name, ends)?.is_some())
 }
 
 /// Warns before a first sync whose source is itself a standby of the target's server, as after a failover. Writes there
 /// since the last complete sync are not in the new copy.
-pub(in crate::commands::copy) fn warn_of_failback(
+pub(in crate::commands::copy) fn warn_if_source_was_standby(
     session: &Session,
     request: &CopyOptions,
     [source, target]: [&Client; 2],
@@ -215,7 +215,9 @@ pub(in crate::commands::copy) fn warn_of_failback(
     let leads_back = |it: &StandbyDescription| {
         source.address() != target.address() || it.settings.source == request.name.as_str()
     };
-    if let Some(about) = standby_between(session, name, [target, source])?.filter(leads_back) {
+    if let Some(about) =
+        find_standby_between_servers(session, name, [target, source])?.filter(leads_back)
+    {
         let time = about
             .synced
             .and_then(|time| Timestamp::from_second(time).ok());
@@ -237,7 +239,7 @@ fn find_standby_record(
     [source, standby]: [&Client; 2],
 ) -> Result<Option<(StandbyFolder, StandbyDescription)>> {
     let (name, address) = (&request.name, standby.address());
-    let mut all = standby_records(session, name)?;
+    let mut all = read_standby_records(session, name)?;
     // After a failover, the source has a record with the same name.
     all.retain(|(_, it)| it.standby_address != source.address() || *name != request.collection);
     let position = all
@@ -263,7 +265,9 @@ fn find_standby_record(
         ));
     };
     let (folder, about) = all.swap_remove(position);
-    let differences = about.settings.differences(&standby_settings(request)?);
+    let differences = about
+        .settings
+        .differences(&settings_every_sync_must_share(request)?);
     if !differences.is_empty() {
         session.reporter.event(&Event::Differences(&differences));
         let names: Vec<String> = differences
@@ -333,7 +337,7 @@ impl StandbyRecord {
     /// address. The new record counts once it is saved.
     pub fn create(member: &CollectionCopy<'_>, about: StandbyDescription) -> Result<Self> {
         let (session, request) = (member.session, &member.request);
-        for (folder, earlier) in standby_records(session, &request.name)? {
+        for (folder, earlier) in read_standby_records(session, &request.name)? {
             if earlier.standby_address == about.standby_address {
                 let _claim = folder.claim(&session.state)?;
                 folder.remove()?;
@@ -341,10 +345,10 @@ impl StandbyRecord {
         }
         let folder = session
             .state
-            .new_standby(&request.name, member.target.folder.id());
+            .folder_for_new_standby(&request.name, member.target.folder.id());
         let claim = folder.claim(&session.state)?;
-        folder.create()?;
-        StandbyRecord::of(folder, Some(claim), about)
+        folder.create_empty()?;
+        StandbyRecord::open_version_files(folder, Some(claim), about)
     }
 
     /// Locks and opens the record of the request's standby; `None` if the target is to be adopted. It fails where
@@ -361,23 +365,23 @@ impl StandbyRecord {
         // Read the record again, because another process may have changed it before the claim.
         let found = find_standby_record(session, request, ends)?;
         found
-            .map(|(folder, about)| StandbyRecord::of(folder, claim, about))
+            .map(|(folder, about)| StandbyRecord::open_version_files(folder, claim, about))
             .transpose()
     }
 
     /// Creates an empty record for an existing collection that `--adopt` turns into a standby. Dropping the record
     /// deletes it, unless it was saved.
-    pub fn adopt(
+    pub fn create_for_adopted_collection(
         session: &Session,
         name: &CollectionName,
         about: StandbyDescription,
     ) -> Result<Self> {
-        let folder = session.state.adopted_standby(name);
+        let folder = session.state.folder_for_adopted_standby(name);
         let claim = (!session.is_dry_run)
             .then(|| folder.claim(&session.state))
             .transpose()?;
-        folder.create()?;
-        let mut record = StandbyRecord::of(folder, claim, about)?;
+        folder.create_empty()?;
+        let mut record = StandbyRecord::open_version_files(folder, claim, about)?;
         record.is_adopted = true;
         Ok(record)
     }
@@ -389,7 +393,7 @@ impl StandbyRecord {
         request: &CopyOptions,
         [source, target]: [&Client; 2],
     ) -> Result<Option<Self>> {
-        match standby_between(session, &request.collection, [target, source])? {
+        match find_standby_between_servers(session, &request.collection, [target, source])? {
             Some(about) if about.settings.source == request.name.as_str() => {
                 StandbyRecord::open_by_address(session, &request.collection, source.address())
             }
@@ -403,25 +407,29 @@ impl StandbyRecord {
         name: &CollectionName,
         address: &str,
     ) -> Result<Option<Self>> {
-        let mut all = standby_records(session, name)?.into_iter();
+        let mut all = read_standby_records(session, name)?.into_iter();
         let Some((folder, _)) = all.find(|(_, about)| about.standby_address == address) else {
             return Ok(None);
         };
         let claim = folder.claim(&session.state)?;
         let about = StandbyDescription::read(&folder)?;
         about
-            .map(|about| StandbyRecord::of(folder, Some(claim), about))
+            .map(|about| StandbyRecord::open_version_files(folder, Some(claim), about))
             .transpose()
     }
 
-    fn of(folder: StandbyFolder, claim: Option<Claim>, about: StandbyDescription) -> Result<Self> {
+    fn open_version_files(
+        folder: StandbyFolder,
+        claim: Option<Claim>,
+        about: StandbyDescription,
+    ) -> Result<Self> {
         Ok(StandbyRecord {
             about,
-            source: Versions::open(&folder.file(SOURCE))?,
-            standby: Versions::open(&folder.file(STANDBY))?,
-            intents: Versions::open(&folder.file(INTENTS))?,
-            lifetimes: Versions::open(&folder.file(LIFETIMES))?,
-            replaced: Versions::open(&folder.file(REPLACED))?,
+            source: Versions::open(&folder.file_path(SOURCE))?,
+            standby: Versions::open(&folder.file_path(STANDBY))?,
+            intents: Versions::open(&folder.file_path(INTENTS))?,
+            lifetimes: Versions::open(&folder.file_path(LIFETIMES))?,
+            replaced: Versions::open(&folder.file_path(REPLACED))?,
             is_adopted: false,
             folder,
             _claim: claim,
@@ -438,7 +446,7 @@ impl StandbyRecord {
 
     /// Notes in the saved `record.json`, if there is one, that another program has written to the standby. It saves
     /// nothing else.
-    pub fn note_promotion(&self) -> Result<()> {
+    pub fn record_foreign_write(&self) -> Result<()> {
         let Some(mut about) = StandbyDescription::read(&self.folder)? else {
             return Ok(());
         };
@@ -466,18 +474,21 @@ impl StandbyRecord {
             (LIFETIMES, &mut self.lifetimes),
             (REPLACED, &mut self.replaced),
         ] {
-            let compacted = Versions::open(&self.folder.file(COMPACTED))?;
+            let compacted = Versions::open(&self.folder.file_path(COMPACTED))?;
             compacted.clear()?;
-            let (mut old, mut new) = (versions.between(None, None), Appender::for_file(&compacted));
+            let (mut old, mut new) = (
+                versions.reader_for_range(None, None),
+                Appender::for_file(&compacted),
+            );
             while let Some((key, version)) = old.next().await? {
                 if self.about.has_tenant(&key.tenant) {
                     new.push(key, version)?;
                 }
             }
-            new.finish()?;
+            new.flush()?;
             compacted.make_durable()?;
-            self.folder.rename(COMPACTED, name)?;
-            *versions = Versions::open(&self.folder.file(name))?;
+            self.folder.rename_file(COMPACTED, name)?;
+            *versions = Versions::open(&self.folder.file_path(name))?;
         }
         Ok(())
     }
@@ -485,11 +496,14 @@ impl StandbyRecord {
     /// Returns the recorded version in the standby and the recorded intent for each of these keys, which must be
     /// sorted.
     pub fn expected_versions(&self, keys: &[Key]) -> Result<Vec<ExpectedVersion>> {
-        let (mut versions, mut intents) = (self.standby.around(keys), self.intents.around(keys));
+        let (mut versions, mut intents) = (
+            self.standby.reader_for_keys(keys),
+            self.intents.reader_for_keys(keys),
+        );
         let expected = |key: &Key| {
             Ok(ExpectedVersion {
-                version: versions.of(key)?,
-                intent: intents.of(key)?,
+                version: versions.version_of_key(key)?,
+                intent: intents.version_of_key(key)?,
             })
         };
         keys.iter().map(expected).collect()
@@ -507,7 +521,7 @@ impl StandbyRecord {
     }
 
     /// Records the versions that these objects now have in the standby, and forgets their intents.
-    pub fn confirm_versions(&self, versions: Vec<(Key, Version)>) -> Result<()> {
+    pub fn record_versions_and_clear_intents(&self, versions: Vec<(Key, Version)>) -> Result<()> {
         let keys: Vec<Key> = versions.iter().map(|(key, _)| key.clone()).collect();
         for file in [&self.lifetimes, &self.replaced] {
             let deleted = versions.iter().filter(|it| it.1 == Version::Deleted);
@@ -515,12 +529,12 @@ impl StandbyRecord {
         }
         self.standby.add(versions)?;
         self.standby.make_durable()?;
-        self.intents.set(&keys, Version::Deleted)
+        self.intents.set_version_of_keys(&keys, Version::Deleted)
     }
 
     /// Creates an empty temporary file for a set of keys. It has no name, so it is gone when the process ends.
     pub fn create_temporary_key_file(&self) -> Result<Versions> {
-        let path = self.folder.file("scratch");
+        let path = self.folder.file_path("scratch");
         let keys = Versions::open(&path)?;
         std::fs::remove_file(&path).doing(|| format!("cannot delete `{}`", path.display()))?;
         keys.clear()?;
@@ -549,7 +563,7 @@ impl<'a> Appender<'a> {
     }
 
     /// Adds the buffered versions to the file.
-    pub fn finish(self) -> Result<()> {
+    pub fn flush(self) -> Result<()> {
         self.versions.add(self.waiting)
     }
 }

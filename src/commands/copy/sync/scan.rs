@@ -95,9 +95,9 @@ impl Standby<'_> {
             );
             self.session.reporter.event(&Event::Stage { doing: &doing });
         }
-        self.check_ends()?;
+        self.check_identity_and_schema()?;
         self.compact_record().await?;
-        let scan = Box::pin(self.scan_windows()).await?;
+        let scan = Box::pin(self.scan_all_tenant_windows()).await?;
         // A source with tenants has no shard names that identify it, so it counts as re-created if all its shared
         // objects are new.
         let is_new = self.record.about.source_shards.is_empty()
@@ -110,7 +110,7 @@ impl Standby<'_> {
             self.session.warn(&format!("objects of `{name}` have changed without a new update time; all contents are compared"));
         }
         (self.is_source_new, self.has_silent_changes) = (is_new, !is_new);
-        let mut scan = Box::pin(self.scan_windows()).await?;
+        let mut scan = Box::pin(self.scan_all_tenant_windows()).await?;
         if is_new && !scan.counts.has_known_contents {
             // An import has replaced every object, which is no loss. A restore would have brought back some known
             // contents.
@@ -119,7 +119,7 @@ impl Standby<'_> {
         Ok(scan)
     }
 
-    async fn scan_windows(&mut self) -> Result<Scan> {
+    async fn scan_all_tenant_windows(&mut self) -> Result<Scan> {
         let stride = self.record.source.count().await?.div_ceil(SAMPLE).max(1);
         let mut scan = Scan {
             changed: self.record.create_temporary_key_file()?,
@@ -144,15 +144,17 @@ impl Standby<'_> {
                 let standby = self.window_tenants_where(&window, |_, it| wakes_standby(it));
                 let mut activated = ActivatedNames::default();
                 let outcome = async {
-                    self.activate(&source, &standby, &mut activated).await?;
+                    self.activate_tenants_at_both_ends(&source, &standby, &mut activated)
+                        .await?;
                     let scanned = self.scan_window(&window, &mut scan);
                     self.session.stop.cuts_short(scanned).await
                 };
                 let outcome = outcome.await;
-                let deactivated = self.deactivate(activated).await;
+                let deactivated = self.deactivate_tenants_at_both_ends(activated).await;
                 match outcome {
                     Err(error)
-                        if deactivated.is_ok() && self.notice_lost_tenants(&error).await? => {}
+                        if deactivated.is_ok()
+                            && self.exclude_unavailable_source_tenants(&error).await? => {}
                     outcome => break outcome.and(deactivated)?,
                 }
             }
@@ -175,9 +177,17 @@ impl Standby<'_> {
         loop {
             check.prepare_for_read().await?;
             let own = CheckedStandbyKeys::new(self, window, &standby, &listed);
-            let (mut counts, to_read) = self.list_window(window, &source, own, scan).await?;
+            let (mut counts, to_read) = self
+                .compare_window_listings(window, &source, own, scan)
+                .await?;
             if let ControlFlow::Break(assurance) = check.accept_or_repeat_read().await? {
-                Box::pin(self.read_contents(&source, &to_read, &scan.deleted, &mut counts)).await?;
+                Box::pin(self.count_losses_by_reading_contents(
+                    &source,
+                    &to_read,
+                    &scan.deleted,
+                    &mut counts,
+                ))
+                .await?;
                 if matches!(scan.assurance, None | Some(Assurance::Proven)) {
                     scan.assurance = assurance;
                 }
@@ -189,7 +199,7 @@ impl Standby<'_> {
 
     /// Lists one window in source and standby, and adds the changed keys to `scan`. Returns the scan's counts including
     /// this window, and the objects whose contents must be read.
-    async fn list_window(
+    async fn compare_window_listings(
         &self,
         window: &Window,
         source: &Comparison,
@@ -209,7 +219,7 @@ impl Standby<'_> {
             .map_or(&record.source, |it| &it.source);
         let [mut copied, mut sent_back, mut starts] =
             [&record.source, of_opposite, &record.lifetimes]
-                .map(|it| it.between(window.after.clone(), window.until.clone()));
+                .map(|it| it.reader_for_range(window.after.clone(), window.until.clone()));
         let mut files = [
             &scan.changed,
             &to_read.contested,
@@ -219,8 +229,8 @@ impl Standby<'_> {
         ]
         .map(Appender::for_file);
         let [changed, contested, rewritten, deleted, new_starts] = &mut files;
-        let trusts_versions = !self.request.verify && !self.has_outdated_versions()?;
-        let expiry = self.expiry_rule()?;
+        let trusts_versions = !self.request.verify && !self.are_recorded_versions_unreliable()?;
+        let expiry = self.source_expiry_rule()?;
         while let Some((key, pair)) = keys.next().await? {
             let (times, version) = match pair {
                 Pair::Both(times, version) => (Some(times), Some(version)),
@@ -229,9 +239,9 @@ impl Standby<'_> {
             };
             let losses = &mut counts.losses;
             losses.all += u64::from(version.is_some());
-            let is_unsynced = record.is_adopted && sent_back.of(&key)? != version;
+            let is_unsynced = record.is_adopted && sent_back.version_of_key(&key)? != version;
             let Some(times) = times else {
-                if self.count_standby_object(&key, is_unsynced, losses) {
+                if self.count_loss_of_extra_object(&key, is_unsynced, losses) {
                     scan.tenants.insert(key.tenant.clone());
                     deleted.push(key, Version::Uncertain)?;
                 }
@@ -242,13 +252,13 @@ impl Standby<'_> {
                 .and_then(|it| it.start_of_object_lifetime(times))
                 .map(Version::Updated);
             if let Some(start) = start.filter(|_| self.folder.is_some())
-                && starts.of(&key)? != Some(start)
+                && starts.version_of_key(&key)? != Some(start)
             {
                 new_starts.push(key.clone(), start)?;
             }
             counts.last_created = counts.last_created.max(Some(times.created));
             if version.is_some() {
-                let known = match copied.of(&key)? {
+                let known = match copied.version_of_key(&key)? {
                     Some(Version::Updated(time)) => Some(time),
                     _ => None,
                 };
@@ -284,13 +294,18 @@ impl Standby<'_> {
             scan.tenants.insert(key.tenant.clone());
             changed.push(key, Version::Uncertain)?;
         }
-        files.into_iter().try_for_each(Appender::finish)?;
+        files.into_iter().try_for_each(Appender::flush)?;
         Ok((counts, to_read))
     }
 
     /// Counts an object that only the standby has among the `losses`, unless the sync leaves its tenant alone. Returns
     /// true if the object must be deleted by its id, because its tenant stays.
-    fn count_standby_object(&self, key: &Key, is_unsynced: bool, losses: &mut Losses) -> bool {
+    fn count_loss_of_extra_object(
+        &self,
+        key: &Key,
+        is_unsynced: bool,
+        losses: &mut Losses,
+    ) -> bool {
         let treatment = self.tenants.get(&key.tenant).map(|it| it.treatment);
         match treatment {
             Some(Treatment::Delete) => losses.in_deleted_tenants += 1,
@@ -305,7 +320,7 @@ impl Standby<'_> {
 
     /// Reads the objects in `to_read`, and adds to `counts` how many would be overwritten or have expired. Also adds
     /// the keys of the deleted objects to `to_delete`.
-    async fn read_contents(
+    async fn count_losses_by_reading_contents(
         &self,
         comparison: &Comparison,
         to_read: &ToRead,
@@ -313,43 +328,57 @@ impl Standby<'_> {
         counts: &mut Counts,
     ) -> Result<()> {
         for keys in to_read.sample.chunks(comparison.objects_per_request()) {
-            let mut copied = self.record.source.around(keys);
-            for (key, ours) in self.find_differing(comparison, keys).await? {
+            let mut copied = self.record.source.reader_for_keys(keys);
+            for (key, ours) in self
+                .find_objects_with_different_contents(comparison, keys)
+                .await?
+            {
                 counts.is_sample_different |=
-                    copied.of(&key)? == Some(Version::Updated(ours.times.updated));
+                    copied.version_of_key(&key)? == Some(Version::Updated(ours.times.updated));
             }
         }
         let losses = &mut counts.losses;
-        let mut contested = to_read.contested.between(None, None);
-        while let Some(keys) = next_keys(&mut contested, comparison.objects_per_request()).await? {
-            let (differing, is_known) = self.find_overwritten(comparison, &keys).await?;
+        let mut contested = to_read.contested.reader_for_range(None, None);
+        while let Some(keys) =
+            read_key_batch(&mut contested, comparison.objects_per_request()).await?
+        {
+            let (differing, is_known) = self.find_objects_to_overwrite(comparison, &keys).await?;
             counts.has_known_contents |= is_known;
             losses.overwritten += differing.len() as u64;
             if self.record.is_adopted && losses.unsynced.is_none() {
                 losses.unsynced = differing.into_iter().next();
             }
         }
-        losses.overwritten += self.count_rolled_back(comparison, to_read).await?;
-        let mut deleted = to_read.deleted.between(None, None);
-        while let Some(keys) = next_keys(&mut deleted, comparison.objects_per_request()).await? {
-            losses.expired += self.count_expired(comparison, &keys).await?;
-            to_delete.set(&keys, Version::Uncertain)?;
+        losses.overwritten += self
+            .count_overwrites_in_restored_tenants(comparison, to_read)
+            .await?;
+        let mut deleted = to_read.deleted.reader_for_range(None, None);
+        while let Some(keys) =
+            read_key_batch(&mut deleted, comparison.objects_per_request()).await?
+        {
+            losses.expired += self.count_expired_in_source(comparison, &keys).await?;
+            to_delete.set_version_of_keys(&keys, Version::Uncertain)?;
         }
         Ok(())
     }
 
     /// Counts the objects that the sync would overwrite in tenants that were restored in the source. All objects of
     /// such a tenant are new, as after an import, but some have contents that the standby has or has had.
-    async fn count_rolled_back(&self, comparison: &Comparison, to_read: &ToRead) -> Result<u64> {
+    async fn count_overwrites_in_restored_tenants(
+        &self,
+        comparison: &Comparison,
+        to_read: &ToRead,
+    ) -> Result<u64> {
         let mut tenants = BTreeMap::<Tenant, (u64, bool)>::new();
-        let mut rewritten = to_read.rewritten.between(None, None);
+        let mut rewritten = to_read.rewritten.reader_for_range(None, None);
         while let Some(mut keys) =
-            next_keys(&mut rewritten, comparison.objects_per_request()).await?
+            read_key_batch(&mut rewritten, comparison.objects_per_request()).await?
         {
             keys.retain(|key| !to_read.with_old_objects.contains(&key.tenant));
             let runs = Vec::from_iter(keys.chunk_by(|one, two| one.tenant == two.tenant));
             for keys in runs {
-                let (differing, is_known) = self.find_overwritten(comparison, keys).await?;
+                let (differing, is_known) =
+                    self.find_objects_to_overwrite(comparison, keys).await?;
                 let (count, is_restored) = tenants.entry(keys[0].tenant.clone()).or_default();
                 *count += differing.len() as u64;
                 *is_restored |= is_known;
@@ -363,19 +392,21 @@ impl Standby<'_> {
 
     /// Returns the keys, among `keys`, of the standby's objects that the sync would overwrite with other contents. The
     /// second value is true if the source has any of these objects with contents that the standby has or has had.
-    async fn find_overwritten(
+    async fn find_objects_to_overwrite(
         &self,
         comparison: &Comparison,
         keys: &[Key],
     ) -> Result<(Vec<Key>, bool)> {
-        let differing = self.find_differing(comparison, keys).await?;
+        let differing = self
+            .find_objects_with_different_contents(comparison, keys)
+            .await?;
         let (mut replaced, mut is_known) = (
-            self.record.replaced.around(keys),
+            self.record.replaced.reader_for_keys(keys),
             differing.len() < keys.len(),
         );
         for (key, ours) in &differing {
-            is_known |=
-                replaced.of(key)? == Some(Version::Updated(ours.hash_without_references_as_i64()));
+            is_known |= replaced.version_of_key(key)?
+                == Some(Version::Updated(ours.checksum_without_references()));
         }
         Ok((
             differing.into_iter().map(|(key, _)| key).collect(),
@@ -385,16 +416,19 @@ impl Standby<'_> {
 
     /// Reads the objects with these keys from source and standby, and returns in order each key that both have with
     /// different contents, together with the hashed contents in the source.
-    async fn find_differing(
+    async fn find_objects_with_different_contents(
         &self,
         comparison: &Comparison,
         keys: &[Key],
     ) -> Result<Vec<(Key, HashedContent)>> {
         let mut ours = self.hash_page(
             &comparison.source,
-            &comparison.source.read_listing_unreadable(keys).await?,
+            &comparison
+                .source
+                .read_objects_listing_unreadable(keys)
+                .await?,
         )?;
-        let theirs = self.read(comparison, keys).await?;
+        let theirs = self.read_content_hashes(comparison, keys).await?;
         let differing = keys.iter().filter_map(|key| {
             let (ours, theirs) = ours.remove(key).zip(theirs.get(key))?;
             (!ours.equals_ignoring_computed_vectors(theirs)).then(|| (key.clone(), ours))
@@ -403,13 +437,13 @@ impl Standby<'_> {
     }
 
     /// Returns the source's tenants that the sync must create in the standby.
-    pub fn new_tenants(&self) -> Vec<Tenant> {
+    pub fn tenants_to_create(&self) -> Vec<Tenant> {
         self.tenants_where(|it| it.treatment == Treatment::Follow && it.standby.is_none())
     }
 
     /// Adds to a plan the time of the last complete sync, and the objects, tenants and properties that this sync would
     /// change in the standby.
-    pub fn describe(&self, scan: &Scan, plan: &mut Plan) -> Result<()> {
+    pub fn add_changes_to_plan(&self, scan: &Scan, plan: &mut Plan) -> Result<()> {
         let synced = self.record.about.synced;
         if let Some(time) = synced.and_then(|time| Timestamp::from_second(time).ok()) {
             plan.field("last complete sync", time);
@@ -421,7 +455,7 @@ impl Standby<'_> {
         );
         let treated = |treatment| self.tenants_where(|it| it.treatment == treatment);
         for (what, tenants) in [
-            ("tenants to create", self.new_tenants()),
+            ("tenants to create", self.tenants_to_create()),
             ("tenants to delete", treated(Treatment::Delete)),
             ("inactive tenants not counted", treated(Treatment::Skip)),
         ] {
@@ -429,7 +463,7 @@ impl Standby<'_> {
                 plan.number(what, tenants.len() as u64);
             }
         }
-        let new = self.new_properties()?;
+        let new = self.properties_missing_in_standby()?;
         if !new.is_empty() {
             plan.typed(
                 "properties to add",
@@ -442,7 +476,7 @@ impl Standby<'_> {
 }
 
 /// Reads the next keys from a file of versions, at most `size`; `None` at its end.
-pub(super) async fn next_keys(
+pub(super) async fn read_key_batch(
     keys: &mut VersionReader<'_>,
     size: usize,
 ) -> Result<Option<Vec<Key>>> {

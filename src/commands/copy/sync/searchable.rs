@@ -19,7 +19,7 @@ impl IndexStageJob for SyncedObjects<'_> {
         Box::pin(async { Ok(self.keys) })
     }
 
-    fn is_only_writer(&self) -> bool {
+    fn is_only_writer_of_target(&self) -> bool {
         false
     }
 
@@ -30,11 +30,11 @@ impl IndexStageJob for SyncedObjects<'_> {
             for some in keys.chunks(self.comparison.objects_per_request()) {
                 let found = self
                     .standby
-                    .read_own(self.comparison, some)
+                    .read_hashes_refusing_foreign_changes(self.comparison, some)
                     .await?
                     .into_iter();
                 let intents = found
-                    .map(|(key, it)| (key, Version::Updated(it.hash_without_references_as_i64())));
+                    .map(|(key, it)| (key, Version::Updated(it.checksum_without_references())));
                 self.standby.record.record_intents(intents.collect())?;
             }
             Ok(())

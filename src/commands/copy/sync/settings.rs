@@ -9,7 +9,7 @@ use crate::weaviate::{SettingDifference, definition_holds, with_properties};
 
 /// Returns the first setting of the source, or of a property that both ends have, that has changed since the standby
 /// got it. `first` is the source's schema as the standby's record has it.
-pub(super) fn changed_setting(
+pub(super) fn first_changed_source_setting(
     first: &Definition,
     source: &Definition,
     standby: &Definition,
@@ -58,7 +58,7 @@ mod tests {
             ("new", false),
         ] {
             let source = with(&["old", "later", "unselected", "new"].map(|it| (it, it != changed)));
-            let found = changed_setting(&first, &source, &standby).unwrap();
+            let found = first_changed_source_setting(&first, &source, &standby).unwrap();
             assert_eq!(
                 found.map(|it| it.path),
                 counts.then(|| format!("/properties/{changed}/indexFilterable"))

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use jiff::Timestamp;
 
 use crate::commands::copy::CopyOptions;
-use crate::commands::copy::changes::{Comparison, End, computed_vectors};
+use crate::commands::copy::changes::{Comparison, End, vectors_target_may_compute};
 use crate::commands::copy::collection_copy::{CollectionCopy, Definitions};
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::sync::record::{START_OVER, StandbyDescription, StandbyRecord};
-use crate::commands::copy::sync::settings::changed_setting;
+use crate::commands::copy::sync::settings::first_changed_source_setting;
 use crate::commands::copy::sync::tenants::{self, TenantPair, Treatment};
 use crate::commands::listing::versions::Version;
 use crate::commands::live::handle::CollectionHandle;
@@ -57,7 +57,7 @@ pub(super) struct Standby<'a> {
 }
 
 impl<'a> Standby<'a> {
-    pub async fn of_member(member: &'a CollectionCopy<'a>) -> Result<Self> {
+    pub async fn open_for_running_job(member: &'a CollectionCopy<'a>) -> Result<Self> {
         let (ends, folder) = (
             [&member.source, &member.target.client],
             &*member.target.folder,
@@ -72,19 +72,19 @@ impl<'a> Standby<'a> {
         .await?;
         // Identify the standby by its shards from now on, because the sync may delete the objects that were its
         // witnesses.
-        member
-            .target
-            .guard
-            .change_and_save_identity_marks(|marks| {
-                marks.witnesses.clear();
-                marks.shards.clone_from(&standby.shards[1]);
-            })?;
+        member.target.guard.update_and_save_marks(|marks| {
+            marks.witnesses.clear();
+            marks.shards.clone_from(&standby.shards[1]);
+        })?;
         Ok(standby)
     }
 
     /// Opens a standby from its plan, for checks that change neither its record nor the states of tenants, as in a dry
     /// run.
-    pub async fn of_plan(session: &'a Session, planned: &'a CollectionPlan) -> Result<Self> {
+    pub async fn open_for_checks(
+        session: &'a Session,
+        planned: &'a CollectionPlan,
+    ) -> Result<Self> {
         let ends = [&planned.ends.source, &planned.ends.target];
         Standby::open(
             session,
@@ -107,17 +107,17 @@ impl<'a> Standby<'a> {
         let started = Timestamp::now();
         let source_time = session.server_handle(source).server_time();
         let source_time = source_time.await?.unwrap_or(started.as_millisecond());
-        let one = LiveEnd::inspect(session, source, &request.collection).await?;
-        let two = LiveEnd::inspect(session, target, &request.name).await?;
+        let one = LiveEnd::read_from_server(session, source, &request.collection).await?;
+        let two = LiveEnd::read_from_server(session, target, &request.name).await?;
         let selection = request.subset.selection_for_schema(&one.definition)?;
         let record = match record {
             Some(record) => record,
             None => {
                 let about = StandbyDescription::new(request, [source, target], &one.definition)?;
-                StandbyRecord::adopt(
+                StandbyRecord::create_for_adopted_collection(
                     session,
                     &request.name,
-                    two.describe_adopted(request, renames, about)?,
+                    two.complete_adopted_standby_description(request, renames, about)?,
                 )?
             }
         };
@@ -130,7 +130,11 @@ impl<'a> Standby<'a> {
                 &one.definition,
                 source_time,
             )?,
-            tenants: tenants::pair(request, [one.tenants, two.tenants], folder.is_some()),
+            tenants: tenants::pair_tenants_by_name(
+                request,
+                [one.tenants, two.tenants],
+                folder.is_some(),
+            ),
             is_source_new: have_shards_changed(&record.about.source_shards, &one.shards),
             shards: [one.shards, two.shards],
             now: Definitions {
@@ -170,7 +174,8 @@ impl<'a> Standby<'a> {
             return Ok(Treatment::Ignore);
         }
         let (policy, name) = (self.session.context().policy, &self.request.collection);
-        let ask = || presence::deleted_tenants(self.source, name, std::slice::from_ref(tenant));
+        let ask =
+            || presence::find_deleted_tenants(self.source, name, std::slice::from_ref(tenant));
         match policy.run("check tenants", ask).await {
             Ok(deleted) if deleted.is_empty() => Ok(Treatment::Ignore),
             Ok(_) => Ok(if_deleted),
@@ -181,7 +186,7 @@ impl<'a> Standby<'a> {
 
     /// Checks after an error whether tenants that are being synced were deleted or deactivated in the source, and
     /// decides anew what the sync does with each of them. Returns true if there are any such tenants.
-    pub async fn notice_lost_tenants(&mut self, error: &Error) -> Result<bool> {
+    pub async fn exclude_unavailable_source_tenants(&mut self, error: &Error) -> Result<bool> {
         if error.kind() != Kind::SourceRefused || !self.now.source.has_tenants()? {
             return Ok(false);
         }
@@ -224,17 +229,19 @@ impl<'a> Standby<'a> {
 
     /// Fails if the standby was re-created, has a tenant that no sync has created, or no longer fits the source's
     /// schema. Warns about settings that have changed in the source.
-    pub fn check_ends(&self) -> Result<()> {
+    pub fn check_identity_and_schema(&self) -> Result<()> {
         let about = &self.record.about;
         if have_shards_changed(&about.standby_shards, &self.shards[1]) {
-            return Err(self.promotion_error("it was deleted and re-created"));
+            return Err(self.foreign_write_error_updating_record("it was deleted and re-created"));
         }
         let mut existing = self.tenants.iter().filter(|(_, it)| it.standby.is_some());
         if let Some((tenant, _)) = existing.find(|(tenant, _)| !about.has_tenant(tenant)) {
-            return Err(self.promotion_error(&format!("it has the new tenant `{tenant}`")));
+            return Err(self.foreign_write_error_updating_record(&format!(
+                "it has the new tenant `{tenant}`"
+            )));
         }
         let (source, name) = (&self.request.collection, &self.request.name);
-        if let Some(what) = self.incompatible_change()? {
+        if let Some(what) = self.describe_incompatible_schema_change()? {
             let message = format!("standby `{name}` cannot follow `{source}`: {what}");
             return Err(Error::new(Kind::Incompatible, message)
                 .with_kept("nothing was changed")
@@ -253,9 +260,11 @@ impl<'a> Standby<'a> {
                 .with_kept("nothing was changed")
                 .with_hint("select all its tenants, and pass --activate-tenants"));
         }
-        if let Some(first) =
-            changed_setting(&about.source_definition, &self.now.source, &self.now.target)?
-        {
+        if let Some(first) = first_changed_source_setting(
+            &about.source_definition,
+            &self.now.source,
+            &self.now.target,
+        )? {
             self.session.warn(&format!(
                 "a setting of `{source}` has changed, and `{name}` does not follow it: {first}"
             ));
@@ -265,7 +274,7 @@ impl<'a> Standby<'a> {
 
     /// Describes a change of the source's schema after which its objects do not fit the standby; `None` if there is
     /// none.
-    fn incompatible_change(&self) -> Result<Option<String>> {
+    fn describe_incompatible_schema_change(&self) -> Result<Option<String>> {
         let (before, now) = (&self.record.about.source_definition, &self.now.source);
         if self.now.target.has_tenants()? != now.has_tenants()? {
             return Ok(Some("only one of them has tenants".to_owned()));
@@ -306,17 +315,17 @@ impl<'a> Standby<'a> {
     }
 
     /// True if objects of the source may differ from the standby although they have the recorded update times.
-    pub fn has_outdated_versions(&self) -> Result<bool> {
+    pub fn are_recorded_versions_unreliable(&self) -> Result<bool> {
         let before = &self.record.about.source_definition;
         Ok(self.is_source_new
             || self.has_silent_changes
-            || self.now.has_other_vectors_than(before)?)
+            || self.now.source_vector_names_differ_from(before)?)
     }
 
     /// Saves the current addresses and the source's schema and shards in the standby's record, and deletes the record
     /// of syncs in the other direction. It is durable on return.
-    pub fn record_ends(&mut self) -> Result<()> {
-        if self.has_outdated_versions()? {
+    pub fn save_addresses_and_source_schema(&mut self) -> Result<()> {
+        if self.are_recorded_versions_unreliable()? {
             self.record.source.clear()?;
         }
         let about = &mut self.record.about;
@@ -328,9 +337,10 @@ impl<'a> Standby<'a> {
         self.opposite.take().map_or(Ok(()), |it| it.remove())
     }
 
-    pub fn new_properties(&self) -> Result<MissingProperties> {
+    pub fn properties_missing_in_standby(&self) -> Result<MissingProperties> {
         let removed = &self.record.about.removed;
-        self.now.new_properties(self.request, self.renames, removed)
+        self.now
+            .properties_missing_in_target(self.request, self.renames, removed)
     }
 
     /// Builds a comparison of source and standby that lists these tenants, and can read objects of any tenant by their
@@ -341,37 +351,40 @@ impl<'a> Standby<'a> {
         let target = (self.target, &self.now.target);
         let tenants = (tenants, self.renames.clone());
         let comparison = Comparison::new(self.session, self.request, source, target, tenants)?;
-        Ok(comparison.only(&self.selection))
+        Ok(comparison.with_selection(&self.selection))
     }
 
     /// Hashes the objects of a page that was read from the source or the standby. Their references are hashed
     /// separately, because they are written last.
     pub fn hash_page(&self, end: &End, page: &Page) -> Result<Contents> {
-        let computed = computed_vectors(self.request, &self.now.target)?;
+        let computed = vectors_target_may_compute(self.request, &self.now.target)?;
         ContentHasher {
             computed,
-            ..self.hasher(end)?
+            ..self.content_hasher(end)?
         }
         .hash_objects(&*page.objects)
     }
 
     /// Reads an object from the standby, and returns its hash as earlier releases recorded it in an intent, which
     /// includes computed vectors.
-    async fn old_format_intent(
+    async fn read_hash_in_old_format(
         &self,
         comparison: &Comparison,
         key: &Key,
     ) -> Result<Option<Version>> {
-        let page = comparison.target.read(std::slice::from_ref(key)).await?;
+        let page = comparison
+            .target
+            .read_objects(std::slice::from_ref(key))
+            .await?;
         let found = self
-            .hasher(&comparison.target)?
+            .content_hasher(&comparison.target)?
             .hash_objects(&*page.objects)?;
         Ok(found
             .get(key)
-            .map(|it| Version::Updated(it.hash_without_references_as_i64())))
+            .map(|it| Version::Updated(it.checksum_without_references())))
     }
 
-    fn hasher(&self, end: &End) -> Result<ContentHasher> {
+    fn content_hasher(&self, end: &End) -> Result<ContentHasher> {
         let names = self
             .request
             .reshape
@@ -389,21 +402,29 @@ impl<'a> Standby<'a> {
 
     /// Reads the objects with these keys from the standby, and returns their hashed contents. The keys must be sorted,
     /// and their tenants active or missing.
-    pub async fn read(&self, comparison: &Comparison, keys: &[Key]) -> Result<Contents> {
+    pub async fn read_content_hashes(
+        &self,
+        comparison: &Comparison,
+        keys: &[Key],
+    ) -> Result<Contents> {
         let exists = |key: &&Key| {
             self.tenants
                 .get(&key.tenant)
                 .is_some_and(|it| it.standby.is_some())
         };
         let keys: Vec<Key> = keys.iter().filter(exists).cloned().collect();
-        let page = comparison.target.read(&keys).await?;
+        let page = comparison.target.read_objects(&keys).await?;
         self.hash_page(&comparison.target, &page)
     }
 
-    /// Reads objects from the standby like [`Standby::read`], and fails if one is neither as a sync has left it nor
-    /// equal to its source.
-    pub async fn read_own(&self, comparison: &Comparison, keys: &[Key]) -> Result<Contents> {
-        let found = self.read(comparison, keys).await?;
+    /// Reads objects from the standby like [`Standby::read_content_hashes`], and fails if one is neither as a sync has
+    /// left it nor equal to its source.
+    pub async fn read_hashes_refusing_foreign_changes(
+        &self,
+        comparison: &Comparison,
+        keys: &[Key],
+    ) -> Result<Contents> {
+        let found = self.read_content_hashes(comparison, keys).await?;
         let (expires, mut late) = (self.now.target.has_ttl()?, Vec::new());
         let mut rewritten = Vec::new();
         for (key, expected) in keys.iter().zip(self.record.expected_versions(keys)?) {
@@ -414,11 +435,11 @@ impl<'a> Standby<'a> {
             }
             let is_own = match content {
                 Some(content) => {
-                    expected.intent
-                        == Some(Version::Updated(content.hash_without_references_as_i64()))
+                    expected.intent == Some(Version::Updated(content.checksum_without_references()))
                         || self.request.revectorize
                             && expected.intent.is_some()
-                            && expected.intent == self.old_format_intent(comparison, key).await?
+                            && expected.intent
+                                == self.read_hash_in_old_format(comparison, key).await?
                 }
                 None => expected.intent == Some(Version::Uncertain) || expires,
             };
@@ -434,42 +455,46 @@ impl<'a> Standby<'a> {
                     (_, None) => "added",
                     _ => "changed",
                 };
-                return Err(self.promotion_error(&format!("object {key} was {what}")));
+                return Err(
+                    self.foreign_write_error_updating_record(&format!("object {key} was {what}"))
+                );
             }
             late.push((key.clone(), version.unwrap_or(Version::Deleted)));
         }
         // An object that still equals its source is accepted, because a repair of the indexes from another machine
         // changes only update times.
         if !rewritten.is_empty() {
-            let page = comparison.source.read(&rewritten).await?;
+            let page = comparison.source.read_objects(&rewritten).await?;
             let ours = self.hash_page(&comparison.source, &page)?;
             for key in &rewritten {
                 let both = ours.get(key).zip(found.get(key));
-                if !both.is_some_and(|(ours, theirs)| ours.is_matched_by_existing_object(theirs)) {
-                    return Err(self.promotion_error(&format!("object {key} was changed")));
+                if !both.is_some_and(|(ours, theirs)| ours.equals_existing_object(theirs)) {
+                    return Err(self.foreign_write_error_updating_record(&format!(
+                        "object {key} was changed"
+                    )));
                 }
             }
         }
         if self.folder.is_some() && !late.is_empty() {
-            self.record.confirm_versions(late)?;
+            self.record.record_versions_and_clear_intents(late)?;
         }
         Ok(found)
     }
 
     /// Builds the error for a standby that another program has written to, and notes that in its record for `status`.
-    fn promotion_error(&self, why: &str) -> Error {
+    fn foreign_write_error_updating_record(&self, why: &str) -> Error {
         if !self.session.is_dry_run
-            && let Err(error) = self.record.note_promotion()
+            && let Err(error) = self.record.record_foreign_write()
         {
             self.session
                 .warn(&format!("`status` will not show this refusal: {error}"));
         }
-        promotion_error(&self.request.name, self.target, why)
+        foreign_write_error(&self.request.name, self.target, why)
     }
 }
 
 /// The error for a standby that another program has written to.
-pub(super) fn promotion_error(name: &CollectionName, client: &Client, why: &str) -> Error {
+pub(super) fn foreign_write_error(name: &CollectionName, client: &Client, why: &str) -> Error {
     let address = client.address();
     let message = format!(
         "`{name}` at {address} is no longer a standby, because another program has written to it: {why}"
@@ -509,7 +534,7 @@ async fn list_tenants(
 impl LiveEnd {
     /// Fills in `about` for an existing collection that `--adopt` turns into a standby: its shard names, its tenants,
     /// and how its schema relates to that of the source.
-    fn describe_adopted(
+    fn complete_adopted_standby_description(
         &self,
         request: &CopyOptions,
         renames: &Renames,
@@ -536,7 +561,11 @@ impl LiveEnd {
         Ok(about)
     }
 
-    async fn inspect(session: &Session, client: &Client, name: &CollectionName) -> Result<Self> {
+    async fn read_from_server(
+        session: &Session,
+        client: &Client,
+        name: &CollectionName,
+    ) -> Result<Self> {
         let definition = lookup::connect_and_find_collection(session, client, name)
             .await?
             .definition;

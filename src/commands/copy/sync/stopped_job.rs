@@ -15,7 +15,7 @@ use crate::journal::JobFolder;
 
 /// Marks a sync's job as finished if it was refused before its first write. Any other job stays unfinished, because it
 /// may have left something for the next sync to check.
-pub(in crate::commands::copy) fn close_refused_job(
+pub(in crate::commands::copy) fn close_job_if_refused_early(
     folder: &JobFolder,
     error: &Error,
 ) -> Result<()> {
@@ -50,7 +50,7 @@ pub(in crate::commands::copy) async fn cancel_reverse_sync(
     }
     for state in session
         .state
-        .unsettled_jobs()?
+        .jobs_with_work_left()?
         .into_iter()
         .filter_map(|it| it.state.ok())
     {

@@ -74,7 +74,7 @@ impl TenantPair {
 
 /// Pairs the tenants of source and standby by name, and decides what the sync does with each. Unless it `may_activate`,
 /// it skips those that would have to be activated.
-pub(super) fn pair(
+pub(super) fn pair_tenants_by_name(
     request: &CopyOptions,
     [source, standby]: [BTreeMap<Tenant, TenantStatus>; 2],
     may_activate: bool,

@@ -10,10 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::command::TenantRestore;
 use crate::archive::{Archive, short_name};
 use crate::catalog::{AwaitedTenantsMark, LastCopy, TenantHash};
-use crate::commands::inventory::archived::start_from_archive_name;
-use crate::commands::inventory::record::storage_with_mode;
+use crate::commands::inventory::archived::timestamp_in_archive_name;
+use crate::commands::inventory::record::storage_with_archive_permissions;
 use crate::commands::inventory::stock::DestinationContents;
-use crate::commands::inventory::tenants::shows_names;
+use crate::commands::inventory::tenants::has_readable_tenant_names;
 use crate::error::{Kind, Result};
 use crate::journal::StateDir;
 
@@ -29,13 +29,13 @@ pub(in crate::commands) struct AwaitedTenants {
 
 /// Records at the destination what a restore of `archive` to the server at `address` has done. The `restored` tenants are no
 /// longer awaited from this archive or a later one. The `missing` ones are awaited from now on.
-pub(in crate::commands) fn note_restored_tenants(
+pub(in crate::commands) fn update_awaited_tenant_marks(
     archive: &Archive,
     address: &str,
     restored: &BTreeSet<TenantHash>,
     missing: &BTreeSet<TenantHash>,
 ) -> Result<()> {
-    let storage = storage_with_mode(archive)?;
+    let storage = storage_with_archive_permissions(archive)?;
     let own = archive.place().1;
     let collection = archive.header().collection.as_str();
     let listed = storage.list_starting(&format!(".{}_", short_name(collection)))?;
@@ -43,12 +43,12 @@ pub(in crate::commands) fn note_restored_tenants(
         .iter()
         .filter_map(|it| AwaitedTenantsMark::archive_of_file_name(&it.0));
     let is_not_older = |file: &&str| {
-        let stamps =
-            start_from_archive_name(file, collection).zip(start_from_archive_name(own, collection));
+        let stamps = timestamp_in_archive_name(file, collection)
+            .zip(timestamp_in_archive_name(own, collection));
         stamps.is_some_and(|(theirs, ours)| theirs >= ours)
     };
     let mut files = BTreeSet::from_iter(marked.filter(is_not_older));
-    if !missing.is_empty() || start_from_archive_name(own, collection).is_none() {
+    if !missing.is_empty() || timestamp_in_archive_name(own, collection).is_none() {
         files.insert(own);
     }
     for file in files {
@@ -84,7 +84,11 @@ impl DestinationContents {
             let servers = match AwaitedTenantsMark::read(&*self.storage, file) {
                 Ok(mark) => mark.awaited,
                 Err(error) if error.kind() == Kind::Difference => {
-                    let left_out = self.tenants_of(place)?.left_out.clone().unwrap_or_default();
+                    let left_out = self
+                        .read_archive_tenants(place)?
+                        .left_out
+                        .clone()
+                        .unwrap_or_default();
                     BTreeMap::from([(String::new(), left_out)])
                 }
                 Err(error) => return Err(error),
@@ -101,19 +105,19 @@ impl DestinationContents {
         }
         all.retain(|it| !archives[it.place].is_accepted);
         for awaited in &mut all {
-            awaited.tenants = self.tenants_with_a_copy(awaited.place, &awaited.tenants)?;
+            awaited.tenants = self.tenants_in_restore_point(awaited.place, &awaited.tenants)?;
         }
         all.retain(|it| !it.tenants.is_empty());
         Ok(all)
     }
 
     /// Returns those of the `tenants` that the restore point of the archive at index `place` may hold.
-    pub fn tenants_with_a_copy(
+    pub fn tenants_in_restore_point(
         &self,
         place: usize,
         tenants: &BTreeSet<TenantHash>,
     ) -> Result<BTreeSet<TenantHash>> {
-        let (holdings, lists) = (&self.holdings, |at| self.tenants_of(at));
+        let (holdings, lists) = (&self.holdings, |at| self.read_archive_tenants(at));
         let history = holdings.history_until(place);
         let saved = holdings.last_saved_tenants(&history, tenants.iter().copied(), &lists)?;
         Ok(saved
@@ -143,9 +147,9 @@ impl DestinationContents {
         let wanted = BTreeSet::from_iter(all.iter().flat_map(|it| &it.tenants));
         let restore = |(place, hashes): (usize, BTreeSet<TenantHash>)| {
             let archive = self
-                .open(holdings.entry_of_archive(place))
+                .open_archive(holdings.entry_of_archive(place))
                 .ok()
-                .filter(shows_names)?;
+                .filter(has_readable_tenant_names)?;
             let names = archive.tenants().iter().map(|it| &it.name);
             let mut names = Vec::from_iter(names.chain(archive.skipped_tenants()));
             names.retain(|it| wanted.contains(&TenantHash::from_name(it)));

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use crate::archive::Archive;
-use crate::commands::inventory::folder_of;
-use crate::commands::inventory::tenants::left_out;
+use crate::commands::inventory::parent_folder;
+use crate::commands::inventory::tenants::left_out_tenant_names;
 use crate::printed::{self, Flag, PrintedCommand, Verb};
 
 /// The greatest number of tenants that a printed command names.
@@ -17,7 +17,7 @@ pub(in crate::commands) const MAX_PRINTED_TENANTS: usize = 20;
 pub(in crate::commands) fn restore_command_for_points(
     archives: &[(&str, &Path)],
 ) -> PrintedCommand {
-    let folder = archives.first().map(|it| folder_of(it.1));
+    let folder = archives.first().map(|it| parent_folder(it.1));
     let folder = folder.filter(|it| !it.as_os_str().is_empty());
     let files = archives.iter().flat_map(|it| it.1.file_name());
     PrintedCommand::new(Verb::Restore)
@@ -33,7 +33,9 @@ pub(in crate::commands) fn restore_command_for_archive(
     archive: &Archive,
     path: &Path,
 ) -> PrintedCommand {
-    if !archive.is_ours() || left_out(archive).is_empty() && archive.holder_names().is_empty() {
+    if !archive.is_ours()
+        || left_out_tenant_names(archive).is_empty() && archive.holder_names().is_empty()
+    {
         return PrintedCommand::of(Verb::Restore, path.display());
     }
     restore_command_for_points(&[(archive.header().collection.as_str(), path)])
@@ -65,7 +67,7 @@ impl TenantRestore {
     ///
     /// Collections that refer to each other must get a tenant together. Others share a command only if they lack the
     /// same tenants, because a merge into an existing tenant would bring back its deleted objects.
-    pub fn commands(all: &[TenantRestore], flags: &[Flag]) -> Vec<(Vec<String>, String)> {
+    pub fn printed_commands(all: &[TenantRestore], flags: &[Flag]) -> Vec<(Vec<String>, String)> {
         let mut groups: Vec<Vec<&TenantRestore>> = Vec::new();
         for next in all {
             let is_joined = |group: &mut Vec<&TenantRestore>| {
@@ -81,7 +83,7 @@ impl TenantRestore {
         let each = groups.iter().filter_map(|group| {
             let lacking = group.iter().filter(|it| !it.tenants.is_empty());
             let names = Vec::from_iter(lacking.map(|it| it.collection.clone()));
-            (!names.is_empty()).then(|| (names, command(group, flags)))
+            (!names.is_empty()).then(|| (names, tenant_restore_command_text(group, flags)))
         });
         each.collect()
     }
@@ -91,7 +93,7 @@ impl TenantRestore {
             !two.tenants.is_empty() && one.references.contains(&two.collection)
         };
         let lack_the_same = !self.tenants.is_empty() && self.tenants == other.tenants;
-        folder_of(&self.archive) == folder_of(&other.archive)
+        parent_folder(&self.archive) == parent_folder(&other.archive)
             && self.collection != other.collection
             && (lack_the_same || needs(self, other) || needs(other, self))
     }
@@ -99,7 +101,7 @@ impl TenantRestore {
 
 /// The command that restores the tenants of `group`, between backticks. For many tenants it names none, and merges the
 /// whole restore points.
-fn command(group: &[&TenantRestore], flags: &[Flag]) -> String {
+fn tenant_restore_command_text(group: &[&TenantRestore], flags: &[Flag]) -> String {
     let archives = group
         .iter()
         .map(|it| (it.collection.as_str(), it.archive.as_path()));
@@ -142,7 +144,7 @@ mod tests {
             lacking("D", "", "C"),
             lacking("E", "", "D"),
         ];
-        let commands = TenantRestore::commands(&all, &[Flag::Merge]);
+        let commands = TenantRestore::printed_commands(&all, &[Flag::Merge]);
         assert_eq!(
             Vec::from_iter(commands.iter().map(|it| it.1.as_str())),
             [

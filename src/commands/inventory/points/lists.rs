@@ -8,7 +8,7 @@ use std::sync::Arc;
 use crate::archive::Archive;
 use crate::catalog::{LastCopy, Outdated, PointRecord, TenantHash, TenantsOfArchive};
 use crate::commands::inventory::stock::DestinationContents;
-use crate::commands::inventory::tenants::tenants;
+use crate::commands::inventory::tenants::tenants_of_archive;
 use crate::error::{Kind, Result};
 
 /// The collection, cluster and selection that identify one history: a series of archives that succeed each other.
@@ -22,7 +22,7 @@ pub(in crate::commands) struct HistoryKey<'a> {
 impl DestinationContents {
     /// The tenants of the archive at index `place`, as far as it shows them without a key. They are unknown if the
     /// archive can no longer be opened.
-    pub fn tenants_of(&self, place: usize) -> Result<Arc<TenantsOfArchive>> {
+    pub fn read_archive_tenants(&self, place: usize) -> Result<Arc<TenantsOfArchive>> {
         let holding = &self.holdings.archives[place];
         if holding.summary.is_none() {
             return Ok(holding.tenants.clone());
@@ -33,24 +33,27 @@ impl DestinationContents {
             None => none_if_unreadable(Archive::find_ours(&self.storage, &holding.entry.file))?
                 .flatten(),
         };
-        Ok(opened.map_or_else(|| holding.tenants.clone(), |it| Arc::new(tenants(&it))))
+        Ok(opened.map_or_else(
+            || holding.tenants.clone(),
+            |it| Arc::new(tenants_of_archive(&it)),
+        ))
     }
 
-    /// Like [`DestinationContents::tenants_of`], but opens an archive of version 2.0 fully if its key is at hand. That
-    /// shows the names and the counts of its tenants.
-    pub fn tenants_with_key(&self, place: usize) -> Result<Arc<TenantsOfArchive>> {
+    /// Like [`DestinationContents::read_archive_tenants`], but opens an archive of version 2.0 fully if its key is at
+    /// hand. That shows the names and the counts of its tenants.
+    pub fn read_archive_tenants_with_key(&self, place: usize) -> Result<Arc<TenantsOfArchive>> {
         let entry = self.holdings.entry_of_archive(place);
         if self.listing.outlines.contains_key(&entry.file)
-            && let Some(archive) = none_if_unreadable(self.open(entry))?
+            && let Some(archive) = none_if_unreadable(self.open_archive(entry))?
         {
-            return Ok(Arc::new(tenants(&archive)));
+            return Ok(Arc::new(tenants_of_archive(&archive)));
         }
-        self.tenants_of(place)
+        self.read_archive_tenants(place)
     }
 
     /// Finds the archive in which each of the `wanted` tenants of a collection was last saved. A tenant is marked as
     /// outdated if a missing or unreadable archive may have read it since.
-    pub fn last_saved(
+    pub fn find_holders_of_tenants(
         &self,
         key: HistoryKey<'_>,
         wanted: impl IntoIterator<Item = TenantHash>,
@@ -58,8 +61,8 @@ impl DestinationContents {
         let holdings = &self.holdings;
         let history = holdings.history_of(key.collection, key.cluster, key.selection);
         let lists = |at: usize| match holdings.archives[at].summary {
-            Some(_) => self.tenants_of(at),
-            None => self.tenants_with_key(at),
+            Some(_) => self.read_archive_tenants(at),
+            None => self.read_archive_tenants_with_key(at),
         };
         let mut point = holdings.last_saved_tenants(&history, wanted, &lists)?;
         let mut earlier = history.iter().map(|at| &holdings.archives[*at]);
@@ -72,7 +75,9 @@ impl DestinationContents {
             .filter(|it| it.1.copy != LastCopy::Unknown)
         {
             let holder = line.holder().map(|it| it.file.as_str());
-            let lost = unseen.iter().find(|it| it.may_have_newer(tenant, holder));
+            let lost = unseen
+                .iter()
+                .find(|it| it.may_have_newer_tenant_copy(tenant, holder));
             if let Some(lost) = lost {
                 line.outdated
                     .get_or_insert_with(|| Outdated::Lost(lost.why.clone()));

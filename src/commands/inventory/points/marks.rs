@@ -10,23 +10,23 @@ use jiff::Timestamp;
 
 use crate::archive::{Archive, short_name};
 use crate::catalog::{RestoreMark, is_far_in_future, split_collection_from_archive_name};
-use crate::commands::inventory::archived::{selection_by_user, start_from_archive_name};
+use crate::commands::inventory::archived::{timestamp_in_archive_name, user_selection_text};
 use crate::commands::inventory::listing::Listing;
 use crate::commands::inventory::stock::DestinationContents;
-use crate::commands::inventory::tenants::point_summary;
+use crate::commands::inventory::tenants::restore_point_summary;
 use crate::error::Result;
 use crate::storage::Storage;
 
 impl DestinationContents {
     /// Reads the marks that restores have left at the destination, for all collections.
-    pub fn marks(&self) -> Result<Vec<RestoreMark>> {
+    pub fn read_restore_marks(&self) -> Result<Vec<RestoreMark>> {
         let names = self.listing.names.keys().map(String::as_str);
         RestoreMark::read_among(&*self.storage, names, |_| true)
     }
 
     /// Returns the indexes of the newest good archive of each history (collection, cluster and selection), by the short
     /// name of the collection.
-    pub fn newest_by_collection(&self) -> BTreeMap<String, Vec<usize>> {
+    pub fn newest_archives_by_collection(&self) -> BTreeMap<String, Vec<usize>> {
         let mut all: BTreeMap<String, Vec<usize>> = BTreeMap::new();
         for place in self.holdings.newest_of_histories() {
             let collection = &self.holdings.entry_of_archive(place).collection;
@@ -36,8 +36,10 @@ impl DestinationContents {
     }
 
     /// The archives from which tenants were restored that no complete backup has read since.
-    pub(in crate::commands::inventory) fn sources_of_marks(&self) -> Result<BTreeSet<usize>> {
-        let (holdings, newest) = (&self.holdings, self.newest_by_collection());
+    pub(in crate::commands::inventory) fn archives_protected_by_marks(
+        &self,
+    ) -> Result<BTreeSet<usize>> {
+        let (holdings, newest) = (&self.holdings, self.newest_archives_by_collection());
         let summaries = newest
             .values()
             .flatten()
@@ -45,7 +47,7 @@ impl DestinationContents {
         let counting = summaries.flat_map(|it| &it.counting_marks);
         let mut ids = BTreeSet::from_iter(counting.map(|it| it.source.clone()));
         let mut whole_collections = BTreeSet::new();
-        for mark in self.marks()? {
+        for mark in self.read_restore_marks()? {
             if newest
                 .get(&mark.short_name)
                 .is_some_and(|it| holdings.is_mark_unseen(&mark, it))
@@ -64,8 +66,8 @@ impl DestinationContents {
 
     /// Deletes from the destination each of these restore `marks` whose tenants a backup has since read or found
     /// deleted.
-    pub fn remove_spent_marks(&self, marks: &[RestoreMark]) -> Result<()> {
-        let newest = self.newest_by_collection();
+    pub fn remove_obsolete_marks(&self, marks: &[RestoreMark]) -> Result<()> {
+        let newest = self.newest_archives_by_collection();
         for mark in marks {
             let own = newest.get(&mark.short_name).map_or(&[][..], Vec::as_slice);
             // An archive that cannot be opened now may be the only one that needs the mark.
@@ -79,7 +81,9 @@ impl DestinationContents {
 }
 
 /// Removes the marks at a destination that are no longer needed. Opens archives only if there are marks.
-pub(in crate::commands::inventory) fn remove_spent_marks(storage: &Arc<dyn Storage>) -> Result<()> {
+pub(in crate::commands::inventory) fn remove_obsolete_restore_marks(
+    storage: &Arc<dyn Storage>,
+) -> Result<()> {
     let names = BTreeMap::from_iter(storage.list("")?);
     let marks = RestoreMark::read_among(&**storage, names.keys().map(String::as_str), |_| true)?;
     if marks.is_empty() {
@@ -92,12 +96,13 @@ pub(in crate::commands::inventory) fn remove_spent_marks(storage: &Arc<dyn Stora
             .any(|it| Some(it.short_name.as_str()) == collection)
     };
     let listing = Listing::read_among_names(storage, names, &[], is_marked)?;
-    DestinationContents::of(storage.clone(), listing, Vec::new())?.remove_spent_marks(&marks)
+    DestinationContents::from_listing(storage.clone(), listing, Vec::new())?
+        .remove_obsolete_marks(&marks)
 }
 
 /// True if `archive` is the last backup of its whole collection at this destination, and was made of the server at
 /// `address`. Restoring such an archive writes only what the newest holders have anyway. No other archive is opened.
-pub(in crate::commands) fn is_last_backup(
+pub(in crate::commands) fn is_newest_backup_of_server(
     storage: &dyn Storage,
     archive: &Archive,
     address: &str,
@@ -105,9 +110,9 @@ pub(in crate::commands) fn is_last_backup(
     let (header, file) = (archive.header(), archive.place().1);
     let collection = header.collection.as_str();
     let is_own_server = header.options.cluster == address
-        || point_summary(archive).is_some_and(|it| it.backup.address == address);
+        || restore_point_summary(archive).is_some_and(|it| it.backup.address == address);
     if !is_own_server
-        || !selection_by_user(&header.options).is_empty()
+        || !user_selection_text(&header.options).is_empty()
         || is_far_in_future(header.started, Timestamp::now())
         || storage.path(file) != archive.path()
     {
@@ -116,7 +121,7 @@ pub(in crate::commands) fn is_last_backup(
     let names = storage.list_starting(&format!("{}_", short_name(collection)))?;
     let last = names
         .iter()
-        .filter_map(|it| start_from_archive_name(&it.0, collection))
+        .filter_map(|it| timestamp_in_archive_name(&it.0, collection))
         .max();
-    Ok(last.is_some() && last == start_from_archive_name(file, collection))
+    Ok(last.is_some() && last == timestamp_in_archive_name(file, collection))
 }

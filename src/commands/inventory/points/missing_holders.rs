@@ -10,7 +10,7 @@ use serde::Deserialize;
 
 use super::lists::HistoryKey;
 use crate::catalog::{self, ArchiveRef, CatalogArchive, TenantHash};
-use crate::commands::inventory::archived::start_from_archive_name;
+use crate::commands::inventory::archived::timestamp_in_archive_name;
 use crate::commands::inventory::stock::DestinationContents;
 use crate::error::Result;
 use crate::storage::Staging;
@@ -22,7 +22,7 @@ const LONGEST_REPORT: u64 = 256 << 20;
 const IS_MISSING: &str = "is missing";
 
 /// An archive that is missing or cannot be opened, so that at most its name and its report are known.
-pub(super) struct UnseenArchive {
+pub(super) struct LostArchive {
     /// The start of the archive's backup, as its name spells it.
     stamp: String,
     /// The tenants that the archive has read; `None` if its report is missing or encrypted.
@@ -32,16 +32,16 @@ pub(super) struct UnseenArchive {
 }
 
 /// Returns the backup's start time as the name of an archive with objects spells it, such as `20260201_103000_2`.
-fn start_in_archive_name(file: &str) -> Option<&str> {
+fn backup_start_in_name(file: &str) -> Option<&str> {
     let (_, rest) = catalog::split_collection_from_archive_name(file)?;
     rest.split('.').next()
 }
 
-impl UnseenArchive {
+impl LostArchive {
     /// Describes an archive that a record names, and that is not at the destination.
-    pub fn named(archive: &ArchiveRef) -> Self {
-        UnseenArchive {
-            stamp: start_in_archive_name(&archive.file)
+    pub fn from_missing_reference(archive: &ArchiveRef) -> Self {
+        LostArchive {
+            stamp: backup_start_in_name(&archive.file)
                 .unwrap_or("~")
                 .to_owned(),
             read: None,
@@ -52,27 +52,27 @@ impl UnseenArchive {
     /// True if this lost archive may have had a later copy of the tenant than the archive named `holder`. A tenant
     /// without a holder may never have been saved, so the result is then true only if the lost archive's report lists
     /// the tenant.
-    pub fn may_have_newer(&self, tenant: &TenantHash, holder: Option<&str>) -> bool {
+    pub fn may_have_newer_tenant_copy(&self, tenant: &TenantHash, holder: Option<&str>) -> bool {
         let has_read = self.read.as_ref().map(|it| it.contains(tenant));
         let Some(holder) = holder else {
             return has_read == Some(true);
         };
         has_read != Some(false)
-            && start_in_archive_name(holder).is_none_or(|it| it < self.stamp.as_str())
+            && backup_start_in_name(holder).is_none_or(|it| it < self.stamp.as_str())
     }
 }
 
 impl DestinationContents {
     /// The missing or unreadable archives of the same collection and cluster that are older than the one at index
     /// `place`, newest first.
-    pub(super) fn unusable_archives_before(&self, place: usize) -> Result<Vec<UnseenArchive>> {
+    pub(super) fn unusable_archives_before(&self, place: usize) -> Result<Vec<LostArchive>> {
         let entry = self.holdings.entry_of_archive(place);
-        let Some(own) = start_from_archive_name(&entry.file, &entry.collection) else {
+        let Some(own) = timestamp_in_archive_name(&entry.file, &entry.collection) else {
             return Ok(Vec::new());
         };
-        let mut lost = self.lost_archives(&entry.collection, &entry.cluster);
-        lost.retain(|file, _| start_in_archive_name(file) < Some(own));
-        self.describe_unseen(lost)
+        let mut lost = self.missing_or_unreadable_archives(&entry.collection, &entry.cluster);
+        lost.retain(|file, _| backup_start_in_name(file) < Some(own));
+        self.read_lost_archive_details(lost)
     }
 
     /// Returns the missing or unreadable archives of a history that are newer than its `last` archive, newest first. If
@@ -81,11 +81,11 @@ impl DestinationContents {
         &self,
         key: HistoryKey<'_>,
         last: Option<&CatalogArchive>,
-    ) -> Result<Vec<UnseenArchive>> {
-        let mut lost = self.lost_archives(key.collection, key.cluster);
-        let last_stamp = last.and_then(|it| start_in_archive_name(&it.entry.file));
+    ) -> Result<Vec<LostArchive>> {
+        let mut lost = self.missing_or_unreadable_archives(key.collection, key.cluster);
+        let last_stamp = last.and_then(|it| backup_start_in_name(&it.entry.file));
         if last.is_some_and(|it| it.summary.is_some()) {
-            lost.retain(|file, _| start_in_archive_name(file) > last_stamp);
+            lost.retain(|file, _| backup_start_in_name(file) > last_stamp);
         }
         let runs = self.holdings.runs.iter();
         let runs = runs.filter(|it| it.cluster == key.cluster && !it.is_partial);
@@ -96,18 +96,22 @@ impl DestinationContents {
             let mut present = self.holdings.archives.iter().map(|it| &it.entry);
             if key.selection.is_empty()
                 && last_stamp.is_some()
-                && start_from_archive_name(&saved.file, key.collection) > last_stamp
+                && timestamp_in_archive_name(&saved.file, key.collection) > last_stamp
                 && !present.any(|it| it.seal == saved.seal || it.file == saved.file)
             {
                 lost.entry(&saved.file).or_insert(IS_MISSING);
             }
         }
-        self.describe_unseen(lost)
+        self.read_lost_archive_details(lost)
     }
 
     /// Returns the names of a collection's archives that cannot be opened, or of which only the report is left, each
     /// with a phrase that says which of the two applies.
-    fn lost_archives(&self, collection: &str, cluster: &str) -> BTreeMap<&str, &'static str> {
+    fn missing_or_unreadable_archives(
+        &self,
+        collection: &str,
+        cluster: &str,
+    ) -> BTreeMap<&str, &'static str> {
         let pruned = catalog::leftovers(self.listing.names.keys().map(String::as_str));
         // The report stays behind if somebody renames an archive.
         let is_renamed = |file: &str| {
@@ -117,26 +121,26 @@ impl DestinationContents {
                 Some(it.timestamp) == start && it.collection == collection && !it.has_given_name()
             })
         };
-        let missing = self.missing_but_reported(collection);
+        let missing = self.missing_archives_with_report(collection);
         let missing =
             missing.filter(|file| pruned.iter().all(|it| it != file) && !is_renamed(file));
         let unreadable = self.listing.unreadable.iter();
         let all = (missing.map(|file| (file, IS_MISSING)))
             .chain(unreadable.map(|it| (it.0.as_str(), "cannot be opened")));
         let own = all.filter(|(file, _)| {
-            start_from_archive_name(file, collection).is_some()
-                && start_in_archive_name(file).is_some()
+            timestamp_in_archive_name(file, collection).is_some()
+                && backup_start_in_name(file).is_some()
                 && self.may_be_of_cluster(file, cluster)
         });
         own.collect()
     }
 
-    fn describe_unseen(&self, lost: BTreeMap<&str, &str>) -> Result<Vec<UnseenArchive>> {
+    fn read_lost_archive_details(&self, lost: BTreeMap<&str, &str>) -> Result<Vec<LostArchive>> {
         let mut found = Vec::new();
         for (file, fate) in lost {
-            found.push(UnseenArchive {
-                stamp: start_in_archive_name(file).unwrap_or_default().to_owned(),
-                read: self.read_by_report(file)?,
+            found.push(LostArchive {
+                stamp: backup_start_in_name(file).unwrap_or_default().to_owned(),
+                read: self.saved_tenants_from_report(file)?,
                 why: format!("`{file}` {fate}"),
             });
         }
@@ -156,7 +160,7 @@ impl DestinationContents {
 
     /// Returns the tenants that an archive's backup has read, according to the report beside the archive. Returns
     /// `None` if the report is missing or cannot be parsed.
-    fn read_by_report(&self, file: &str) -> Result<Option<BTreeSet<TenantHash>>> {
+    fn saved_tenants_from_report(&self, file: &str) -> Result<Option<BTreeSet<TenantHash>>> {
         #[derive(Deserialize)]
         struct Report {
             tenants: Option<Vec<ReportedTenant>>,

@@ -11,13 +11,13 @@ mod missing_holders;
 mod record;
 mod search;
 
-pub(in crate::commands) use awaited::{AwaitedTenants, note_restored_tenants};
+pub(in crate::commands) use awaited::{AwaitedTenants, update_awaited_tenant_marks};
 pub(in crate::commands) use command::{
     MAX_PRINTED_TENANTS, TenantRestore, restore_command_for_archive, restore_command_for_points,
 };
 pub(in crate::commands) use lists::HistoryKey;
-pub(in crate::commands) use marks::is_last_backup;
-pub(super) use marks::remove_spent_marks;
+pub(in crate::commands) use marks::is_newest_backup_of_server;
+pub(super) use marks::remove_obsolete_restore_marks;
 pub(crate) use record::TenantSources;
 pub(in crate::commands) use record::{Gap, GapCause, HOLDERS};
 pub(in crate::commands) use search::{HolderCheck, HolderSearch};

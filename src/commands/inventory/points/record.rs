@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::commands::inventory::minute;
+use crate::commands::inventory::format_to_minute;
 use crate::count::{counted, some_of};
 use crate::error::Result;
 use crate::job::JobId;
@@ -89,7 +89,7 @@ pub(in crate::commands) enum GapCause {
 }
 
 impl Gap {
-    pub fn sentence(&self) -> String {
+    pub fn to_sentence(&self) -> String {
         let names = some_of(&Vec::from_iter(self.tenants.iter().map(String::as_str)));
         match &self.cause {
             GapCause::NoCopy => format!(
@@ -128,14 +128,14 @@ impl TenantSources {
     }
 
     /// The tenants that come from older archives.
-    pub(in crate::commands) fn supplied_tenants(&self) -> BTreeSet<&str> {
+    pub(in crate::commands) fn tenants_from_holders(&self) -> BTreeSet<&str> {
         let all = self.holders.iter().flat_map(|it| &it.tenants);
         all.map(String::as_str).collect()
     }
 
     /// Returns the tenants that are not restored as they were last saved, limited to the causes for which `is_meant` is
     /// true.
-    pub(in crate::commands) fn tenants_in_gaps(
+    pub(in crate::commands) fn tenants_with_gap_cause(
         &self,
         is_meant: fn(&GapCause) -> bool,
     ) -> BTreeSet<String> {
@@ -144,15 +144,15 @@ impl TenantSources {
     }
 
     /// Returns the start time of the backup that made the oldest holder; `None` without holders.
-    pub(in crate::commands) fn oldest(&self) -> Option<Timestamp> {
+    pub(in crate::commands) fn oldest_holder_time(&self) -> Option<Timestamp> {
         self.holders.iter().map(|it| it.started).min()
     }
 
     /// A phrase such as "3 inactive tenants from 2 older archives, the oldest of 2026-02-01 02:30 UTC"; `None` without
     /// holders.
-    pub(in crate::commands) fn summary(&self) -> Option<String> {
-        let time = minute(self.oldest()?);
-        let tenants = counted(self.supplied_tenants().len() as u64, "inactive tenant");
+    pub(in crate::commands) fn describe_holders(&self) -> Option<String> {
+        let time = format_to_minute(self.oldest_holder_time()?);
+        let tenants = counted(self.tenants_from_holders().len() as u64, "inactive tenant");
         let archives = counted(self.holders.len() as u64, "older archive");
         Some(format!("{tenants} from {archives}, the oldest of {time}"))
     }

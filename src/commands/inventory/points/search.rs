@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::missing_holders::UnseenArchive;
+use super::missing_holders::LostArchive;
 use super::record::{Gap, GapCause, TenantSources, UsedHolder};
 use crate::archive::{Archive, HeldTenants};
 use crate::catalog::{
@@ -16,7 +16,9 @@ use crate::catalog::{
 };
 use crate::commands::inventory::record;
 use crate::commands::inventory::stock::DestinationContents;
-use crate::commands::inventory::tenants::{point_record, shows_names, tenants};
+use crate::commands::inventory::tenants::{
+    has_readable_tenant_names, restore_point_record, tenants_of_archive,
+};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::model::{Definition, Tenant};
@@ -78,32 +80,32 @@ struct SearchFindings<'a> {
 impl HolderSearch<'_> {
     /// Finds the holders of the `wanted` tenants, each of which is given with its name, or with its hash where the
     /// archive hides the names. Returns the holders and the gaps, and what a restore reads of each holder.
-    pub fn run(
+    pub fn find_holders(
         &self,
         wanted: &BTreeMap<TenantHash, String>,
     ) -> Result<(TenantSources, Vec<HeldTenants>)> {
         let mut found = SearchFindings::new(wanted, self.newest.hash());
         let mut unseen = Vec::new();
-        match point_record(self.newest) {
+        match restore_point_record(self.newest) {
             Some(record) => {
                 let candidates = record.candidates.iter();
                 let gone = candidates.filter(|it| self.stock.holdings.find_named(it).is_none());
-                unseen.extend(gone.map(UnseenArchive::named));
-                self.examine_recorded_holders(record, &mut found)?;
+                unseen.extend(gone.map(LostArchive::from_missing_reference));
+                self.judge_all_recorded_holders(record, &mut found)?;
             }
             None => found.unnamed.extend(wanted.keys()),
         }
-        if let Some(place) = self.stock.place_of(self.newest) {
+        if let Some(place) = self.stock.index_of_archive(self.newest) {
             self.search_earlier_archives(place, &mut found)?;
             if !found.unnamed.is_empty() {
                 unseen.extend(self.stock.unusable_archives_before(place)?);
             }
         }
-        Ok(found.finish(self.stock, &unseen))
+        Ok(found.into_holders_and_gaps(self.stock, &unseen))
     }
 
     /// Examines the holders that the `record` names for the wanted tenants, newest first.
-    fn examine_recorded_holders(
+    fn judge_all_recorded_holders(
         &self,
         record: PointRecord,
         found: &mut SearchFindings<'_>,
@@ -134,7 +136,7 @@ impl HolderSearch<'_> {
                 Some(place) => found.record_candidate(
                     self,
                     place,
-                    self.examine_named_holder(place, &found.names(&held))?,
+                    self.judge_recorded_holder(place, &found.tenant_names(&held))?,
                     &held,
                 ),
                 None => {
@@ -155,7 +157,7 @@ impl HolderSearch<'_> {
         let mut unreadable = self.stock.listing.unreadable.iter();
         match unreadable.any(|it| it.0 == named.file) {
             true => format!("`{}` cannot be opened", named.file),
-            false => UnseenArchive::named(named).why,
+            false => LostArchive::from_missing_reference(named).why,
         }
     }
 
@@ -174,17 +176,17 @@ impl HolderSearch<'_> {
                 continue;
             }
             self.session.stop.check()?;
-            let opened = self.open(holding)?;
+            let opened = self.open_candidate_archive(holding)?;
             let shown = match &opened {
-                Ok(Some(archive)) => Arc::new(tenants(archive)),
-                _ => self.stock.tenants_of(at)?,
+                Ok(Some(archive)) => Arc::new(tenants_of_archive(archive)),
+                _ => self.stock.read_archive_tenants(at)?,
             };
             let held = search.search_next_archive(&shown, &holding.restored).held;
             if held.is_empty() {
                 continue;
             }
-            let names = found.names(&held);
-            let candidate = self.examine(holding, opened, &names)?;
+            let names = found.tenant_names(&held);
+            let candidate = self.judge_holder_usability(holding, opened, &names)?;
             if shown.held.is_none() && matches!(candidate, Candidate::Usable(_)) {
                 found.sources.unconfirmed += held.len() as u64;
             }
@@ -196,12 +198,16 @@ impl HolderSearch<'_> {
     }
 
     /// Examines a holder that the record names for these `tenants`.
-    fn examine_named_holder(&self, place: usize, tenants: &BTreeSet<&String>) -> Result<Candidate> {
+    fn judge_recorded_holder(
+        &self,
+        place: usize,
+        tenants: &BTreeSet<&String>,
+    ) -> Result<Candidate> {
         let holding = &self.stock.holdings.archives[place];
-        if self.check == HolderCheck::Summary && self.fits_by_summary(holding) {
-            return self.examine(holding, Ok(None), tenants);
+        if self.check == HolderCheck::Summary && self.summary_fits_newest_archive(holding) {
+            return self.judge_holder_usability(holding, Ok(None), tenants);
         }
-        let opened = self.open(holding)?;
+        let opened = self.open_candidate_archive(holding)?;
         if let Ok(Some(archive)) = &opened {
             let listed = archive.tenants().iter();
             if listed.filter(|it| tenants.contains(&it.name)).count() < tenants.len() {
@@ -209,11 +215,11 @@ impl HolderSearch<'_> {
                 return Ok(Candidate::Damaged(format!("`{file}` no longer has them")));
             }
         }
-        self.examine(holding, opened, tenants)
+        self.judge_holder_usability(holding, opened, tenants)
     }
 
     /// True if the holder has the recipients of the newest archive, and its summary shows that it fits that schema.
-    fn fits_by_summary(&self, holding: &CatalogArchive) -> bool {
+    fn summary_fits_newest_archive(&self, holding: &CatalogArchive) -> bool {
         let outline = self.stock.listing.outlines.get(&holding.entry.file);
         let theirs = outline.and_then(|it| it.features.encryption.as_ref());
         let ours = self.newest.outline().features.encryption;
@@ -224,19 +230,19 @@ impl HolderSearch<'_> {
 
     /// Opens an earlier archive as a possible holder; the result is `None` if the tenant names of the newest archive
     /// cannot be decrypted. The outer error ends the search, and the inner error concerns only this archive.
-    fn open(&self, holding: &CatalogArchive) -> Result<Result<Option<Archive>>> {
-        if !shows_names(self.newest) {
+    fn open_candidate_archive(&self, holding: &CatalogArchive) -> Result<Result<Option<Archive>>> {
+        if !has_readable_tenant_names(self.newest) {
             return Ok(Ok(None));
         }
         // The storage of the newest archive is used, because it keeps what a restore has downloaded.
         let storage = self.newest.place().0.clone();
         match Archive::open_in(storage, &holding.entry.file) {
-            Err(error) if stops_search(&error) => Err(error),
+            Err(error) if is_fatal_search_error(&error) => Err(error),
             opened => Ok(opened.map(Some)),
         }
     }
 
-    fn examine(
+    fn judge_holder_usability(
         &self,
         holding: &CatalogArchive,
         opened: Result<Option<Archive>>,
@@ -251,7 +257,7 @@ impl HolderSearch<'_> {
             _ => return Ok(Candidate::Damaged(format!("`{file}` is damaged"))),
         }
         let failed = |error: Error| match error.kind() {
-            _ if stops_search(&error) => Err(error),
+            _ if is_fatal_search_error(&error) => Err(error),
             Kind::Difference | Kind::NotFound => {
                 Ok(Candidate::Damaged(format!("`{file}` is damaged")))
             }
@@ -290,7 +296,7 @@ impl HolderSearch<'_> {
             && let Err(error) = part.check(&archive, || self.session.stop.check())
         {
             if error.kind() == Kind::Difference {
-                self.mark_damaged(&archive);
+                self.mark_holder_damaged(&archive);
             }
             return failed(error);
         }
@@ -298,7 +304,7 @@ impl HolderSearch<'_> {
     }
 
     /// Records beside a holder that it is damaged, so that `status` reports it and retention keeps the older copies.
-    fn mark_damaged(&self, archive: &Archive) {
+    fn mark_holder_damaged(&self, archive: &Archive) {
         if !self.session.is_dry_run
             && let Err(failed) = record::save_verification(archive, false)
         {
@@ -327,7 +333,7 @@ impl<'a> SearchFindings<'a> {
         }
     }
 
-    fn names(&self, tenants: &[TenantHash]) -> BTreeSet<&'a String> {
+    fn tenant_names(&self, tenants: &[TenantHash]) -> BTreeSet<&'a String> {
         tenants
             .iter()
             .filter_map(|it| self.wanted.get(it))
@@ -361,7 +367,7 @@ impl<'a> SearchFindings<'a> {
                     file: entry.file.clone(),
                     seal: entry.seal.clone(),
                     started: entry.timestamp,
-                    tenants: self.names(held).into_iter().cloned().collect(),
+                    tenants: self.tenant_names(held).into_iter().cloned().collect(),
                 });
                 true
             }
@@ -378,17 +384,17 @@ impl<'a> SearchFindings<'a> {
 
     /// Ends the search and returns its result, with a gap for each tenant that is not restored as it was last saved.
     /// The `unseen` archives matter only for tenants whose holders no record names.
-    fn finish(
+    fn into_holders_and_gaps(
         mut self,
         stock: &DestinationContents,
-        unseen: &[UnseenArchive],
+        unseen: &[LostArchive],
     ) -> (TenantSources, Vec<HeldTenants>) {
         let mut gaps: BTreeMap<GapCause, BTreeSet<&String>> = BTreeMap::new();
         for (tenant, name) in self.wanted {
             let holder = self.holder_of.get(tenant);
             let holder = holder.map(|at| stock.holdings.entry_of_archive(*at).file.as_str());
             let mut unseen = unseen.iter().filter(|_| self.unnamed.contains(tenant));
-            let unseen = unseen.find(|it| it.may_have_newer(tenant, holder));
+            let unseen = unseen.find(|it| it.may_have_newer_tenant_copy(tenant, holder));
             let why = self.passed_over.get(tenant).map(ToString::to_string);
             let cause = match (holder, why.or(unseen.map(|it| it.why.clone()))) {
                 (None, Some(why)) => GapCause::UnusableHolder(why),
@@ -409,7 +415,7 @@ impl<'a> SearchFindings<'a> {
 }
 
 /// True for an error that ends the search, because it says nothing about the archive, such as a lost connection.
-fn stops_search(error: &Error) -> bool {
+fn is_fatal_search_error(error: &Error) -> bool {
     matches!(
         error.kind(),
         Kind::Exhausted | Kind::Interrupted | Kind::Failed

@@ -42,7 +42,7 @@ pub(crate) struct Pages<R> {
 
 impl<S: Source, R: Deref<Target = S> + Send + Sync> Pages<R> {
     /// A reader of the pages of the lanes with these `bounds`, in this order. `doing` describes the read in messages.
-    pub fn of(
+    pub fn new(
         policy: &Policy,
         doing: &'static str,
         source: R,
@@ -79,7 +79,7 @@ impl<S: Source, R: Deref<Target = S> + Send + Sync> Pages<R> {
 
     /// Makes this the reader `number` among `count` readers of the same source. Together their first pages are as large
     /// as that of a single reader.
-    pub fn with_reader_position(mut self, count: usize, number: LaneId) -> Self {
+    pub fn as_one_of_several_readers(mut self, count: usize, number: LaneId) -> Self {
         let share = u32::try_from(count).unwrap_or(u32::MAX).max(1);
         self.objects = (self.objects / share).max(1);
         self.number = number;
@@ -103,14 +103,16 @@ impl<S: Source, R: Deref<Target = S> + Send + Sync> Pages<R> {
             ..self.most
         };
         let page = match self.rate.clone() {
-            None => self.read(&lane, wanted).await?,
+            None => self.fetch_page_with_retries(&lane, wanted).await?,
             Some(rate) => {
                 let budget = rate.limit_page_budget(wanted);
                 let permit = rate
                     .acquire_read_permit(budget.objects as usize, &self.policy.stop)
                     .await?;
-                let page = self.read(&lane, budget).await?;
-                permit.finish_read(&page, &self.policy.stop).await?;
+                let page = self.fetch_page_with_retries(&lane, budget).await?;
+                permit
+                    .finish_read_and_throttle(&page, &self.policy.stop)
+                    .await?;
                 page
             }
         };
@@ -123,7 +125,7 @@ impl<S: Source, R: Deref<Target = S> + Send + Sync> Pages<R> {
         Ok(Some(page))
     }
 
-    async fn read(&mut self, lane: &Lane, wanted: Budget) -> Result<Page> {
+    async fn fetch_page_with_retries(&mut self, lane: &Lane, wanted: Budget) -> Result<Page> {
         let mut tries = self.policy.tries(self.doing);
         let mut time_outs = TimeOuts::default();
         let mut budget = wanted;

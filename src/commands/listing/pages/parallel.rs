@@ -34,16 +34,19 @@ struct Reader {
 
 impl ParallelPages {
     /// Starts to read these `lanes`, whose pages are returned in this order. `pages` makes a reader for some of them.
-    pub fn of<S: Source>(lanes: Vec<Bounds>, pages: impl Fn(Vec<Bounds>) -> Pages<Arc<S>>) -> Self {
+    pub fn start_reading<S: Source>(
+        lanes: Vec<Bounds>,
+        pages: impl Fn(Vec<Bounds>) -> Pages<Arc<S>>,
+    ) -> Self {
         let left = lanes.len();
         let mut shares = vec![Vec::new(); READERS.min(left)];
         let count = shares.len();
         for (at, bounds) in lanes.into_iter().enumerate() {
             shares[at % count].push(bounds);
         }
-        let readers = (0..)
-            .zip(shares)
-            .map(|(number, share)| Reader::begin(pages(share).with_reader_position(count, number)));
+        let readers = (0..).zip(shares).map(|(number, share)| {
+            Reader::spawn(pages(share).as_one_of_several_readers(count, number))
+        });
         ParallelPages {
             readers: readers.collect(),
             at: 0,
@@ -69,16 +72,19 @@ impl ParallelPages {
 }
 
 impl Reader {
-    fn begin<S: Source>(pages: Pages<Arc<S>>) -> Self {
+    fn spawn<S: Source>(pages: Pages<Arc<S>>) -> Self {
         let (sender, receiver) = mpsc::channel(1);
         Reader {
             pages: receiver,
-            _task: AbortOnDropHandle::new(tokio::spawn(read(pages, sender))),
+            _task: AbortOnDropHandle::new(tokio::spawn(send_pages_to_channel(pages, sender))),
         }
     }
 }
 
-async fn read<S: Source>(mut pages: Pages<Arc<S>>, sender: mpsc::Sender<Result<Page>>) {
+async fn send_pages_to_channel<S: Source>(
+    mut pages: Pages<Arc<S>>,
+    sender: mpsc::Sender<Result<Page>>,
+) {
     // Waits for room before it reads, to hold no second page.
     while let Ok(room) = sender.reserve().await {
         match pages.next().await {

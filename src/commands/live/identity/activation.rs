@@ -6,7 +6,7 @@
 
 use super::{IdentityDoubt, IdentityMarks, IsSameCollection, identify_without_retries};
 use crate::commands::live::tenants::TENANTS_PER_WINDOW;
-use crate::commands::live::tenants::presence::tenants_with_status;
+use crate::commands::live::tenants::presence::fetch_tenants_with_status;
 use crate::commands::live::tenants::scope::TenantScope;
 use crate::error::Result;
 use crate::journal::JobFolder;
@@ -31,8 +31,8 @@ pub(crate) async fn identify_collection_activating_tenants(
     ) {
         return Ok(same);
     }
-    let tenants = marks.witness_tenants();
-    let find = || tenants_with_status(client, name, &tenants, TenantStatus::Cold);
+    let tenants = marks.witness_tenant_names();
+    let find = || fetch_tenants_with_status(client, name, &tenants, TenantStatus::Cold);
     let mut inactive = match policy.run("check tenants", find).await {
         // The collection that is there now may have no tenants.
         Err(error) if error.kind() == client.role().refused() => return Ok(same),

@@ -50,7 +50,7 @@ fn other_server_error(state: &State, began: &str, here: &str) -> Error {
         state,
         &format!(
             "it belongs to `{}` at {began}, and this command connects to {here}",
-            live_collection_name(state)
+            job_collection_name(state)
         ),
     )
     .with_hint(match state.spec.identity.kind {
@@ -66,7 +66,7 @@ fn other_server_error(state: &State, began: &str, here: &str) -> Error {
 
 /// The name of the job's collection on the server, for a message: the target of a restore or a copy, and the source of
 /// any other job.
-fn live_collection_name(state: &State) -> &str {
+fn job_collection_name(state: &State) -> &str {
     let identity = &state.spec.identity;
     match identity.kind {
         JobKind::Restore | JobKind::Copy => &identity.target,

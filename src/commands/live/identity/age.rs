@@ -5,7 +5,7 @@
 //! job has not been re-created since. That says nothing about another server, so it counts only at the job's address.
 
 use super::is_at_job_address;
-use crate::commands::live::lookup::matching_tenants;
+use crate::commands::live::lookup::tenants_matching_patterns;
 use crate::commands::live::tenants::{TENANTS_PER_WINDOW, temporary_activation};
 use crate::commands::session::notes::LOCAL_START_TIME;
 use crate::error::Result;
@@ -29,7 +29,7 @@ pub(crate) enum CollectionAge {
 /// With `may_activate`, also activates and searches the inactive tenants that the job has selected, a few at a time,
 /// until some of them have objects. The answer is unknown for a collection without tenants or at another address than
 /// the job's.
-pub(crate) async fn check_collection_age(
+pub(crate) async fn compare_collection_age_with_job(
     client: &Client,
     name: &CollectionName,
     folder: &JobFolder,
@@ -45,7 +45,8 @@ pub(crate) async fn check_collection_age(
         let some = tenants.iter().filter(|it| it.status == status);
         Vec::from_iter(some.map(|it| it.name.clone()))
     };
-    let of_active = check_age_in_tenants(client, name, &with(TenantStatus::Hot), &state).await?;
+    let of_active =
+        compare_object_ages_with_job(client, name, &with(TenantStatus::Hot), &state).await?;
     if of_active == CollectionAge::OlderThanJob || !may_activate {
         return Ok(of_active);
     }
@@ -53,12 +54,12 @@ pub(crate) async fn check_collection_age(
     let patterns = &state.spec.identity.tenants;
     if !patterns.is_empty() {
         let names = tenants.iter().map(|it| it.name.as_str());
-        let selected = matching_tenants(patterns, names, name.as_str())?;
+        let selected = tenants_matching_patterns(patterns, names, name.as_str())?;
         inactive.retain(|it| selected.contains(it));
     }
     for some in inactive.chunks(TENANTS_PER_WINDOW) {
         temporary_activation::record_and_activate_tenants(folder, client, name, some).await?;
-        let found = check_age_in_tenants(client, name, some, &state).await;
+        let found = compare_object_ages_with_job(client, name, some, &state).await;
         temporary_activation::undo_tenant_activations_of_job(folder, client, name, some).await?;
         if !matches!(found, Ok(CollectionAge::Empty)) {
             return found;
@@ -69,7 +70,7 @@ pub(crate) async fn check_collection_age(
 
 /// Searches the first objects of each of the given tenants, which must be active, for one that was created before the
 /// start of `job`.
-pub(crate) async fn check_age_in_tenants(
+pub(crate) async fn compare_object_ages_with_job(
     client: &Client,
     name: &CollectionName,
     tenants: &[String],

@@ -3,7 +3,7 @@
 //! A copy works on two live collections. The job's state records the server of the target, as for a restore. This
 //! module stores the server of the source beside it, and lets the same checks run on the source.
 
-use super::{IdentityMarks, IsSameCollection, adopt_current_collection};
+use super::{IdentityMarks, IsSameCollection, save_marks_of_current_collection};
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::journal::{JobFolder, Note, Reached, State};
@@ -47,7 +47,7 @@ pub(crate) async fn record_source_address_if_moved(
     match same.is_proven() {
         true => Ok(()),
         false => {
-            adopt_current_collection(
+            save_marks_of_current_collection(
                 session,
                 folder,
                 client,

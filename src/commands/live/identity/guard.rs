@@ -118,7 +118,7 @@ impl IdentityGuard {
 
     /// Returns this guard for a job that continues when applications delete or deactivate tenants. `presence` tells the
     /// guard which tenants are deleted, and whether it may activate tenants to check their witnesses.
-    pub fn with_tenant_presence(self, presence: &Arc<TenantStateTracker>) -> Self {
+    pub fn with_tenant_tracker(self, presence: &Arc<TenantStateTracker>) -> Self {
         IdentityGuard {
             presence: Some(presence.clone()),
             ..self
@@ -167,10 +167,7 @@ impl IdentityGuard {
 
     /// Applies `change` to the marks that identify the collection, and saves them in the job's folder. They are durable
     /// on return.
-    pub fn change_and_save_identity_marks(
-        &self,
-        change: impl FnOnce(&mut IdentityMarks),
-    ) -> Result<()> {
+    pub fn update_and_save_marks(&self, change: impl FnOnce(&mut IdentityMarks)) -> Result<()> {
         let mut known = self.lock_state();
         change(&mut known.marks);
         known.marks.save(&self.folder)
@@ -185,7 +182,7 @@ impl IdentityGuard {
         if matches!(same, IsSameCollection::Unknown(IdentityDoubt::NotFound(..))) {
             return Box::pin(self.identify_with_writes_paused()).await;
         }
-        Ok(self.account_for_deleted_tenants(same))
+        Ok(self.reclassify_if_witness_tenants_deleted(same))
     }
 
     /// Asks the server whether the collection is still that of the job, while the job's own writes are paused.
@@ -217,19 +214,19 @@ impl IdentityGuard {
                 .await?;
             if !renewed.is_empty() {
                 self.lock_state().candidates.clear();
-                self.change_and_save_identity_marks(|marks| {
+                self.update_and_save_marks(|marks| {
                     marks.add_witnesses(renewed);
                     marks.renewals += 1;
                 })?;
                 return Ok(IsSameCollection::Yes(Proof::Witness));
             }
         }
-        Ok(self.account_for_deleted_tenants(same))
+        Ok(self.reclassify_if_witness_tenants_deleted(same))
     }
 
     /// Changes the answer "all witnesses are in inactive tenants" to "no witness was found" if all those tenants are
     /// known to be deleted. In a re-created collection, the tenants of all witnesses may seem merely deleted.
-    fn account_for_deleted_tenants(&self, same: IsSameCollection) -> IsSameCollection {
+    fn reclassify_if_witness_tenants_deleted(&self, same: IsSameCollection) -> IsSameCollection {
         let witnesses = &self.lock_state().marks.witnesses;
         match (&same, &self.presence) {
             (IsSameCollection::Unknown(IdentityDoubt::Inactive(name)), Some(presence))
@@ -248,14 +245,14 @@ impl IdentityGuard {
     pub async fn require_same_collection(&self) -> Result<()> {
         erased(async move {
             let same = self.ask_if_same_collection().await?;
-            self.accept_identity_or_stop(same)
+            self.accept_identity_or_fail(same)
         })
         .await
     }
 
     /// Applies the result of an identity check to a running job. Returns the error that stops the job if the collection
     /// is a different one or no witness matches; otherwise records the check as successful.
-    pub fn accept_identity_or_stop(&self, same: IsSameCollection) -> Result<()> {
+    pub fn accept_identity_or_fail(&self, same: IsSameCollection) -> Result<()> {
         match same {
             IsSameCollection::Yes(_) => self.record_successful_check(true),
             // There is nothing to compare with yet.
@@ -327,7 +324,7 @@ impl IdentityGuard {
 
     /// Checks the identity of the collection like [`IdentityGuard::require_same_collection`], unless a check has
     /// succeeded recently. Shortly before that result expires, one caller repeats the check while the others go on.
-    pub async fn check_if_stale(&self) -> Result<()> {
+    pub async fn check_identity_if_due(&self) -> Result<()> {
         let age = self.lock_state().checked_at.map(|at| at.elapsed());
         match age {
             Some(age) if age < EARLY_CHECK_AFTER => Ok(()),
@@ -335,28 +332,29 @@ impl IdentityGuard {
                 Ok(_alone) => self
                     .require_same_collection()
                     .await
-                    .inspect_err(|_| self.distrust()),
+                    .inspect_err(|_| self.invalidate_last_check()),
                 Err(_) => Ok(()),
             },
             _ => self.require_same_collection().await,
         }
     }
 
-    /// Forgets the last successful identity check, so that the next [`IdentityGuard::check_if_stale`] asks the server.
-    pub fn distrust(&self) {
+    /// Forgets the last successful identity check, so that the next [`IdentityGuard::check_identity_if_due`] asks the
+    /// server.
+    pub fn invalidate_last_check(&self) {
         self.lock_state().checked_at = None;
     }
 
     /// True if the guard has use for more witnesses: the shard names do not identify the collection, and the list of
     /// candidates is not full.
-    pub fn wants_witnesses(&self) -> bool {
+    pub fn needs_more_witnesses(&self) -> bool {
         let known = self.lock_state();
-        known.marks.need_witnesses() && known.candidates.len() < MAX_CANDIDATES
+        known.marks.relies_on_witnesses() && known.candidates.len() < MAX_CANDIDATES
     }
 
     /// Takes a few objects of a page that the job has read as candidate witnesses, if the guard has use for more.
-    pub fn take_witnesses_from_page(&self, page: &Page) -> Result<()> {
-        if page.keys.is_empty() || !self.wants_witnesses() {
+    pub fn add_candidate_witnesses_from_page(&self, page: &Page) -> Result<()> {
+        if page.keys.is_empty() || !self.needs_more_witnesses() {
             return Ok(());
         }
         self.add_candidate_witnesses(sample_witnesses_of_page(page)?)
@@ -365,12 +363,12 @@ impl IdentityGuard {
     /// Saves a few objects of a page as witnesses, for a page from tenants that the job has just activated. After a
     /// kill these tenants may be the only active ones, so their witnesses are valid at once. If the job has earlier
     /// marks, they are checked first, and the call fails if the page may be from another collection.
-    pub async fn take_witnesses_from_activated_tenants(&self, page: &Page) -> Result<()> {
+    pub async fn save_witnesses_from_activated_tenants(&self, page: &Page) -> Result<()> {
         if self.lock_state().marks.has_shards_witnesses_or_schema() {
             self.require_same_collection().await?;
         }
         let witnesses = sample_witnesses_of_page(page)?;
-        self.change_and_save_identity_marks(|marks| marks.add_witnesses(witnesses))
+        self.update_and_save_marks(|marks| marks.add_witnesses(witnesses))
     }
 
     /// Adds objects to the candidates that become witnesses after the next successful identity check. If the job has no
@@ -395,7 +393,7 @@ impl IdentityGuard {
     /// object of the batch become witnesses with the next successful identity check.
     async fn update_witnesses_after_write(&self, keys: &[Key]) -> Result<()> {
         let marks = self.current_identity_marks();
-        if !marks.need_witnesses() {
+        if !marks.relies_on_witnesses() {
             return Ok(());
         }
         let is_known = |key: &&Key| marks.witnesses.iter().any(|witness| witness.key == **key);
@@ -403,9 +401,9 @@ impl IdentityGuard {
             .fetch_creation_times_as_witnesses(keys.iter().filter(is_known))
             .await?;
         if !rewritten.is_empty() {
-            self.change_and_save_identity_marks(|marks| marks.add_witnesses(rewritten))?;
+            self.update_and_save_marks(|marks| marks.add_witnesses(rewritten))?;
         }
-        match self.wants_witnesses() {
+        match self.needs_more_witnesses() {
             true => {
                 let ends = [keys.first(), keys.last()].into_iter().flatten();
                 self.add_candidate_witnesses(self.fetch_creation_times_as_witnesses(ends).await?)
@@ -446,20 +444,20 @@ fn sample_witnesses_of_page(page: &Page) -> Result<Vec<Witness>> {
 
 impl Recognise for IdentityGuard {
     fn check_if_stale(&self) -> BoxFuture<'_, Result<()>> {
-        Box::pin(IdentityGuard::check_if_stale(self))
+        Box::pin(IdentityGuard::check_identity_if_due(self))
     }
 
     fn distrust(&self) {
-        IdentityGuard::distrust(self);
+        IdentityGuard::invalidate_last_check(self);
     }
 
     fn wants_written(&self) -> bool {
-        self.lock_state().marks.need_witnesses()
+        self.lock_state().marks.relies_on_witnesses()
     }
 
     fn knows_any(&self, keys: &mut dyn Iterator<Item = &Key>) -> bool {
         let known = self.lock_state();
-        if !known.marks.need_witnesses() {
+        if !known.marks.relies_on_witnesses() {
             return false;
         }
         for key in keys {
@@ -560,7 +558,7 @@ mod tests {
         let it = Fixture::new().await;
         it.upsert();
         it.guard.lock_state().checked_at = Some(Instant::now() - 2 * CHECK_TRUSTED_FOR);
-        let error = it.guard.check_if_stale().await.unwrap_err();
+        let error = it.guard.check_identity_if_due().await.unwrap_err();
         assert_eq!(error.kind(), Kind::Mismatch);
         let why = "`Article` cannot be identified";
         assert!(error.message().contains(why), "{error}");
@@ -586,7 +584,7 @@ mod tests {
             bytes: 0,
             is_last: true,
         };
-        it.guard.take_witnesses_from_page(&page).unwrap();
+        it.guard.add_candidate_witnesses_from_page(&page).unwrap();
         assert_eq!(it.guard.current_identity_marks().witnesses.len(), 1);
     }
 }

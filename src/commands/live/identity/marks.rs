@@ -89,14 +89,14 @@ pub(crate) struct LastDeletion {
 
 impl Default for IdentityMarks {
     fn default() -> Self {
-        IdentityMarks::of_shards(Vec::new())
+        IdentityMarks::from_shard_names(Vec::new())
     }
 }
 
 impl IdentityMarks {
     /// Creates marks that hold only the given shard names. If `shards` is empty, the marks identify nothing until
     /// witnesses are added.
-    pub fn of_shards(shards: Vec<String>) -> Self {
+    pub fn from_shard_names(shards: Vec<String>) -> Self {
         IdentityMarks {
             version: VERSION,
             shards,
@@ -116,7 +116,7 @@ impl IdentityMarks {
     }
 
     /// True if no shard names are recorded, so that witnesses must identify the collection.
-    pub fn need_witnesses(&self) -> bool {
+    pub fn relies_on_witnesses(&self) -> bool {
         self.shards.is_empty()
     }
 
@@ -138,7 +138,7 @@ impl IdentityMarks {
     }
 
     /// The names of the tenants that hold witnesses, each once, beginning with the tenant of the oldest witness.
-    pub fn witness_tenants(&self) -> Vec<String> {
+    pub fn witness_tenant_names(&self) -> Vec<String> {
         let named = self.witnesses.iter().filter_map(|it| it.key.tenant.name());
         let mut seen = BTreeSet::new();
         named
@@ -148,7 +148,7 @@ impl IdentityMarks {
     }
 
     /// Serialises the marks as the JSON text of `identity.json`.
-    pub fn to_text(&self) -> Result<String> {
+    pub fn to_json(&self) -> Result<String> {
         serde_json::to_string(self).map_err(|cause| {
             Error::new(Kind::Failed, "cannot write `identity.json`").with_cause(cause)
         })
@@ -156,7 +156,7 @@ impl IdentityMarks {
 
     /// Writes the marks to the job's folder. They are durable on return.
     pub fn save(&self, folder: &JobFolder) -> Result<()> {
-        folder.save_identity(self.of.as_deref(), &self.to_text()?)
+        folder.save_identity(self.of.as_deref(), &self.to_json()?)
     }
 
     /// Reads the marks of the collection `name` from the job's folder. Jobs of earlier releases recorded only shard
@@ -166,7 +166,7 @@ impl IdentityMarks {
         let text = folder.identity(of.as_deref())?;
         let marks = match text {
             Some(text) => IdentityMarks::parse(&text)?,
-            None => IdentityMarks::of_shards(state.incarnation.clone().unwrap_or_default()),
+            None => IdentityMarks::from_shard_names(state.incarnation.clone().unwrap_or_default()),
         };
         Ok(IdentityMarks { of, ..marks })
     }
@@ -175,16 +175,16 @@ impl IdentityMarks {
     /// saved. The other marks of the job are those of its targets.
     pub fn read_for_copy_source(folder: &JobFolder, name: &CollectionName) -> Result<Self> {
         let job = folder.state()?.spec.identity;
-        let unknown = IdentityMarks::default().keyed_as_copy_source(&job, name);
+        let unknown = IdentityMarks::default().with_copy_source_key(&job, name);
         match folder.identity(unknown.of.as_deref())? {
-            Some(text) => Ok(IdentityMarks::parse(&text)?.keyed_as_copy_source(&job, name)),
+            Some(text) => Ok(IdentityMarks::parse(&text)?.with_copy_source_key(&job, name)),
             None => Ok(unknown),
         }
     }
 
     /// Returns these marks with the storage key of the source collection `name` of a copy, so that saving them does not
     /// overwrite the marks of a target.
-    pub fn keyed_as_copy_source(self, job: &Identity, name: &CollectionName) -> Self {
+    pub fn with_copy_source_key(self, job: &Identity, name: &CollectionName) -> Self {
         let of = match IdentityMarks::storage_key_in_job_folder(job, name) {
             Some(name) => format!("{SOURCE_KEY}-{name}"),
             None => SOURCE_KEY.to_owned(),
@@ -257,11 +257,11 @@ mod tests {
 
     #[test]
     fn marks_are_read_as_written_and_another_version_is_refused() {
-        let mut marks = IdentityMarks::of_shards(vec!["a".into()]);
+        let mut marks = IdentityMarks::from_shard_names(vec!["a".into()]);
         marks.add_witnesses([witness(1, 2)]);
-        let text = marks.to_text().unwrap();
+        let text = marks.to_json().unwrap();
         assert_eq!(
-            IdentityMarks::parse(&text).unwrap().to_text().unwrap(),
+            IdentityMarks::parse(&text).unwrap().to_json().unwrap(),
             text
         );
         let newer = text.replacen("\"version\":1", "\"version\":2", 1);

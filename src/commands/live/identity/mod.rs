@@ -6,7 +6,7 @@
 //!
 //! - *Yes* needs proof: equal shard names, which are random at each creation, or a witness. A witness is an object that
 //!   the job read or wrote and that still has the same creation time. A job without witnesses can look for an object
-//!   that is older than the job; see [`check_collection_age`].
+//!   that is older than the job; see [`compare_collection_age_with_job`].
 //! - *No* needs proof, too: other shard names, no such collection, or another schema than the job has recorded.
 //! - Everything else is *Unknown*, which is never treated as yes.
 //!
@@ -27,7 +27,7 @@ mod writers;
 
 use std::fmt;
 
-use crate::commands::live::tenants::presence::tenants_with_status;
+use crate::commands::live::tenants::presence::fetch_tenants_with_status;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::journal::{JobFolder, State};
@@ -37,14 +37,16 @@ use crate::retry::Policy;
 use crate::weaviate::{Client, Collection, Incarnation, TenantStatus, definitions_match};
 pub(crate) use activation::identify_collection_activating_tenants;
 pub(crate) use address::{are_different_clusters, check_server_address_unchanged};
-pub(crate) use age::{CollectionAge, check_age_in_tenants, check_collection_age};
+pub(crate) use age::{
+    CollectionAge, compare_collection_age_with_job, compare_object_ages_with_job,
+};
 pub use copy_source::state_with_source_as_target;
 pub(crate) use copy_source::{record_source_address, record_source_address_if_moved};
 pub(crate) use guard::IdentityGuard;
 pub(crate) use marks::{FinishedContents, IdentityMarks, LastDeletion, Witness};
 pub(crate) use unfinished_batches::holds_only_unfinished_batches;
 pub(crate) use witness::{
-    MAX_FIRST_WITNESSES, read_first_objects_as_witnesses, witnesses_across_tenants,
+    MAX_FIRST_WITNESSES, read_first_objects_as_witnesses, read_witnesses_across_tenants,
 };
 pub(crate) use witness_renewal::WitnessRenewalRule;
 pub(crate) use writers::{unfinished_jobs_writing_to_collection, warn_of_unfinished_writers};
@@ -201,7 +203,7 @@ pub(crate) async fn identify_existing_collection(
         &marks.last_deletion,
     ) {
         (IsSameCollection::Unknown(_), Some(last))
-            if matches_last_deletion(client, name, found, last).await? =>
+            if is_unchanged_since_last_deletion(client, name, found, last).await? =>
         {
             Ok(IsSameCollection::Yes(Proof::Emptied))
         }
@@ -210,7 +212,7 @@ pub(crate) async fn identify_existing_collection(
 }
 
 /// True if the collection has the same schema and tenant names as when the job was about to delete its last witnesses.
-async fn matches_last_deletion(
+async fn is_unchanged_since_last_deletion(
     client: &Client,
     name: &CollectionName,
     found: &Definition,
@@ -242,7 +244,7 @@ async fn identify_by_witnesses(
     }
     let has_tenants = found.has_tenants()?;
     let tenants = if has_tenants {
-        marks.witness_tenants()
+        marks.witness_tenant_names()
     } else {
         vec![String::new()]
     };
@@ -257,7 +259,7 @@ async fn identify_by_witnesses(
     {
         let mut active = some.to_vec();
         if has_tenants {
-            active = tenants_with_status(client, name, some, TenantStatus::Hot).await?;
+            active = fetch_tenants_with_status(client, name, some, TenantStatus::Hot).await?;
         }
         for witness in &marks.witnesses {
             if active.iter().any(|it| it == witness.key.tenant.as_str()) {
@@ -318,7 +320,7 @@ pub(crate) fn is_at_job_address(state: &State, client: &Client) -> bool {
 /// True if the user vouches for the collection with `--moved` (see [`moved_flag_vouches_for_collection`]) and the
 /// server still has the job's address. Callers use this where `--moved` takes the place of a confirmation: at a new
 /// address the user must see the plan.
-pub(crate) fn is_vouched_in_place(
+pub(crate) fn user_vouches_at_job_address(
     session: &Session,
     state: &State,
     client: &Client,
@@ -388,7 +390,7 @@ pub(crate) async fn record_server_address_if_moved(
     match same.is_proven() {
         true => Ok(()),
         false => {
-            adopt_current_collection(
+            save_marks_of_current_collection(
                 session,
                 folder,
                 client,
@@ -402,7 +404,7 @@ pub(crate) async fn record_server_address_if_moved(
 
 /// Records the collection that is on the server now as that of the job, because the user vouches for it: saves `marks`
 /// with the current shard names and without the old witnesses.
-async fn adopt_current_collection(
+async fn save_marks_of_current_collection(
     session: &Session,
     folder: &JobFolder,
     client: &Client,

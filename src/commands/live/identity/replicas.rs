@@ -53,7 +53,7 @@ pub(crate) fn verdict_on_missing_replicas(
     folder: &JobFolder,
     notes: &mut Vec<String>,
 ) -> Result<Verdict> {
-    let state = folder.shared_state()?;
+    let state = folder.cached_state()?;
     let Some(why) = DEGRADED.of(&state)? else {
         return Ok(Verdict::Complete);
     };

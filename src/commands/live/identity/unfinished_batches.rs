@@ -35,8 +35,8 @@ pub(crate) async fn holds_only_unfinished_batches(
             .map(str::to_owned),
     );
     let list = Box::pin(async {
-        let source = live.new_object_source(Fields::Keys, live.active_tenants().await?);
-        reconcile::first_objects(&live.policy, &source, intended.len() + 1).await
+        let source = live.new_object_source(Fields::Keys, live.fetch_active_tenants().await?);
+        reconcile::first_keys_with_times(&live.policy, &source, intended.len() + 1).await
     });
     let scope = TenantScope::new(&live.policy, folder, &live.client, &live.name);
     let there = scope.with_tenants_active(&tenants, list).await?;

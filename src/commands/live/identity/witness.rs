@@ -24,13 +24,13 @@ pub(crate) async fn read_first_objects_as_witnesses(
     policy: &Policy,
     source: &CollectionSource,
 ) -> Result<Vec<Witness>> {
-    let first = reconcile::first_objects(policy, source, MAX_FIRST_WITNESSES).await?;
+    let first = reconcile::first_keys_with_times(policy, source, MAX_FIRST_WITNESSES).await?;
     Ok(objects_as_witnesses(first).collect())
 }
 
 /// Chooses witnesses from the first objects of several of the given active tenants, which are picked from all over the
 /// list. So an application that rewrites or deletes one tenant does not destroy all witnesses.
-pub(crate) async fn witnesses_across_tenants(
+pub(crate) async fn read_witnesses_across_tenants(
     live: &CollectionHandle,
     tenants: &[Tenant],
 ) -> Result<Vec<Witness>> {
@@ -50,7 +50,7 @@ pub(crate) async fn witnesses_across_tenants(
     order.sort_by_key(|at| at % tenants.len().div_ceil(MAX_FIRST_WITNESSES));
     for at in order {
         let source = live.new_object_source(Fields::KeysOverRest, [tenants[at].clone()]);
-        match Pages::of(
+        match Pages::new(
             &live.policy,
             "read objects",
             &source,

@@ -5,7 +5,7 @@
 //! it then reads or compares everything once more.
 
 use super::{IdentityMarks, Witness};
-use crate::commands::live::tenants::presence::tenants_with_status;
+use crate::commands::live::tenants::presence::fetch_tenants_with_status;
 use crate::error::Result;
 use crate::model::CollectionName;
 use crate::weaviate::{Client, TenantStatus};
@@ -37,9 +37,9 @@ impl WitnessRenewalRule {
         if self == WitnessRenewalRule::Never {
             return Ok(renewed);
         }
-        let mut active = marks.witness_tenants();
+        let mut active = marks.witness_tenant_names();
         if !active.is_empty() {
-            active = tenants_with_status(client, name, &active, TenantStatus::Hot).await?;
+            active = fetch_tenants_with_status(client, name, &active, TenantStatus::Hot).await?;
         }
         for old in &marks.witnesses {
             let key = old.key.clone();

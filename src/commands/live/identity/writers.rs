@@ -19,7 +19,7 @@ pub(crate) async fn unfinished_jobs_writing_to_collection(
     name: &CollectionName,
     own: Option<&JobId>,
 ) -> Result<Vec<State>> {
-    let jobs = session.state.unsettled_jobs()?.into_iter();
+    let jobs = session.state.jobs_with_work_left()?.into_iter();
     let mut writers = Vec::new();
     for state in jobs.filter_map(|listed| listed.state.ok()) {
         let job = &state.spec.identity;

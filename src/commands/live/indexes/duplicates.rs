@@ -52,7 +52,7 @@ impl IndexCheck<'_> {
 
     /// The size of the largest group of equal vectors that one search with the highest limit finds in the tenant of
     /// `key`; 0 if the group is too small to harm the graph. The answer is cached for each tenant and index.
-    pub(super) async fn largest_duplicate_count(
+    pub(super) async fn count_largest_duplicate_group(
         &self,
         node: &Client,
         key: &Key,

@@ -10,7 +10,8 @@ use std::sync::Arc;
 use crate::commands::listing::pages::Pages;
 use crate::commands::live::handle::Fields;
 use crate::commands::live::indexes::{
-    CONCURRENT_REQUESTS, Findings, IDS_PER_SEARCH, IndexCheck, Miss, map_at_once, map_concurrently,
+    CONCURRENT_REQUESTS, Findings, IDS_PER_SEARCH, IndexCheck, Miss, map_concurrently,
+    map_with_concurrency_limit,
 };
 use crate::error::{Reaction, Result};
 use crate::job::Bounds;
@@ -64,7 +65,10 @@ fn group_small_pages(pages: Vec<&[Key]>) -> Vec<Vec<&[Key]>> {
 
 /// The objects that have a finite vector or coordinates for this index, each with that value. Only such objects can be
 /// searched for.
-fn indexable_objects<'p>(objects: &'p [Points], index: &Index) -> Vec<(&'p Points, &'p Embedding)> {
+fn objects_with_searchable_values<'p>(
+    objects: &'p [Points],
+    index: &Index,
+) -> Vec<(&'p Points, &'p Embedding)> {
     let values = objects
         .iter()
         .filter_map(|it| Some((it, it.values.get(index)?)));
@@ -72,7 +76,7 @@ fn indexable_objects<'p>(objects: &'p [Points], index: &Index) -> Vec<(&'p Point
 }
 
 /// Builds a [`Miss`] in `index` for each of `objects` whose key is among `keys`, which must be sorted.
-fn build_search_misses_for_keys(objects: &[Points], index: &Index, keys: &[Key]) -> Vec<Miss> {
+fn build_misses_for_keys(objects: &[Points], index: &Index, keys: &[Key]) -> Vec<Miss> {
     let missed = objects
         .iter()
         .filter(|it| keys.binary_search(&it.key).is_ok());
@@ -99,7 +103,7 @@ impl IndexCheck<'_> {
         are_suspects: bool,
         found: &mut Findings,
     ) -> Result<()> {
-        self.wait_for_indexes_to_settle().await?;
+        self.wait_after_recent_writes().await?;
         let searches_each_object = are_suspects
             || !self.indexes.geo.is_empty()
             || !self.indexes.vectors.iter().all(can_search_whole_page);
@@ -107,14 +111,14 @@ impl IndexCheck<'_> {
         let most = if searches_each_object {
             CONCURRENT_REQUESTS
         } else {
-            self.tenants_at_once()
+            self.max_concurrent_tenants()
         };
         for pages in group_small_pages(split_into_search_pages(keys)) {
             let is_examined = |tenant: &Tenant| pages.iter().any(|it| it[0].tenant == *tenant);
             self.probes.lock().retain(|key, _| is_examined(&key.0));
             self.reached.lock().retain(|tenant, _| is_examined(tenant));
-            let examined = map_at_once(most, &pages, |page| {
-                erased(self.examine_page(page, are_suspects))
+            let examined = map_with_concurrency_limit(most, &pages, |page| {
+                erased(self.find_missed_objects_in_page(page, are_suspects))
             });
             for mut of_page in examined.await? {
                 found.misses.append(&mut of_page.misses);
@@ -126,10 +130,14 @@ impl IndexCheck<'_> {
     }
 
     /// Finds those objects of a page of one tenant that searches miss or that are not stored.
-    async fn examine_page(&self, page: &[Key], are_suspects: bool) -> Result<Findings> {
+    async fn find_missed_objects_in_page(
+        &self,
+        page: &[Key],
+        are_suspects: bool,
+    ) -> Result<Findings> {
         let expires = self.live.definition.has_ttl()?;
         let mut found = Findings::default();
-        let mut stored = self.new_stored_object_reader(self.keys_needing_closer_check(page).await?);
+        let mut stored = self.new_stored_object_reader(self.keys_not_found_by_probes(page).await?);
         while let Some(objects) = stored.next().await? {
             let mut misses = BTreeSet::new();
             for node in self.live.client.searchers(&self.live.name) {
@@ -151,7 +159,7 @@ impl IndexCheck<'_> {
         for key in found.misses.iter().map(|it| &it.key).chain(&stored.absent) {
             suspects.remove(key);
         }
-        let graphs = self.fully_reachable_graphs();
+        let graphs = self.lossless_graph_indexes();
         let unreachable = Box::pin(self.find_unreachable_objects_in_tenant(suspects, &graphs));
         found.misses.extend(unreachable.await?);
         found.absent = stored.absent;
@@ -167,7 +175,7 @@ impl IndexCheck<'_> {
 
     /// The keys of a page that need a closer check, because searches with the remembered probe vectors do not show them
     /// to be in every index. Returns all keys if a probe is missing or the collection has a geo index.
-    async fn keys_needing_closer_check(&self, page: &[Key]) -> Result<BTreeSet<Key>> {
+    async fn keys_not_found_by_probes(&self, page: &[Key]) -> Result<BTreeSet<Key>> {
         let probe = |it: &VectorIndex| {
             let index = Index::Vector(it.name.clone());
             let probe = self.last_search_vector(&page[0].tenant, &index)?;
@@ -184,7 +192,7 @@ impl IndexCheck<'_> {
         for node in self.live.client.searchers(&self.live.name) {
             for (index, probe) in &probes {
                 open.extend(
-                    self.keys_failing_filtered_search(node, (index, probe), page.to_vec())
+                    self.keys_missed_by_id_filter(node, (index, probe), page.to_vec())
                         .await?,
                 );
             }
@@ -205,19 +213,19 @@ impl IndexCheck<'_> {
         let mut not_by_id: BTreeSet<Key> = objects.iter().map(|it| it.key.clone()).collect();
         for vector in &self.indexes.vectors {
             let index = Index::Vector(vector.name.clone());
-            let values = indexable_objects(objects, &index);
+            let values = objects_with_searchable_values(objects, &index);
             let keys = match values.first() {
                 Some((first, probe)) if can_search_whole_page(vector) => {
                     let place = (first.key.tenant.clone(), index.clone());
                     self.probes.lock().insert(place, (*probe).clone());
                     let keys: Vec<Key> = values.iter().map(|it| it.0.key.clone()).collect();
                     not_by_id.retain(|key| keys.binary_search(key).is_err());
-                    self.keys_failing_filtered_search(node, (&index, probe), keys)
+                    self.keys_missed_by_id_filter(node, (&index, probe), keys)
                         .await?
                 }
                 _ => {
                     let trusts_ids = vector.looks_up_below.is_some();
-                    self.keys_failing_self_search(node, &index, objects, trusts_ids)
+                    self.keys_missed_by_own_vector(node, &index, objects, trusts_ids)
                         .await?
                 }
             };
@@ -226,14 +234,14 @@ impl IndexCheck<'_> {
         for property in &self.indexes.geo {
             let index = Index::Geo(property.clone());
             let keys = self
-                .keys_failing_self_search(node, &index, objects, false)
+                .keys_missed_by_own_vector(node, &index, objects, false)
                 .await?;
             lacked.push((index, keys));
         }
         if expires {
             not_by_id = lacked.iter().flat_map(|it| it.1.clone()).collect();
         }
-        let hidden = self.keys_failing_filtered_search(
+        let hidden = self.keys_missed_by_id_filter(
             node,
             (&Index::Ids, &no_value),
             Vec::from_iter(not_by_id),
@@ -249,22 +257,22 @@ impl IndexCheck<'_> {
         }
         Ok(lacked
             .iter()
-            .flat_map(|(index, keys)| build_search_misses_for_keys(objects, index, keys))
+            .flat_map(|(index, keys)| build_misses_for_keys(objects, index, keys))
             .collect())
     }
 
     /// The keys of those `objects` that a search for the object's own vector or coordinates does not find in `index`.
     /// With `trusts_ids`, an object also counts as found if a search that is filtered to its id returns it.
-    async fn keys_failing_self_search(
+    async fn keys_missed_by_own_vector(
         &self,
         node: &Client,
         index: &Index,
         objects: &[Points],
         trusts_ids: bool,
     ) -> Result<Vec<Key>> {
-        let values = indexable_objects(objects, index);
+        let values = objects_with_searchable_values(objects, index);
         let finds = map_concurrently(&values, |(it, value)| {
-            self.passes_self_search(node, &it.key, (index, value), trusts_ids)
+            self.is_found_by_own_vector(node, &it.key, (index, value), trusts_ids)
         });
         let finds = finds.await?;
         let missed = values.iter().zip(finds).filter(|(_, is_found)| !is_found);
@@ -308,17 +316,20 @@ impl IndexCheck<'_> {
             for node in self.live.client.searchers(&self.live.name) {
                 for index in graphs {
                     let keys = self
-                        .keys_failing_self_search(node, index, &objects, false)
+                        .keys_missed_by_own_vector(node, index, &objects, false)
                         .await?;
-                    let mut values = indexable_objects(&objects, index).into_iter();
+                    let mut values = objects_with_searchable_values(&objects, index).into_iter();
                     let Some((first, value)) = values.find(|it| keys.contains(&it.0.key)) else {
                         continue;
                     };
-                    let duplicates =
-                        Box::pin(self.largest_duplicate_count(node, &first.key, (index, value)))
-                            .await?;
+                    let duplicates = Box::pin(self.count_largest_duplicate_group(
+                        node,
+                        &first.key,
+                        (index, value),
+                    ))
+                    .await?;
                     misses.extend(
-                        build_search_misses_for_keys(&objects, index, &keys)
+                        build_misses_for_keys(&objects, index, &keys)
                             .into_iter()
                             .map(|it| Miss {
                                 is_cut_off: true,
@@ -333,7 +344,7 @@ impl IndexCheck<'_> {
     }
 
     /// Returns those of the sorted `keys` whose objects were updated at or after `time`, by the server's clock.
-    pub async fn keys_updated_since(&self, keys: &[Key], time: i64) -> Result<Vec<Key>> {
+    pub async fn fetch_keys_updated_since(&self, keys: &[Key], time: i64) -> Result<Vec<Key>> {
         let mut found = BTreeSet::new();
         for page in split_into_search_pages(keys) {
             let mut stored = self.new_stored_object_reader(page.iter().cloned().collect());
@@ -431,7 +442,7 @@ impl StoredObjectReader<'_> {
         self.check
             .live
             .rate
-            .wait(&page, &self.check.live.policy)
+            .throttle_after_read(&page, &self.check.live.policy)
             .await?;
         let objects = self.take_wanted_objects(&page)?;
         self.absent

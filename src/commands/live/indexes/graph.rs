@@ -15,7 +15,7 @@ use crate::weaviate::Index;
 impl IndexCheck<'_> {
     /// The graph indexes that must lead to every object, so that it is a fault if a search for an object's own vector
     /// does not find it.
-    pub(super) fn fully_reachable_graphs(&self) -> Vec<Index> {
+    pub(super) fn lossless_graph_indexes(&self) -> Vec<Index> {
         let graphs = self
             .indexes
             .vectors
@@ -53,7 +53,7 @@ impl IndexCheck<'_> {
     /// graph that is too large for one search to list is left out.
     async fn reachable_ids_per_small_graph(&self, key: &Key) -> Result<Vec<HashSet<ObjectId>>> {
         let mut all = Vec::new();
-        for index in self.fully_reachable_graphs() {
+        for index in self.lossless_graph_indexes() {
             let Some(probe) = self.last_search_vector(&key.tenant, &index) else {
                 continue;
             };

@@ -33,10 +33,7 @@ pub(crate) const DOUBTS: JobRecord<FilePerCollection, Doubts> = JobRecord {
 };
 
 /// Reads the job's doubts about one collection: its writes whose outcome is unknown. Without a record there are none.
-pub(crate) fn read_writes_with_unknown_outcome(
-    folder: &JobFolder,
-    collection: &str,
-) -> Result<Doubts> {
+pub(crate) fn read_recorded_doubts(folder: &JobFolder, collection: &str) -> Result<Doubts> {
     let doubts = DOUBTS.in_folder(folder, collection).read()?;
     Ok(doubts.unwrap_or_default())
 }
@@ -50,7 +47,7 @@ pub(crate) fn open_mender(
 ) -> Result<Arc<Mender>> {
     let folder = folder.clone();
     let name = definition.name()?;
-    let doubts = read_writes_with_unknown_outcome(&folder, name.as_str())?;
+    let doubts = read_recorded_doubts(&folder, name.as_str())?;
     let save =
         Box::new(move |bytes: &[u8]| DOUBTS.in_folder(&folder, name.as_str()).save_encoded(bytes));
     Mender::new(client.clone(), definition, doubts, save).map(Arc::new)
@@ -65,7 +62,7 @@ fn targets_with_nudged_vectors(folder: &JobFolder) -> Result<Vec<(CollectionName
         .targets()
         .filter(|_| identity.kind != JobKind::Backup)
     {
-        let doubts = read_writes_with_unknown_outcome(folder, name)?;
+        let doubts = read_recorded_doubts(folder, name)?;
         if !doubts.nudged().is_empty() {
             all.push((CollectionName::parse(name)?, doubts));
         }

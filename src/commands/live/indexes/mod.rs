@@ -32,10 +32,10 @@ use crate::model::{Definition, Key, ObjectId, Tenant};
 use crate::sync::Mutex;
 use crate::weaviate::{Client, Embedding, Index, Indexes, Mender};
 pub(crate) use interrupted::{
-    DOUBTS, has_nudged_vectors_to_undo, open_mender, read_writes_with_unknown_outcome, undo_nudges,
+    DOUBTS, has_nudged_vectors_to_undo, open_mender, read_recorded_doubts, undo_nudges,
     warn_of_unindexed_objects,
 };
-pub(crate) use queue::NoQueueSighting;
+pub(crate) use queue::NoQueueAnswerCache;
 pub(crate) use training::{CompressionTrainer, FillProgress};
 pub(crate) use training_sink::{SourceTraining, TrainingDuringWrites, TrainingSink};
 
@@ -92,7 +92,7 @@ pub(crate) struct RepairRounds {
 impl RepairRounds {
     /// Records a round that has mended this many objects, and returns true if another round of checking and mending is
     /// worthwhile.
-    pub fn continues_after_round(&mut self, mended: u64) -> bool {
+    pub fn record_round_and_should_continue(&mut self, mended: u64) -> bool {
         self.idle += 1;
         if self.fewest.is_none_or(|fewest| mended < fewest) {
             (self.fewest, self.idle) = (Some(mended), 0);
@@ -160,7 +160,7 @@ pub(crate) struct CheckGaps {
 }
 
 impl CheckGaps {
-    pub fn add(&mut self, other: CheckGaps) {
+    pub fn merge(&mut self, other: CheckGaps) {
         self.notes.extend(other.notes);
         self.refusals.extend(other.refusals);
         self.failures.extend(other.failures);
@@ -182,7 +182,7 @@ pub(crate) struct IndexCheck<'a> {
     reached: Mutex<BTreeMap<Tenant, Vec<HashSet<ObjectId>>>>,
     /// The cached answer to whether the server has no indexing queue. Several checks of one collection may share the
     /// cache, so that only the first asks the server.
-    pub no_queue: NoQueueSighting,
+    pub no_queue: NoQueueAnswerCache,
     /// True while the check works on a window (a group of activated tenants) that has more tenants than usual, because
     /// those tenants are known to be small.
     pub has_small_tenants: bool,
@@ -213,7 +213,7 @@ impl<'a> IndexCheck<'a> {
             limit: AtomicUsize::new(MAX_RESULTS),
             reached: Mutex::default(),
             probes: Mutex::default(),
-            no_queue: NoQueueSighting::default(),
+            no_queue: NoQueueAnswerCache::default(),
             has_small_tenants: false,
             given_up: Mutex::default(),
             gaps: Mutex::default(),
@@ -234,17 +234,17 @@ impl<'a> IndexCheck<'a> {
     }
 
     /// Makes the progress display of the index check continue from `done` of `total` objects.
-    pub fn set_progress(&self, done: u64, total: Option<u64>) {
+    pub fn set_displayed_progress(&self, done: u64, total: Option<u64>) {
         *self.shown.lock() = (done, total);
     }
 
     /// Stops or resumes the display of the index check's progress.
-    pub fn hide_progress(&self, is_hidden: bool) {
+    pub fn set_progress_hidden(&self, is_hidden: bool) {
         self.is_hidden.store(is_hidden, Ordering::Relaxed);
     }
 
     /// What the index check has been unable to verify so far, as sentences for the user.
-    pub fn unchecked_notes(&self) -> CheckGaps {
+    pub fn describe_unchecked_parts(&self) -> CheckGaps {
         let mut gaps = self.gaps.lock().clone();
         if self.checked_key_count() > 0 && self.has_unchecked_replicas() {
             let note = "the indexes of the replicas were not checked one by one; \
@@ -269,13 +269,13 @@ impl<'a> IndexCheck<'a> {
 
     /// Makes the index check announce itself again when it continues. Call this after another stage was announced to
     /// the user.
-    pub fn mark_stage_as_not_announced(&self) {
+    pub fn require_new_stage_announcement(&self) {
         self.is_announced.store(false, Ordering::Relaxed);
     }
 
     /// Announces to the user what is being done now, as a new stage.
     fn announce_stage(&self, doing: &str) {
-        self.mark_stage_as_not_announced();
+        self.require_new_stage_announcement();
         self.session.reporter.event(&Event::Stage { doing });
     }
 
@@ -283,7 +283,7 @@ impl<'a> IndexCheck<'a> {
     /// announces itself again afterwards.
     fn start_progress_counter(&self, doing: &str, total: usize) -> ProgressCounter<'a> {
         if total > 0 {
-            self.mark_stage_as_not_announced();
+            self.require_new_stage_announcement();
         }
         ProgressCounter::start(self.session, doing, total)
     }
@@ -291,7 +291,7 @@ impl<'a> IndexCheck<'a> {
     /// Takes keys from the stream `keys`, in any order, and searches for their objects until enough missed or absent
     /// objects are found to fill one portion, or the stream ends. Returns those findings, or `None` once the stream has
     /// ended and nothing was found.
-    pub async fn check_next_portion_of_keys(
+    pub async fn next_portion_of_findings(
         &self,
         keys: &mut impl KeyStream<Error = Error>,
         on_found: OnFound<'_>,
@@ -425,7 +425,7 @@ impl<'a> IndexCheck<'a> {
         let mut done = 0;
         let doing = format!("index objects of `{}` again", self.live.name);
         if !keys.is_empty() {
-            self.mark_indexes_as_unsettled();
+            self.require_wait_before_next_search();
             self.announce_stage(&doing);
         }
         let mut counter = self.start_progress_counter(&doing, keys.len());
@@ -472,12 +472,12 @@ impl<'a> IndexCheck<'a> {
 
     /// Notes that objects were written, so that the next search waits until the indexes show the lasting effect of the
     /// writes.
-    pub fn mark_indexes_as_unsettled(&self) {
+    pub fn require_wait_before_next_search(&self) {
         self.is_unsettled.store(true, Ordering::Relaxed);
     }
 
     /// Waits until the indexes show the lasting effect of the writes, if objects were written since the last search.
-    async fn wait_for_indexes_to_settle(&self) -> Result<()> {
+    async fn wait_after_recent_writes(&self) -> Result<()> {
         let time = self.indexes.settling_time(&self.live.client);
         if self.is_unsettled.swap(false, Ordering::Relaxed) && !time.is_zero() {
             self.sleep_unless_stopped(time).await?;
@@ -487,7 +487,7 @@ impl<'a> IndexCheck<'a> {
 
     /// The number of tenants that the index check flushes or searches at the same time. It is higher if the tenants are
     /// known to be small.
-    fn tenants_at_once(&self) -> usize {
+    fn max_concurrent_tenants(&self) -> usize {
         if self.has_small_tenants {
             SMALL_TENANTS_AT_ONCE
         } else {
@@ -510,11 +510,11 @@ fn map_concurrently<'i, T: 'i, R, F: Future<Output = Result<R>>>(
     items: impl IntoIterator<Item = &'i T>,
     call: impl Fn(&'i T) -> F,
 ) -> ConcurrentCalls<F, R> {
-    map_at_once(CONCURRENT_REQUESTS, items, call)
+    map_with_concurrency_limit(CONCURRENT_REQUESTS, items, call)
 }
 
 /// Like [`map_concurrently`], with at most `most` calls at the same time.
-fn map_at_once<'i, T: 'i, R, F: Future<Output = Result<R>>>(
+fn map_with_concurrency_limit<'i, T: 'i, R, F: Future<Output = Result<R>>>(
     most: usize,
     items: impl IntoIterator<Item = &'i T>,
     call: impl Fn(&'i T) -> F,
@@ -540,10 +540,10 @@ mod tests {
         assert!(
             (5..50)
                 .rev()
-                .all(|mended| rounds.continues_after_round(mended))
+                .all(|mended| rounds.record_round_and_should_continue(mended))
         );
         let idle = (0..100)
-            .take_while(|_| rounds.continues_after_round(5))
+            .take_while(|_| rounds.record_round_and_should_continue(5))
             .count();
         assert_eq!(idle, MAX_ROUNDS_WITHOUT_PROGRESS - 1);
     }

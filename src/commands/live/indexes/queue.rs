@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::commands::live::indexes::{IndexCheck, map_at_once, map_concurrently};
+use crate::commands::live::indexes::{IndexCheck, map_concurrently, map_with_concurrency_limit};
 use crate::count::counted;
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::model::Tenant;
@@ -32,7 +32,7 @@ pub(super) fn poll_interval(began: Instant) -> Duration {
 /// time. The answer holds until the next retry, which may follow a restart of the server with other settings. Clones
 /// share the cache.
 #[derive(Clone, Default)]
-pub(crate) struct NoQueueSighting(Arc<Mutex<Option<(bool, u64)>>>);
+pub(crate) struct NoQueueAnswerCache(Arc<Mutex<Option<(bool, u64)>>>);
 
 /// Tracks how many of the vectors that were in the server's indexing queues at the start are still waiting, by node and
 /// shard. Applications may keep a queue from ever being empty, but the server works it off in order, by at least as
@@ -79,7 +79,7 @@ impl IndexCheck<'_> {
         &self,
         tenants: &BTreeSet<Tenant>,
     ) -> Result<Option<Vec<ShardIndexes>>> {
-        if self.is_queue_ruled_out().await? {
+        if self.server_confirms_no_queue().await? {
             return Ok(Some(Vec::new()));
         }
         let server = self.live.server_handle();
@@ -89,7 +89,7 @@ impl IndexCheck<'_> {
     /// True if the server says that it has no indexing queue; the answer is cached. The server is asked only for a
     /// collection with many tenants, where each request for the queue lengths would make it walk all tenants. For any
     /// other collection the result is false.
-    pub async fn is_queue_ruled_out(&self) -> Result<bool> {
+    pub async fn server_confirms_no_queue(&self) -> Result<bool> {
         if !self.live.client.has_many_tenants(&self.live.name) {
             return Ok(false);
         }
@@ -231,7 +231,7 @@ impl IndexCheck<'_> {
             let flush = move || Box::pin(self.live.client.flush(&self.live.name, tenant, shards));
             self.live.policy.run("flush the indexes", flush)
         };
-        let is_refused = map_at_once(self.tenants_at_once(), tenants, flush)
+        let is_refused = map_with_concurrency_limit(self.max_concurrent_tenants(), tenants, flush)
             .await?
             .contains(&false);
         if is_refused {

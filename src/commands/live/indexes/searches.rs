@@ -45,7 +45,7 @@ impl IndexCheck<'_> {
 
     /// Returns those of `keys`, all of one tenant, that a search filtered to their ids does not return, in their
     /// original order. The list is empty if this node cannot search the index.
-    pub(super) async fn keys_failing_filtered_search(
+    pub(super) async fn keys_missed_by_id_filter(
         &self,
         node: &Client,
         by: (&Index, &Embedding),
@@ -53,7 +53,7 @@ impl IndexCheck<'_> {
     ) -> Result<Vec<Key>> {
         let mut is_first = true;
         while let Some(key) = keys.first() {
-            let among = &id_spellings(&keys, !is_first);
+            let among = &id_strings_for_filter(&keys, !is_first);
             let limit = keys.len() as u32;
             let query = Query {
                 among,
@@ -76,7 +76,7 @@ impl IndexCheck<'_> {
     /// True if a search for an object's own vector or coordinates finds the object, or if the results prove nothing
     /// because near-duplicates fill them. `trusts_ids` says that a search filtered to one id asks the index, so that a
     /// hit there is enough. Also true if this node cannot search the index, which is recorded as a gap of the check.
-    pub(super) async fn passes_self_search(
+    pub(super) async fn is_found_by_own_vector(
         &self,
         node: &Client,
         key: &Key,
@@ -103,7 +103,7 @@ impl IndexCheck<'_> {
         };
         let mut own = 0.0;
         if is_vector {
-            let among = &id_spellings(std::slice::from_ref(key), true);
+            let among = &id_strings_for_filter(std::slice::from_ref(key), true);
             match self
                 .search_node_with_retries(
                     node,
@@ -184,7 +184,7 @@ impl IndexCheck<'_> {
 
 /// The ids of `keys` as text for a search filter: in lower case, and with `with_upper_case` in upper case too. The
 /// server's index of ids keeps the spelling of an object's first write, which may be in upper case.
-fn id_spellings(keys: &[Key], with_upper_case: bool) -> Vec<String> {
+fn id_strings_for_filter(keys: &[Key], with_upper_case: bool) -> Vec<String> {
     let lower = keys.iter().map(|key| key.id.to_string());
     let upper = lower
         .clone()

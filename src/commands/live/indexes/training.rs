@@ -14,7 +14,7 @@ use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::identity::{IdentityGuard, read_first_objects_as_witnesses};
 use crate::commands::live::indexes::queue::poll_interval;
 use crate::commands::live::obligations::definition::active_tenants_among;
-use crate::commands::live::quantizers::advice_on_training;
+use crate::commands::live::quantizers::manual_training_hint;
 use crate::commands::live::tenants::inactive::InactiveTenants;
 use crate::commands::live::tenants::paused;
 use crate::commands::session::Session;
@@ -93,7 +93,7 @@ pub(crate) struct CompressionTrainer {
 impl CompressionTrainer {
     /// Trains the vector compression of the active tenants that are due. With `only`, it considers just those tenants.
     /// `source` says where the source has it trained. The job must not write to the collection meanwhile.
-    pub async fn train_tenants_that_are_due(
+    pub async fn train_due_tenants(
         &self,
         source: &Training,
         only: Option<&BTreeSet<Tenant>>,
@@ -114,7 +114,7 @@ impl CompressionTrainer {
             return Ok(outcome);
         }
         let trained = trained.unwrap_or_default();
-        let open = &self.active_tenants(only, None).await? - &trained;
+        let open = &self.fetch_active_tenants(only, None).await? - &trained;
         let open = open.iter().filter(|it| is_wanted(it));
         let has_queue = shards.iter().flatten().any(|it| it.has_queue);
         let limit = self.quantizers.limit();
@@ -129,7 +129,7 @@ impl CompressionTrainer {
                 if objects > 0 && !has_queue && matches!(filled, FillProgress::Wholly) {
                     outcome
                         .notes
-                        .insert(self.note_on_untrained_compression(&format!(
+                        .insert(self.untrained_compression_message(&format!(
                             "where it has fewer than {} objects (`trainingLimit`) and the state of \
                          the source is unknown",
                             grouped(limit)
@@ -148,13 +148,13 @@ impl CompressionTrainer {
             } else if objects < self.quantizers.least() {
                 outcome
                     .notes
-                    .insert(self.note_on_untrained_compression(TOO_FEW_VECTORS));
+                    .insert(self.untrained_compression_message(TOO_FEW_VECTORS));
             } else {
                 due.insert(tenant);
             }
         }
         if !due.is_empty() {
-            let untrained = &self.active_tenants(None, shards.as_deref()).await? - &trained;
+            let untrained = &self.fetch_active_tenants(None, shards.as_deref()).await? - &trained;
             let spared = Vec::from_iter(&untrained - &due);
             outcome.is_changed = true;
             match Box::pin(self.train_with_other_tenants_deactivated(&due, spared, filled)).await {
@@ -162,7 +162,7 @@ impl CompressionTrainer {
                     let why = "because the key may not update the schema or its tenants";
                     outcome
                         .notes
-                        .insert(self.note_on_untrained_compression(why));
+                        .insert(self.untrained_compression_message(why));
                 }
                 note => outcome.notes.extend(note?),
             }
@@ -172,7 +172,7 @@ impl CompressionTrainer {
 
     /// Asks the server for the active tenants of the collection, or for the active ones among `only`. If `shards` has
     /// the shards that the nodes have just reported, a long list of tenants is not read again.
-    async fn active_tenants(
+    async fn fetch_active_tenants(
         &self,
         only: Option<&BTreeSet<Tenant>>,
         shards: Option<&[ShardIndexes]>,
@@ -232,7 +232,7 @@ impl CompressionTrainer {
             })
             .await?;
         if !spared.is_empty() {
-            self.ensure_active_witness(due).await?;
+            self.ensure_witness_in_due_tenants(due).await?;
         }
         let spared = Vec::from_iter(spared.iter().map(Tenant::to_string));
         let pause = || Box::pin(paused::pause_tenants(&self.folder, client, name, &spared));
@@ -252,7 +252,7 @@ impl CompressionTrainer {
 
     /// Makes sure that one of the `due` tenants, which stay active during the training, holds a witness. After a crash,
     /// the next attempt can identify the collection only by objects in active tenants.
-    async fn ensure_active_witness(&self, due: &BTreeSet<Tenant>) -> Result<()> {
+    async fn ensure_witness_in_due_tenants(&self, due: &BTreeSet<Tenant>) -> Result<()> {
         let marks = self.guard.current_identity_marks();
         if marks
             .witnesses
@@ -266,7 +266,7 @@ impl CompressionTrainer {
             .new_object_source(Fields::KeysOverRest, due.first().cloned());
         let found = read_first_objects_as_witnesses(&self.live.policy, &source).await?;
         self.guard
-            .change_and_save_identity_marks(|marks| marks.add_witnesses(found.into_iter().take(2)))
+            .update_and_save_marks(|marks| marks.add_witnesses(found.into_iter().take(2)))
     }
 
     /// Requests the training by sending the unchanged schema, several times if necessary, and waits for it. Returns a
@@ -305,7 +305,7 @@ impl CompressionTrainer {
                 return Ok(None);
             }
         }
-        Ok(Some(self.note_on_untrained_compression(TOO_FEW_VECTORS)))
+        Ok(Some(self.untrained_compression_message(TOO_FEW_VECTORS)))
     }
 
     /// Waits until no shard of the collection is read-only, as a shard is while it trains its vector compression.
@@ -367,12 +367,12 @@ impl CompressionTrainer {
 
     /// A note for the user that the vector compression is not trained, with the reason `why` and advice on how to train
     /// it.
-    fn note_on_untrained_compression(&self, why: &str) -> String {
+    fn untrained_compression_message(&self, why: &str) -> String {
         let name = &self.live.name;
         format!(
             "the {} compression of `{name}` is not trained {why}; {}",
             self.quantizers.names(),
-            advice_on_training(name)
+            manual_training_hint(name)
         )
     }
 }

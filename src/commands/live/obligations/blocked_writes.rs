@@ -46,12 +46,12 @@ pub(crate) struct WriteBlock<'a> {
 impl WriteBlock<'_> {
     /// Blocks all writes to the collection, and records the changes so that they can be undone. On return, no shard
     /// accepts writes. Safe to repeat.
-    pub async fn block(&self, policy: &Policy) -> Result<()> {
+    pub async fn block_writes(&self, policy: &Policy) -> Result<()> {
         let block = || self.make_shards_read_only();
         if policy.run("block writes", block).await? {
             let mut all = self.property_names_when_blocked()?;
             let names = policy
-                .run("find the collection", || self.current_property_names())
+                .run("find the collection", || self.fetch_property_names())
                 .await?;
             all.insert(self.name.to_string(), names);
             let text = serde_json::json!(all).to_string();
@@ -75,7 +75,7 @@ impl WriteBlock<'_> {
             _ => None,
         };
         for round in 0..MAX_BLOCK_ROUNDS {
-            let ready = self.writable_shards().await?;
+            let ready = self.fetch_writable_shard_names().await?;
             let on = on.take().filter(|(on, _)| !on.is_empty());
             if ready.is_empty() && on.is_none() {
                 return Ok(round > 0);
@@ -98,7 +98,7 @@ impl WriteBlock<'_> {
     }
 
     /// The names of the properties that the collection has now; empty if the collection does not exist.
-    async fn current_property_names(&self) -> Result<BTreeSet<String>> {
+    async fn fetch_property_names(&self) -> Result<BTreeSet<String>> {
         let Collection::Found(found) = self.client.collection(self.name).await? else {
             return Ok(BTreeSet::new());
         };
@@ -124,7 +124,7 @@ impl WriteBlock<'_> {
         else {
             return Ok(None);
         };
-        let now = self.current_property_names().await?;
+        let now = self.fetch_property_names().await?;
         let new: Vec<String> = now
             .difference(&before)
             .map(|name| format!("`{name}`"))
@@ -141,7 +141,7 @@ impl WriteBlock<'_> {
 
     /// Warns if the collection has read-only shards that this job has not blocked. Somebody else may have blocked them,
     /// such as a killed job with another state directory.
-    pub async fn warn_of_foreign_blocks(&self, policy: &Policy) -> Result<()> {
+    pub async fn warn_if_blocked_by_others(&self, policy: &Policy) -> Result<()> {
         let name = self.name;
         let shards = ServerHandle::new(policy, self.client)
             .shard_states(name)
@@ -159,7 +159,7 @@ impl WriteBlock<'_> {
     }
 
     /// The names of the collection's shards that accept writes on some node.
-    pub async fn writable_shards(&self) -> Result<Vec<String>> {
+    pub async fn fetch_writable_shard_names(&self) -> Result<Vec<String>> {
         let shards = self.client.shard_states(self.name).await?.into_iter();
         let ready = shards.filter(|shard| shard.status.accepts_writes());
         let mut ready: BTreeSet<String> = ready.map(|shard| shard.name).collect();
@@ -179,7 +179,7 @@ impl WriteBlock<'_> {
         if automation(&found)?.is_empty() {
             return Ok(None);
         }
-        let mut ready = BTreeSet::from_iter(self.writable_shards().await?);
+        let mut ready = BTreeSet::from_iter(self.fetch_writable_shard_names().await?);
         for owed in self.folder.obligations()? {
             if let Obligation::BlockedWrites {
                 collection, shards, ..
@@ -252,7 +252,7 @@ pub(crate) fn mark_blocks_as_temporary(folder: &JobFolder) -> Result<()> {
 
 /// Opens the folders of the backups that have ended with writes to the collection `name` still blocked, so that a clear
 /// can follow without losing a write.
-pub(crate) fn open_blocking_backups(
+pub(crate) fn open_backups_still_blocking_writes(
     session: &Session,
     client: &Client,
     name: &CollectionName,
@@ -262,7 +262,7 @@ pub(crate) fn open_blocking_backups(
         |owed: &Obligation| is_write_block(owed) && owed.may_stay() && owed.place() == place;
     let is_backup = |state: &State| state.spec.identity.kind == JobKind::Backup;
     let mut folders = Vec::new();
-    for listed in session.state.unsettled_jobs()? {
+    for listed in session.state.jobs_with_work_left()? {
         let is_candidate = !listed.is_running && listed.state.as_ref().is_ok_and(is_backup);
         if is_candidate
             && session
@@ -295,7 +295,7 @@ pub(crate) fn take_over_blocks_from_backups(folder: &JobFolder, left: &[JobFolde
 
 /// Removes a job's obligations for blocked writes without a request to the server, because the blocked collection is
 /// deleted.
-pub(crate) fn forget_write_blocks(folder: &JobFolder) -> Result<()> {
+pub(crate) fn remove_write_block_records(folder: &JobFolder) -> Result<()> {
     for owed in folder
         .obligations()?
         .iter()

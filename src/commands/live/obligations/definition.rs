@@ -32,7 +32,7 @@ impl SavedSchema {
     }
 
     /// Serialises the schema and tenants as the JSON text of `definition.json`.
-    pub fn to_text(&self) -> Result<String> {
+    pub fn to_json(&self) -> Result<String> {
         serde_json::to_string(self)
             .map_err(|cause| Error::new(Kind::Failed, "cannot save the schema").with_cause(cause))
     }

@@ -46,7 +46,7 @@ pub(crate) fn record_pending_drain_time(folder: &JobFolder, time: Duration) -> R
 
 /// Keeps the source blocked for the time that [`record_pending_drain_time`] has recorded, if any, once for all
 /// collections of the job. Then checks that the collections are still blocked; if not, warns and records the reason.
-pub(crate) async fn wait_before_unblocking(
+pub(crate) async fn wait_out_drain_time(
     session: &Session,
     folder: &JobFolder,
     source: &Client,
@@ -69,7 +69,7 @@ pub(crate) async fn wait_before_unblocking(
             "the source could not be checked at the end of --drain: {error}"
         ))
     };
-    let doubt = find_shard_no_longer_blocked(session, folder, source)
+    let doubt = describe_lost_write_block(session, folder, source)
         .await
         .unwrap_or_else(failed);
     if let Some(doubt) = &doubt {
@@ -88,7 +88,7 @@ pub(crate) async fn wait_before_unblocking(
 
 /// Checks that the collections which the job has blocked are still blocked. Returns a message about the first shard
 /// that accepts writes, or that the job has blocked and that was deactivated since; `None` if there is no such shard.
-async fn find_shard_no_longer_blocked(
+async fn describe_lost_write_block(
     session: &Session,
     folder: &JobFolder,
     source: &Client,

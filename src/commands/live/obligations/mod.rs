@@ -13,12 +13,13 @@ pub(crate) mod drain;
 use std::collections::BTreeSet;
 
 use crate::commands::live::identity::{
-    CollectionAge, IdentityGuard, IdentityMarks, IsSameCollection, check_age_in_tenants,
-    identify_collection, is_at_job_address, is_vouched_in_place, state_with_source_as_target,
+    CollectionAge, IdentityGuard, IdentityMarks, IsSameCollection, compare_object_ages_with_job,
+    identify_collection, is_at_job_address, state_with_source_as_target,
+    user_vouches_at_job_address,
 };
-use crate::commands::live::tenants::presence::tenants_with_status;
+use crate::commands::live::tenants::presence::fetch_tenants_with_status;
 use crate::commands::live::tenants::temporary_activation::{
-    deactivate_unused_tenants, tenants_to_deactivate,
+    deactivate_unless_written_by_others, tenants_to_deactivate,
 };
 use crate::commands::session::Session;
 use crate::count::counted;
@@ -36,21 +37,21 @@ pub(crate) fn obligations_at_server(
     folder: &JobFolder,
     client: &Client,
 ) -> Result<Vec<Obligation>> {
-    matching_obligations(folder, client, |_| true)
+    matching_obligations_at_server(folder, client, |_| true)
 }
 
 /// Those of a job's obligations at the server of `client` for which `is_wanted` returns true.
-pub(crate) fn matching_obligations(
+pub(crate) fn matching_obligations_at_server(
     folder: &JobFolder,
     client: &Client,
     is_wanted: impl Fn(&Obligation) -> bool,
 ) -> Result<Vec<Obligation>> {
-    let is_copy = folder.shared_state()?.spec.identity.kind == JobKind::Copy;
+    let is_copy = folder.cached_state()?.spec.identity.kind == JobKind::Copy;
     let is_source = client.role() == Role::Source;
-    let all = folder.shared_obligations()?;
+    let all = folder.cached_obligations()?;
     let here = all
         .iter()
-        .filter(|owed| !is_copy || concerns_copy_source(owed) == is_source);
+        .filter(|owed| !is_copy || is_activation_or_write_block(owed) == is_source);
     Ok(here.filter(|owed| is_wanted(owed)).cloned().collect())
 }
 
@@ -61,14 +62,14 @@ pub(crate) fn obligations_in_collection(
     client: &Client,
     name: &CollectionName,
 ) -> Result<Vec<Obligation>> {
-    let is_group = folder.shared_state()?.spec.identity.is_group();
-    matching_obligations(folder, client, |owed| {
+    let is_group = folder.cached_state()?.spec.identity.is_group();
+    matching_obligations_at_server(folder, client, |owed| {
         !is_group || owed.place().is_some_and(|(_, of)| of == name.as_str())
     })
 }
 
 /// True for the kinds of obligation that a copy has at its source: activated tenants and blocked writes.
-fn concerns_copy_source(owed: &Obligation) -> bool {
+fn is_activation_or_write_block(owed: &Obligation) -> bool {
     matches!(
         owed,
         Obligation::WokenTenants { .. } | Obligation::BlockedWrites { .. }
@@ -87,7 +88,7 @@ pub(crate) async fn undo_changes_without_identity_check(
     let owed = obligations_in_collection(folder, client, name)?.into_iter();
     for owed in owed.filter(|owed| !owed.may_stay()) {
         if blocked_writes::is_write_block(&owed) {
-            drain::wait_before_unblocking(session, folder, client).await?;
+            drain::wait_out_drain_time(session, folder, client).await?;
         }
         let is_met = policy
             .run("undo temporary changes", || {
@@ -157,7 +158,7 @@ async fn release_write_blocks(
             continue;
         }
         if released.is_empty() {
-            drain::wait_before_unblocking(session, folder, client).await?;
+            drain::wait_out_drain_time(session, folder, client).await?;
         }
         let undone = policy
             .run("allow writes", || undo_one_change(folder, client, owed))
@@ -195,7 +196,7 @@ pub(crate) async fn check_identity_and_undo_changes(
         // This attempt has just changed the collection, which has no objects to identify it by.
         same if same.has_no_comparable_witness() => {}
         same => {
-            let state = state_for_server(&folder.state()?, client)?;
+            let state = job_state_for_server(&folder.state()?, client)?;
             return undo_changes_if_identified(session, (folder, &state), (client, name), &same)
                 .await;
         }
@@ -205,7 +206,7 @@ pub(crate) async fn check_identity_and_undo_changes(
 
 /// Returns a copy of the job's state for checking the address and identity of the server of `client`. If that server is
 /// the source of a copy, the returned state has the source in the place of the target.
-fn state_for_server(state: &State, client: &Client) -> Result<State> {
+fn job_state_for_server(state: &State, client: &Client) -> Result<State> {
     match is_source_of_copy(state, client) {
         true => state_with_source_as_target(state),
         false => Ok(state.clone()),
@@ -249,7 +250,7 @@ pub(crate) async fn identity_allows_undoing_changes(
     (client, name): (&Client, &CollectionName),
     same: &IsSameCollection,
 ) -> Result<bool> {
-    if same.is_proven() || is_vouched_in_place(session, state, client, same) {
+    if same.is_proven() || user_vouches_at_job_address(session, state, client, same) {
         return Ok(true);
     }
     let is_other_change = |owed: &Obligation| {
@@ -268,8 +269,8 @@ pub(crate) async fn identity_allows_undoing_changes(
         return Ok(true);
     }
     let look = || async {
-        let active = tenants_with_status(client, name, &tenants, TenantStatus::Hot).await?;
-        Box::pin(check_age_in_tenants(client, name, &active, state)).await
+        let active = fetch_tenants_with_status(client, name, &tenants, TenantStatus::Hot).await?;
+        Box::pin(compare_object_ages_with_job(client, name, &active, state)).await
     };
     Ok(session
         .first_contact_policy()
@@ -318,13 +319,13 @@ pub(crate) async fn undo_changes_of_cancelled_job(
     job: (&JobFolder, &State),
     client: &Client,
 ) -> Result<()> {
-    undo_cancelled_job_except(session, job, client, &[]).await
+    undo_cancelled_job_except_collections(session, job, client, &[]).await
 }
 
 /// Undoes the temporary changes of a cancelled job like [`undo_changes_of_cancelled_job`], but in the collections
 /// `except` it only releases blocked writes. A collection that cannot be identified causes an error, but does not stop
 /// the work on the others.
-pub(crate) async fn undo_cancelled_job_except(
+pub(crate) async fn undo_cancelled_job_except_collections(
     session: &Session,
     (folder, state): (&JobFolder, &State),
     client: &Client,
@@ -339,7 +340,7 @@ pub(crate) async fn undo_cancelled_job_except(
     .await?;
     blocked_writes::mark_blocks_as_temporary(folder)?;
     let changed = collections_with_changes_to_undo(&obligations_at_server(folder, client)?)?;
-    let at_end = state_for_server(state, client)?;
+    let at_end = job_state_for_server(state, client)?;
     let mut outcome = Ok(());
     for name in changed.iter().filter(|name| !except.contains(name)) {
         let marks = match is_source_of_copy(state, client) {
@@ -369,7 +370,8 @@ pub(crate) fn collections_with_changes_to_undo(
 /// True if the obligation is a temporary change that this module must undo: activated tenants, changed tenant settings,
 /// or blocked writes that are not meant to outlast the job.
 fn is_change_to_undo(owed: &Obligation) -> bool {
-    concerns_copy_source(owed) && !owed.may_stay() || matches!(owed, Obligation::PinnedFlags { .. })
+    is_activation_or_write_block(owed) && !owed.may_stay()
+        || matches!(owed, Obligation::PinnedFlags { .. })
 }
 
 /// Undoes one temporary change on the server, and returns a sentence that tells the user what was done. Returns `None`
@@ -391,7 +393,7 @@ async fn undo_one_change(
                     "collection `{name}` and its tenants no longer exist"
                 )));
             };
-            let count = deactivate_unused_tenants(folder, client, &name, tenants).await?;
+            let count = deactivate_unless_written_by_others(folder, client, &name, tenants).await?;
             Ok(Some(format!(
                 "deactivated {} of `{name}` again",
                 counted(count as u64, "tenant")

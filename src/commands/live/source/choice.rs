@@ -37,7 +37,7 @@ const ACTIVATED: &str = "activated";
 impl Inactive {
     /// The name and value under which this treatment of inactive tenants is recorded in a job's identity; `None` for
     /// the default, `Refuse`.
-    pub(crate) fn as_setting_in_job_identity(self) -> Option<(String, String)> {
+    pub(crate) fn to_job_setting(self) -> Option<(String, String)> {
         let word = match self {
             Inactive::Refuse => return None,
             Inactive::Skip => "left out",
@@ -48,7 +48,7 @@ impl Inactive {
 
     /// True if the job with this identity activates inactive tenants of its source: either all of them, or those that
     /// `--activate-every` must read.
-    pub(crate) fn is_activating(identity: &Identity) -> bool {
+    pub(crate) fn job_activates_tenants(identity: &Identity) -> bool {
         identity
             .setting(INACTIVE_SETTING)
             .is_some_and(|it| it.starts_with(ACTIVATED))
@@ -93,11 +93,11 @@ pub(super) fn choose_tenants(
         };
     }
     let names = tenants.iter().map(|tenant| tenant.name.as_str());
-    let wanted = lookup::matching_tenants(reads.tenants, names, collection.as_str())?;
+    let wanted = lookup::tenants_matching_patterns(reads.tenants, names, collection.as_str())?;
     let mut choice = TenantChoice::default();
     for state in tenants {
         if reads.tenants.is_empty() || wanted.contains(&state.name) {
-            choice.add_tenant(state, reads.inactive);
+            choice.add_tenant_by_status(state, reads.inactive);
         }
     }
     choice.selected = Some(wanted).filter(|_| !reads.tenants.is_empty());
@@ -113,7 +113,7 @@ pub(super) fn choose_tenants(
 
 impl TenantChoice {
     /// Adds one selected tenant to the lists that fit its status and the job's treatment of inactive tenants.
-    fn add_tenant(&mut self, state: &TenantState, inactive: Inactive) {
+    fn add_tenant_by_status(&mut self, state: &TenantState, inactive: Inactive) {
         let tenant = Tenant::named(&state.name);
         match (state.status, inactive) {
             (TenantStatus::Hot, _) => drop(self.chosen.insert(tenant)),

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use crate::archive::tenants_hash;
 use crate::commands::listing::reconcile;
 use crate::commands::live::handle::{CollectionHandle, Fields};
-use crate::commands::live::identity::{IdentityMarks, witnesses_across_tenants};
+use crate::commands::live::identity::{IdentityMarks, read_witnesses_across_tenants};
 use crate::commands::live::lookup;
 use crate::commands::live::lookup::LiveCollection;
 use crate::commands::live::source::ReadScope;
@@ -143,14 +143,14 @@ impl InspectedSource {
         }
         let counts = policy
             .run("count objects", || {
-                presence.object_counts_of_active_tenants(&active)
+                presence.count_objects_in_active_tenants(&active)
             })
             .await?;
         lookup::warn_of_slow_counts(session, client);
         active.retain(|tenant| presence.is_active(tenant));
         let filled = Vec::from_iter(counts.iter().filter(|it| it.1 > 0).map(|it| it.0.clone()));
         // A tenant with objects is preferred: only objects show whether gRPC leads to the same server as REST.
-        lookup::check_grpc_among_tenants(
+        lookup::check_grpc_using_active_tenant(
             session,
             client,
             name,
@@ -177,7 +177,7 @@ impl InspectedSource {
 
     /// Makes the job activate only the inactive tenants in `due`. All other inactive tenants are moved to the skipped
     /// ones.
-    pub fn activate_only(&mut self, due: &BTreeSet<String>) {
+    pub fn skip_inactive_tenants_except(&mut self, due: &BTreeSet<String>) {
         let resting = self
             .to_activate
             .extract_if(.., |it| !due.contains(it.as_str()));
@@ -216,7 +216,7 @@ impl InspectedSource {
         let source = source.counted(self.counts.iter().cloned());
         let policy = session.context().policy;
         let source = source.only(selection.clone());
-        let count = reconcile::count_with_examples(&policy, &source, 0);
+        let count = reconcile::count_objects_with_examples(&policy, &source, 0);
         let (count, _) = session.stop.cuts_short(count).await?;
         Ok(Some(count))
     }
@@ -224,9 +224,9 @@ impl InspectedSource {
     /// Builds the marks by which the job recognises its source collection from now on: the shard names, or witnesses
     /// that are read now if the shard names cannot identify it.
     pub async fn collect_identity_marks(&self) -> Result<IdentityMarks> {
-        let mut marks = IdentityMarks::of_shards(self.incarnation.shards.clone());
-        if marks.need_witnesses() {
-            marks.add_witnesses(witnesses_across_tenants(&self.live, &self.filled).await?);
+        let mut marks = IdentityMarks::from_shard_names(self.incarnation.shards.clone());
+        if marks.relies_on_witnesses() {
+            marks.add_witnesses(read_witnesses_across_tenants(&self.live, &self.filled).await?);
         }
         Ok(marks)
     }
@@ -240,7 +240,7 @@ impl InspectedSource {
 
     /// The tenants that a backup lists in its archive, which are all or those that `--tenant` selects, and the number
     /// of the collection's other tenants.
-    pub fn tenants_for_archive(&self) -> (Vec<&TenantState>, u64) {
+    pub fn selected_tenants_and_other_count(&self) -> (Vec<&TenantState>, u64) {
         let is_selected = |state: &&TenantState| {
             let selected = self.selected.as_ref();
             selected.is_none_or(|names| names.contains(&state.name))

@@ -62,12 +62,12 @@ pub(crate) enum IfUnreadable {
 /// translate those names back.
 pub(crate) trait CollectionBackedSource: Source {
     /// Returns a page of this source with the keys under which the server stores the objects, undoing any renaming.
-    fn with_stored_keys<'p>(&self, page: &'p Page) -> Cow<'p, Page> {
+    fn page_with_server_keys<'p>(&self, page: &'p Page) -> Cow<'p, Page> {
         Cow::Borrowed(page)
     }
 
     /// Translates a tenant name in a page of this source into the name that the tenant has on the server.
-    fn stored_tenant<'t>(&'t self, tenant: &'t Tenant) -> &'t Tenant {
+    fn tenant_name_on_server<'t>(&'t self, tenant: &'t Tenant) -> &'t Tenant {
         tenant
     }
 
@@ -85,11 +85,11 @@ pub(crate) trait CollectionBackedSource: Source {
 }
 
 impl CollectionBackedSource for CollectionSource {
-    fn with_stored_keys<'p>(&self, page: &'p Page) -> Cow<'p, Page> {
+    fn page_with_server_keys<'p>(&self, page: &'p Page) -> Cow<'p, Page> {
         CollectionSource::as_stored(self, page)
     }
 
-    fn stored_tenant<'t>(&'t self, tenant: &'t Tenant) -> &'t Tenant {
+    fn tenant_name_on_server<'t>(&'t self, tenant: &'t Tenant) -> &'t Tenant {
         CollectionSource::stored_tenant(self, tenant)
     }
 
@@ -189,7 +189,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
     }
 
     /// Makes the source adapt when applications delete or deactivate tenants, which `presence` tracks.
-    pub fn tracking_tenant_changes(self, presence: &Arc<TenantStateTracker>) -> Self {
+    pub fn with_tenant_tracker(self, presence: &Arc<TenantStateTracker>) -> Self {
         ActivatingSource {
             presence: presence.clone(),
             is_following: true,
@@ -210,7 +210,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
 
     /// Makes the source add to `unselected` the number of objects that it reads and the job's filter does not select.
     /// Objects in tenants that the source activates are not added.
-    pub fn with_counter_of_unselected_objects(self, unselected: Arc<AtomicU64>) -> Self {
+    pub fn with_unselected_counter(self, unselected: Arc<AtomicU64>) -> Self {
         ActivatingSource { unselected, ..self }
     }
 
@@ -270,7 +270,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
 
     /// Adds `count` to the number of objects that were read in a tenant, and to the total.
     fn add_read_count(&self, tenant: &Tenant, count: u64) {
-        let tenant = self.source.stored_tenant(tenant);
+        let tenant = self.source.tenant_name_on_server(tenant);
         let mut numbers = self.numbers.lock();
         *numbers.read.entry(tenant.clone()).or_default() += count;
         numbers.total += count;
@@ -281,7 +281,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         object_counts_by_tenant(page)
             .for_each(|(tenant, count)| self.add_read_count(tenant, count));
         for (tenant, count) in key_counts_by_tenant(&page.unselected) {
-            let tenant = self.source.stored_tenant(tenant).clone();
+            let tenant = self.source.tenant_name_on_server(tenant).clone();
             *self.numbers.lock().passed_over.entry(tenant).or_default() += count;
         }
         let unselected =
@@ -316,7 +316,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
     ///
     /// If applications may use the tenants, the window covers only as many tenants as fill about one page. While the
     /// job keeps a tenant active, nobody can tell that an application has activated it too.
-    fn next_window(&self, ahead: &[Tenant], page: u32) -> TenantWindow {
+    fn choose_next_window(&self, ahead: &[Tenant], page: u32) -> TenantWindow {
         let reach = if self.is_following {
             let numbers = self.numbers.lock();
             (u64::from(page) * numbers.read.len() as u64 / numbers.total.max(1)).max(1) as usize
@@ -335,15 +335,17 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             u64::MAX
         };
         let size = match &self.visitor {
-            Some(visitor) => visitor.size.limited_to(&tenants),
-            None => self.presence.with_window_size(|it| it.limited_to(&tenants)),
+            Some(visitor) => visitor.size.limited_to_tenants(&tenants),
+            None => self
+                .presence
+                .access_window_size(|it| it.limited_to_tenants(&tenants)),
         };
-        TenantWindow::growing(tenants, size, enough_objects)
+        TenantWindow::new_growable(tenants, size, enough_objects)
     }
 
     /// Finds the next stretch of a lane that can be read without activating or skipping a further tenant, and activates
     /// the inactive tenants in that stretch. `page` is the number of objects in a page.
-    async fn activate_next_part(
+    async fn activate_next_lane_part(
         &self,
         lane: &Lane,
         cursor: &Cursor,
@@ -384,12 +386,12 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         };
         let next = || {
             if self.needs_activation(first) {
-                self.next_window(ahead, page)
+                self.choose_next_window(ahead, page)
             } else {
                 TenantWindow::new(Vec::new())
             }
         };
-        let open = Box::pin(self.keep_or_replace_activated_tenants(lane, fits, next)).await?;
+        let open = Box::pin(self.keep_or_replace_window(lane, fits, next)).await?;
         let is_in_the_way = |tenant: &Tenant, obstacle| {
             let is_closed = obstacle == TenantObstacle::Inactive && !open.contains(tenant);
             (is_closed || self.skips_tenant_with_obstacle(obstacle))
@@ -413,7 +415,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
 
     /// Keeps the lane's window of activated tenants if it `fits`, and otherwise replaces it by the one that `next`
     /// returns. Makes sure that the tenants of the window are active, and returns them.
-    async fn keep_or_replace_activated_tenants(
+    async fn keep_or_replace_window(
         &self,
         lane: &Lane,
         fits: impl FnOnce(&[Tenant]) -> bool,
@@ -445,7 +447,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             .activate_tenants_and_check_replicas(&self.live, &self.folder, self.visitor.as_ref())
             .await?;
         self.presence
-            .with_window_size(|it| it.learn(&window.counts));
+            .access_window_size(|it| it.learn_small_tenants(&window.counts));
         Ok(window.tenants.clone())
     }
 
@@ -490,7 +492,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             let in_last: u64 = last
                 .into_iter()
                 .flat_map(object_counts_by_tenant)
-                .filter(|it| self.source.stored_tenant(it.0) == tenant)
+                .filter(|it| self.source.tenant_name_on_server(it.0) == tenant)
                 .map(|it| it.1)
                 .sum();
             self.numbers.lock().counted.insert(tenant.clone(), count);
@@ -535,7 +537,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
     /// those of the page `last`.
     fn unselected_objects_read_in_tenant(&self, tenant: &Tenant, last: Option<&Page>) -> u64 {
         let keys = last.into_iter().flat_map(|it| &it.unselected);
-        let in_last = keys.filter(|it| self.source.stored_tenant(&it.tenant) == tenant);
+        let in_last = keys.filter(|it| self.source.tenant_name_on_server(&it.tenant) == tenant);
         in_last.count() as u64 + self.numbers.lock().passed_over.get(tenant).unwrap_or(&0)
     }
 
@@ -554,7 +556,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             .live
             .new_object_source(Fields::KeysOverRest, [tenant.clone()])
             .only(selection);
-        let mut pages = Pages::of(
+        let mut pages = Pages::new(
             &self.live.policy,
             "list ids",
             &source,
@@ -584,11 +586,13 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         let read = &read;
         let once = || async move {
             if let Some(guard) = &self.guard {
-                Box::pin(guard.check_if_stale()).await?;
+                Box::pin(guard.check_identity_if_due()).await?;
             }
             let outcome = Box::pin(read()).await;
             if outcome.is_err() {
-                self.guard.iter().for_each(|guard| guard.distrust());
+                self.guard
+                    .iter()
+                    .for_each(|guard| guard.invalidate_last_check());
                 self.windows
                     .lock()
                     .await
@@ -597,7 +601,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             }
             outcome
         };
-        self.presence.repeat_after_tenant_changes(once).await
+        self.presence.retry_after_tenant_changes(once).await
     }
 
     /// Reads the next page of a lane, after activating the tenants that it needs, and shows the page to the identity
@@ -615,7 +619,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             self.presence.refresh_deactivations_and_deletions().await?;
         }
         let part = self
-            .activate_next_part(lane, cursor, budget.objects)
+            .activate_next_lane_part(lane, cursor, budget.objects)
             .await?;
         let counts = (self.windows.lock().await.get(&lane.id)).map(|it| it.counts.clone());
         let counts = counts.unwrap_or_default();
@@ -631,23 +635,22 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
                 .get_mut(&lane.id)
                 .is_some_and(is_first)
             {
-                Box::pin(
-                    guard.take_witnesses_from_activated_tenants(
-                        &self.source.with_stored_keys(&page),
-                    ),
-                )
+                Box::pin(guard.save_witnesses_from_activated_tenants(
+                    &self.source.page_with_server_keys(&page),
+                ))
                 .await?;
             } else {
-                guard.take_witnesses_from_page(&self.source.with_stored_keys(&page))?;
+                guard
+                    .add_candidate_witnesses_from_page(&self.source.page_with_server_keys(&page))?;
             }
         }
-        self.finish_part_page(part, page).await
+        self.finish_page_of_lane_part(part, page).await
     }
 
     /// Turns a page that was read from a part of a lane into a page of the whole lane, and counts its objects. At the
     /// end of the part, the activated tenants are deactivated first, because after an error the page is requested
     /// again.
-    async fn finish_part_page(&self, part: LanePart, mut page: Page) -> Result<Page> {
+    async fn finish_page_of_lane_part(&self, part: LanePart, mut page: Page) -> Result<Page> {
         if page.is_last {
             self.check_counts_and_deactivate_tenants(&part.lane, Some(&page))
                 .await?;
@@ -681,16 +684,16 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
                 .filter(|it| {
                     !self
                         .presence
-                        .is_deleted(self.source.stored_tenant(&it.tenant))
+                        .is_deleted(self.source.tenant_name_on_server(&it.tenant))
                 })
                 .cloned(),
         );
         let mut inactive = BTreeSet::from_iter(
-            key_counts_by_tenant(&keys).map(|it| self.source.stored_tenant(it.0).clone()),
+            key_counts_by_tenant(&keys).map(|it| self.source.tenant_name_on_server(it.0).clone()),
         );
         inactive.retain(|it| self.needs_activation(it));
         let inactive = Vec::from_iter(inactive);
-        self.keep_or_replace_activated_tenants(
+        self.keep_or_replace_window(
             lane,
             |open| open == inactive,
             || TenantWindow::new(inactive.clone()),
@@ -709,13 +712,13 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         cursor: &Cursor,
         reason: &str,
     ) -> Result<Option<Page>> {
-        let part = self.activate_next_part(lane, cursor, 1).await?;
+        let part = self.activate_next_lane_part(lane, cursor, 1).await?;
         match self
             .source
             .skip_unreadable(&part.lane, &part.cursor, reason)
             .await?
         {
-            Some(page) => self.finish_part_page(part, page).await.map(Some),
+            Some(page) => self.finish_page_of_lane_part(part, page).await.map(Some),
             None => Ok(None),
         }
     }

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::commands::live::tenants::change::change_status_skipping_deleted_tenants;
-use crate::commands::live::tenants::presence::tenants_with_status;
+use crate::commands::live::tenants::presence::fetch_tenants_with_status;
 use crate::commands::live::tenants::writes::{
     Activation, OwnWritesFile, tenants_written_since_activation,
 };
@@ -55,7 +55,7 @@ pub(super) struct BorrowedTenants {
 /// True if the job records its activations at this server as borrowed tenants, as a restore or a copy does at its
 /// target unless it is a repair. All other activations are recorded as obligations.
 pub(super) fn records_activations_as_borrowed(folder: &JobFolder, client: &Client) -> Result<bool> {
-    let job = &folder.shared_state()?.spec.identity;
+    let job = &folder.cached_state()?.spec.identity;
     Ok(client.role() == Role::Target
         && matches!(job.kind, JobKind::Restore | JobKind::Copy)
         && !job.is_repair())
@@ -66,12 +66,12 @@ pub(super) fn read_borrowed_tenants_by_collection(
     folder: &JobFolder,
 ) -> Result<BTreeMap<String, BorrowedTenants>> {
     let entries = BORROWED_TENANTS.in_folder(folder).read()?;
-    entries.map_or_else(|| read_old_format(folder), Ok)
+    entries.map_or_else(|| read_legacy_borrowed_tenants(folder), Ok)
 }
 
 /// Reads the borrowed tenants that a copy of release 0.1.3 has recorded, by the names of their collections.
-fn read_old_format(folder: &JobFolder) -> Result<BTreeMap<String, BorrowedTenants>> {
-    let job = &folder.shared_state()?.spec.identity;
+fn read_legacy_borrowed_tenants(folder: &JobFolder) -> Result<BTreeMap<String, BorrowedTenants>> {
+    let job = &folder.cached_state()?.spec.identity;
     let mut entries = BTreeMap::<_, BorrowedTenants>::new();
     if job.kind != JobKind::Copy {
         return Ok(entries);
@@ -88,7 +88,7 @@ fn read_old_format(folder: &JobFolder) -> Result<BTreeMap<String, BorrowedTenant
 
 /// The borrowed tenants of one collection that the job must still deactivate, each with the time of its activation if
 /// that is known.
-pub(super) fn tenants_to_deactivate(
+pub(super) fn borrowed_tenants_to_deactivate(
     folder: &JobFolder,
     name: &CollectionName,
 ) -> Result<BTreeMap<String, Option<i64>>> {
@@ -105,7 +105,7 @@ pub(super) fn update_borrowed_tenants_record(
     change: impl FnOnce(&mut BorrowedTenants),
 ) -> Result<()> {
     BORROWED_TENANTS.in_folder(folder).update(|entries| {
-        let mut entries = entries.map_or_else(|| read_old_format(folder), Ok)?;
+        let mut entries = entries.map_or_else(|| read_legacy_borrowed_tenants(folder), Ok)?;
         change(entries.entry(name.to_string()).or_default());
         entries.retain(|_, entry| *entry != BorrowedTenants::default());
         Ok(Some(entries))
@@ -136,13 +136,13 @@ pub(super) async fn deactivate_borrowed_unless_written(
     tenants: &[String],
     own: Option<&OwnWritesFile>,
 ) -> Result<()> {
-    let mut due = tenants_to_deactivate(folder, name)?;
+    let mut due = borrowed_tenants_to_deactivate(folder, name)?;
     due.retain(|tenant, _| tenants.contains(tenant));
     if due.is_empty() {
         return Ok(());
     }
     let names = Vec::from_iter(due.keys().cloned());
-    let mut unused = tenants_with_status(client, name, &names, TenantStatus::Hot).await?;
+    let mut unused = fetch_tenants_with_status(client, name, &names, TenantStatus::Hot).await?;
     due.retain(|tenant, _| unused.contains(tenant));
     let in_use = Box::pin(tenants_written_by_others(folder, client, name, &due, own)).await?;
     unused.retain(|it| !in_use.contains(it));
@@ -174,7 +174,7 @@ async fn tenants_written_by_others(
     };
     let mut names = Vec::from_iter(tenants.keys().cloned());
     if folder
-        .shared_state()?
+        .cached_state()?
         .spec
         .identity
         .targets()
@@ -202,5 +202,5 @@ async fn tenants_written_by_others(
         })
     });
     let watched = Vec::from_iter(watched);
-    Ok(own.written_by_others(client, name, &watched).await)
+    Ok(own.tenants_written_by_others(client, name, &watched).await)
 }

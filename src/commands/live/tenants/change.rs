@@ -5,7 +5,7 @@
 
 use std::collections::HashSet;
 
-use crate::commands::live::tenants::presence::tenants_with_status;
+use crate::commands::live::tenants::presence::fetch_tenants_with_status;
 use crate::error::Result;
 use crate::model::CollectionName;
 use crate::weaviate::{Client, TenantState, TenantStatus};
@@ -27,7 +27,7 @@ pub(crate) async fn set_tenant_states(
 /// Sets the states of tenants like [`set_tenant_states`], when most tenants may have the wanted state already. If the
 /// list is long, only the tenants whose state differs are changed, because a request changes at most 100 tenants and
 /// the whole cluster must agree on each request.
-pub(crate) async fn ensure_tenant_states(
+pub(crate) async fn set_differing_tenant_states(
     client: &Client,
     name: &CollectionName,
     mut states: Vec<TenantState>,
@@ -45,7 +45,7 @@ pub(super) async fn deactivate_if_active(
     name: &CollectionName,
     tenants: &[String],
 ) -> Result<()> {
-    let active = tenants_with_status(client, name, tenants, TenantStatus::Hot).await?;
+    let active = fetch_tenants_with_status(client, name, tenants, TenantStatus::Hot).await?;
     change_status_skipping_deleted_tenants(
         client,
         name,
@@ -73,7 +73,7 @@ pub(super) async fn change_status_skipping_deleted_tenants(
                 Err(error) if error.kind() == client.role().refused() => error,
                 done => return done,
             };
-        match tenants_with_status(client, name, &tenants, from).await {
+        match fetch_tenants_with_status(client, name, &tenants, from).await {
             Ok(left) if left.len() < tenants.len() => tenants = left,
             _ => return Err(error),
         }

@@ -13,7 +13,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use crate::commands::live::identity::IdentityGuard;
 use crate::commands::live::obligations::definition::active_tenants_among;
 use crate::commands::live::tenants::change::{self, pair_tenant_names_with_status};
-use crate::commands::live::tenants::presence::visible_tenants;
+use crate::commands::live::tenants::presence::fetch_visible_tenants;
 use crate::commands::live::tenants::record::CreatedTenantsRecord;
 use crate::commands::live::tenants::window_size::{MAX_WINDOW_TENANTS, WindowSize};
 use crate::commands::live::tenants::writes::OwnWritesFile;
@@ -100,7 +100,7 @@ impl InactiveTenants {
         Ok(Arc::new(InactiveTenants {
             record: Mutex::new(CreatedTenantsRecord::read(&folder, name)?),
             existing: Mutex::default(),
-            is_share: SHARE.is_in(&*folder.shared_state()?),
+            is_share: SHARE.is_in(&*folder.cached_state()?),
             size: Mutex::default(),
             room: Arc::new(Semaphore::new(TENANTS_PER_WINDOW)),
             shares_of_window: Arc::new(Semaphore::new(MAX_WINDOW_TENANTS)),
@@ -123,12 +123,12 @@ impl InactiveTenants {
         if self.is_share {
             return Ok(BTreeSet::new());
         }
-        let own = borrowed::tenants_to_deactivate(&self.folder, &self.name)?;
-        let mut listed = visible_tenants(&self.client, &self.name).await?;
+        let own = borrowed::borrowed_tenants_to_deactivate(&self.folder, &self.name)?;
+        let mut listed = fetch_visible_tenants(&self.client, &self.name).await?;
         listed.retain(|it| it.status == TenantStatus::Cold || own.contains_key(&it.name));
         let mut inactive = BTreeSet::from_iter(listed.iter().map(|it| Tenant::named(&it.name)));
         inactive.retain(|it| !self.is_created_by_job(it));
-        let state = self.folder.shared_state()?;
+        let state = self.folder.cached_state()?;
         if SHARES.is_in(&state) && !PLANNED.is_in(&state) {
             // All processes of a partitioned job must know these tenants, and only this record reaches them all.
             self.update_record_of_created_tenants(|record| {
@@ -153,7 +153,7 @@ impl InactiveTenants {
     /// True if the job activates this tenant only while it needs it, because it creates the tenant as inactive or
     /// borrows it.
     pub fn manages_tenant(&self, tenant: &Tenant) -> bool {
-        self.is_created_by_job(tenant) || self.is_borrowed(tenant)
+        self.is_created_by_job(tenant) || self.is_borrowed_tenant(tenant)
     }
 
     /// True if the tenant is recorded as one that the job creates and keeps inactive. It need not exist yet.
@@ -162,12 +162,12 @@ impl InactiveTenants {
     }
 
     /// True if the tenant existed before the job and was inactive, so that the job activates it only for a while.
-    pub fn is_borrowed(&self, tenant: &Tenant) -> bool {
+    pub fn is_borrowed_tenant(&self, tenant: &Tenant) -> bool {
         !self.is_created_by_job(tenant) && self.existing.lock().inactive.contains(tenant)
     }
 
     /// The existing inactive tenants to which the job writes no objects.
-    pub fn unfilled_inactive_tenants(&self) -> BTreeSet<Tenant> {
+    pub fn existing_tenants_without_writes(&self) -> BTreeSet<Tenant> {
         let existing = self.existing.lock();
         &existing.inactive - &existing.filled
     }
@@ -177,7 +177,7 @@ impl InactiveTenants {
     pub fn record_intended_writes(&self, keys: &[Key]) -> Result<()> {
         let keys = keys
             .iter()
-            .filter(|it| self.is_borrowed(&it.tenant))
+            .filter(|it| self.is_borrowed_tenant(&it.tenant))
             .cloned();
         self.own_writes
             .as_ref()
@@ -234,7 +234,7 @@ impl InactiveTenants {
     /// are idle. It first creates all recorded tenants that are missing.
     pub async fn activate_for_rest_of_job(&self, tenants: &[Tenant]) -> Result<()> {
         self.create_missing_tenants().await?;
-        let own = self.created_or_borrowed_tenants_among(tenants);
+        let own = self.managed_tenants_among(tenants);
         self.activate_or_deactivate_tenants(&own, TenantStatus::Hot)
             .await?;
         self.existing.lock().pinned.extend(own.iter().cloned());
@@ -249,14 +249,14 @@ impl InactiveTenants {
         &self,
         tenants: &[Tenant],
     ) -> Result<Option<TenantsInUse>> {
-        let mut wanted = self.created_or_borrowed_tenants_among(tenants);
+        let mut wanted = self.managed_tenants_among(tenants);
         if wanted.is_empty() {
             return Ok(None);
         }
         let size = self.window_size();
-        let room = self.wait_for_room(&wanted, &size).await?;
+        let room = self.acquire_activation_permits(&wanted, &size).await?;
         let mut activated = self.activated.lock().await;
-        self.check_collection_identity_if_stale().await?;
+        self.check_identity_if_due().await?;
         if activated.is_none() {
             *activated =
                 Some(self.tenants_left_active_by_job(&self.client.tenants(&self.name).await?)?);
@@ -273,7 +273,7 @@ impl InactiveTenants {
         }
         // A borrowed tenant is looked up each time, because applications and the end of a stage may deactivate it.
         wanted.retain(|tenant| {
-            self.is_borrowed(tenant) || activated.get(tenant).is_none_or(|it| !it.is_certain)
+            self.is_borrowed_tenant(tenant) || activated.get(tenant).is_none_or(|it| !it.is_certain)
         });
         if !self.tenants_holding_identity_witnesses().is_empty() {
             self.create_missing_tenants().await?;
@@ -294,13 +294,13 @@ impl InactiveTenants {
     }
 
     /// Waits until the tenants in use leave room for the `wanted` ones, and returns the permits for that room.
-    async fn wait_for_room(
+    async fn acquire_activation_permits(
         &self,
         wanted: &BTreeSet<Tenant>,
         size: &WindowSize,
     ) -> Result<[OwnedSemaphorePermit; 2]> {
-        let large = wanted.iter().filter(|it| !size.is_small(it)).count();
-        let shares = (wanted.len() * MAX_WINDOW_TENANTS).div_ceil(size.most_tenants());
+        let large = wanted.iter().filter(|it| !size.is_small_tenant(it)).count();
+        let shares = (wanted.len() * MAX_WINDOW_TENANTS).div_ceil(size.max_tenants());
         let acquire =
             |from: &Arc<Semaphore>, permits: usize| from.clone().acquire_many_owned(permits as u32);
         let failed = |cause| Error::new(Kind::Failed, "cannot activate tenants").with_cause(cause);
@@ -312,7 +312,7 @@ impl InactiveTenants {
 
     /// Tells the rule for the window size how many objects the job writes to each tenant. For a tenant that the job
     /// creates, this number is its whole size, so that more tenants may be active together if they are small.
-    pub fn expect_objects(&self, counts: &[(Tenant, u64)]) {
+    pub fn set_expected_object_counts(&self, counts: &[(Tenant, u64)]) {
         // In a partitioned job and in a merge, the recorded tenants may hold other objects too.
         if self.is_share || self.own_writes.is_some() {
             return;
@@ -320,7 +320,7 @@ impl InactiveTenants {
         let record = self.record.lock();
         let mut size = WindowSize::for_tenant_count(record.tenants.len());
         let created = counts.iter().filter(|it| record.tenants.contains(&it.0));
-        size.learn(created.map(|(tenant, count)| (tenant, count)));
+        size.learn_small_tenants(created.map(|(tenant, count)| (tenant, count)));
         *self.size.lock() = Arc::new(size);
     }
 
@@ -354,7 +354,7 @@ impl InactiveTenants {
         if self.manages_no_tenants() {
             return Ok(BTreeSet::new());
         }
-        self.check_collection_identity_if_stale().await?;
+        self.check_identity_if_due().await?;
         self.create_missing_tenants().await?;
         let mut activated = self.activated.lock().await;
         let listed = self.client.tenants(&self.name).await?;
@@ -362,7 +362,7 @@ impl InactiveTenants {
         self.deactivate_idle_tenants_under_lock(activated, &active_tenants_among(&listed))
             .await?;
         let existing = listed.iter().map(|state| Tenant::named(&state.name));
-        let unfilled = self.unfilled_inactive_tenants();
+        let unfilled = self.existing_tenants_without_writes();
         let inactive = existing.filter(|tenant| {
             self.manages_tenant(tenant)
                 && !activated.contains_key(tenant)
@@ -390,7 +390,7 @@ impl InactiveTenants {
         activated: &mut ActivatedTenants,
         tenants: &[Tenant],
     ) -> Result<()> {
-        let mut idle = self.created_or_borrowed_tenants_among(tenants);
+        let mut idle = self.managed_tenants_among(tenants);
         idle.retain(|tenant| {
             let activation = activated.get(tenant);
             activation.is_some_and(|it| Arc::strong_count(&it.users) == 1)
@@ -416,8 +416,8 @@ impl InactiveTenants {
 
     /// The tenants that are active in the server's list `listed`, and that the job has created or recorded as borrowed.
     fn tenants_left_active_by_job(&self, listed: &[TenantState]) -> Result<ActivatedTenants> {
-        let borrowed = borrowed::tenants_to_deactivate(&self.folder, &self.name)?;
-        let mut own = self.created_or_borrowed_tenants_among(&active_tenants_among(listed));
+        let borrowed = borrowed::borrowed_tenants_to_deactivate(&self.folder, &self.name)?;
+        let mut own = self.managed_tenants_among(&active_tenants_among(listed));
         own.retain(|it| self.is_created_by_job(it) || borrowed.contains_key(it.as_str()));
         Ok(own
             .into_iter()
@@ -427,9 +427,9 @@ impl InactiveTenants {
 
     /// Checks that the collection is still the same one, unless the last check still holds. Does nothing for a
     /// collection that the job only refers to.
-    async fn check_collection_identity_if_stale(&self) -> Result<()> {
+    async fn check_identity_if_due(&self) -> Result<()> {
         match &self.guard {
-            Some(guard) => guard.check_if_stale().await,
+            Some(guard) => guard.check_identity_if_due().await,
             None => Ok(()),
         }
     }
@@ -443,12 +443,12 @@ impl InactiveTenants {
     }
 
     /// Makes the next identity check of the collection ask the server, instead of relying on the last result.
-    fn mark_identity_check_as_stale(&self) {
-        self.guard.iter().for_each(|it| it.distrust());
+    fn invalidate_identity_check(&self) {
+        self.guard.iter().for_each(|it| it.invalidate_last_check());
     }
 
     /// Returns those of `tenants` that the job creates as inactive or borrows.
-    fn created_or_borrowed_tenants_among(&self, tenants: &[Tenant]) -> BTreeSet<Tenant> {
+    fn managed_tenants_among(&self, tenants: &[Tenant]) -> BTreeSet<Tenant> {
         tenants
             .iter()
             .filter(|it| self.manages_tenant(it))
@@ -488,7 +488,7 @@ impl InactiveTenants {
         );
         for some in own.chunks(TENANTS_CREATED_AT_ONCE) {
             let created = self.client.create_tenants(&self.name, some).await;
-            created.inspect_err(|_| self.mark_identity_check_as_stale())?;
+            created.inspect_err(|_| self.invalidate_identity_check())?;
         }
         Ok(())
     }
@@ -536,15 +536,15 @@ impl InactiveTenants {
         };
         Box::pin(set)
             .await
-            .inspect_err(|_| self.mark_identity_check_as_stale())
+            .inspect_err(|_| self.invalidate_identity_check())
     }
 }
 
 /// Sorts the distinct `tenants` and divides them into windows: groups that each have no more inactive tenants than may
 /// be activated at once. Returns at least one window, which may be empty.
-pub(crate) fn group_tenants_to_activate_together<'t>(
+pub(crate) fn group_tenants_into_windows<'t>(
     tenants: impl Iterator<Item = &'t Tenant>,
     is_inactive: impl Fn(&Tenant) -> bool,
 ) -> Vec<Vec<Tenant>> {
-    WindowSize::default().divide(tenants, is_inactive)
+    WindowSize::default().divide_into_windows(tenants, is_inactive)
 }

@@ -7,7 +7,7 @@
 use crate::commands::live::tenants::change::{
     change_status_skipping_deleted_tenants, deactivate_if_active,
 };
-use crate::commands::live::tenants::presence::tenants_with_status;
+use crate::commands::live::tenants::presence::fetch_tenants_with_status;
 use crate::error::Result;
 use crate::journal::{Encoding, FilePerCollection, JobFolder, JobRecord, OnDamage, OnRestart};
 use crate::model::CollectionName;
@@ -51,7 +51,7 @@ pub(crate) async fn activate_paused_tenants(
         return Ok(());
     }
     let (from, to) = (TenantStatus::Cold, TenantStatus::Hot);
-    let inactive = tenants_with_status(client, name, &tenants, from).await?;
+    let inactive = fetch_tenants_with_status(client, name, &tenants, from).await?;
     change_status_skipping_deleted_tenants(client, name, inactive, from, to).await?;
     PAUSED_TENANTS.in_folder(folder, name.as_str()).clear()
 }

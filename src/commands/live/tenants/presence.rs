@@ -27,7 +27,7 @@ const TENANTS_COUNTED_AT_ONCE: usize = 900;
 
 /// Returns those of `tenants` that the server says are deleted. Fails if their whole collection is deleted, or if the
 /// API key may not see one of the tenants. Does not retry.
-pub(crate) async fn deleted_tenants(
+pub(crate) async fn find_deleted_tenants(
     client: &Client,
     name: &CollectionName,
     tenants: &[Tenant],
@@ -60,7 +60,7 @@ pub(crate) async fn none_if_tenant_deleted<T>(
         }
         outcome => return outcome.map(Some),
     };
-    let found = Box::pin(deleted_tenants(
+    let found = Box::pin(find_deleted_tenants(
         &live.client,
         &live.name,
         std::slice::from_ref(tenant),
@@ -74,7 +74,7 @@ pub(crate) async fn none_if_tenant_deleted<T>(
 }
 
 /// Asks the server for the states of `tenants`, and returns those that have this status now.
-pub(crate) async fn tenants_with_status(
+pub(crate) async fn fetch_tenants_with_status(
     client: &Client,
     name: &CollectionName,
     tenants: &[String],
@@ -89,7 +89,7 @@ pub(crate) async fn tenants_with_status(
 
 /// Lists the tenants of a collection. The list is empty if the collection is not multi-tenant, does not exist, or is
 /// hidden from the API key.
-pub(crate) async fn visible_tenants(
+pub(crate) async fn fetch_visible_tenants(
     client: &Client,
     name: &CollectionName,
 ) -> Result<Vec<TenantState>> {
@@ -180,7 +180,7 @@ impl TenantStateTracker {
     }
 
     /// How many changes of a tenant's state have been seen so far.
-    pub fn number_of_state_changes_seen(&self) -> u64 {
+    pub fn state_change_count(&self) -> u64 {
         self.known.lock().changes
     }
 
@@ -221,7 +221,7 @@ impl TenantStateTracker {
 
     /// Calls `visit` with the rule for how many tenants may be activated together, and returns its result. All passes
     /// of the job share that rule, so a later pass knows which tenants an earlier pass has found to be small.
-    pub(super) fn with_window_size<T>(&self, visit: impl FnOnce(&mut WindowSize) -> T) -> T {
+    pub(super) fn access_window_size<T>(&self, visit: impl FnOnce(&mut WindowSize) -> T) -> T {
         let KnownTenants {
             obstacles,
             window_size,
@@ -256,7 +256,7 @@ impl TenantStateTracker {
         let listed = client.states_among(name, &names).await?.into_iter();
         let listed = BTreeMap::from_iter(listed.map(|it| (Tenant::named(&it.name), it.status)));
         unlisted.retain(|it| !listed.contains_key(it) && !self.is_deleted(it));
-        for tenant in deleted_tenants(client, name, &unlisted).await? {
+        for tenant in find_deleted_tenants(client, name, &unlisted).await? {
             self.set_obstacle(&tenant, Some(TenantObstacle::Deleted));
         }
         let mut active = Vec::new();
@@ -311,13 +311,13 @@ impl TenantStateTracker {
 
     /// Runs a request, and repeats it for as long as deleted or deactivated tenants may be the reason why it fails. The
     /// states of the tenants are refreshed before each repeat.
-    pub async fn repeat_after_tenant_changes<T, F: Future<Output = Result<T>>>(
+    pub async fn retry_after_tenant_changes<T, F: Future<Output = Result<T>>>(
         &self,
         request: impl Fn() -> F,
     ) -> Result<T> {
         let mut repeats = 0;
         loop {
-            let changes = self.number_of_state_changes_seen();
+            let changes = self.state_change_count();
             let error = match request().await {
                 Err(error) if !self.known.lock().tenants.is_empty() => error,
                 done => return done,
@@ -328,7 +328,7 @@ impl TenantStateTracker {
             }
             match Box::pin(self.refresh_deactivations_and_deletions()).await {
                 Err(other) if !self.is_permanent_refusal_by_server(&other) => return Err(other),
-                Ok(_) if self.number_of_state_changes_seen() != changes => {}
+                Ok(_) if self.state_change_count() != changes => {}
                 Ok(_) if is_refused && repeats < MAX_REPEATS_AFTER_REFUSAL => {
                     tokio::time::sleep(REPEAT_DELAY * repeats * repeats).await;
                     repeats += 1;
@@ -344,7 +344,7 @@ impl TenantStateTracker {
     }
 
     /// Counts the objects in each of `tenants` that is active. The result leaves out all other tenants.
-    pub async fn object_counts_of_active_tenants(
+    pub async fn count_objects_in_active_tenants(
         &self,
         tenants: &[Tenant],
     ) -> Result<Vec<(Tenant, u64)>> {
@@ -354,7 +354,7 @@ impl TenantStateTracker {
         }
         for some in tenants.chunks(TENANTS_COUNTED_AT_ONCE) {
             counts.extend(
-                self.repeat_after_tenant_changes(|| self.count_objects_without_repeat(some))
+                self.retry_after_tenant_changes(|| self.count_objects_without_retry(some))
                     .await?,
             );
         }
@@ -362,13 +362,13 @@ impl TenantStateTracker {
     }
 
     /// The number of objects in each of `tenants`, in their order, with `None` for a tenant that is not active.
-    pub async fn counts_if_active(&self, tenants: &[Tenant]) -> Result<Vec<Option<u64>>> {
-        let counts = BTreeMap::from_iter(self.object_counts_of_active_tenants(tenants).await?);
+    pub async fn object_counts_if_active(&self, tenants: &[Tenant]) -> Result<Vec<Option<u64>>> {
+        let counts = BTreeMap::from_iter(self.count_objects_in_active_tenants(tenants).await?);
         Ok(tenants.iter().map(|it| counts.get(it).copied()).collect())
     }
 
     /// Counts the objects in those of `tenants` that were last seen active, without a repeat after a refusal.
-    async fn count_objects_without_repeat(&self, tenants: &[Tenant]) -> Result<Vec<(Tenant, u64)>> {
+    async fn count_objects_without_retry(&self, tenants: &[Tenant]) -> Result<Vec<(Tenant, u64)>> {
         let active = Vec::from_iter(tenants.iter().filter(|it| self.is_active(it)).cloned());
         let counts = self.live.client.counts_of(&self.live.name, &active).await?;
         Ok(active.into_iter().zip(counts).collect())

@@ -43,23 +43,23 @@ impl CreatedTenantsRecord {
 
     /// Reads the records of all collections like [`CreatedTenantsRecord::read_all`], but parses the file only if it has
     /// changed since the last call.
-    fn shared_entries(folder: &JobFolder) -> Result<Arc<Entries>> {
+    fn read_all_cached(folder: &JobFolder) -> Result<Arc<Entries>> {
         folder.read_cached(INACTIVE_TENANTS.file.0, || Self::read_all(folder))
     }
 
     /// Reads the record of the inactive tenants that the job creates in one collection. It is empty if none was saved.
     pub fn read(folder: &JobFolder, name: &CollectionName) -> Result<Self> {
-        let all = Self::shared_entries(folder)?;
+        let all = Self::read_all_cached(folder)?;
         Ok(all.get(name.as_str()).cloned().unwrap_or_default())
     }
 
     /// Splits `tenants` of a collection into those that the job creates as inactive, and all others.
-    pub(super) fn partition_tenants(
+    pub(super) fn split_created_from_others(
         folder: &JobFolder,
         name: &CollectionName,
         tenants: &[String],
     ) -> Result<(Vec<String>, Vec<String>)> {
-        let all = Self::shared_entries(folder)?;
+        let all = Self::read_all_cached(folder)?;
         let record = all.get(name.as_str());
         let is_created =
             |it: &String| record.is_some_and(|all| all.tenants.contains(&Tenant::named(it)));

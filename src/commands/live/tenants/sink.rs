@@ -72,16 +72,17 @@ impl<K: Sink> ActivatingSink<K> {
         let keys = page
             .keys
             .iter()
-            .filter(|it| self.target.is_borrowed(&it.tenant));
-        self.target.own_writes.as_ref().map_or(Ok(()), |own| {
-            record(own, &own.keys_with_recorded_writes_among(keys)?)
-        })
+            .filter(|it| self.target.is_borrowed_tenant(&it.tenant));
+        self.target
+            .own_writes
+            .as_ref()
+            .map_or(Ok(()), |own| record(own, &own.recorded_keys_among(keys)?))
     }
 
     /// Tells the sink how many objects it will get for each tenant. A share of a partitioned job deactivates a tenant
     /// only after it has written all of those objects, because until then another share may be writing to the tenant.
     pub fn with_expected_objects_per_tenant(self, counts: &[(Tenant, u64)]) -> Self {
-        self.target.expect_objects(counts);
+        self.target.set_expected_object_counts(counts);
         self.unwritten.lock().extend(counts.iter().cloned());
         self
     }
@@ -89,7 +90,7 @@ impl<K: Sink> ActivatingSink<K> {
     /// Counts the objects of `page` as written, and returns the tenants of its `window` that can now be deactivated.
     /// The tenant `last` stays active if the next batch may have more objects for it. In a share of a partitioned job,
     /// every tenant stays active until all its expected objects are written.
-    fn tenants_finished_by_page(
+    fn tenants_to_deactivate_after_page(
         &self,
         mut window: Vec<Tenant>,
         page: &Page,
@@ -143,7 +144,7 @@ impl<K: Sink> Sink for ActivatingSink<K> {
             [only] => only.window_size(),
             _ => Arc::default(),
         };
-        for window in size.divide(tenants, is_inactive) {
+        for window in size.divide_into_windows(tenants, is_inactive) {
             let part = TenantMask(window.clone()).filter_page(page);
             batch.windows.push_back((window, part));
         }
@@ -165,7 +166,7 @@ impl<K: Sink> Sink for ActivatingSink<K> {
                 if let Some((window, page)) = batch.windows.pop_front() {
                     self.record_writes_to_borrowed_tenants(&page, OwnWritesFile::record_write_end)?;
                     batch.to_deactivate =
-                        self.tenants_finished_by_page(window, &page, batch.last.as_ref());
+                        self.tenants_to_deactivate_after_page(window, &page, batch.last.as_ref());
                 }
             }
             for inactive in &self.collections {

@@ -12,7 +12,7 @@ use crate::commands::live::tenants::borrowed;
 use crate::commands::live::tenants::change::{
     change_status_skipping_deleted_tenants, deactivate_if_active,
 };
-use crate::commands::live::tenants::presence::tenants_with_status;
+use crate::commands::live::tenants::presence::fetch_tenants_with_status;
 use crate::commands::live::tenants::record::CreatedTenantsRecord;
 use crate::commands::live::tenants::writes::{
     Activation, object_counts_or_empty, tenants_written_since_activation,
@@ -39,20 +39,20 @@ pub(crate) async fn record_and_activate_tenants(
     name: &CollectionName,
     tenants: &[String],
 ) -> Result<()> {
-    activate_and_watch(folder, client, name, tenants)
+    activate_and_record_baseline(folder, client, name, tenants)
         .await
         .map(drop)
 }
 
 /// Activates the inactive ones among `tenants` like [`record_and_activate_tenants`], and returns the number of objects
 /// in each of `tenants`. The result is empty if the objects cannot be counted.
-pub(super) async fn activate_and_count(
+pub(super) async fn activate_and_count_objects(
     folder: &JobFolder,
     client: &Client,
     name: &CollectionName,
     tenants: &[String],
 ) -> Result<BTreeMap<Tenant, u64>> {
-    let counts = activate_and_watch(folder, client, name, tenants).await?;
+    let counts = activate_and_record_baseline(folder, client, name, tenants).await?;
     if counts.len() == tenants.len() {
         return Ok(counts);
     }
@@ -67,7 +67,7 @@ pub(super) async fn activate_and_count(
 /// Records and activates those of `tenants` that are inactive now. A job that only reads also records the time and,
 /// without replicas, the object counts, by which it later notices the writes of applications. Returns those counts, or
 /// an empty map if none were taken.
-async fn activate_and_watch(
+async fn activate_and_record_baseline(
     folder: &JobFolder,
     client: &Client,
     name: &CollectionName,
@@ -76,7 +76,7 @@ async fn activate_and_watch(
     // The time is taken first: an application may activate a tenant and write to it between our request for its state
     // and our own activation.
     let time = Timestamp::now().as_millisecond();
-    let mut inactive = tenants_with_status(client, name, tenants, TenantStatus::Cold).await?;
+    let mut inactive = fetch_tenants_with_status(client, name, tenants, TenantStatus::Cold).await?;
     if client.has_grpc() {
         // The gRPC address may lead to a copy of the server, so REST must confirm that the other tenants need no
         // activation.
@@ -144,10 +144,10 @@ pub(crate) async fn undo_tenant_activations_of_job(
     }
     let all = BTreeSet::from_iter(owed.concat()).into_iter();
     let (own, others): (Vec<String>, Vec<String>) = all.partition(|it| tenants.contains(it));
-    deactivate_unused_tenants(folder, client, name, &own).await?;
+    deactivate_unless_written_by_others(folder, client, name, &own).await?;
     let obligation = |tenants| obligation_to_deactivate(client, name, tenants);
     let left = (!others.is_empty()).then(|| obligation(others));
-    folder.exchange_obligations(&Vec::from_iter(owed.into_iter().map(obligation)), left)
+    folder.replace_obligations(&Vec::from_iter(owed.into_iter().map(obligation)), left)
 }
 
 /// The tenants of a collection that the job has activated and must still deactivate, according to its obligations.
@@ -161,13 +161,13 @@ pub(crate) fn tenants_to_deactivate(
 
 /// Deactivates tenants that the job has activated, and returns how many it has deactivated. A job that only reads at
 /// this server spares the tenants that other programs have written to.
-pub(in crate::commands::live) async fn deactivate_unused_tenants(
+pub(in crate::commands::live) async fn deactivate_unless_written_by_others(
     folder: &JobFolder,
     client: &Client,
     name: &CollectionName,
     tenants: &[String],
 ) -> Result<usize> {
-    let mut unused = tenants_with_status(client, name, tenants, TenantStatus::Hot).await?;
+    let mut unused = fetch_tenants_with_status(client, name, tenants, TenantStatus::Hot).await?;
     if job_only_reads_at_server(folder, client)? {
         let activations = read_activation_times(folder)?;
         // It can take a second to find out when a write happened, so the remaining tenants are checked again.
@@ -210,7 +210,7 @@ pub(super) fn split_created_from_existing_tenants(
     tenants: &[String],
 ) -> Result<(Vec<String>, Vec<String>)> {
     match client.role() {
-        Role::Target => CreatedTenantsRecord::partition_tenants(folder, name, tenants),
+        Role::Target => CreatedTenantsRecord::split_created_from_others(folder, name, tenants),
         Role::Source => Ok((Vec::new(), tenants.to_vec())),
     }
 }
@@ -218,7 +218,7 @@ pub(super) fn split_created_from_existing_tenants(
 /// True if the job only reads at this server, as a backup and the source of a copy do. Every write there then comes
 /// from another program.
 fn job_only_reads_at_server(folder: &JobFolder, client: &Client) -> Result<bool> {
-    let kind = folder.shared_state()?.spec.identity.kind;
+    let kind = folder.cached_state()?.spec.identity.kind;
     Ok(kind == JobKind::Backup || kind == JobKind::Copy && client.role() == Role::Source)
 }
 
@@ -242,7 +242,7 @@ fn tenants_to_deactivate_per_obligation(
     client: &Client,
     name: &CollectionName,
 ) -> Result<Vec<Vec<String>>> {
-    let all = folder.shared_obligations()?;
+    let all = folder.cached_obligations()?;
     let here = all
         .iter()
         .filter(|owed| owed.place() == Some((client.address(), name.as_str())));
@@ -293,7 +293,7 @@ fn record_activation_times(
 
 /// Reads the times and object counts of the job's activations from its state. A job of an earlier release has none.
 fn read_activation_times(folder: &JobFolder) -> Result<Activations> {
-    let text = ACTIVATIONS.of(&*folder.shared_state()?)?;
+    let text = ACTIVATIONS.of(&*folder.cached_state()?)?;
     Ok(text
         .and_then(|text| serde_json::from_str(&text).ok())
         .unwrap_or_default())

@@ -72,7 +72,7 @@ pub(crate) async fn deactivate_borrowed_tenants(
     let policy = session.first_contact_policy();
     for (name, entry) in borrowed::read_borrowed_tenants_by_collection(folder)? {
         let name = CollectionName::parse(&name)?;
-        let state = folder.shared_state()?;
+        let state = folder.cached_state()?;
         let mut marks = IdentityMarks::default();
         if state.spec.identity.targets().any(|it| it == name.as_str()) {
             marks = IdentityMarks::read(folder, &state, &name)?;

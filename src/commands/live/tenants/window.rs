@@ -59,7 +59,7 @@ impl TenantWindow {
 
     /// Creates a window of as many of the first `tenants` as `size` allows. On activation, the window takes more of the
     /// remaining tenants for as long as its own turn out to be small, until they hold `enough_objects`.
-    pub fn growing(mut tenants: Vec<Tenant>, size: WindowSize, enough_objects: u64) -> Self {
+    pub fn new_growable(mut tenants: Vec<Tenant>, size: WindowSize, enough_objects: u64) -> Self {
         TenantWindow {
             candidates: tenants.split_off(size.count_fitting_tenants(&tenants)),
             size,
@@ -82,7 +82,7 @@ impl TenantWindow {
         }
         if !self.is_checked {
             if let Some(visitor) = visitor {
-                visitor.visit(self.tenants.clone()).await?;
+                visitor.hand_over_and_wait(self.tenants.clone()).await?;
             }
             live.new_object_source(Fields::KeysOverRest, self.tenants.clone())
                 .check_replica()
@@ -110,10 +110,14 @@ impl TenantWindow {
         let mut active = 0;
         loop {
             let names = self.tenant_names().split_off(active);
-            let counts =
-                temporary_activation::activate_and_count(folder, &live.client, &live.name, &names)
-                    .await?;
-            self.size.learn(&counts);
+            let counts = temporary_activation::activate_and_count_objects(
+                folder,
+                &live.client,
+                &live.name,
+                &names,
+            )
+            .await?;
+            self.size.learn_small_tenants(&counts);
             self.counts.extend(counts);
             active = self.tenants.len();
             let fitting = self

@@ -44,12 +44,15 @@ impl WindowSize {
     }
 
     /// The most tenants in a window, including the small ones.
-    pub fn most_tenants(&self) -> usize {
+    pub fn max_tenants(&self) -> usize {
         self.most
     }
 
     /// Marks each of the given tenants as small or not small, according to its number of objects.
-    pub fn learn<'t>(&mut self, counts: impl IntoIterator<Item = (&'t Tenant, &'t u64)>) {
+    pub fn learn_small_tenants<'t>(
+        &mut self,
+        counts: impl IntoIterator<Item = (&'t Tenant, &'t u64)>,
+    ) {
         for (tenant, count) in counts {
             if *count <= SMALL_TENANT_OBJECTS {
                 self.small.insert(tenant.clone());
@@ -60,15 +63,15 @@ impl WindowSize {
     }
 
     /// Returns a copy of this rule for the window size that remembers only the small tenants among `tenants`.
-    pub fn limited_to(&self, tenants: &[Tenant]) -> Self {
-        let small = tenants.iter().filter(|it| self.is_small(it));
+    pub fn limited_to_tenants(&self, tenants: &[Tenant]) -> Self {
+        let small = tenants.iter().filter(|it| self.is_small_tenant(it));
         WindowSize {
             most: self.most,
             small: small.cloned().collect(),
         }
     }
 
-    pub fn is_small(&self, tenant: &Tenant) -> bool {
+    pub fn is_small_tenant(&self, tenant: &Tenant) -> bool {
         self.small.contains(tenant)
     }
 
@@ -79,7 +82,7 @@ impl WindowSize {
     ) -> usize {
         let mut large = 0;
         let fits = |tenant: &&Tenant| {
-            large += usize::from(!self.is_small(tenant));
+            large += usize::from(!self.is_small_tenant(tenant));
             large <= TENANTS_PER_WINDOW
         };
         tenants.into_iter().take(self.most).take_while(fits).count()
@@ -87,7 +90,7 @@ impl WindowSize {
 
     /// Sorts the distinct `tenants` and divides them into windows, in which only the inactive ones take room. Returns at
     /// least one window, which may be empty.
-    pub fn divide<'t>(
+    pub fn divide_into_windows<'t>(
         &self,
         tenants: impl Iterator<Item = &'t Tenant>,
         is_inactive: impl Fn(&Tenant) -> bool,
@@ -117,8 +120,8 @@ mod tests {
         let tenants =
             Vec::from_iter((0..counts.len()).map(|at| Tenant::named(&format!("t{at:04}"))));
         let mut size = WindowSize::for_tenant_count(tenants.len());
-        size.learn(tenants.iter().zip(counts));
-        let windows = size.divide(tenants.iter(), |_| true);
+        size.learn_small_tenants(tenants.iter().zip(counts));
+        let windows = size.divide_into_windows(tenants.iter(), |_| true);
         windows.iter().map(Vec::len).collect()
     }
 

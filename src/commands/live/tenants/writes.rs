@@ -99,7 +99,7 @@ pub(crate) struct OwnWritesFile(Versions);
 impl OwnWritesFile {
     fn path(folder: &JobFolder, name: &CollectionName) -> Result<PathBuf> {
         let file = JobFolder::collection_file_name("sent", name.as_str());
-        Ok(folder.versions_path(0)?.with_file_name(file))
+        Ok(folder.prepare_versions_file_path(0)?.with_file_name(file))
     }
 
     /// True if the job has a file of its own writes to this collection.
@@ -112,7 +112,7 @@ impl OwnWritesFile {
     pub fn open(folder: &JobFolder, name: &CollectionName) -> Result<Self> {
         let path = Self::path(folder, name)?;
         let file = Versions::open(&path)?;
-        JobFolder::sync_names(&path).map(|()| OwnWritesFile(file))
+        JobFolder::sync_parent_folder(&path).map(|()| OwnWritesFile(file))
     }
 
     /// Records that the job is about to write these objects. The record is durable on return.
@@ -120,38 +120,35 @@ impl OwnWritesFile {
         if keys.is_empty() {
             return Ok(());
         }
-        self.0.set(keys, Version::Uncertain)?;
+        self.0.set_version_of_keys(keys, Version::Uncertain)?;
         self.0.make_durable()
     }
 
     /// Records that the job has finished writing these objects, so that later updates count as those of other programs.
     pub fn record_write_end(&self, keys: &[Key]) -> Result<()> {
-        self.0.set(
+        self.0.set_version_of_keys(
             keys,
             Version::Updated(Timestamp::now().as_millisecond() + CLOCK_MARGIN_MILLIS),
         )
     }
 
     /// Returns those of `keys` that the job has recorded as its own writes.
-    pub fn keys_with_recorded_writes_among<'k>(
-        &self,
-        keys: impl Iterator<Item = &'k Key>,
-    ) -> Result<Vec<Key>> {
-        self.0.versions_of_keys(keys).map(Vec::from_iter)
+    pub fn recorded_keys_among<'k>(&self, keys: impl Iterator<Item = &'k Key>) -> Result<Vec<Key>> {
+        self.0.keys_with_version(keys).map(Vec::from_iter)
     }
 
     /// The names of those active tenants that another program has written to. The job's recorded writes do not count,
     /// and a request that fails counts as no write.
-    pub(super) async fn written_by_others(
+    pub(super) async fn tenants_written_by_others(
         &self,
         client: &Client,
         name: &CollectionName,
         watched: &[WatchedTenant],
     ) -> Vec<String> {
         let excuse = |keys: &[Key], times: &mut [i64], since: i64| {
-            let mut recorded = self.0.around(keys);
+            let mut recorded = self.0.reader_for_keys(keys);
             for (key, time) in keys.iter().zip(times) {
-                match recorded.of(key)? {
+                match recorded.version_of_key(key)? {
                     Some(Version::Updated(until)) => *time -= (until - since).max(0),
                     Some(_) => *time = 0,
                     None => {}

@@ -76,7 +76,7 @@ impl AliasToUnfinishedTarget {
 
     /// True if the action deletes the target, or those of its objects that the source lacks. The resume of a sync does
     /// not count, because a sync checks by itself whether others have changed its target.
-    fn action_deletes(self, action: JobAction) -> bool {
+    fn action_deletes_target_data(self, action: JobAction) -> bool {
         action != JobAction::Resume || self.mirrors_source && !self.is_sync
     }
 }
@@ -99,12 +99,14 @@ pub(in crate::commands) async fn visible_aliases(
     policy: &Policy,
     client: &Client,
 ) -> Result<BTreeMap<String, String>> {
-    Ok(list_aliases(policy, client).await?.unwrap_or_default())
+    Ok(list_aliases_if_permitted(policy, client)
+        .await?
+        .unwrap_or_default())
 }
 
 /// Maps each alias that the API key may read to the collection that the alias leads to. `None` if the server forbids or
 /// refuses the listing.
-async fn list_aliases(
+async fn list_aliases_if_permitted(
     policy: &Policy,
     client: &Client,
 ) -> Result<Option<BTreeMap<String, String>>> {
@@ -129,7 +131,7 @@ pub(in crate::commands::receiver) async fn refuse_if_used_through_alias(
     if job.is_drill() || SHARE.is_in(state) {
         return Ok(());
     }
-    let listed = list_aliases(&session.context().policy, client).await?;
+    let listed = list_aliases_if_permitted(&session.context().policy, client).await?;
     let is_listed = listed.is_some();
     let aliases = listed.unwrap_or_default();
     let follows = CATCH_UP.is_in(state) || is_sync_job(state);
@@ -147,14 +149,14 @@ pub(in crate::commands::receiver) async fn refuse_if_used_through_alias(
         let unseen = AliasToUnfinishedTarget {
             is_switch_alias: false,
             is_foreign: true,
-            is_created: CreatedCollection::find_record_of_creation(&owed, &name).is_some(),
+            is_created: CreatedCollection::find_creation_obligation(&owed, &name).is_some(),
             is_merge: job.merge,
             is_sync: is_sync_job(state),
             mirrors_source: follows,
             is_vouched_for: session.is_moved,
         };
         if unseen.action_could_lose_application_writes(action) {
-            at_risk.push((name.clone(), unseen.action_deletes(action)));
+            at_risk.push((name.clone(), unseen.action_deletes_target_data(action)));
         }
         for (alias, _) in aliases.iter().filter(|it| it.1 == name.as_str()) {
             let switch = switch.as_ref().filter(|it| it.alias.as_str() == alias);
@@ -248,7 +250,7 @@ fn hint_for_alias_in_use(
     is_foreign: bool,
 ) -> String {
     let job = &state.job;
-    let noun = state.spec.identity.noun();
+    let noun = state.spec.identity.noun_for_messages();
     let harm = match action {
         JobAction::Resume => "a resume may undo their writes",
         JobAction::Restart => "a restart would delete it",

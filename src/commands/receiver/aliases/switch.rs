@@ -43,14 +43,14 @@ pub(in crate::commands) struct AliasSwitch {
 
 /// The key in the job's state for the collection that a target's alias led to before the job. Restore and copy store it
 /// under different names.
-fn previous_target_note(state: &State, member: Member) -> Note<String> {
+fn previous_target_state_key(state: &State, member: Member) -> Note<String> {
     let is_copy = state.spec.identity.kind == JobKind::Copy;
     Note::named(if is_copy { "aliased" } else { "alias led to" }).of_member(member)
 }
 
 impl AliasSwitch {
     /// True if the job is to point an alias at any of its targets.
-    pub(in crate::commands::receiver) fn is_any_planned(state: &State) -> bool {
+    pub(in crate::commands::receiver) fn job_switches_any_alias(state: &State) -> bool {
         let job = &state.spec.identity;
         let mut members = (0..).zip(job.targets());
         job.settings
@@ -78,7 +78,7 @@ impl AliasSwitch {
         let source = job.collections.get(at).unwrap_or(&job.source);
         Ok(Some(AliasSwitch {
             alias: CollectionName::parse(alias)?,
-            previous: previous_target_note(state, member).of(state)?,
+            previous: previous_target_state_key(state, member).of(state)?,
             source: noted.is_some().then(|| source.clone()),
         }))
     }
@@ -191,7 +191,7 @@ impl TargetPlan {
     /// new alias is created beside those of the source.
     pub(in crate::commands::receiver) fn record_planned_switch(&self, state: &mut State) {
         if let Some(old) = &self.aliased {
-            previous_target_note(state, self.member).set(state, &old.to_string());
+            previous_target_state_key(state, self.member).set(state, &old.to_string());
         }
         if let Some(caution) = self.cautions.iter().find(|it| it.topic == "other alias") {
             NEW_ALIAS_WARNING
@@ -210,7 +210,7 @@ impl Target<'_> {
 
     /// The warning for the end of the job that its alias is new, while applications may still reach the source through
     /// other aliases; `None` if that is not so.
-    pub fn old_aliases_warning(&self) -> Result<Option<String>> {
+    pub fn recorded_new_alias_warning(&self) -> Result<Option<String>> {
         NEW_ALIAS_WARNING
             .of_member(self.member)
             .of(&self.folder.state()?)

@@ -105,7 +105,7 @@ impl HashedContent {
 
     /// A 63-bit hash of the object's content without its references and computed vectors. It is never `i64::MIN` or
     /// `i64::MAX`.
-    pub fn hash_without_references_as_i64(&self) -> i64 {
+    pub fn checksum_without_references(&self) -> i64 {
         truncate_hash_to_63_bits(&self.hash)
     }
 
@@ -159,7 +159,7 @@ impl HashedContent {
     }
 
     /// True if `other`, the object in the target, already equals this object of the source, so that it needs no write.
-    pub fn is_matched_by_existing_object(&self, other: &HashedContent) -> bool {
+    pub fn equals_existing_object(&self, other: &HashedContent) -> bool {
         self.compare_with_existing(other) == ContentMatch::Equal
     }
 

@@ -136,7 +136,7 @@ impl ConflictResolver {
             || rules.retried_since.or(updated_until).is_some();
         let seen = || Versions::open(&super::seen_keys_path(&target.folder, target.member)?);
         let seen = spares.then(seen).transpose()?.map(Arc::new);
-        let compared = super::surveyed_times_path(&target.folder, target.member)?;
+        let compared = super::compared_update_times_path(&target.folder, target.member)?;
         let state = target.folder.state()?;
         Ok(ConflictResolver {
             tenants: target.inactive.clone(),
@@ -161,23 +161,23 @@ impl ConflictResolver {
 
     /// Gives the resolver a file with the update times of existing objects that are known to equal the source's, so
     /// that their contents need not be read.
-    pub fn with_known_equal(self, equal: Option<Versions>) -> Self {
+    pub fn with_known_equal_objects(self, equal: Option<Versions>) -> Self {
         ConflictResolver { equal, ..self }
     }
 
     /// Returns the keys of the batch's objects that an earlier comparison has found equal to the source, and whose
     /// update time in the target has not changed since.
-    async fn keys_still_equal(&self, pages: &[Page]) -> Result<BTreeSet<Key>> {
+    async fn find_still_equal_keys(&self, pages: &[Page]) -> Result<BTreeSet<Key>> {
         let Some(equal) = &self.equal else {
             return Ok(BTreeSet::new());
         };
         let keys = BTreeSet::from_iter(pages.iter().flat_map(|it| &it.keys).cloned());
         let keys = Vec::from_iter(keys);
-        let mut recorded = equal.around(&keys);
+        let mut recorded = equal.reader_for_keys(&keys);
         let mut known = BTreeMap::new();
         for key in keys {
             // An object that cannot be read has no time.
-            if let Some(Version::Updated(time @ 1..)) = recorded.of(&key)? {
+            if let Some(Version::Updated(time @ 1..)) = recorded.version_of_key(&key)? {
                 known.insert(key, time);
             }
         }
@@ -194,8 +194,8 @@ impl ConflictResolver {
         pages: &[Page],
         is_repeated: bool,
     ) -> Result<BatchDecisions> {
-        let equal = self.keys_still_equal(pages).await?;
-        let ours = self.hash_objects_except(pages, &equal)?;
+        let equal = self.find_still_equal_keys(pages).await?;
+        let ours = self.hash_source_objects_except(pages, &equal)?;
         let keys = Vec::from_iter(ours.keys().cloned());
         let began = Instant::now();
         let is_unread = self.scope == PassScope::Missing && !is_repeated;
@@ -205,22 +205,19 @@ impl ConflictResolver {
             .as_ref()
             .filter(|_| self.knows_own_writes);
         let sent: HashSet<Key> = match own_writes {
-            Some(own) if !is_unread => own
-                .keys_with_recorded_writes_among(keys.iter())?
-                .into_iter()
-                .collect(),
+            Some(own) if !is_unread => own.recorded_keys_among(keys.iter())?.into_iter().collect(),
             _ => keys.iter().filter(|_| is_repeated).cloned().collect(),
         };
         let stored = if is_unread {
-            self.existing.read_times_as_contents(&keys).await?
+            self.existing.read_time_only_contents(&keys).await?
         } else {
             self.existing
-                .hash_scattered_objects(&keys, equal.len())
+                .read_and_hash_scattered_objects(&keys, equal.len())
                 .await?
         };
         let mut absent = keys;
         absent.retain(|key| !stored.contains_key(key));
-        let mut decided = self.reject_deleted_objects(&absent)?;
+        let mut decided = self.rejections_for_deleted_objects(&absent)?;
         absent.retain(|key| !decided.contains_key(key));
         let mut written = Vec::from_iter(absent.iter().map(|key| (key, &ours[key])));
         let mut doubted = Vec::new();
@@ -229,7 +226,7 @@ impl ConflictResolver {
             PassScope::All | PassScope::Existing => ConflictDecision::AlreadyEqual,
         };
         let since = self.failed_since.or(is_repeated.then_some(self.began));
-        for ((key, theirs), history) in stored.iter().zip(self.look_up_histories(&stored)?) {
+        for ((key, theirs), history) in stored.iter().zip(self.look_up_object_histories(&stored)?) {
             let ours = &ours[key];
             let decision =
                 self.decide_existing_object(key, ours, theirs, history, sent.contains(key))?;
@@ -257,7 +254,7 @@ impl ConflictResolver {
         }
         decided.extend(equal.into_iter().map(|key| (key, of_equal)));
         if let Some(ages) = &self.ages {
-            ages.record_for_objects_to_write(&written)?;
+            ages.record_before_writing(&written)?;
         }
         let written = Vec::from_iter(written.into_iter().map(|it| it.0.clone()));
         match own_writes {
@@ -281,7 +278,7 @@ impl ConflictResolver {
     }
 
     /// Hashes the source's objects in these pages, except those that are known to be `equal` in the target.
-    fn hash_objects_except(
+    fn hash_source_objects_except(
         &self,
         pages: &[Page],
         equal: &BTreeSet<Key>,
@@ -295,16 +292,19 @@ impl ConflictResolver {
 
     /// Returns a rejection for each object that is `absent` from the target because an application has deleted it or
     /// its tenant during the job.
-    fn reject_deleted_objects(&self, absent: &[Key]) -> Result<BTreeMap<Key, ConflictDecision>> {
-        let mut decided = self.reject_in_deleted_tenants(absent);
+    fn rejections_for_deleted_objects(
+        &self,
+        absent: &[Key],
+    ) -> Result<BTreeMap<Key, ConflictDecision>> {
+        let mut decided = self.rejections_for_deleted_tenants(absent);
         // The first pass, an earlier attempt or the comparison of `--replace` may have seen the absent objects.
         let were_seen = self.scope == PassScope::Existing;
         if let Some(seen) = &self.seen
             && !absent.is_empty()
         {
-            let mut seen = seen.around(absent);
+            let mut seen = seen.reader_for_keys(absent);
             for key in absent {
-                if were_seen || seen.of(key)?.is_some() {
+                if were_seen || seen.version_of_key(key)?.is_some() {
                     self.is_contended.store(true, Ordering::Relaxed);
                     decided.insert(key.clone(), ConflictDecision::Reject(STAYS_DELETED));
                 }
@@ -315,7 +315,7 @@ impl ConflictResolver {
 
     /// Looks up each existing object in the records of earlier merges and in the comparison of `--replace`. The result
     /// has the order of `stored`.
-    fn look_up_histories(
+    fn look_up_object_histories(
         &self,
         stored: &BTreeMap<Key, HashedContent>,
     ) -> Result<Vec<ObjectHistory>> {
@@ -324,14 +324,14 @@ impl ConflictResolver {
             None => vec![None; stored.len()],
         };
         let keys = Vec::from_iter(stored.keys().cloned());
-        let mut compared = self.compared.as_ref().map(|it| it.around(&keys));
+        let mut compared = self.compared.as_ref().map(|it| it.reader_for_keys(&keys));
         let mut all = Vec::new();
         for ((key, content), original) in stored.iter().zip(originals) {
             let updated = content.times.updated;
             let is_changed = match &mut compared {
                 // An object that cannot be read has no time.
                 Some(compared) => {
-                    updated != 0 && compared.of(key)? != Some(Version::Updated(updated))
+                    updated != 0 && compared.version_of_key(key)? != Some(Version::Updated(updated))
                 }
                 None => false,
             };
@@ -345,7 +345,7 @@ impl ConflictResolver {
 
     /// Returns a rejection for each key whose tenant was found deleted. Such objects are not sent, because a write
     /// would create the tenant again if the collection allows that.
-    fn reject_in_deleted_tenants(&self, keys: &[Key]) -> BTreeMap<Key, ConflictDecision> {
+    fn rejections_for_deleted_tenants(&self, keys: &[Key]) -> BTreeMap<Key, ConflictDecision> {
         let deleted = self.existing.deleted.lock();
         let keys = keys.iter().filter(|key| deleted.contains(&key.tenant));
         keys.map(|key| (key.clone(), ConflictDecision::Reject(STAYS_DELETED)))
@@ -442,7 +442,7 @@ impl BatchDecisions {
             self.state
                 .lock()
                 .decided
-                .extend(resolver.reject_in_deleted_tenants(keys));
+                .extend(resolver.rejections_for_deleted_tenants(keys));
             return Ok(());
         }
         let now = resolver.existing.read_update_times(keys).await?;
@@ -452,9 +452,9 @@ impl BatchDecisions {
             .existing
             .read_and_hash_target_objects(&changed)
             .await?;
-        let histories = resolver.look_up_histories(&stored)?;
+        let histories = resolver.look_up_object_histories(&stored)?;
         let mut state = self.state.lock();
-        let mut spared = Vec::from_iter(resolver.reject_in_deleted_tenants(keys));
+        let mut spared = Vec::from_iter(resolver.rejections_for_deleted_tenants(keys));
         for ((key, theirs), history) in stored.iter().zip(histories) {
             let is_sent = state.sent.contains(key);
             let decision =

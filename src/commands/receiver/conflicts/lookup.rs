@@ -123,7 +123,7 @@ impl TargetObjectReader {
 
     /// Returns the keys of those objects of a source page that the target has, but without some of their references.
     pub async fn keys_lacking_references(&self, page: &Page) -> Result<HashSet<Key>> {
-        let (ours, mut stored) = self.hash_both_sides(page).await?;
+        let (ours, mut stored) = self.hash_source_and_target_objects(page).await?;
         stored.retain(|key, theirs| {
             ours[key].compare_with_existing(theirs) == ContentMatch::LacksReferences
         });
@@ -131,7 +131,10 @@ impl TargetObjectReader {
     }
 
     /// Returns the hashed contents of a source page's objects, and those of the target's objects with the same keys.
-    pub async fn hash_both_sides(&self, page: &Page) -> Result<(Contents, Contents)> {
+    pub async fn hash_source_and_target_objects(
+        &self,
+        page: &Page,
+    ) -> Result<(Contents, Contents)> {
         let ours = self.hash_source_objects(std::slice::from_ref(page))?;
         let stored = self
             .read_and_hash_target_objects(&Vec::from_iter(ours.keys().cloned()))
@@ -157,13 +160,13 @@ impl TargetObjectReader {
         &self,
         keys: &[Key],
     ) -> Result<BTreeMap<Key, HashedContent>> {
-        self.hash_scattered_objects(keys, 0).await
+        self.read_and_hash_scattered_objects(keys, 0).await
     }
 
     /// Reads the target's objects with these sorted keys, and returns the hashed contents of those that exist. `others`
     /// is the number of other objects that are known to lie between the keys; if there are many, the objects are
     /// requested by their ids.
-    pub(super) async fn hash_scattered_objects(
+    pub(super) async fn read_and_hash_scattered_objects(
         &self,
         keys: &[Key],
         others: usize,
@@ -192,7 +195,7 @@ impl TargetObjectReader {
 
     /// Finds which of these sorted keys exist in the target, without reading properties or vectors. The content that is
     /// returned for each object holds only its update time.
-    pub(super) async fn read_times_as_contents(
+    pub(super) async fn read_time_only_contents(
         &self,
         keys: &[Key],
     ) -> Result<BTreeMap<Key, HashedContent>> {
@@ -217,7 +220,7 @@ impl TargetObjectReader {
             let read = async {
                 let expected = of_tenant.len() + of_tenant.len() / 16;
                 let Some(mut pages) = self
-                    .fetch_bounded_range(&ids, of_tenant, expected, most)
+                    .fetch_range_unless_too_large(&ids, of_tenant, expected, most)
                     .await?
                 else {
                     return Ok(vec![self.record_keys_found_in_target(
@@ -267,7 +270,7 @@ impl TargetObjectReader {
             .live
             .new_object_source(Fields::Keys, [first.tenant.clone()]);
         let Some(listed) = self
-            .fetch_bounded_range(&ids, keys, keys.len() + keys.len() / 16, most)
+            .fetch_range_unless_too_large(&ids, keys, keys.len() + keys.len() / 16, most)
             .await?
         else {
             return self.fetch_by_ids(keys).await;
@@ -282,7 +285,7 @@ impl TargetObjectReader {
             0 => Vec::new(),
             // A range is one request; single objects may be one request each.
             count if there.len() <= 2 * count => self
-                .fetch_bounded_range(&objects, keys, there.len(), usize::MAX)
+                .fetch_range_unless_too_large(&objects, keys, there.len(), usize::MAX)
                 .await?
                 .unwrap_or_default(),
             _ => vec![objects.these(&both).await?],
@@ -318,7 +321,7 @@ impl TargetObjectReader {
 
     /// Fetches all objects of the target from the first to the last of `keys`; `None` if there are more than `most`.
     /// The `expected` number of objects sets the size of the pages.
-    async fn fetch_bounded_range(
+    async fn fetch_range_unless_too_large(
         &self,
         source: &CollectionSource,
         keys: &[Key],

@@ -42,16 +42,20 @@ pub(in crate::commands) const OTHER_WRITERS_PLAN_LINE: (&str, &str) = (
 /// The path of the job's file that lists the objects which a merge has seen in its target. After a power failure, or on
 /// another machine, the file may lack some of them.
 pub(in crate::commands) fn seen_keys_path(folder: &JobFolder, member: Member) -> Result<PathBuf> {
-    Ok(folder.versions_path(member)?.with_extension("seen"))
+    Ok(folder
+        .prepare_versions_file_path(member)?
+        .with_extension("seen"))
 }
 
 /// The path of the job's file with the update times that the comparison of `--replace` has read from the target. The
 /// file is missing on another machine, and in jobs of earlier releases.
-pub(in crate::commands) fn surveyed_times_path(
+pub(in crate::commands) fn compared_update_times_path(
     folder: &JobFolder,
     member: Member,
 ) -> Result<PathBuf> {
-    Ok(folder.versions_path(member)?.with_extension("compared"))
+    Ok(folder
+        .prepare_versions_file_path(member)?
+        .with_extension("compared"))
 }
 
 /// A sink that writes objects to a target collection, and in a merge first decides about those that already exist
@@ -213,7 +217,7 @@ pub(in crate::commands) struct MergeOutcomeCounts {
 
 impl MergeOutcomeCounts {
     /// True if the target lacked at least half of the merged objects, and also if there were none.
-    pub fn has_added_half(&self) -> bool {
+    pub fn is_half_or_more_added(&self) -> bool {
         self.added >= self.equal + self.overwritten + self.kept
     }
 
@@ -245,7 +249,7 @@ impl MergeOutcomeCounts {
 
     /// A sentence for the report with the numbers of equal, overwritten, kept and added objects; `None` if the job has
     /// found no existing object.
-    pub fn summary_sentence(&self) -> Option<String> {
+    pub fn describe_for_report(&self) -> Option<String> {
         let existing = self.equal + self.overwritten + self.kept;
         (existing > 0).then(|| {
             format!(
@@ -326,7 +330,7 @@ impl Sink for ConflictSink {
         if let Some(stored) = &self.stored {
             let rejected: HashSet<&Key> = applied.rejects.iter().map(|it| &it.key).collect();
             batch.keys.retain(|key| !rejected.contains(key));
-            stored.set(&batch.keys, Version::Uncertain)?;
+            stored.set_version_of_keys(&batch.keys, Version::Uncertain)?;
         }
         Ok(applied)
     }

@@ -44,7 +44,7 @@ impl OriginalUpdateTimes {
     /// Opens the records that earlier merges into collections named `name` have made in the state directory.
     pub fn open(state: &StateDir, name: &CollectionName) -> Result<Self> {
         let folder = state.merge_folder(name);
-        let runs: Vec<PathBuf> = folder.recorded_merges()?;
+        let runs: Vec<PathBuf> = folder.list_merge_folders()?;
         Ok(OriginalUpdateTimes {
             // Another process may just be deleting an old record. Without a record, the existing object is kept.
             earlier: runs
@@ -65,11 +65,11 @@ impl OriginalUpdateTimes {
         let keys = Vec::from_iter(objects.iter().map(|(key, _)| (*key).clone()));
         let mut found = vec![None; keys.len()];
         for run in &self.earlier {
-            let mut times = run.times.around(&keys);
-            let mut checksums = run.checksums.around(&keys);
+            let mut times = run.times.reader_for_keys(&keys);
+            let mut checksums = run.checksums.reader_for_keys(&keys);
             for ((key, content), found) in objects.iter().zip(&mut found) {
-                if let Some(Version::Updated(time)) = times.of(key)?
-                    && checksums.of(key)?
+                if let Some(Version::Updated(time)) = times.version_of_key(key)?
+                    && checksums.version_of_key(key)?
                         == Some(Version::Updated(content.checksum_of_content_and_time(time)))
                 {
                     *found = Some(time).max(*found);
@@ -80,14 +80,16 @@ impl OriginalUpdateTimes {
     }
 
     /// Durably records the source's update times and the checksums of objects that the merge is about to write.
-    pub fn record_for_objects_to_write(&self, objects: &[(&Key, &HashedContent)]) -> Result<()> {
+    pub fn record_before_writing(&self, objects: &[(&Key, &HashedContent)]) -> Result<()> {
         if objects.is_empty() {
             return Ok(());
         }
         let mut own = self.own.lock();
         let own = match &mut *own {
             Some(own) => own,
-            none => none.insert(OriginalTimesOfOneMerge::open(&self.folder.add_run()?)?),
+            none => none.insert(OriginalTimesOfOneMerge::open(
+                &self.folder.create_folder_for_merge()?,
+            )?),
         };
         let add = |file: &Versions, number: fn(&HashedContent) -> i64| {
             file.add(

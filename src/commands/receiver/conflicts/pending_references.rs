@@ -83,7 +83,7 @@ impl PendingReferences {
 
 /// Adds the references that a cancelled job has recorded as pending to the objects that nobody has changed since. Warns
 /// of the objects that may still lack references, and empties the record.
-pub(in crate::commands) async fn add_pending_references(
+pub(in crate::commands) async fn write_pending_references(
     session: &Session,
     server: &Server,
     folder: &Arc<JobFolder>,

@@ -100,7 +100,7 @@ impl Target<'_> {
     pub(super) fn read_search_check_result(&self) -> Result<SearchCheckResult> {
         let text = FINDABILITY
             .of_member(self.member)
-            .of(&*self.folder.shared_state()?)?;
+            .of(&*self.folder.cached_state()?)?;
         serde_json::from_str(text.as_deref().unwrap_or("{}")).map_err(|cause| {
             Error::new(
                 Kind::JournalDamaged,
@@ -129,10 +129,10 @@ impl Target<'_> {
 
     /// The report's remarks on expected effects that do not lower the verdict: that the lifetimes of expiring objects
     /// start again, and that `--skip-references` has left references out.
-    pub fn expected_effect_notes(&self) -> Result<Vec<String>> {
+    pub fn ttl_and_skipped_reference_notes(&self) -> Result<Vec<String>> {
         let references = "cross-references were left out because of --skip-references";
         let references = self.rules.skip_references.then_some(references);
-        let all = TimeToLiveRule::note_that_writing_restarts_lifetimes(&self.definition)?
+        let all = TimeToLiveRule::restarted_lifetimes_note(&self.definition)?
             .into_iter()
             .chain(references);
         Ok(all.map(str::to_owned).collect())

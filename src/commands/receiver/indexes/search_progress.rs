@@ -55,19 +55,19 @@ impl<'a> SearchProgress<'a> {
 
     /// Loads the search progress that earlier attempts have recorded, and starts to record new progress. The numbers of
     /// `objects` and `tenants` to check decide whether the check is long enough to be recorded.
-    pub async fn open(&mut self, objects: u64, tenants: usize) -> Result<()> {
+    pub async fn load_and_start_recording(&mut self, objects: u64, tenants: usize) -> Result<()> {
         let record = self
             .target
-            .open_progress("search", objects, tenants)
+            .open_stage_progress("search", objects, tenants)
             .await?;
-        record.replay(|_, step: SearchStep| {
-            self.advance(step.found);
+        record.for_each_valid_step(|_, step: SearchStep| {
+            self.set_last_found_keys(step.found);
             for tenant in step.finished {
                 self.found.remove(&tenant);
                 self.finished.0.insert(tenant);
             }
             self.finished.1 += step.objects;
-            self.gaps.add(step.gaps);
+            self.gaps.merge(step.gaps);
         })?;
         // The repair of an interrupted write changes the index.
         for key in self.target.indexing.mender.doubted() {
@@ -77,12 +77,12 @@ impl<'a> SearchProgress<'a> {
         Ok(())
     }
 
-    pub fn is_recorded(&self) -> bool {
+    pub fn is_recording_enabled(&self) -> bool {
         self.record.is_some()
     }
 
     /// True if an earlier attempt has done all checks of this tenant, without a finding.
-    pub fn is_finished(&self, tenant: &Tenant) -> bool {
+    pub fn was_tenant_finished_earlier(&self, tenant: &Tenant) -> bool {
         self.finished.0.contains(tenant)
     }
 
@@ -100,7 +100,7 @@ impl<'a> SearchProgress<'a> {
 
     /// Advances the progress over objects that searches have found. The keys must be sorted, and follow the earlier
     /// ones without a gap.
-    pub fn add_found_keys(&mut self, keys: &[Key], gaps: CheckGaps) -> Result<()> {
+    pub fn record_found_keys(&mut self, keys: &[Key], gaps: CheckGaps) -> Result<()> {
         let (Some(record), Some(first)) = (&self.record, keys.first()) else {
             return Ok(());
         };
@@ -114,13 +114,13 @@ impl<'a> SearchProgress<'a> {
             after: Some(Key::of(ObjectId::NIL).in_tenant(&first.tenant)),
             until: keys.last().cloned(),
         };
-        record.record(&range, &step)?;
-        self.advance(step.found);
+        record.record_step(&range, &step)?;
+        self.set_last_found_keys(step.found);
         Ok(())
     }
 
     /// Records that all checks of these sorted tenants, which have this many written `objects`, have passed.
-    pub fn finish_window(
+    pub fn record_finished_window(
         &mut self,
         window: &[Tenant],
         objects: u64,
@@ -138,7 +138,7 @@ impl<'a> SearchProgress<'a> {
             gaps,
             ..SearchStep::default()
         };
-        record.record_tenants(window, &step)
+        record.record_finished_tenants(window, &step)
     }
 
     /// Forgets the search progress of these tenants, and all other results for them. Call this before objects of the
@@ -147,10 +147,10 @@ impl<'a> SearchProgress<'a> {
         for tenant in tenants {
             self.found.remove(tenant);
         }
-        self.target.forget_results(tenants)
+        self.target.forget_tenant_check_results(tenants)
     }
 
-    fn advance(&mut self, found: Vec<Key>) {
+    fn set_last_found_keys(&mut self, found: Vec<Key>) {
         self.found
             .extend(found.into_iter().map(|key| (key.tenant.clone(), key)));
     }
@@ -162,15 +162,15 @@ pub(super) struct CountProgress(StageProgress);
 
 impl CountProgress {
     /// Reads the recorded number of objects of each tenant, for the tenants whose count is still valid.
-    pub fn earlier_counts(&self) -> Result<Vec<(Tenant, u64)>> {
+    pub fn recorded_tenant_counts(&self) -> Result<Vec<(Tenant, u64)>> {
         let mut all = Vec::new();
         self.0
-            .replay(|_, counts: Vec<(Tenant, u64)>| all.extend(counts))?;
+            .for_each_valid_step(|_, counts: Vec<(Tenant, u64)>| all.extend(counts))?;
         Ok(all)
     }
 
     /// Counts the objects in each of these sorted tenants, which are active now, and records the counts.
-    pub async fn count_and_record(
+    pub async fn count_window_and_record(
         &self,
         target: &Target<'_>,
         window: &[Tenant],
@@ -178,7 +178,7 @@ impl CountProgress {
         let server = target.session.server_handle(&target.client);
         let counts = server.counts_of(&target.name, window).await?;
         let counts = Vec::from_iter(window.iter().cloned().zip(counts));
-        self.0.record_tenants(window, &counts)?;
+        self.0.record_finished_tenants(window, &counts)?;
         Ok(counts)
     }
 }
@@ -187,14 +187,14 @@ impl Target<'_> {
     /// Opens the record of the object counts of the target's inactive tenants. `tenants` is the number of these
     /// tenants.
     pub(super) async fn open_count_progress(&self, tenants: usize) -> Result<CountProgress> {
-        self.open_progress("count", 0, tenants)
+        self.open_stage_progress("count", 0, tenants)
             .await
             .map(CountProgress)
     }
 
     /// Forgets what the checks have found in these tenants, in this attempt and in earlier ones. Call this before
     /// objects are written to them.
-    pub(in crate::commands::receiver) fn forget_results(
+    pub(in crate::commands::receiver) fn forget_tenant_check_results(
         &self,
         tenants: &BTreeSet<Tenant>,
     ) -> Result<()> {

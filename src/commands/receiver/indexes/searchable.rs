@@ -44,7 +44,7 @@ pub(in crate::commands) trait IndexStageJob: Sync {
 
     /// True while only the job uses the target. False once applications may use the collection, even if no alias leads
     /// to it.
-    fn is_only_writer(&self) -> bool {
+    fn is_only_writer_of_target(&self) -> bool {
         true
     }
 
@@ -62,13 +62,13 @@ pub(in crate::commands) trait IndexStageJob: Sync {
 
     /// True if the stage `MakeSearchable` also checks the replicas of each tenant that it activates, and counts its
     /// objects.
-    fn shares_activations(&self) -> bool {
+    fn also_checks_replicas_and_counts(&self) -> bool {
         false
     }
 
     /// Returns a future that compares the target with its source; `None` if the job has no comparison that may run
     /// during the stage `MakeSearchable`. The comparison must hand each window of inactive tenants to the visitor.
-    fn compare_with_visitor(
+    fn comparison_with_window_visitor(
         &self,
         _: WindowVisitor,
     ) -> Result<Option<OperationFuture<'_, Comparison>>> {
@@ -121,7 +121,7 @@ impl Target<'_> {
                     .run("activate tenants", end_pause)
                     .await?;
             }
-            Box::pin(stage.check_all_windows(only.as_ref())).await?;
+            Box::pin(stage.check_all_tenant_windows(only.as_ref())).await?;
             stage.save_findings_in_job_state()?;
             self.indexing.mender.forget_outages()?;
             *self.indexing.recent.lock() = Some(RecentWrites::default());
@@ -223,20 +223,21 @@ impl<'a> MakeSearchableStage<'a> {
             self.prepare_reindexing(&doubted).await?;
             Box::pin(self.check.repair_interrupted_writes(mender, &doubted)).await?;
         }
-        if SKIPS_INDEX_WAIT.of(&*target.folder.shared_state()?)? == Some(true) {
+        if SKIPS_INDEX_WAIT.of(&*target.folder.cached_state()?)? == Some(true) {
             self.check.flush_indexes(tenants).await?;
             if let Some(queued) = self.check.queued_vector_count(tenants).await? {
                 *self.result.queued.get_or_insert(0) += queued;
                 return Ok(());
             }
         }
-        Box::pin(self.drain_replica_queues(tenants, is_flushed && doubted.is_empty())).await?;
+        Box::pin(self.await_replica_queues_or_reindex(tenants, is_flushed && doubted.is_empty()))
+            .await?;
         if mender.outages() > Some(0) {
             self.searched.reset_for_tenants(tenants)?;
         }
         if self.recent.is_none() {
             // In a later run of the stage, writes may be blocked, and the job only repeats those of applications.
-            self.check.mark_indexes_as_unsettled();
+            self.check.require_wait_before_next_search();
         }
         let before = self.result.clone();
         let progress = &target.session.policy.progress;
@@ -254,10 +255,11 @@ impl<'a> MakeSearchableStage<'a> {
             self.check.clear_cache_of_reachable_ids();
             let mut is_changed = Box::pin(self.reindex_unreachable_objects(tenants)).await?;
             if target.needs_search_check()? {
-                is_changed |= Box::pin(self.search_and_repair(tenants, round == 0)).await?;
+                is_changed |= Box::pin(self.search_and_repair_once(tenants, round == 0)).await?;
             }
             let is_stable = self.result.mended == mended;
-            let is_last = is_stable || !rounds.continues_after_round(self.result.mended - mended);
+            let is_last =
+                is_stable || !rounds.record_round_and_should_continue(self.result.mended - mended);
             if is_last {
                 is_changed |= Box::pin(self.train_quantizers(tenants)).await?;
             }
@@ -299,19 +301,19 @@ impl<'a> MakeSearchableStage<'a> {
                 self.source_training.get_or_init(|| source)
             }
         };
-        let is_created = target.is_owned_by_job()?;
+        let is_created = target.is_created_and_not_released()?;
         let Some(source) = source.as_ref().filter(|_| is_created) else {
             return Ok(false);
         };
         let outcome = trainer
-            .train_tenants_that_are_due(source, Some(tenants), FillProgress::Wholly)
+            .train_due_tenants(source, Some(tenants), FillProgress::Wholly)
             .await?;
         outcome
             .notes
             .into_iter()
             .for_each(|it| self.check.add_unchecked_note(it));
         if outcome.is_changed {
-            self.check.mark_stage_as_not_announced();
+            self.check.require_new_stage_announcement();
         }
         Ok(outcome.is_changed)
     }
@@ -320,7 +322,7 @@ impl<'a> MakeSearchableStage<'a> {
     /// repeated until it passes without an outage. If an outage may have left gaps in a replica that cannot be
     /// searched, all written objects are indexed again. If the indexes `were_flushed` after the last write, a server
     /// without a queue is not asked to flush them again.
-    async fn drain_replica_queues(
+    async fn await_replica_queues_or_reindex(
         &self,
         tenants: &BTreeSet<Tenant>,
         mut were_flushed: bool,
@@ -339,7 +341,8 @@ impl<'a> MakeSearchableStage<'a> {
         let mut outages = look().await?;
         let mut mended = 0;
         loop {
-            let is_idle = std::mem::take(&mut were_flushed) && check.is_queue_ruled_out().await?;
+            let is_idle =
+                std::mem::take(&mut were_flushed) && check.server_confirms_no_queue().await?;
             let is_flushed = is_idle || check.await_indexing_queue_and_flush(tenants).await?;
             let now = look().await?;
             if std::mem::replace(&mut outages, now) != now {
@@ -382,11 +385,11 @@ impl<'a> MakeSearchableStage<'a> {
                     target.guard.require_same_collection()
                 })
                 .await?;
-            if target.rules.merge || !target.is_owned_by_job()? {
+            if target.rules.merge || !target.is_created_and_not_released()? {
                 // Objects that the job has found equal stay untouched.
                 some = Box::pin(
                     self.check
-                        .keys_updated_since(&some, target.indexing.mender.watches_since()),
+                        .fetch_keys_updated_since(&some, target.indexing.mender.watches_since()),
                 )
                 .await?;
             }
@@ -410,7 +413,7 @@ impl<'a> MakeSearchableStage<'a> {
     /// must be activated in their place.
     async fn prepare_reindexing(&self, keys: &[Key]) -> Result<()> {
         self.target
-            .forget_results(&keys.iter().map(|it| it.tenant.clone()).collect())?;
+            .forget_tenant_check_results(&keys.iter().map(|it| it.tenant.clone()).collect())?;
         self.target.inactive.record_intended_writes(keys)?;
         let tenants = Vec::from_iter(keys.iter().map(|it| it.tenant.clone()));
         self.target
@@ -423,14 +426,14 @@ impl<'a> MakeSearchableStage<'a> {
     async fn is_target_unused_by_applications(&self) -> Result<bool> {
         let target = self.target;
         let server = self.check.live.server_handle();
-        Ok(self.writer.is_only_writer()
-            && target.is_owned_by_job()?
+        Ok(self.writer.is_only_writer_of_target()
+            && target.is_created_and_not_released()?
             && !server.is_behind_alias(&target.name).await?)
     }
 
     /// Searches once for every written object of these tenants that has not been found yet, and repairs those that are
     /// missed. `is_first` is true in the first round. Returns true if any object needed a repair.
-    async fn search_and_repair(
+    async fn search_and_repair_once(
         &mut self,
         tenants: &BTreeSet<Tenant>,
         is_first: bool,
@@ -439,13 +442,18 @@ impl<'a> MakeSearchableStage<'a> {
         let written = self.keys_to_check().await?;
         if !target.client.has_grpc() {
             let active = Vec::from_iter(tenants.iter().cloned());
-            lookup::check_grpc_among_tenants(target.session, &target.client, &target.name, &active)
-                .await?;
+            lookup::check_grpc_using_active_tenant(
+                target.session,
+                &target.client,
+                &target.name,
+                &active,
+            )
+            .await?;
         }
         let mut keys = WrittenKeysToSearchFor::new(written, tenants);
         let mut is_changed = false;
         keys.found = self.searched.last_found_keys(tenants);
-        self.check.set_progress(
+        self.check.set_displayed_progress(
             self.done + keys.count_skipped_keys(written).await?,
             self.total,
         );
@@ -453,14 +461,14 @@ impl<'a> MakeSearchableStage<'a> {
             let check = &self.check;
             let searched = &mut self.searched;
             let mut on_found = |keys: &[Key]| {
-                let gaps = check.unchecked_notes();
+                let gaps = check.describe_unchecked_parts();
                 if is_changed || !gaps.failures.is_empty() || !gaps.refusals.is_empty() {
                     return Ok(());
                 }
-                searched.add_found_keys(keys, gaps)
+                searched.record_found_keys(keys, gaps)
             };
             let Some(found) =
-                Box::pin(check.check_next_portion_of_keys(&mut keys, &mut on_found)).await?
+                Box::pin(check.next_portion_of_findings(&mut keys, &mut on_found)).await?
             else {
                 break;
             };
@@ -546,7 +554,9 @@ impl<'a> MakeSearchableStage<'a> {
             is_open && !target.rules.merge && self.is_target_unused_by_applications().await?;
         if !(may_write && target.server_may_have_restarted().await?) {
             // Another program may have deleted the missing objects.
-            target.open_missing_keys()?.set(&lost, Version::Uncertain)?;
+            target
+                .open_missing_keys_file()?
+                .set_version_of_keys(&lost, Version::Uncertain)?;
             self.result
                 .absent
                 .count_keys_and_keep_examples(&std::mem::take(&mut lost));
@@ -580,9 +590,9 @@ impl<'a> MakeSearchableStage<'a> {
         let stuck = keys_of_misses(stuck);
         if target.guard.knows_any(&mut stuck.iter()) {
             let is_kept = |key: &Key| stuck.binary_search(key).is_err();
-            target.guard.change_and_save_identity_marks(|marks| {
-                marks.witnesses.retain(|it| is_kept(&it.key))
-            })?;
+            target
+                .guard
+                .update_and_save_marks(|marks| marks.witnesses.retain(|it| is_kept(&it.key)))?;
         }
         for key in &stuck {
             let server = self.check.live.server_handle();
@@ -592,16 +602,18 @@ impl<'a> MakeSearchableStage<'a> {
             }
         }
         self.writer.write_again_from_source(keys).await?;
-        self.check.mark_indexes_as_unsettled();
+        self.check.require_wait_before_next_search();
         self.check.await_indexing_and_search_again(keys).await
     }
 
     /// Saves the findings of this run of the stage in the job's state, with the notes on what could not be checked.
     fn save_findings_in_job_state(mut self) -> Result<()> {
-        self.result.gaps.add(self.check.unchecked_notes());
         self.result
             .gaps
-            .add(std::mem::take(&mut self.searched.gaps));
+            .merge(self.check.describe_unchecked_parts());
+        self.result
+            .gaps
+            .merge(std::mem::take(&mut self.searched.gaps));
         self.result.unmended = self.target.indexing.mender.unmended();
         self.target.save_search_check_result(&self.result)
     }
@@ -627,7 +639,7 @@ impl<'a> WrittenKeysToSearchFor<'a> {
             letters.next_back();
             end_of(&Tenant::named(letters.as_str()))
         });
-        let keys = all.between(before, tenants.last().map(end_of));
+        let keys = all.reader_for_range(before, tenants.last().map(end_of));
         WrittenKeysToSearchFor {
             found: BTreeMap::new(),
             seen: 0,

@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 
 use crate::commands::compare::verify::stage;
 use crate::commands::listing::versions::{Version, Versions};
-use crate::commands::live::indexes::{NoQueueSighting, open_mender};
+use crate::commands::live::indexes::{NoQueueAnswerCache, open_mender};
 use crate::commands::receiver::indexes::early_results::EarlyResults;
 use crate::commands::receiver::{CreatedCollection, Target};
 use crate::commands::session::notes::{REPLACES_A_JOB, RESUME_COUNT};
@@ -33,7 +33,7 @@ pub(in crate::commands) struct IndexingState {
     /// The object counts and the comparison that the stage `MakeSearchable` has made for the stages `Count` and
     /// `Verify`.
     pub(super) early: Mutex<EarlyResults>,
-    pub(super) no_queue: NoQueueSighting,
+    pub(super) no_queue: NoQueueAnswerCache,
 }
 
 /// The tenants and keys of the objects that a job has written since the stage `MakeSearchable` last ran. The next run
@@ -56,7 +56,7 @@ impl IndexingState {
             uptime: OnceLock::new(),
             recent: Mutex::default(),
             early: Mutex::default(),
-            no_queue: NoQueueSighting::default(),
+            no_queue: NoQueueAnswerCache::default(),
         })
     }
 }
@@ -64,9 +64,9 @@ impl IndexingState {
 impl Target<'_> {
     /// True if the job has created the target collection, or has recorded that it is about to, and has not yet handed
     /// it over to the user.
-    pub(in crate::commands::receiver) fn is_owned_by_job(&self) -> Result<bool> {
-        Ok(CreatedCollection::find_record_of_creation(
-            &self.folder.shared_obligations()?[..],
+    pub(in crate::commands::receiver) fn is_created_and_not_released(&self) -> Result<bool> {
+        Ok(CreatedCollection::find_creation_obligation(
+            &self.folder.cached_obligations()?[..],
             &self.name,
         )
         .is_some())
@@ -75,7 +75,12 @@ impl Target<'_> {
     /// Opens a file in the job's folder that holds a set of this target's object keys; `name` is the file's extension.
     /// After a power failure, or on another machine, the file may lack some keys.
     pub fn open_key_file(&self, name: &str) -> Result<Versions> {
-        Versions::open(&self.folder.versions_path(self.member)?.with_extension(name))
+        Versions::open(
+            &self
+                .folder
+                .prepare_versions_file_path(self.member)?
+                .with_extension(name),
+        )
     }
 
     /// Opens the job's file of object keys with the extension `name` for this target, and empties it.
@@ -86,14 +91,14 @@ impl Target<'_> {
 
     /// Opens the job's file with the keys of the objects that the search check has found missing from the target, and
     /// that were not written again.
-    pub fn open_missing_keys(&self) -> Result<Versions> {
+    pub fn open_missing_keys_file(&self) -> Result<Versions> {
         self.open_key_file("absent")
     }
 
     /// Records that these objects are about to be written outside the passes, and forgets what the checks have
     /// found in their tenants. If the stage `MakeSearchable` has already run, its next run checks these objects.
     pub fn record_upcoming_writes(&self, keys: &[Key]) -> Result<()> {
-        self.forget_results(&keys.iter().map(|key| key.tenant.clone()).collect())?;
+        self.forget_tenant_check_results(&keys.iter().map(|key| key.tenant.clone()).collect())?;
         self.inactive.record_intended_writes(keys)?;
         let mut recent = self.indexing.recent.lock();
         let Some(recent) = recent.as_mut() else {
@@ -108,7 +113,7 @@ impl Target<'_> {
                 .keys
                 .insert(Arc::new(self.open_emptied_key_file("recent")?)),
         };
-        file.set(keys, Version::Uncertain)
+        file.set_version_of_keys(keys, Version::Uncertain)
     }
 
     /// True once the stage `MakeSearchable` has run for this target in this attempt of the job.
@@ -118,8 +123,8 @@ impl Target<'_> {
 
     /// True if this attempt has yet to check that searches find the objects which were written before it. That is
     /// necessary after a resume, after the job has replaced an unfinished one, and with `--verify`.
-    pub fn must_check_earlier_writes(&self) -> Result<bool> {
-        let state = self.folder.shared_state()?;
+    pub fn must_search_for_earlier_writes(&self) -> Result<bool> {
+        let state = self.folder.cached_state()?;
         let is_later = RESUME_COUNT.is_in(&state) || REPLACES_A_JOB.is_in(&state);
         Ok((is_later || stage::WANTED.is_in(&state)) && !self.has_run_search_stage())
     }
@@ -144,7 +149,7 @@ impl Target<'_> {
     /// True if the job has been out of touch with the server: between two attempts, unless the indexes were checked
     /// since, or through a retried request or a node's outage in this attempt.
     fn has_lost_server_contact(&self) -> Result<bool> {
-        let state = self.folder.shared_state()?;
+        let state = self.folder.cached_state()?;
         Ok((RESUME_COUNT.is_in(&state) || REPLACES_A_JOB.is_in(&state))
             && !self.has_run_search_stage()
             || self.session.policy.progress.retries() > 0
@@ -170,7 +175,7 @@ impl Target<'_> {
     pub(super) fn needs_search_check(&self) -> Result<bool> {
         Ok(self.has_lost_server_contact()?
             || self.is_rate_limited()
-            || stage::WANTED.is_in(&*self.folder.shared_state()?)
+            || stage::WANTED.is_in(&*self.folder.cached_state()?)
             || self.rules.merge
             || self.client.searchers(&self.name).len() > 1)
     }

@@ -77,7 +77,7 @@ impl Target<'_> {
     /// Wraps the sink of the first pass so that it activates tenants as they are needed and, in a collection that the
     /// job has created, has the quantizers trained while objects are written. `totals` has the final number of objects
     /// of each tenant, where that is known.
-    pub fn wrap_first_pass_sink<K: Sink>(
+    pub fn wrap_with_activation_and_training<K: Sink>(
         &self,
         sink: K,
         job: &Job,
@@ -85,9 +85,10 @@ impl Target<'_> {
         source: SourceTraining,
         totals: &[(Tenant, u64)],
     ) -> Result<ActivatingSink<TrainingSink<K>>> {
-        self.forget_all_progress()?;
+        self.forget_all_stage_progress()?;
         // The other processes of a partitioned job would not wait.
-        let may_train = self.is_owned_by_job()? && !self.inactive.is_share_of_partitioned_job();
+        let may_train =
+            self.is_created_and_not_released()? && !self.inactive.is_share_of_partitioned_job();
         let mut early = None;
         if let Some(trainer) = self.quantizer_trainer(made)?.filter(|_| may_train) {
             let totals = BTreeMap::from_iter(totals.iter().cloned());

@@ -23,33 +23,37 @@ const MAX_KEYS_IN_MEMORY: usize = 2_000;
 impl Target<'_> {
     /// Lists the target collection, and records for the job's report which of the `written` objects it lacks. `made` is
     /// the schema of the collection. The listing continues where `progress` says.
-    pub async fn record_missing_objects(
+    pub async fn find_and_record_missing_objects(
         &self,
         made: &Definition,
         written: &Versions,
         progress: &StageProgress,
     ) -> Result<()> {
-        let absent = self.open_missing_keys()?;
+        let absent = self.open_missing_keys_file()?;
         if self.objects_recorded_as_missing()?.count == 0 {
             absent.clear()?;
         }
         let mut restored = Ok(());
-        let mut walks = progress.resume_tenants(|missing: Vec<Key>| {
+        let mut walks = progress.resume_tenant_walks(|missing: Vec<Key>| {
             if restored.is_ok() {
-                restored = absent.set(&missing, Version::Uncertain);
+                restored = absent.set_version_of_keys(&missing, Version::Uncertain);
             }
         })?;
         restored?;
         for mut window in self.divide_tenants_into_activation_windows().await? {
-            window.retain(|it| walks.get(it).is_none_or(|walk| walk.rest().is_some()));
+            window.retain(|it| {
+                walks
+                    .get(it)
+                    .is_none_or(|walk| walk.remaining_keys().is_some())
+            });
             if window.is_empty() {
                 continue;
             }
             let list = async {
                 for tenant in &window {
                     let walk = walks.remove(tenant);
-                    let walk = walk.unwrap_or_else(|| progress.begin_tenant(tenant));
-                    self.list_missing_objects(made, tenant, walk, written, &absent)
+                    let walk = walk.unwrap_or_else(|| progress.new_tenant_walk(tenant));
+                    self.record_missing_in_tenant(made, tenant, walk, written, &absent)
                         .await?;
                 }
                 Ok(())
@@ -58,7 +62,7 @@ impl Target<'_> {
         }
         let mut result = self.read_search_check_result()?;
         let mut found = ObjectsMissingFromTarget::default();
-        let mut keys = absent.between(None, None);
+        let mut keys = absent.reader_for_range(None, None);
         while let Some((key, _)) = keys.next().await? {
             found.count_keys_and_keep_examples(&[key]);
         }
@@ -71,8 +75,8 @@ impl Target<'_> {
     /// Adds the keys of the objects that were recorded as missing from the target to `keys`. A comparison with the
     /// source leaves these objects out, because the job reports them already.
     pub async fn add_missing_object_keys_to(&self, keys: &mut BTreeSet<Key>) -> Result<()> {
-        let absent = self.open_missing_keys()?;
-        let mut recorded = absent.between(None, None);
+        let absent = self.open_missing_keys_file()?;
+        let mut recorded = absent.reader_for_range(None, None);
         while let Some((key, _)) = recorded.next().await? {
             keys.insert(key);
         }
@@ -81,7 +85,7 @@ impl Target<'_> {
 
     /// Lists the objects in one tenant of the target, starting at the position that `walk` has reached. Adds each of
     /// the tenant's `written` keys that the listing lacks to `absent`, and records the progress in `walk`.
-    async fn list_missing_objects(
+    async fn record_missing_in_tenant(
         &self,
         made: &Definition,
         tenant: &Tenant,
@@ -94,7 +98,7 @@ impl Target<'_> {
         let ends = [first, ObjectId::MAX].map(|id| Key::of(id).in_tenant(tenant));
         let live = self.collection_handle(made);
         let source = live.new_object_source(Fields::Keys, [tenant.clone()]);
-        let mut wanted = written.around(&ends);
+        let mut wanted = written.reader_for_keys(&ends);
         let rest = Bounds::Keys {
             after: done.clone(),
             until: None,
@@ -117,13 +121,13 @@ impl Target<'_> {
             if last.as_ref().and_then(Option::as_ref) != Some(&key) {
                 missing.push(key.clone());
             }
-            walk.count_key(&key);
+            walk.count_key_as_work(&key);
             if missing.len() == MAX_KEYS_IN_MEMORY || walk.is_step_due() {
-                walk.record_until(Some(&key), &missing)?;
-                absent.set(&std::mem::take(&mut missing), Version::Uncertain)?;
+                walk.record_step_until(Some(&key), &missing)?;
+                absent.set_version_of_keys(&std::mem::take(&mut missing), Version::Uncertain)?;
             }
         }
-        walk.record_until(None, &missing)?;
-        absent.set(&missing, Version::Uncertain)
+        walk.record_step_until(None, &missing)?;
+        absent.set_version_of_keys(&missing, Version::Uncertain)
     }
 }

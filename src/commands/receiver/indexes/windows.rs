@@ -35,7 +35,10 @@ impl Target<'_> {
 
     /// Counts the objects in each of these sorted inactive tenants. Activates only those that neither the stage
     /// `MakeSearchable` nor an earlier attempt has counted.
-    pub async fn count_inactive_tenants(&self, tenants: &[Tenant]) -> Result<Vec<(Tenant, u64)>> {
+    pub async fn count_objects_per_inactive_tenant(
+        &self,
+        tenants: &[Tenant],
+    ) -> Result<Vec<(Tenant, u64)>> {
         if tenants.is_empty() {
             return Ok(Vec::new());
         }
@@ -45,12 +48,15 @@ impl Target<'_> {
         }
         if tenants.iter().any(|it| !counts.contains_key(it)) {
             let progress = self.open_count_progress(tenants.len()).await?;
-            counts.extend(progress.earlier_counts()?);
+            counts.extend(progress.recorded_tenant_counts()?);
             let open = tenants.iter().filter(|it| !counts.contains_key(it));
-            let mut windows = self.inactive.window_size().divide(open, |_| true);
+            let mut windows = self
+                .inactive
+                .window_size()
+                .divide_into_windows(open, |_| true);
             windows.retain(|it| !it.is_empty());
             for window in windows {
-                let count = Box::pin(progress.count_and_record(self, &window));
+                let count = Box::pin(progress.count_window_and_record(self, &window));
                 counts.extend(self.with_tenants_active(&window, count).await?);
             }
         }
@@ -63,44 +69,44 @@ impl Target<'_> {
 impl MakeSearchableStage<'_> {
     /// Makes the written objects searchable in all tenants of the target, or `only` in some, one window after the
     /// other. Skips the tenants that an earlier attempt has finished.
-    pub(super) async fn check_all_windows(
+    pub(super) async fn check_all_tenant_windows(
         &mut self,
         only: Option<&BTreeSet<Tenant>>,
     ) -> Result<()> {
         let target = self.target;
-        let (mut active, mut inactive) = target.active_and_inactive_tenants().await?;
+        let (mut active, mut inactive) = target.deactivate_idle_and_partition_tenants().await?;
         let is_wanted =
             |it: &Tenant| *it == Tenant::NONE || only.is_none_or(|only| only.contains(it));
         active.retain(is_wanted);
         inactive.retain(is_wanted);
         if self.recent.is_none() {
-            Box::pin(self.open_progress(&active, &inactive)).await?;
+            Box::pin(self.load_earlier_progress(&active, &inactive)).await?;
         }
-        active.retain(|it| !self.searched.is_finished(it));
-        inactive.retain(|it| !self.searched.is_finished(it));
+        active.retain(|it| !self.searched.was_tenant_finished_earlier(it));
+        inactive.retain(|it| !self.searched.was_tenant_finished_earlier(it));
         // One request trains the quantizers of all active tenants.
         let trains = Quantizers::of(&self.check.live.definition)?.is_some();
-        let groups = if self.searched.is_recorded() && !trains {
+        let groups = if self.searched.is_recording_enabled() && !trains {
             GROUPS_OF_ACTIVE_TENANTS
         } else {
             1
         };
         for group in active.chunks(active.len().div_ceil(groups).max(TENANTS_PER_WINDOW)) {
             target
-                .with_tenants_active(group, Box::pin(self.check_window(group, false)))
+                .with_tenants_active(group, Box::pin(self.run_checks_on_window(group, false)))
                 .await?;
         }
         if !inactive.is_empty() && !trains && self.recent.is_none() {
-            Box::pin(self.check_while_comparing(&mut inactive)).await?;
+            Box::pin(self.check_windows_during_comparison(&mut inactive)).await?;
         }
         let mut windows = target
             .inactive
             .window_size()
-            .divide(inactive.iter(), |_| true);
+            .divide_into_windows(inactive.iter(), |_| true);
         windows.retain(|it| !it.is_empty());
         for window in windows {
             target
-                .with_tenants_active(&window, Box::pin(self.check_window(&window, true)))
+                .with_tenants_active(&window, Box::pin(self.run_checks_on_window(&window, true)))
                 .await?;
         }
         Ok(())
@@ -108,13 +114,16 @@ impl MakeSearchableStage<'_> {
 
     /// Lets the job compare the target with its source, if it wants to, and checks each window that the comparison
     /// activates. Removes the checked tenants from `unchecked`.
-    async fn check_while_comparing(&mut self, unchecked: &mut BTreeSet<Tenant>) -> Result<()> {
+    async fn check_windows_during_comparison(
+        &mut self,
+        unchecked: &mut BTreeSet<Tenant>,
+    ) -> Result<()> {
         let (target, writer) = (self.target, self.writer);
         let (visitor, mut visits) = WindowVisitor::new(target.inactive.window_size());
-        let Some(comparison) = writer.compare_with_visitor(visitor)? else {
+        let Some(comparison) = writer.comparison_with_window_visitor(visitor)? else {
             return Ok(());
         };
-        self.check.hide_progress(true);
+        self.check.set_progress_hidden(true);
         let checks = async {
             while let Some(visit) = visits.recv().await {
                 let window =
@@ -122,16 +131,18 @@ impl MakeSearchableStage<'_> {
                 if !window.is_empty() {
                     let policy = &self.check.live.policy;
                     policy
-                        .run("check the collection", || target.guard.check_if_stale())
+                        .run("check the collection", || {
+                            target.guard.check_identity_if_due()
+                        })
                         .await?;
-                    Box::pin(self.check_window(&window, true)).await?;
+                    Box::pin(self.run_checks_on_window(&window, true)).await?;
                 }
                 visit.end();
             }
             Ok(())
         };
         let (comparison, ()) = futures_util::future::try_join(comparison, checks).await?;
-        self.check.hide_progress(false);
+        self.check.set_progress_hidden(false);
         if comparison.verdict_of_job() == Verdict::Complete {
             target.indexing.early.lock().comparison = Some(comparison);
         }
@@ -145,11 +156,11 @@ impl MakeSearchableStage<'_> {
     /// Makes the written objects searchable in one window of sorted tenants, which are active now, and records the
     /// window as finished if a search has found no fault. `are_activated` is true if the tenants are active only for
     /// this window; their replicas are then checked and their objects counted too, if the job asks for that.
-    async fn check_window(&mut self, window: &[Tenant], are_activated: bool) -> Result<()> {
+    async fn run_checks_on_window(&mut self, window: &[Tenant], are_activated: bool) -> Result<()> {
         let (target, tenants) = (self.target, BTreeSet::from_iter(window.iter().cloned()));
-        let does_all_checks = are_activated && self.writer.shares_activations();
+        let does_all_checks = are_activated && self.writer.also_checks_replicas_and_counts();
         if does_all_checks && target.has_replicas() {
-            Box::pin(self.check_replicas(&tenants)).await?;
+            Box::pin(self.replicate_written_objects(&tenants)).await?;
         }
         let (before, is_searched) = (self.result.clone(), target.needs_search_check()?);
         let done = self.done;
@@ -163,39 +174,43 @@ impl MakeSearchableStage<'_> {
         self.check.has_small_tenants = are_activated && window.len() > TENANTS_PER_WINDOW;
         self.make_tenants_searchable(&tenants, is_flushed).await?;
         if let Some(progress) = self.counting.as_ref().filter(|_| does_all_checks) {
-            let counts = progress.count_and_record(target, window).await?;
+            let counts = progress.count_window_and_record(target, window).await?;
             target.indexing.early.lock().counts.extend(counts);
         }
         // A later attempt must see the findings of a window again, in order to report them.
-        let gaps = self.check.unchecked_notes();
+        let gaps = self.check.describe_unchecked_parts();
         if is_searched
             && self.result == before
             && gaps.failures.is_empty()
             && gaps.refusals.is_empty()
         {
             self.searched
-                .finish_window(window, self.done - done, gaps)?;
+                .record_finished_window(window, self.done - done, gaps)?;
         }
         Ok(())
     }
 
     /// Makes sure that every replica has the written objects of these active tenants.
-    async fn check_replicas(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
+    async fn replicate_written_objects(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
         let mut written = WrittenKeysToSearchFor::new(self.writer.written_keys().await?, tenants);
         let mut keys = Vec::new();
         while let Some((key, ())) = written.next().await? {
             keys.push(key);
             if keys.len() == OBJECTS_PER_REPLICA_CHECK {
                 let some = std::mem::take(&mut keys);
-                self.target.replicate_objects(some, Effect::Written).await?;
+                self.target
+                    .ensure_replicas_agree(some, Effect::Written)
+                    .await?;
             }
         }
-        self.target.replicate_objects(keys, Effect::Written).await
+        self.target
+            .ensure_replicas_agree(keys, Effect::Written)
+            .await
     }
 
     /// Loads how far earlier attempts have come with searching and counting in these tenants. If the job must search
     /// for its objects, also counts the written keys for the progress display.
-    async fn open_progress(
+    async fn load_earlier_progress(
         &mut self,
         active: &[Tenant],
         inactive: &BTreeSet<Tenant>,
@@ -204,11 +219,11 @@ impl MakeSearchableStage<'_> {
         if target.needs_search_check()? {
             let total = self.writer.written_keys().await?.count().await?;
             self.searched
-                .open(total, active.len() + inactive.len())
+                .load_and_start_recording(total, active.len() + inactive.len())
                 .await?;
             (self.done, self.total) = (self.searched.objects_in_finished_windows(), Some(total));
         }
-        if self.writer.shares_activations() && !inactive.is_empty() {
+        if self.writer.also_checks_replicas_and_counts() && !inactive.is_empty() {
             self.counting = Some(target.open_count_progress(inactive.len()).await?);
         }
         Ok(())

@@ -10,7 +10,7 @@ use serde_json::json;
 
 use crate::commands::live::lookup;
 use crate::commands::live::permissions::{self, StepNeedingPermission};
-use crate::commands::live::tenants::presence::visible_tenants;
+use crate::commands::live::tenants::presence::fetch_visible_tenants;
 use crate::commands::receiver::plan::curl_command::curl_put_command;
 use crate::commands::receiver::plan::missing_modules::find_missing_modules;
 use crate::commands::receiver::{Caution, RestoreOrCopyWording, TargetPlan, incompatible_error};
@@ -115,13 +115,13 @@ impl TargetPlan {
 
     /// Adds a caution to the plan that names the inactive tenants of collection `name` that the job will activate for a
     /// while. Refuses the job if such a tenant is offloaded, or if the API key may not activate tenants.
-    async fn plan_activation_of_inactive_tenants(
+    async fn plan_tenant_activation(
         &mut self,
         session: &Session,
         name: &CollectionName,
     ) -> Result<()> {
         let policy = session.context().policy;
-        let list = || visible_tenants(&self.client, name);
+        let list = || fetch_visible_tenants(&self.client, name);
         let mut needed = policy.run("list tenants", list).await?;
         needed.retain(|it| {
             it.status != TenantStatus::Hot && self.filled.contains(&Tenant::named(&it.name))
@@ -208,9 +208,7 @@ pub(in crate::commands) async fn plan_all_tenant_activations(
         }
         needed.insert(target.name.clone());
         for name in &needed - &created {
-            let planned = target
-                .plan_activation_of_inactive_tenants(session, &name)
-                .await;
+            let planned = target.plan_tenant_activation(session, &name).await;
             planned.map_err(|error| error.of_member(target.member))?;
         }
     }

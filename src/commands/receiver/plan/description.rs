@@ -11,7 +11,7 @@ use crate::commands::receiver::conflicts::{
 };
 use crate::commands::receiver::plan::server_compatibility::describe_unsupported_settings;
 use crate::commands::receiver::schema::merge_compatibility::{
-    MissingProperties, describe_schema_differences_merge_allows,
+    MissingProperties, describe_tolerated_schema_differences,
 };
 use crate::count::{counted, grouped};
 use crate::error::Result;
@@ -63,7 +63,7 @@ impl TargetPlan {
         }
         if let Some(found) = self.schema_to_merge_into()
             && let Ok(Some(settings)) =
-                describe_schema_differences_merge_allows(&fitted.definition, found)
+                describe_tolerated_schema_differences(&fitted.definition, found)
         {
             plan.field("settings kept", settings);
         }
@@ -99,7 +99,7 @@ pub(in crate::commands) struct ConflictCounts {
 
 impl ConflictCounts {
     /// Fails with the same error as the real job if existing objects differ and the job has `--on-conflict fail`.
-    pub fn check_conflict_policy(&self, target: &TargetPlan) -> Result<()> {
+    pub fn fail_if_policy_forbids_conflicts(&self, target: &TargetPlan) -> Result<()> {
         let name = &target.name;
         let rules = target.rules;
         if self.different > 0 && rules.on_conflict == ConflictPolicy::Fail {

@@ -8,14 +8,15 @@ use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::identity::{
     CollectionAge, IdentityDoubt, IdentityMarks, IsSameCollection, Proof, Resumption,
-    cannot_continue_error, check_collection_age, decide_resumption, holds_only_unfinished_batches,
-    identify_collection, identify_collection_activating_tenants, is_at_job_address,
-    is_vouched_in_place, record_server_address_if_moved, unfinished_jobs_writing_to_collection,
+    cannot_continue_error, compare_collection_age_with_job, decide_resumption,
+    holds_only_unfinished_batches, identify_collection, identify_collection_activating_tenants,
+    is_at_job_address, record_server_address_if_moved, unfinished_jobs_writing_to_collection,
+    user_vouches_at_job_address,
 };
 use crate::commands::live::obligations;
 use crate::commands::receiver::schema::merge_compatibility::check_schemas_can_merge;
 use crate::commands::receiver::target_setup::created_collection::{
-    has_only_active_tenants, hint_for_replaced_collection, identify_job_target,
+    has_only_active_tenants, hint_for_replaced_collection, verify_job_target_identity,
 };
 use crate::commands::receiver::{CreatedCollection, TargetPlan};
 use crate::commands::session::Session;
@@ -96,7 +97,8 @@ impl TargetPlan {
                 )
             }
             Collection::Found(found) => {
-                self.refuse_half_filled_target(session, own).await?;
+                self.refuse_other_jobs_unfinished_target(session, own)
+                    .await?;
                 if self.compares_schema {
                     self.check_schema_allows_merge(session, found)?;
                 }
@@ -109,7 +111,7 @@ impl TargetPlan {
     /// Refuses to merge into a collection that another unfinished job has created and still fills. That job would take
     /// the merged objects for its own, and end with success. Another job that only merges expects other writers, and
     /// causes just a warning.
-    async fn refuse_half_filled_target(
+    async fn refuse_other_jobs_unfinished_target(
         &self,
         session: &Session,
         own: Option<&JobId>,
@@ -164,7 +166,7 @@ impl TargetPlan {
     /// True if the obligations of `job` record that it created the target collection, or was about to.
     fn was_collection_created_by_job(&self, session: &Session, job: &JobId) -> Result<bool> {
         let owed = session.state.obligations_of(job)?;
-        Ok(CreatedCollection::find_record_of_creation(&owed, &self.name).is_some())
+        Ok(CreatedCollection::find_creation_obligation(&owed, &self.name).is_some())
     }
 
     /// True if the target collection exists and may hold objects that a merge could overwrite. A collection with
@@ -187,15 +189,17 @@ impl TargetPlan {
         session: &Session,
         earlier: Option<&Earlier>,
     ) -> Result<bool> {
-        let Some(earlier) = earlier.filter(|it| it.continues()) else {
+        let Some(earlier) = earlier.filter(|it| it.will_be_resumed()) else {
             return Ok(false);
         };
         let marks = IdentityMarks::read(&earlier.folder, &earlier.state, &self.name)?;
         match self
-            .identify_target(session, &earlier.folder, &marks)
+            .verify_target_identity(session, &earlier.folder, &marks)
             .await?
         {
-            same if is_vouched_in_place(session, &earlier.state, &self.client, &same) => Ok(true),
+            same if user_vouches_at_job_address(session, &earlier.state, &self.client, &same) => {
+                Ok(true)
+            }
             IsSameCollection::Unknown(_) => {
                 Ok(PLANNED.is_in(&earlier.state) || earlier.may_have_committed_batch()?)
             }
@@ -208,7 +212,7 @@ impl TargetPlan {
     /// `marks`. For a merge, except in a dry run, this may activate a few inactive tenants for a moment. If the marks
     /// are then still not conclusive, the age of the objects decides, and outdated witnesses are removed from the job's
     /// `folder`.
-    async fn identify_target(
+    async fn verify_target_identity(
         &self,
         session: &Session,
         folder: &JobFolder,
@@ -235,7 +239,7 @@ impl TargetPlan {
         let was_empty = matches!(doubt, IdentityDoubt::NoMarks(_))
             && is_at_job_address(&folder.state()?, client);
         let live = self.handle_for_existing_collection(session, found);
-        let read_age = || Box::pin(check_collection_age(client, name, folder, true));
+        let read_age = || Box::pin(compare_collection_age_with_job(client, name, folder, true));
         let is_same = match policy.run("check the collection", read_age).await? {
             CollectionAge::OlderThanJob => true,
             CollectionAge::Empty => was_empty,
@@ -263,7 +267,7 @@ impl TargetPlan {
     /// `holds_nothing_of_others` is called for a collection that cannot be identified. It returns true if the job would
     /// write every object that the collection holds, so that writing them again changes nothing. That is the case if an
     /// attempt was killed during its first batches.
-    pub async fn decide_whether_earlier_job_continues(
+    pub async fn decide_earlier_job_fate(
         &self,
         session: &Session,
         earlier: &Earlier,
@@ -271,7 +275,7 @@ impl TargetPlan {
     ) -> Result<Fate> {
         let client = &*self.client;
         let name = &self.name;
-        let (folder, state) = earlier.job();
+        let (folder, state) = earlier.folder_and_state();
         let mut marks = IdentityMarks::read(folder, state, name)?;
         let found = match &self.current_collection {
             Collection::Found(found) => found,
@@ -295,15 +299,15 @@ impl TargetPlan {
         };
         let policy = session.context().policy;
         let is_claimed =
-            CreatedCollection::find_record_of_creation(&folder.obligations()?, name).is_some();
+            CreatedCollection::find_creation_obligation(&folder.obligations()?, name).is_some();
         let is_own = is_claimed || state.spec.identity.kind == JobKind::Copy;
         let same = if is_own && marks.left.is_some() {
-            identify_job_target(session, client, name, &marks, folder).await?
+            verify_job_target_identity(session, client, name, &marks, folder).await?
         } else {
-            self.identify_target(session, folder, &marks).await?
+            self.verify_target_identity(session, folder, &marks).await?
         };
 
-        let has_committed = self.has_committed_batches(earlier, &same)?;
+        let has_committed = self.earlier_job_may_have_written(earlier, &same)?;
         let of_others = || {
             let why = format!("collection `{name}` holds objects that do not belong to the job");
             let verb = self.rules.words.verb;
@@ -365,8 +369,12 @@ impl TargetPlan {
 
     /// True if the `earlier` job must be treated as having written to the target. That matters only if the target's
     /// identity, `same`, is unknown; otherwise the answer is always true.
-    fn has_committed_batches(&self, earlier: &Earlier, same: &IsSameCollection) -> Result<bool> {
-        let (folder, state) = earlier.job();
+    fn earlier_job_may_have_written(
+        &self,
+        earlier: &Earlier,
+        same: &IsSameCollection,
+    ) -> Result<bool> {
+        let (folder, state) = earlier.folder_and_state();
         Ok(match same {
             // A share (one task of a partitioned job) begins without witnesses.
             IsSameCollection::Unknown(IdentityDoubt::NoMarks(_)) if PLANNED.is_in(state) => false,

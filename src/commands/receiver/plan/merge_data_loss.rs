@@ -144,9 +144,9 @@ impl TargetPlan {
             let live = self.handle_for_existing_collection(session, found);
             let with_vectors = !hasher.hidden_vectors.is_empty();
             let policy = live.policy.clone();
-            let active = BTreeSet::from_iter(live.active_tenants().await?);
+            let active = BTreeSet::from_iter(live.fetch_active_tenants().await?);
             let existing = TargetObjectReader::new(live, hasher, with_vectors, None)?;
-            let mut pages = Pages::of(
+            let mut pages = Pages::new(
                 &policy,
                 "list ids",
                 &source,

@@ -78,9 +78,7 @@ impl<'a> TimeToLiveRule<'a> {
 
     /// The note that the time to live of every written object starts again. `None` unless the `target` schema counts
     /// lifetimes from the creation or update time, which a write resets.
-    pub fn note_that_writing_restarts_lifetimes(
-        target: &Definition,
-    ) -> Result<Option<&'static str>> {
+    pub fn restarted_lifetimes_note(target: &Definition) -> Result<Option<&'static str>> {
         let restarts = target.has_ttl()? && !TimeToLiveRule::counts_from_date_property(target)?;
         Ok(restarts.then_some(
             "the time to live starts again for every written object, because it gets new times",

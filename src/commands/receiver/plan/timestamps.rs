@@ -10,7 +10,7 @@ use crate::model::Definition;
 impl TargetRules {
     /// Returns a caution that sorting and filtering by creation or update time will give other results after the job,
     /// because the server sets new times. `None` unless the target's schema has `indexTimestamps`.
-    pub fn caution_about_new_timestamps(&self, target: &Definition) -> Result<Option<Caution>> {
+    pub fn new_timestamps_warning(&self, target: &Definition) -> Result<Option<Caution>> {
         let is_indexed = target.value()?["invertedIndexConfig"]["indexTimestamps"] == true;
         Ok(is_indexed.then(|| Caution {
             topic: "times",

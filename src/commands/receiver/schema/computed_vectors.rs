@@ -339,7 +339,7 @@ impl VectorComputation<'_> {
     /// The lines of the plan for `--revectorize`: which vectors the server computes, or why it computes fewer than the
     /// user may expect. `keeps_vectors` is false with `--skip-vectors`. `objects` gets the names that a vector may
     /// have, and returns a phrase for the objects that need it, or `None` if there are none.
-    pub fn plan_cautions_for_revectorize_flag(
+    pub fn revectorize_cautions(
         &self,
         models: &[VectorModelChange],
         keeps_vectors: bool,

@@ -58,7 +58,7 @@ impl MissingProperties {
     }
 
     /// The JSON bodies of the requests that create the missing properties, in the order of the schema.
-    pub fn bodies_of_add_property_requests(&self) -> &[Value] {
+    pub fn add_property_request_bodies(&self) -> &[Value] {
         &self.bodies
     }
 
@@ -139,13 +139,13 @@ pub(in crate::commands) fn check_schemas_can_merge(
 
 /// Describes the settings in which the collection to merge into differs from the `wanted` schema without preventing the
 /// merge, such as replication or the tuning of an index. The collection keeps these. `None` if there are none.
-pub(in crate::commands::receiver) fn describe_schema_differences_merge_allows(
+pub(in crate::commands::receiver) fn describe_tolerated_schema_differences(
     wanted: &Definition,
     found: &Definition,
 ) -> Result<Option<String>> {
     let mut differences = definition_holds(wanted, found)?;
     differences.retain(SettingDifference::is_operational);
-    Ok((!differences.is_empty()).then(|| describe_first_few_schema_differences(&differences)))
+    Ok((!differences.is_empty()).then(|| describe_first_five_differences(&differences)))
 }
 
 /// Refuses the collection `name` if its schema has `differences` from the source's schema. With `--force-schema` the
@@ -164,7 +164,7 @@ pub(in crate::commands::receiver) fn refuse_schema_differences_unless_forced(
     if differences.is_empty() {
         return Ok(());
     }
-    let list = describe_first_few_schema_differences(&differences);
+    let list = describe_first_five_differences(&differences);
     let origin = rules.words.origin;
     if rules.force_schema {
         session.warn(&format!(
@@ -195,7 +195,7 @@ pub(in crate::commands::receiver) fn refuse_schema_differences_unless_forced(
 
 /// Lists at most five differences between two schemas for a message, and counts the rest. If there are more, the least
 /// deeply nested ones are shown, because one such as the type of an index explains many inner ones.
-fn describe_first_few_schema_differences(differences: &[SettingDifference]) -> String {
+fn describe_first_five_differences(differences: &[SettingDifference]) -> String {
     const SHOWN: usize = 5;
     let mut sorted = differences.to_vec();
     if sorted.len() <= SHOWN {
@@ -244,8 +244,7 @@ impl Target<'_> {
         self.check_types_of_added_properties(&found)?;
         let definitions = (&self.definition, &found);
         let additions = check_schemas_can_merge(self.session, self.rules, &self.name, definitions)?;
-        if let Some(settings) = describe_schema_differences_merge_allows(&self.definition, &found)?
-        {
+        if let Some(settings) = describe_tolerated_schema_differences(&self.definition, &found)? {
             let name = &self.name;
             let origin = self.rules.words.origin;
             self.session.reporter.event(&Event::Note(&format!(
@@ -308,13 +307,13 @@ impl Target<'_> {
         self.guard.require_same_collection().await?;
         // After a crash the collection may have any subset of the new properties, so its schema cannot identify it.
         self.guard
-            .change_and_save_identity_marks(|marks| marks.definition = None)?;
+            .update_and_save_marks(|marks| marks.definition = None)?;
         for body in &additions.bodies {
             self.client.add_property(&self.name, body).await?;
         }
         let made = self.fetch_current_schema().await?;
         self.guard
-            .change_and_save_identity_marks(|marks| marks.definition = Some(made.clone()))?;
+            .update_and_save_marks(|marks| marks.definition = Some(made.clone()))?;
         Ok(made)
     }
 
@@ -384,7 +383,7 @@ mod tests {
         };
         let mut all = vec![at("/vectorIndexConfig/bq/cache"); 6];
         all.push(at("/vectorIndexType"));
-        let text = describe_first_few_schema_differences(&all);
+        let text = describe_first_five_differences(&all);
         assert!(
             text.starts_with("/vectorIndexType") && text.ends_with("; and 2 more"),
             "{text}"

@@ -88,7 +88,7 @@ impl Reshape {
 
     /// The lines of the plan that say which properties and vectors of `source` the conversion changes or drops, and
     /// that warn of names in the patch that look misspelt.
-    pub(in crate::commands) fn plan_cautions_about_object_conversion(
+    pub(in crate::commands) fn object_conversion_cautions(
         &self,
         source: &Definition,
         conversion: Option<&Conversion>,
@@ -201,7 +201,7 @@ impl Reshape {
     /// The hint for a schema patch that gives `properties` as a list and thereby leaves out properties that objects
     /// have. The hint shows the equivalent patch with changes by name. `omitted` holds the paths of the properties that
     /// are left out. `None` if the patch has no such list.
-    pub(in crate::commands) fn patch_by_name_hint(
+    pub(in crate::commands) fn hint_to_patch_by_name(
         &self,
         source: &Definition,
         omitted: &[String],

@@ -199,7 +199,7 @@ impl Reshape {
         if self.patch.is_none() && self.schema.is_none() {
             return Ok(());
         }
-        self.adapt_index_settings(source, wanted)?;
+        self.adapt_settings_to_index_type(source, wanted)?;
         let mut value = wanted.definition.value()?;
         let base = self.schema_with_new_property_names(self.schema.as_ref().unwrap_or(source))?;
         let mut old = base.value()?;
@@ -227,7 +227,11 @@ impl Reshape {
 
     /// For each vector index whose type the patch changes, removes the settings that only the old type has from the
     /// `wanted` schema. Adds a caution if the index thereby loses its compression.
-    fn adapt_index_settings(&self, source: &Definition, wanted: &mut WantedSchema) -> Result<()> {
+    fn adapt_settings_to_index_type(
+        &self,
+        source: &Definition,
+        wanted: &mut WantedSchema,
+    ) -> Result<()> {
         let Some(patch) = &self.patch else {
             return Ok(());
         };

@@ -69,7 +69,7 @@ pub(super) fn check_patched_schema(
         ));
     }
     if patch.get("properties").is_some() {
-        check_property_list(&class["properties"], "", "patch")?;
+        validate_property_list(&class["properties"], "", "patch")?;
     }
     for (name, vector) in class["vectorConfig"].as_object().into_iter().flatten() {
         if source["vectorConfig"][name].is_null() && vector["vectorizer"].is_null() {
@@ -92,7 +92,7 @@ pub(super) fn check_patched_schema(
     named
         .map(|it| it.1)
         .chain([patch])
-        .try_for_each(|it| check_index_and_distance(it, "patch"))?;
+        .try_for_each(|it| check_index_type_and_distance(it, "patch"))?;
     refuse_misplaced_patch_keys(source, patch)?;
     check_module_settings_take_effect(source, patch, patched)
 }
@@ -106,8 +106,8 @@ pub(in crate::commands) fn check_handwritten_schema(definition: &Definition) -> 
     let name = definition.name()?;
     definition
         .check_type_lists()
-        .and_then(|()| check_property_list(&class["properties"], "", "schema"))
-        .and_then(|()| vectors.try_for_each(|it| check_index_and_distance(it, "schema")))
+        .and_then(|()| validate_property_list(&class["properties"], "", "schema"))
+        .and_then(|()| vectors.try_for_each(|it| check_index_type_and_distance(it, "schema")))
         .map_err(|error| {
             error
                 .with_kind(Kind::TargetRefused)
@@ -145,7 +145,7 @@ fn check_distance_metric(vector: &Value, place: &str) -> Result<()> {
 
 /// Refuses an unknown distance metric or a misspelt index type in the settings of one vector. `place` is "patch" or
 /// "schema", for the message.
-fn check_index_and_distance(vector: &Value, place: &str) -> Result<()> {
+fn check_index_type_and_distance(vector: &Value, place: &str) -> Result<()> {
     check_distance_metric(vector, place)?;
     // A name that resembles no known index type is accepted, because a newer server may have that type.
     if let Some(name) = vector["vectorIndexType"]
@@ -236,7 +236,7 @@ fn check_module_settings_take_effect(
 /// Refuses invalid or duplicate names, missing types and invalid settings in a JSON list of properties, including
 /// nested ones. `within` is the path of the parent property with a trailing dot, or empty. `place` is "patch" or
 /// "schema" and chooses the wording, because only a patch can drop a property with null.
-fn check_property_list(list: &Value, within: &str, place: &str) -> Result<()> {
+fn validate_property_list(list: &Value, within: &str, place: &str) -> Result<()> {
     let is_patch = place == "patch";
     let mut names = BTreeSet::new();
     for property in list.as_array().into_iter().flatten() {
@@ -280,8 +280,8 @@ fn check_property_list(list: &Value, within: &str, place: &str) -> Result<()> {
                 },
             ));
         };
-        check_property_settings(&path, property, &kind, place)?;
-        check_property_list(&property["nestedProperties"], &format!("{path}."), place)?;
+        validate_property_settings(&path, property, &kind, place)?;
+        validate_property_list(&property["nestedProperties"], &format!("{path}."), place)?;
     }
     Ok(())
 }
@@ -297,7 +297,7 @@ pub(super) fn property_settings_without_name(property: &Value) -> Value {
 
 /// Refuses a property with a misspelt data type or tokenization, an index switch that is not a boolean, a setting that
 /// its type `kind` cannot have, or the type `object` without nested properties.
-fn check_property_settings(
+fn validate_property_settings(
     path: &str,
     property: &Value,
     kind: &PropertyType,

@@ -49,7 +49,7 @@ pub(in crate::commands) enum Ownership {
 impl CreatedCollection {
     /// Finds among a job's obligations the record that the job has created the collection `name`, or was about to.
     /// `None` if there is no such record.
-    pub fn find_record_of_creation<'o>(
+    pub fn find_creation_obligation<'o>(
         owed: &'o [Obligation],
         name: &CollectionName,
     ) -> Option<&'o Obligation> {
@@ -81,7 +81,7 @@ impl CreatedCollection {
     }
 
     /// Asks the server whether the collection with this name still exists and is the one that the job created.
-    pub async fn check_ownership(
+    pub async fn determine_ownership(
         &self,
         session: &Session,
         client: &Arc<Client>,
@@ -92,7 +92,7 @@ impl CreatedCollection {
         else {
             return Ok(Ownership::Missing);
         };
-        match identify_job_target(session, client, &self.name, &self.marks, folder).await? {
+        match verify_job_target_identity(session, client, &self.name, &self.marks, folder).await? {
             IsSameCollection::Yes(_) => return Ok(Ownership::Ours(found)),
             IsSameCollection::No(why) => return Ok(Ownership::NotIdentified(why)),
             // The job wrote objects that could be checked; if they are missing, this is probably another collection.
@@ -162,7 +162,7 @@ impl CreatedCollection {
 
 /// Asks whether the collection `name` is still the job's target. If the job has recorded its final counts, it may
 /// itself have deactivated the tenants of all witnesses; the check may then activate tenants, except in a dry run.
-pub(in crate::commands::receiver) async fn identify_job_target(
+pub(in crate::commands::receiver) async fn verify_job_target_identity(
     session: &Session,
     client: &Client,
     name: &CollectionName,
@@ -205,7 +205,7 @@ pub(super) async fn delete_created_collections(
     let mut found = Vec::new();
     let mut has_bare = false;
     for created in all {
-        match created.check_ownership(session, client, folder).await? {
+        match created.determine_ownership(session, client, folder).await? {
             Ownership::Missing => {}
             Ownership::Ours(_) => found.push(&created.name),
             Ownership::OnlyFirstBatches(_) if is_restart => found.push(&created.name),

@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::identity::{
-    IsSameCollection, identify_existing_collection, read_first_objects_as_witnesses, replicas,
-    witnesses_across_tenants,
+    IsSameCollection, identify_existing_collection, read_first_objects_as_witnesses,
+    read_witnesses_across_tenants, replicas,
 };
 use crate::commands::live::tenants::{TENANTS_PER_WINDOW, undo};
 use crate::commands::live::{lookup, obligations};
@@ -86,10 +86,7 @@ impl Target<'_> {
             doing: &format!("{verb} collection `{}`", self.name),
         });
         let made = match self.client.collection(&self.name).await? {
-            Collection::Found(definition) => {
-                self.accept_or_refuse_existing_collection(definition)
-                    .await?
-            }
+            Collection::Found(definition) => self.adopt_existing_collection(definition).await?,
             _ if self.rules.retried_since.is_some() => {
                 let what = format!("collection `{}` no longer exists", self.name);
                 return Err(Error::new(Kind::TargetRefused, what));
@@ -108,9 +105,9 @@ impl Target<'_> {
         replicas::record_missing_replicas(self.session, &self.client, &self.folder)?;
         if !self.rules.merge {
             let shards = self.guard.current_identity_marks().shards;
-            let claim = [self.record_of_creation(Vec::new())];
+            let claim = [self.creation_obligation(Vec::new())];
             self.folder
-                .exchange_obligations(&claim, Some(self.record_of_creation(shards)))?;
+                .replace_obligations(&claim, Some(self.creation_obligation(shards)))?;
         }
         // Only a merge counts existing objects: those in the job's own collection come from an earlier attempt.
         let mut counts = Vec::new();
@@ -129,7 +126,7 @@ impl Target<'_> {
     }
 
     /// The obligation which says that the job has created the target with these shards, or is about to create it.
-    fn record_of_creation(&self, shards: Vec<String>) -> Obligation {
+    fn creation_obligation(&self, shards: Vec<String>) -> Obligation {
         Obligation::CreatedCollection {
             url: self.client.address().to_owned(),
             name: self.name.to_string(),
@@ -139,8 +136,8 @@ impl Target<'_> {
 
     /// Takes an existing collection as the target and returns its completed schema. It must be the collection to merge
     /// into, or one that this job created before a crash or a lost reply; any other is refused.
-    async fn accept_or_refuse_existing_collection(&self, found: Definition) -> Result<Definition> {
-        let is_claimed = self.is_owned_by_job()?;
+    async fn adopt_existing_collection(&self, found: Definition) -> Result<Definition> {
+        let is_claimed = self.is_created_and_not_released()?;
         let is_ours =
             (is_claimed || !self.rules.merge) && self.was_created_by_this_job(&found).await?;
         if self.rules.merge && !is_ours {
@@ -186,15 +183,15 @@ impl Target<'_> {
         // Only a plain overwrite would erase the values of a new property without the user's consent.
         let is_replace = self
             .folder
-            .shared_state()?
+            .cached_state()?
             .spec
             .identity
             .setting("replace")
             .is_some();
         let erases = rules.on_conflict == ConflictPolicy::Overwrite && !is_replace;
         marks.may_gain_properties = rules.merge && (!erases || rules.force_schema);
-        if rules.merge && marks.need_witnesses() && marks.witnesses.is_empty() {
-            let source = live.new_object_source(Fields::Keys, live.active_tenants().await?);
+        if rules.merge && marks.relies_on_witnesses() && marks.witnesses.is_empty() {
+            let source = live.new_object_source(Fields::Keys, live.fetch_active_tenants().await?);
             marks.add_witnesses(
                 read_first_objects_as_witnesses(&live.policy.apart(), &source).await?,
             );
@@ -202,12 +199,14 @@ impl Target<'_> {
         if marks.witnesses.is_empty() && !borrowed.is_empty() {
             let first = Vec::from_iter(borrowed.into_iter().take(TENANTS_PER_WINDOW));
             marks.add_witnesses(
-                self.with_tenants_active(&first, Box::pin(witnesses_across_tenants(&live, &first)))
-                    .await?,
+                self.with_tenants_active(
+                    &first,
+                    Box::pin(read_witnesses_across_tenants(&live, &first)),
+                )
+                .await?,
             );
         }
-        self.guard
-            .change_and_save_identity_marks(|known| *known = marks)?;
+        self.guard.update_and_save_marks(|known| *known = marks)?;
         self.guard.mark_as_just_checked()
     }
 
@@ -226,7 +225,7 @@ impl Target<'_> {
         {
             IsSameCollection::Yes(_) => Ok(true),
             IsSameCollection::No(_) => Ok(false),
-            IsSameCollection::Unknown(_) => Ok(self.is_owned_by_job()?
+            IsSameCollection::Unknown(_) => Ok(self.is_created_and_not_released()?
                 && has_only_active_tenants(&self.client, &self.name, found).await?
                 // A job that has lost its journal has compared the objects with its source before it continued.
                 && (!self.rules.merge && JOURNAL_LOST.is_in(&self.folder.state()?)
@@ -259,9 +258,9 @@ impl Target<'_> {
         &self,
         definition: &serde_json::Value,
     ) -> Result<()> {
-        let is_first_attempt = !self.is_owned_by_job()?;
+        let is_first_attempt = !self.is_created_and_not_released()?;
         self.folder
-            .save_obligation(&self.record_of_creation(Vec::new()))?;
+            .save_obligation(&self.creation_obligation(Vec::new()))?;
         match self.client.create(definition).await {
             Err(error) if is_first_attempt && is_name_taken(&error) => {
                 // Another client has created the collection first. A later attempt must not take it for the job's own.
@@ -279,7 +278,7 @@ impl Target<'_> {
     /// committed batch. An empty collection with tenants cannot be identified, so it is deleted only by the process
     /// that created it, and only after an error of the kind `Incompatible`.
     async fn delete_own_empty_collection(&self, refused: &Error) -> Result<()> {
-        let is_claimed = self.is_owned_by_job()?;
+        let is_claimed = self.is_created_and_not_released()?;
         if !is_claimed || self.folder.state()?.tally.batches > 0 {
             return Ok(());
         }
@@ -359,11 +358,12 @@ impl Target<'_> {
             owed.place()
                 .is_some_and(|(_, name)| name == self.name.as_str())
         };
-        let owed = obligations::matching_obligations(&self.folder, &self.client, is_of_it)?;
+        let owed =
+            obligations::matching_obligations_at_server(&self.folder, &self.client, is_of_it)?;
         if owed.is_empty() {
             return Ok(());
         }
-        self.folder.exchange_obligations(&owed, None)
+        self.folder.replace_obligations(&owed, None)
     }
 
     /// Completes the schema of the job's own empty collection with `complete_created_schema`. If the
@@ -412,8 +412,8 @@ impl Target<'_> {
             // Named vectors beside an unnamed one are added by the update below, together with the properties' settings
             // for their modules. So the properties are taken from the schema before that update.
             let first = Definition::parse(creatable_as_it_is(asked)?.create.to_string())?;
-            for property in MissingProperties::between_schemas(&first, &found)?
-                .bodies_of_add_property_requests()
+            for property in
+                MissingProperties::between_schemas(&first, &found)?.add_property_request_bodies()
             {
                 self.client.add_property(&self.name, property).await?;
             }

@@ -25,9 +25,9 @@ use crate::weaviate::Collection;
 impl Target<'_> {
     /// Counts the objects in each active tenant of the target after all were written. Returns the counts, and records
     /// them so that a repeated command can tell whether the target has changed.
-    pub async fn record_final_counts(&self) -> Result<Vec<(Tenant, u64)>> {
+    pub async fn count_objects_and_record(&self) -> Result<Vec<(Tenant, u64)>> {
         let counts = self.object_counts_by_tenant(&self.definition).await?;
-        self.guard.change_and_save_identity_marks(|marks| {
+        self.guard.update_and_save_marks(|marks| {
             let tenants = Vec::new();
             let counts = counts.clone();
             marks.left = Some(FinishedContents { tenants, counts });
@@ -55,7 +55,7 @@ impl Target<'_> {
             true => self.client.tenants(&self.name).await?,
             false => Vec::new(),
         };
-        self.guard.change_and_save_identity_marks(|marks| {
+        self.guard.update_and_save_marks(|marks| {
             marks.definition = Some(definition);
             let counts = marks.left.take().map(|left| left.counts);
             let counts = counts.unwrap_or_default();
@@ -68,7 +68,7 @@ impl TargetPlan {
     /// Compares the target with what a finished job has recorded about it. Returns `None` if it is proven to be the
     /// same collection, with the same schema, tenants, tenant states and counts; otherwise the reason why not. With
     /// `may_grow`, applications may have added to the collection and changed the states of tenants.
-    pub async fn changes_since_finished_job(
+    pub async fn describe_change_since_job(
         &self,
         session: &Session,
         state: &State,
@@ -185,7 +185,7 @@ pub(in crate::commands) async fn are_finished_targets_unchanged(
             Some(it) => Some(format!("alias `{}` no longer leads to it", it.alias)),
             None => {
                 target
-                    .changes_since_finished_job(session, state, false)
+                    .describe_change_since_job(session, state, false)
                     .await?
             }
         };

@@ -9,11 +9,11 @@ use std::sync::Arc;
 
 use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::identity::{IdentityMarks, identify_collection};
-use crate::commands::live::indexes::read_writes_with_unknown_outcome;
+use crate::commands::live::indexes::read_recorded_doubts;
 use crate::commands::live::indexes::{IndexCheck, open_mender};
 use crate::commands::live::server::ServerHandle;
 use crate::commands::live::tenants::writes::OwnWritesFile;
-use crate::commands::receiver::conflicts::pending_references::add_pending_references;
+use crate::commands::receiver::conflicts::pending_references::write_pending_references;
 use crate::commands::session::server::Server;
 use crate::commands::session::{Session, notes};
 use crate::count::counted;
@@ -38,7 +38,7 @@ pub(in crate::commands) async fn complete_interrupted_writes(
     if folder.state()?.is_done {
         return Ok(());
     }
-    Box::pin(add_pending_references(session, server, folder)).await?;
+    Box::pin(write_pending_references(session, server, folder)).await?;
     // A job can be cancelled although its journal is damaged or its server is gone. The caller's final warning about
     // objects that searches may miss then applies.
     match Box::pin(reindex_interrupted_batches(session, server, folder)).await {
@@ -63,9 +63,7 @@ async fn reindex_interrupted_batches(
     let policy = session.first_contact_policy();
     for (member, name) in (0..).zip(state.spec.identity.targets()) {
         let lanes = Vec::from_iter(job.lanes.iter().filter(|it| it.member == member));
-        let mut keys = read_writes_with_unknown_outcome(folder, name)?
-            .unfinished()
-            .clone();
+        let mut keys = read_recorded_doubts(folder, name)?.unfinished().clone();
         for lane in lanes.iter().filter(|it| it.intent.is_some()) {
             keys.extend(ids.pending(lane.id)?.into_iter().flat_map(|it| it.keys));
         }
@@ -98,7 +96,7 @@ async fn reindex_interrupted_batches(
             continue;
         }
         let live = CollectionHandle::new(session, &client, &name, &definition);
-        let active = BTreeSet::from_iter(live.active_tenants().await?);
+        let active = BTreeSet::from_iter(live.fetch_active_tenants().await?);
         let keys = Vec::from_iter(keys.into_iter().filter(|it| active.contains(&it.tenant)));
         let mender = open_mender(&client, folder, &definition)?;
         let check = IndexCheck::new(session, client.clone(), definition)?;
@@ -107,11 +105,11 @@ async fn reindex_interrupted_batches(
             true => notes::job_start_millis(&state)? - SERVER_CLOCK_STEP_MS,
             false => i64::MIN,
         };
-        let mut written = Box::pin(check.keys_updated_since(&keys, since)).await?;
+        let mut written = Box::pin(check.fetch_keys_updated_since(&keys, since)).await?;
         if OwnWritesFile::exists(folder, &name)? {
             let own = OwnWritesFile::open(folder, &name)?;
             if has_references && notes::RECORDS_WRITES.is_in(&state) {
-                written = own.keys_with_recorded_writes_among(written.iter())?;
+                written = own.recorded_keys_among(written.iter())?;
             }
             own.record_write_start(&written)?;
         }

@@ -56,14 +56,14 @@ pub(in crate::commands) async fn undo_earlier_nudges_and_activations(
 }
 
 /// Refuses to resume or restart an earlier job if applications have begun to use its targets through an alias.
-pub(in crate::commands) async fn refuse_targets_in_use(
+pub(in crate::commands) async fn refuse_targets_used_through_alias(
     session: &Session,
     client: &Client,
     earlier: Option<&Earlier>,
 ) -> Result<()> {
     let (job, action) = match earlier {
-        Some(it) if it.continues() => (it.job(), JobAction::Resume),
-        Some(it) if it.fate == Fate::Restarts => (it.job(), JobAction::Restart),
+        Some(it) if it.will_be_resumed() => (it.folder_and_state(), JobAction::Resume),
+        Some(it) if it.fate == Fate::Restarts => (it.folder_and_state(), JobAction::Restart),
         _ => return Ok(()),
     };
     refuse_if_used_through_alias(session, client, job, action).await
@@ -71,19 +71,19 @@ pub(in crate::commands) async fn refuse_targets_in_use(
 
 /// Builds the questions that the user must confirm before a restart: one for each collection that the restart would
 /// delete and that may hold objects. Fails if such a collection is in use, or cannot be identified as the job's.
-pub(in crate::commands) async fn questions_before_restart(
+pub(in crate::commands) async fn restart_confirmation_questions(
     session: &Session,
     client: &Arc<Client>,
     earlier: &Earlier,
 ) -> Result<Vec<Question>> {
-    let (folder, state) = earlier.job();
+    let (folder, state) = earlier.folder_and_state();
     let version = lookup::connect_and_check_version(session, client).await?;
-    refuse_targets_in_use(session, client, Some(earlier)).await?;
+    refuse_targets_used_through_alias(session, client, Some(earlier)).await?;
     let job = &state.job;
-    let noun = state.spec.identity.noun();
+    let noun = state.spec.identity.noun_for_messages();
     let mut questions = Vec::new();
     for created in CreatedCollection::all_of_job(folder, state)? {
-        let definition = match created.check_ownership(session, client, folder).await? {
+        let definition = match created.determine_ownership(session, client, folder).await? {
             Ownership::Missing | Ownership::EmptyAndUnproven => continue,
             Ownership::NotIdentified(why) => return Err(created.not_identified_error(state, &why)),
             Ownership::Ours(definition) | Ownership::OnlyFirstBatches(definition) => definition,
@@ -112,8 +112,8 @@ pub(in crate::commands) async fn questions_before_restart(
 /// `targets`.
 ///
 /// An empty collection that cannot be proven to be the earlier job's is kept and used. In that case the earlier job's
-/// obligations are returned for the new job to take over, and the caller must skip [`check_writable`].
-pub(in crate::commands) async fn delete_restarted_targets(
+/// obligations are returned for the new job to take over, and the caller must skip [`check_targets_new_or_mergeable`].
+pub(in crate::commands) async fn delete_created_targets_on_restart(
     session: &Session,
     client: &Arc<Client>,
     targets: &mut [&mut TargetPlan],
@@ -122,12 +122,13 @@ pub(in crate::commands) async fn delete_restarted_targets(
     let Some(earlier) = earlier.filter(|it| it.fate == Fate::Restarts) else {
         return Ok(None);
     };
-    let (folder, state) = earlier.job();
+    let (folder, state) = earlier.folder_and_state();
     let all = CreatedCollection::all_of_job(folder, state)?;
     let owed = obligations::obligations_at_server(folder, client)?;
     let has_bare = delete_created_collections(session, client, &all, (folder, state), true).await?;
     let created = Vec::from_iter(all.iter().map(|it| &it.name));
-    obligations::undo_cancelled_job_except(session, (folder, state), client, &created).await?;
+    obligations::undo_cancelled_job_except_collections(session, (folder, state), client, &created)
+        .await?;
     if has_bare {
         return Ok(Some(owed));
     }
@@ -138,7 +139,7 @@ pub(in crate::commands) async fn delete_restarted_targets(
 }
 
 /// Fails unless each target is either a new collection or one that the job may merge into.
-pub(in crate::commands) async fn check_writable(
+pub(in crate::commands) async fn check_targets_new_or_mergeable(
     session: &Session,
     targets: &[&mut TargetPlan],
     earlier: Option<&Earlier>,
@@ -288,7 +289,7 @@ impl<'a> Target<'a> {
 
 /// Checks that a job may be cancelled, and returns the client for its target server. Refuses a server other than the
 /// job's and, with `remove_target`, targets that applications use through an alias.
-pub(in crate::commands) async fn check_cancel_is_safe(
+pub(in crate::commands) async fn checked_client_for_cancel(
     session: &Session,
     server: &Server,
     folder: &JobFolder,
@@ -323,7 +324,7 @@ pub(in crate::commands) async fn cancel_restore_or_copy(
         || !folder.obligations()?.is_empty()
         || undo::has_tenant_changes_to_undo(&folder, state)?
     {
-        let client = &check_cancel_is_safe(session, server, &folder, remove_target).await?;
+        let client = &checked_client_for_cancel(session, server, &folder, remove_target).await?;
         indexes::undo_nudges(session, client, &folder).await?;
         let all = CreatedCollection::all_of_job(&folder, state)?;
         if remove_target {
@@ -344,7 +345,13 @@ pub(in crate::commands) async fn cancel_restore_or_copy(
                 || missing.contains(&it.name) && !it.marks.has_shards_witnesses_or_schema()
         };
         let gone = Vec::from_iter(all.iter().filter(is_gone).map(|it| &it.name));
-        obligations::undo_cancelled_job_except(session, (&folder, state), client, &gone).await?;
+        obligations::undo_cancelled_job_except_collections(
+            session,
+            (&folder, state),
+            client,
+            &gone,
+        )
+        .await?;
         // Tenants are deactivated last, because only active tenants identify a collection.
         undo::restore_tenant_states(session, client, &folder, state).await?;
     }

@@ -19,12 +19,12 @@ impl Target<'_> {
     /// The first window has all tenants that are active anyway, if there are any; each of the others has a few of the
     /// job's inactive tenants. Each window is sorted, and none is empty.
     pub async fn divide_tenants_into_activation_windows(&self) -> Result<Vec<Vec<Tenant>>> {
-        let (active, inactive) = self.active_and_inactive_tenants().await?;
+        let (active, inactive) = self.deactivate_idle_and_partition_tenants().await?;
         let mut windows = vec![active];
         windows.extend(
             self.inactive
                 .window_size()
-                .divide(inactive.iter(), |_| true),
+                .divide_into_windows(inactive.iter(), |_| true),
         );
         windows.retain(|it| !it.is_empty());
         Ok(windows)
@@ -32,7 +32,9 @@ impl Target<'_> {
 
     /// Returns two groups of the target's tenants: the sorted ones that are active anyway, and those that the job keeps
     /// inactive. Tenants of the second group that are still active are deactivated first.
-    pub async fn active_and_inactive_tenants(&self) -> Result<(Vec<Tenant>, BTreeSet<Tenant>)> {
+    pub async fn deactivate_idle_and_partition_tenants(
+        &self,
+    ) -> Result<(Vec<Tenant>, BTreeSet<Tenant>)> {
         if !self.definition.has_tenants()? {
             return Ok((vec![Tenant::NONE], BTreeSet::new()));
         }
@@ -67,7 +69,7 @@ impl Target<'_> {
 
     /// The inactive tenants that a reader of the whole target must activate, with the job folder in which the reader
     /// records that. Those that are still active are deactivated first.
-    pub async fn tenants_reader_must_activate(&self) -> Result<TenantsToActivate> {
+    pub async fn deactivate_tenants_for_reader(&self) -> Result<TenantsToActivate> {
         Ok(TenantsToActivate {
             tenants: self.deactivate_and_list_inactive_tenants().await?,
             folder: self.folder.clone(),

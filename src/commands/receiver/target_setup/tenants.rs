@@ -64,7 +64,7 @@ pub(in crate::commands) struct SkippedAliases {
 
 impl SkippedAliases {
     /// Sentences for the report that name the aliases which were not created, one sentence for each reason.
-    pub fn explanations(&self) -> Vec<String> {
+    pub fn describe_for_report(&self) -> Vec<String> {
         let SkippedAliases { taken, unknown } = self;
         let mut sentences = Vec::new();
         if !taken.is_empty() {
@@ -155,7 +155,7 @@ impl Target<'_> {
                     &self.client,
                     alias,
                     &self.name,
-                    self.address_if_copy(),
+                    self.server_address_if_copy(),
                 )
                 .await?;
                 left.taken.push(alias.clone());
@@ -190,7 +190,7 @@ impl Target<'_> {
             ));
         }
         self.inactive.create_missing_tenants().await?;
-        change::ensure_tenant_states(&self.client, &self.name, others).await?;
+        change::set_differing_tenant_states(&self.client, &self.name, others).await?;
         obligations::undo_changes_without_identity_check(
             self.session,
             &self.folder,
@@ -210,14 +210,14 @@ impl Target<'_> {
 
     /// The address of the target's server if the job is a copy; `None` for a restore. A command that a copy prints
     /// needs this address, because the copy's connection flags lead to its source.
-    fn address_if_copy(&self) -> Option<&str> {
+    fn server_address_if_copy(&self) -> Option<&str> {
         let is_copy = self.rules.words.verb == RestoreOrCopyWording::COPY.verb;
         is_copy.then(|| self.client.address())
     }
 
     /// True if the target may have existing inactive tenants that the job must activate, as in a merge or a resumed
     /// job. Otherwise all tenants are the job's own, and nobody has had the time to deactivate one.
-    pub(in crate::commands::receiver) fn may_borrow_tenants(&self) -> Result<bool> {
+    pub(in crate::commands::receiver) fn may_need_to_borrow_tenants(&self) -> Result<bool> {
         Ok((self.rules.merge || self.is_resumed) && self.definition.has_tenants()?)
     }
 
@@ -238,7 +238,7 @@ impl Target<'_> {
         }
         self.inactive.create_missing_tenants().await?;
         unlisted = &unlisted - &names(self.client.tenants(&self.name).await?);
-        presence::deleted_tenants(&self.client, &self.name, &Vec::from_iter(unlisted)).await
+        presence::find_deleted_tenants(&self.client, &self.name, &Vec::from_iter(unlisted)).await
     }
 
     /// Counts the objects of the target in all its active tenants together, or in the whole collection if it has no
@@ -274,7 +274,7 @@ impl Target<'_> {
     pub async fn confirm_grpc_reaches_same_server(&self) -> Result<()> {
         let tenants = self
             .collection_handle(&self.definition)
-            .active_tenants()
+            .fetch_active_tenants()
             .await?;
         let Some(tenant) = tenants.first() else {
             return Ok(());

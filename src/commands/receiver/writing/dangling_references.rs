@@ -71,7 +71,7 @@ impl<'a> DanglingReferenceFinder<'a> {
         for (key, original) in originals {
             if let Some(copy) = copies
                 .get(key)
-                .filter(|it| !original.is_matched_by_existing_object(it))
+                .filter(|it| !original.equals_existing_object(it))
                 && self
                     .lacks_only_dangling_references(key, original, copy)
                     .await?

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::commands::live::tenants::inactive::group_tenants_to_activate_together;
+use crate::commands::live::tenants::inactive::group_tenants_into_windows;
 use crate::commands::receiver::Target;
 use crate::error::Result;
 use crate::job::{Bounds, Lane};
@@ -50,10 +50,9 @@ impl Target<'_> {
             };
             let is_inactive =
                 |tenant: &Tenant| self.referred.iter().any(|it| it.manages_tenant(tenant));
-            for window in group_tenants_to_activate_together(
-                page.keys.iter().map(|it| &it.tenant),
-                is_inactive,
-            ) {
+            for window in
+                group_tenants_into_windows(page.keys.iter().map(|it| &it.tenant), is_inactive)
+            {
                 let _in_use = self
                     .activate_tenants_in_collections(&self.referred, &window)
                     .await?;
@@ -64,7 +63,7 @@ impl Target<'_> {
         mender.finish(&page.keys)?;
         let mut stored = page.keys.clone();
         stored.retain(|key| !rejected.contains(key));
-        self.replicate_objects(stored, Effect::Written).await?;
+        self.ensure_replicas_agree(stored, Effect::Written).await?;
         Ok(IncompleteObjects { refused, unlinked })
     }
 }

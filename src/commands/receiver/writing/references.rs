@@ -56,7 +56,7 @@ impl Target<'_> {
             .rules
             .preserved_target_only_properties(&self.definition, &made.definition)?;
         let differs = self.rules.force_schema || !others.is_empty();
-        let mut keys = file.between(None, None);
+        let mut keys = file.reader_for_range(None, None);
         let mut ids = String::new();
         let mut count = 0;
         let mut commands = Vec::new();

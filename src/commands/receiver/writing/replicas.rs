@@ -10,7 +10,7 @@ use crate::commands::listing::key_merge::{Following, KeyStream};
 use crate::commands::live::identity::replicas;
 use crate::commands::live::lookup;
 use crate::commands::live::tenants::TENANTS_PER_WINDOW;
-use crate::commands::live::tenants::inactive::group_tenants_to_activate_together;
+use crate::commands::live::tenants::inactive::group_tenants_into_windows;
 use crate::commands::receiver::Target;
 use crate::error::{Error, Result};
 use crate::event::{Event, Notice};
@@ -30,7 +30,7 @@ impl Target<'_> {
     /// Makes sure that every replica of the target has all `written` objects. The check continues where the `progress`
     /// of an earlier attempt ends; if progress is recorded, the keys must be sorted. Inactive tenants are left out
     /// unless `with_inactive`. Waits for a node that is down.
-    pub async fn check_replicas_of_written(
+    pub async fn replicate_all_written_objects(
         &self,
         written: impl KeyStream<Error = Error>,
         progress: StageProgress,
@@ -44,13 +44,13 @@ impl Target<'_> {
         lookup::wait_for_shard_names(self.session, &self.client, &self.name, &self.definition)
             .await?;
         // Tenants that others have deactivated or deleted are skipped here; the job reports them elsewhere.
-        let (active, inactive) = self.active_and_inactive_tenants().await?;
+        let (active, inactive) = self.deactivate_idle_and_partition_tenants().await?;
         let mut tenants: BTreeSet<Tenant> = active.into_iter().collect();
         tenants.extend(inactive.into_iter().filter(|_| with_inactive));
-        let progress = progress.outlasting_writes();
-        progress.cover_tenants(&tenants)?;
-        let mut walk = progress.resume(|(): ()| {})?;
-        if walk.rest().is_none() {
+        let progress = progress.kept_valid_after_writes();
+        progress.declare_covered_tenants(&tenants)?;
+        let mut walk = progress.resume_key_walk(|(): ()| {})?;
+        if walk.remaining_keys().is_none() {
             return Ok(());
         }
         let mut written = Following::after_key(walk.cursor(), written);
@@ -64,8 +64,8 @@ impl Target<'_> {
             if keys.len() == OBJECTS_PER_REPLICA_CHECK
                 || is_next_tenant && tenants_in_group == TENANTS_PER_WINDOW
             {
-                self.activate_tenants_and_replicate_objects(&keys).await?;
-                walk.record_until(keys.last(), &())?;
+                self.replicate_with_tenants_active(&keys).await?;
+                walk.record_step_until(keys.last(), &())?;
                 done += std::mem::take(&mut keys).len() as u64;
                 tenants_in_group = 0;
                 self.session.reporter.notice(Notice::Counted(done, None));
@@ -73,23 +73,22 @@ impl Target<'_> {
             tenants_in_group += usize::from(is_next_tenant || keys.is_empty());
             keys.push(key);
         }
-        self.activate_tenants_and_replicate_objects(&keys).await?;
-        walk.record_until(None, &())
+        self.replicate_with_tenants_active(&keys).await?;
+        walk.record_step_until(None, &())
     }
 
     /// Makes sure that every replica has these written objects. Their inactive tenants are activated for the check, a
     /// few at a time.
-    async fn activate_tenants_and_replicate_objects(&self, keys: &[Key]) -> Result<()> {
-        let windows =
-            group_tenants_to_activate_together(keys.iter().map(|key| &key.tenant), |it| {
-                self.inactive.manages_tenant(it)
-            });
+    async fn replicate_with_tenants_active(&self, keys: &[Key]) -> Result<()> {
+        let windows = group_tenants_into_windows(keys.iter().map(|key| &key.tenant), |it| {
+            self.inactive.manages_tenant(it)
+        });
         for window in windows {
             let mut some = keys.to_vec();
             some.retain(|key| window.binary_search(&key.tenant).is_ok());
             self.with_tenants_active(
                 &window,
-                Box::pin(self.replicate_objects(some, Effect::Written)),
+                Box::pin(self.ensure_replicas_agree(some, Effect::Written)),
             )
             .await?;
         }
@@ -98,7 +97,7 @@ impl Target<'_> {
 
     /// Makes sure that all replicas of the target agree about these objects: each has the same version, or none has the
     /// object. The tenants must be active. Does nothing if the target has no replicas to check.
-    pub async fn replicate_objects(&self, mut keys: Vec<Key>, effect: Effect) -> Result<()> {
+    pub async fn ensure_replicas_agree(&self, mut keys: Vec<Key>, effect: Effect) -> Result<()> {
         if !self.has_replicas() {
             return Ok(());
         }
@@ -110,7 +109,9 @@ impl Target<'_> {
         let rewritten = policy.run("check the replicas", spread).await?;
         policy.progress.touch();
         if !rewritten.is_empty() {
-            self.forget_results(&rewritten.iter().map(|it| it.tenant.clone()).collect())?;
+            self.forget_tenant_check_results(
+                &rewritten.iter().map(|it| it.tenant.clone()).collect(),
+            )?;
             self.inactive.record_intended_writes(&rewritten)?;
             let tell = || self.guard.wrote(rewritten.clone());
             policy.run("read written objects", tell).await?;

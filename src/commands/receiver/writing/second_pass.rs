@@ -29,7 +29,7 @@ pub(in crate::commands) enum FirstPassOutcome {
 }
 
 impl FirstPassOutcome {
-    pub fn from_written_and_rejected_flags(is_written: bool, is_rejected: bool) -> Self {
+    pub fn from_written_or_rejected(is_written: bool, is_rejected: bool) -> Self {
         match (is_written, is_rejected) {
             (true, _) => FirstPassOutcome::Written,
             (false, true) => FirstPassOutcome::Rejected,

@@ -56,7 +56,7 @@ impl SinkFactory<'_> {
             target.guard.clone(),
         )?;
         mender.follow(self.made)?;
-        let may_delete = !target.rules.merge && target.is_owned_by_job()?;
+        let may_delete = !target.rules.merge && target.is_created_and_not_released()?;
         let sink = sink.mending_with(mender.clone(), may_delete);
         Ok(sink.requiring(self.requirements.clone().without(properties)))
     }
@@ -108,7 +108,7 @@ impl SinkFactory<'_> {
         let resolver = ConflictResolver::new(self.target, existing, self.updated_until, scope)?;
         let equal = self.known_equal.as_deref().map(Versions::open);
         Ok(Some(Arc::new(
-            resolver.with_known_equal(equal.transpose()?),
+            resolver.with_known_equal_objects(equal.transpose()?),
         )))
     }
 

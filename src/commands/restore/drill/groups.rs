@@ -15,7 +15,7 @@ type DrillGroup = BTreeMap<CollectionName, PathBuf>;
 
 /// The options of one drill for each group of collections that refer to each other, among the archives at `paths`.
 /// `find` returns the archive of a further collection that they refer to. Blocks while it opens the archives.
-pub(crate) fn drill_groups(
+pub(crate) fn group_archives_by_references(
     session: &Session,
     destination: &Path,
     mut paths: Vec<PathBuf>,

@@ -43,8 +43,8 @@ use crate::journal::{
 };
 use crate::model::CollectionName;
 use crate::weaviate::{Collection, Role};
-pub(crate) use groups::drill_groups;
-pub(in crate::commands) use scratch::is_scratch;
+pub(crate) use groups::group_archives_by_references;
+pub(in crate::commands) use scratch::is_scratch_collection;
 use verb::Drill;
 pub(crate) use verb::DrillResult;
 
@@ -68,7 +68,7 @@ const RESULTS: JobRecord<OneFile, Vec<DrillResult>> = JobRecord {
 const WITNESSES: usize = 16;
 
 /// Runs the drill of one group of collections that refer to each other, and returns its outcome.
-pub(in crate::commands) fn drill<'a>(
+pub(in crate::commands) fn run_drill<'a>(
     driver: &'a Driver<'a>,
     server: &'a Server,
     options: &'a DrillOptions,
@@ -76,9 +76,9 @@ pub(in crate::commands) fn drill<'a>(
     Box::pin(async move {
         let session = driver.session;
         let requests = options.archives.iter();
-        let requests = requests.map(|path| restore_options(session, options, path));
+        let requests = requests.map(|path| scratch_restore_options(session, options, path));
         let mut restore =
-            RestoreOperation::open(session, server, requests.collect::<Result<_>>()?)?;
+            RestoreOperation::open_archives(session, server, requests.collect::<Result<_>>()?)?;
         restore.destinations = driver.new_archives.map(|it| it.destinations.clone());
         let (identity, key) = (&mut restore.group.identity, drill_job_key(options)?);
         (identity.source, identity.target) = (key.source, key.target);
@@ -113,7 +113,7 @@ fn drill_job_key(options: &DrillOptions) -> Result<Identity> {
 
 /// The options that restore the archive at `path` into its scratch collection. Because that collection has a new name,
 /// no alias is created.
-fn restore_options(
+fn scratch_restore_options(
     session: &Session,
     options: &DrillOptions,
     path: &std::path::Path,
@@ -151,12 +151,12 @@ fn restore_options(
 }
 
 /// The results of the last finished drill of a group.
-pub(in crate::commands) fn last_results(
+pub(in crate::commands) fn last_drill_results(
     session: &Session,
     options: &DrillOptions,
 ) -> Result<Vec<DrillResult>> {
     let (key, mut all) = (drill_job_key(options)?, Vec::new());
-    for listed in session.state.last_jobs_about(&key)? {
+    for listed in session.state.candidate_jobs_for_identity(&key)? {
         let is_it = |job: &State| job.is_done && job.spec.identity.is_about_the_same(&key);
         if listed.state.as_ref().is_ok_and(is_it) {
             all.extend(RESULTS.read_unlocked(&session.state, &listed.id)?);
@@ -169,7 +169,7 @@ pub(in crate::commands) fn last_results(
 }
 
 /// Deletes the scratch collections of an unfinished drill, and then the job.
-pub(in crate::commands) async fn cancel(
+pub(in crate::commands) async fn cancel_drill(
     session: &Session,
     server: &Server,
     folder: JobFolder,
@@ -180,7 +180,7 @@ pub(in crate::commands) async fn cancel(
         check_server_address_unchanged(session, &folder.state()?, &client)?;
         scratch::delete_job_scratches(session, &client, &folder).await?;
     }
-    restore::cancel(session, server, folder, archives, false).await
+    restore::cancel_restore(session, server, folder, archives, false).await
 }
 
 struct DrillOperation<'a> {
@@ -190,17 +190,21 @@ struct DrillOperation<'a> {
 
 impl DrillOperation<'_> {
     /// Shows the plan of the drill, and refuses a server or an API key that cannot be used for a drill.
-    async fn check_drill(&self, group: &[ArchivePlan], earlier: Option<&Earlier>) -> Result<()> {
+    async fn show_plan_and_check_server(
+        &self,
+        group: &[ArchivePlan],
+        earlier: Option<&Earlier>,
+    ) -> Result<()> {
         let (session, client) = (self.restore.session, &self.restore.client);
         let scratch: Vec<&str> = group.iter().map(|it| it.target.name.as_str()).collect();
         let mut plan = Plan::new(format!("drill `{}`", join_collection_names(group)));
         plan.typed("scratch collections", scratch.join(", "), scratch.clone());
         session.show_plan(&plan);
         let is_allowed =
-            self.options.settings.same_cluster || earlier.is_some_and(Earlier::continues);
+            self.options.settings.same_cluster || earlier.is_some_and(Earlier::will_be_resumed);
         for planned in group {
             let name = &planned.archive.header().collection;
-            if !is_allowed && is_own_cluster(session, planned).await? {
+            if !is_allowed && is_archive_from_target(session, planned).await? {
                 let message = format!(
                     "the archive of `{name}` comes from the cluster at {}, and a drill there would hold a second copy of the collection in the server's memory",
                     client.address()
@@ -234,7 +238,7 @@ impl DrillOperation<'_> {
 
     /// Makes sure that no scratch collection has this `name`. One that exists belongs to another drill, so it is
     /// deleted with `--restart` and refused otherwise.
-    async fn free_scratch_name(&self, name: &CollectionName) -> Result<()> {
+    async fn delete_or_refuse_existing_scratch(&self, name: &CollectionName) -> Result<()> {
         let (session, client) = (self.restore.session, &self.restore.client);
         let there = session.server_handle(client).collection(name);
         if matches!(there.await?, Collection::Missing) {
@@ -267,10 +271,10 @@ impl Operation for DrillOperation<'_> {
     async fn check_source_and_undo_changes(&self, earlier: &mut Earlier) -> Result<()> {
         let state = &earlier.state;
         let is_outdated = state.spec.identity != *self.job_key();
-        if earlier.continues() && (is_outdated || ABANDONED.is_in(state)) {
-            earlier.fate = restart_fate(state);
+        if earlier.will_be_resumed() && (is_outdated || ABANDONED.is_in(state)) {
+            earlier.fate = start_over_decision(state);
         }
-        let spent = seconds_spent(state, state.updated.parse().ok())?;
+        let spent = seconds_in_all_attempts(state, state.updated.parse().ok())?;
         let noted = earlier.folder.update_state(|state| {
             SPENT.set(state, &spent);
             SINCE.set(state, &Timestamp::now());
@@ -283,7 +287,7 @@ impl Operation for DrillOperation<'_> {
     }
 
     async fn dry_run(&self, group: &Vec<ArchivePlan>, earlier: Option<&Earlier>) -> Result<()> {
-        self.check_drill(group, earlier).await?;
+        self.show_plan_and_check_server(group, earlier).await?;
         self.restore.dry_run(group, earlier).await
     }
 
@@ -292,7 +296,7 @@ impl Operation for DrillOperation<'_> {
         group: &Vec<ArchivePlan>,
         earlier: Option<&Earlier>,
     ) -> Result<()> {
-        self.check_drill(group, earlier).await?;
+        self.show_plan_and_check_server(group, earlier).await?;
         self.restore.show_and_check_plan(group, earlier).await
     }
 
@@ -311,7 +315,7 @@ impl Operation for DrillOperation<'_> {
         {
             // Nobody needs what is in a scratch collection, so starting over only costs time.
             Err(error) if matches!(error.kind(), Kind::Mismatch | Kind::TargetRefused) => {
-                Ok(restart_fate(&earlier.state))
+                Ok(start_over_decision(&earlier.state))
             }
             fate => fate,
         }
@@ -332,7 +336,8 @@ impl Operation for DrillOperation<'_> {
             .await?;
         }
         for planned in &*group {
-            self.free_scratch_name(&planned.target.name).await?;
+            self.delete_or_refuse_existing_scratch(&planned.target.name)
+                .await?;
         }
         Ok(Vec::new())
     }
@@ -352,7 +357,7 @@ impl Operation for DrillOperation<'_> {
     async fn run_job(&mut self, group: Vec<ArchivePlan>, claimed: ClaimedJob) -> Result<Outcome> {
         let (session, client) = (self.restore.session, &self.restore.client);
         for planned in &group {
-            scratch::record_obligation(client, &claimed.folder, &planned.target.name)?;
+            scratch::record_deletion_obligation(client, &claimed.folder, &planned.target.name)?;
         }
         let now = Timestamp::now();
         claimed
@@ -363,11 +368,13 @@ impl Operation for DrillOperation<'_> {
             session,
             client: client.clone(),
             min_recall: self.options.settings.min_recall,
-            restore: restore::build_verb(session, group, &claimed)?,
+            restore: restore::build_restore_verb(session, group, &claimed)?,
         };
         match session.run_job(&drill, claimed, &subject).await {
-            Ok(summary) => drill.complete_report(&summary).map(|()| summary.into()),
-            Err(error) => Err(drill.abandon(error).await),
+            Ok(summary) => drill
+                .add_results_to_report(&summary)
+                .map(|()| summary.into()),
+            Err(error) => Err(drill.clean_up_after_error(error).await),
         }
     }
 }
@@ -380,13 +387,13 @@ fn join_collection_names(group: &[ArchivePlan]) -> String {
 }
 
 /// The decision that the unfinished drill `job` is replaced by a new one, with the message for the user.
-fn restart_fate(job: &State) -> Fate {
+fn start_over_decision(job: &State) -> Fate {
     let why = format!("job {} cannot continue; the drill starts over", job.job);
     Fate::Replaced(Some(why))
 }
 
 /// The seconds that the drill has worked in all attempts, if the last attempt has worked until `until`.
-fn seconds_spent(job: &State, until: Option<Timestamp>) -> Result<f64> {
+fn seconds_in_all_attempts(job: &State, until: Option<Timestamp>) -> Result<f64> {
     let last_run = SINCE.of(job)?.zip(until);
     let last_run = last_run.map_or(0.0, |(since, until)| {
         until.duration_since(since).as_secs_f64()
@@ -396,14 +403,14 @@ fn seconds_spent(job: &State, until: Option<Timestamp>) -> Result<f64> {
 
 /// True if the archive comes from the target server: it has this server's address, or the server has the very
 /// collection that was archived. A restored collection has other shards, and its objects have other creation times.
-async fn is_own_cluster(session: &Session, planned: &ArchivePlan) -> Result<bool> {
+async fn is_archive_from_target(session: &Session, planned: &ArchivePlan) -> Result<bool> {
     let (header, client) = (planned.archive.header(), &planned.target.client);
     if header.options.cluster == client.address() {
         return Ok(true);
     }
     let policy = session.context().policy;
-    let mut marks = IdentityMarks::of_shards(header.options.shards());
-    if marks.need_witnesses() {
+    let mut marks = IdentityMarks::from_shard_names(header.options.shards());
+    if marks.relies_on_witnesses() {
         let source = planned.archive.source();
         let mut keys = Keys::of(&policy, &source);
         // The restore reports an archive that cannot be read.

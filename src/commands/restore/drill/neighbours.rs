@@ -37,7 +37,7 @@ impl Distance {
 
     /// Normalises a stored vector as the server does, which [`Search::consider_neighbour`] requires. The server takes
     /// the rows of a multi-vector as they are.
-    pub fn normalise_stored(self, vector: &mut Embedding) {
+    pub fn normalise_stored_vector(self, vector: &mut Embedding) {
         if vector.row_length.is_none() {
             self.normalise_query(vector);
         }
@@ -103,7 +103,7 @@ pub(super) struct Search {
     found: Vec<(ObjectId, Option<f32>)>,
     /// The distances of the nearest objects seen so far, in ascending order.
     nearest: Vec<f32>,
-    /// True if a distance was kept since [`Search::take_change`] was last called.
+    /// True if a distance was kept since [`Search::take_changed_distances`] was last called.
     is_changed: bool,
 }
 
@@ -157,7 +157,7 @@ impl Search {
     }
 
     /// Returns all distances that this search has kept, or `None` if they have not changed since the last call.
-    pub fn take_change(&mut self) -> Option<Distances> {
+    pub fn take_changed_distances(&mut self) -> Option<Distances> {
         std::mem::take(&mut self.is_changed).then(|| Distances {
             found: self.found.iter().map(|it| it.1.map(f32::to_bits)).collect(),
             nearest: self.nearest.iter().map(|it| it.to_bits()).collect(),
@@ -165,7 +165,7 @@ impl Search {
     }
 
     /// Replaces the distances of this search with those that it had kept in an `earlier` attempt.
-    pub fn set_distances(&mut self, earlier: Distances) {
+    pub fn restore_recorded_distances(&mut self, earlier: Distances) {
         for ((_, known), bits) in self.found.iter_mut().zip(earlier.found) {
             *known = bits.map(f32::from_bits);
         }

@@ -56,7 +56,7 @@ type IndexesByName = BTreeMap<String, RecallSample>;
 
 impl RecallSample {
     /// The recall of this index, whose name is `vector`, or `None` if no sampled object has a neighbour.
-    fn recall(self, vector: String) -> Option<Recall> {
+    fn into_recall(self, vector: String) -> Option<Recall> {
         let expected: usize = self.searches.iter().map(Search::true_neighbour_count).sum();
         let hits: usize = self
             .searches
@@ -77,9 +77,9 @@ pub(super) async fn measure_recall(
     member: &CollectionRestore<'_>,
     facts: &MemberFacts,
 ) -> Result<Vec<Recall>> {
-    let source = member.open_source(facts).await?;
+    let source = member.open_archive_source(facts).await?;
     let mut indexes = BTreeMap::new();
-    for index in Indexes::of(&facts.creation_result()?.definition)?.vectors {
+    for index in Indexes::of(&facts.create_stage_result()?.definition)?.vectors {
         let (vector, distance_name) = (index.name, index.distance);
         let Some(distance) = Distance::from_name(&distance_name) else {
             member.session.warn(&format!(
@@ -96,40 +96,44 @@ pub(super) async fn measure_recall(
         indexes.insert(vector, index);
     }
     if !indexes.is_empty() {
-        draw_samples(member, &source, &mut indexes).await?;
-        complete_samples(member, facts, &mut indexes).await?;
+        sample_archive_vectors(member, &source, &mut indexes).await?;
+        reread_sampled_vectors(member, facts, &mut indexes).await?;
         indexes.retain(|_, index| !index.sample.is_empty());
     }
     if !indexes.is_empty() {
         send_searches(member, facts, &mut indexes).await?;
         find_true_neighbours(member, &source, &mut indexes).await?;
     }
-    let recalls = indexes.into_iter().filter_map(|(name, it)| it.recall(name));
+    let recalls = indexes
+        .into_iter()
+        .filter_map(|(name, it)| it.into_recall(name));
     Ok(recalls.collect())
 }
 
 /// Reads the archive, and offers each vector to the sample of its index.
-async fn draw_samples(
+async fn sample_archive_vectors(
     member: &CollectionRestore<'_>,
     source: &ArchiveSource,
     indexes: &mut IndexesByName,
 ) -> Result<()> {
     let progress = member.open_archive_progress("sample")?;
-    let progress = progress.based_on(&Vec::from_iter(indexes.keys()))?;
+    let progress = progress.with_basis(&Vec::from_iter(indexes.keys()))?;
     let add = |step: Vec<Vec<SampledVector>>| {
         for (index, recorded) in indexes.values_mut().zip(step) {
-            index.sample.add_recorded(recorded);
+            index.sample.add_recorded_vectors(recorded);
         }
     };
     let mut scan = ArchiveScan::resume(&member.session.context().policy, source, &progress, add)?;
     // The folder of a job is not encrypted, so it must not get the vectors of an archive that is.
     let with_numbers = !keyring::has_secrets();
     while let Some(page) = scan.next().await? {
-        for_each_vector(&page, indexes, |index, key, it| index.sample.offer(key, it))?;
+        for_each_vector(&page, indexes, |index, key, it| {
+            index.sample.consider_vector(key, it)
+        })?;
         if scan.is_step_due() {
             let new = indexes
                 .values_mut()
-                .map(|it| it.sample.take_new(with_numbers));
+                .map(|it| it.sample.take_newly_added(with_numbers));
             scan.record_step(&Vec::from_iter(new))?;
         }
         member.session.stop.check()?;
@@ -139,7 +143,7 @@ async fn draw_samples(
 
 /// Reads from the archive the sampled vectors of which earlier attempts have recorded only the keys. Only the units of
 /// the archive that hold these vectors are read.
-async fn complete_samples(
+async fn reread_sampled_vectors(
     member: &CollectionRestore<'_>,
     facts: &MemberFacts,
     indexes: &mut IndexesByName,
@@ -153,11 +157,14 @@ async fn complete_samples(
     }
     let source = member.archive.source().only(Selection {
         objects: Some(lacking),
-        ..member.selection(facts)?
+        ..member.archive_selection(facts)?
     });
-    let mut scan = ArchiveScan::unrecorded(&member.session.context().policy, &source)?;
+    let mut scan =
+        ArchiveScan::without_recording_progress(&member.session.context().policy, &source)?;
     while let Some(page) = scan.next().await? {
-        for_each_vector(&page, indexes, |index, key, it| index.sample.offer(key, it))?;
+        for_each_vector(&page, indexes, |index, key, it| {
+            index.sample.consider_vector(key, it)
+        })?;
         member.session.stop.check()?;
     }
     Ok(())
@@ -170,13 +177,17 @@ async fn send_searches(
     facts: &MemberFacts,
     indexes: &mut IndexesByName,
 ) -> Result<()> {
-    let (session, target, taken) = (member.session, &member.target, facts.selected_part()?);
-    let collection = facts.creation_result()?.definition.name()?;
+    let (session, target, taken) = (
+        member.session,
+        &member.target,
+        facts.selected_archive_part()?,
+    );
+    let collection = facts.create_stage_result()?.definition.name()?;
     let policy = session.context().policy;
-    let progress = target.open_progress("recall", taken.expected, taken.tenants.len());
+    let progress = target.open_stage_progress("recall", taken.expected, taken.tenants.len());
     let progress = progress.await?;
     let mut earlier = BTreeMap::<(String, Key), Vec<ObjectId>>::new();
-    progress.replay(|_, (search, found)| drop(earlier.insert(search, found)))?;
+    progress.for_each_valid_step(|_, (search, found)| drop(earlier.insert(search, found)))?;
     for (vector, index) in indexes {
         for (key, mut query) in std::mem::take(&mut index.sample).into_vectors() {
             session.stop.check()?;
@@ -197,7 +208,7 @@ async fn send_searches(
                     let tenant = std::slice::from_ref(&key.tenant);
                     let hits = target.with_tenants_active(tenant, search).await?;
                     let found = Vec::from_iter(hits.iter().map(|hit| hit.id));
-                    progress.record_tenants(tenant, &((vector, &key), &found))?;
+                    progress.record_finished_tenants(tenant, &((vector, &key), &found))?;
                     found
                 }
             };
@@ -227,24 +238,26 @@ async fn find_true_neighbours(
     }
     let progress = member
         .open_archive_progress("neighbours")?
-        .based_on(&answers)?;
+        .with_basis(&answers)?;
     let add = |step: Vec<Option<Distances>>| {
         for (search, change) in all_searches(indexes).into_iter().zip(step) {
             if let Some(distances) = change {
-                search.set_distances(distances);
+                search.restore_recorded_distances(distances);
             }
         }
     };
     let mut scan = ArchiveScan::resume(&member.session.context().policy, source, &progress, add)?;
     while let Some(page) = scan.next().await? {
         for_each_vector(&page, indexes, |index, key, vector| {
-            index.distance.normalise_stored(vector);
+            index.distance.normalise_stored_vector(vector);
             for search in &mut index.searches {
                 search.consider_neighbour(key, vector);
             }
         })?;
         if scan.is_step_due() {
-            let changes = all_searches(indexes).into_iter().map(Search::take_change);
+            let changes = all_searches(indexes)
+                .into_iter()
+                .map(Search::take_changed_distances);
             scan.record_step(&Vec::from_iter(changes))?;
         }
         member.session.stop.check()?;

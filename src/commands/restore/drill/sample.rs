@@ -21,7 +21,7 @@ const MULTI_ROWS: usize = 32;
 #[derive(Default)]
 pub(super) struct Sample {
     vectors: BTreeMap<[u8; 32], (Key, Embedding)>,
-    /// The hashes that were added since [`Sample::take_new`] was last called.
+    /// The hashes that were added since [`Sample::take_newly_added`] was last called.
     new: BTreeSet<[u8; 32]>,
 }
 
@@ -36,7 +36,7 @@ pub(super) struct SampledVector {
 
 impl Sample {
     /// Adds `vector` to the sample if its key is among those with the smallest hashes.
-    pub fn offer(&mut self, key: &Key, vector: &Embedding) {
+    pub fn consider_vector(&mut self, key: &Key, vector: &Embedding) {
         let (most, length) = match vector.row_length {
             None => (SEARCHES, vector.numbers.len()),
             Some(row) => (MULTI_SEARCHES, vector.numbers.len().min(row * MULTI_ROWS)),
@@ -60,7 +60,7 @@ impl Sample {
 
     /// Returns the vectors that have joined the sample since the last call, in the form that a job records. Their
     /// components are included only if `with_numbers` is true.
-    pub fn take_new(&mut self, with_numbers: bool) -> Vec<SampledVector> {
+    pub fn take_newly_added(&mut self, with_numbers: bool) -> Vec<SampledVector> {
         let new = std::mem::take(&mut self.new);
         let kept = new.iter().filter_map(|hash| self.vectors.get(hash));
         let recorded = kept.map(|(key, vector)| SampledVector {
@@ -77,7 +77,7 @@ impl Sample {
 
     /// Adds the vectors that an earlier attempt has recorded to the sample, as far as their keys have the smallest
     /// hashes.
-    pub fn add_recorded(&mut self, recorded: Vec<SampledVector>) {
+    pub fn add_recorded_vectors(&mut self, recorded: Vec<SampledVector>) {
         for it in recorded {
             // Numbers that cannot be decoded are read from the archive again.
             let bytes = STANDARD.decode(it.numbers).unwrap_or_default();
@@ -86,7 +86,7 @@ impl Sample {
                 numbers: numbers.map(|it| f32::from_le_bytes(*it)).collect(),
                 row_length: it.row_length,
             };
-            self.offer(&it.key, &vector);
+            self.consider_vector(&it.key, &vector);
         }
         self.new.clear();
     }
@@ -116,7 +116,7 @@ mod tests {
             numbers: vec![id as f32, 0.1],
             row_length: None,
         };
-        sample.offer(&Key::of(ObjectId::from_u128(id)), &vector);
+        sample.consider_vector(&Key::of(ObjectId::from_u128(id)), &vector);
     }
 
     #[test]
@@ -125,7 +125,7 @@ mod tests {
             let (mut whole, mut resumed) = (Sample::default(), Sample::default());
             for step in 0..10 {
                 (step * 70..step * 70 + 70).for_each(|id| offer(&mut whole, id));
-                resumed.add_recorded(whole.take_new(with_numbers));
+                resumed.add_recorded_vectors(whole.take_newly_added(with_numbers));
             }
             let lacking = resumed.keys_without_numbers().count();
             assert_eq!(lacking, if with_numbers { 0 } else { SEARCHES });

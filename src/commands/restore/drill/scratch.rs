@@ -22,12 +22,12 @@ pub(super) fn scratch_name(destination: &str, archived: &CollectionName) -> Resu
 }
 
 /// True for the scratch collection of any drill.
-pub(in crate::commands) fn is_scratch(name: &CollectionName) -> bool {
+pub(in crate::commands) fn is_scratch_collection(name: &CollectionName) -> bool {
     without_namespace(name.as_str()).starts_with(PREFIX)
 }
 
 /// Records the obligation of the job to delete the scratch collection with this name.
-pub(super) fn record_obligation(
+pub(super) fn record_deletion_obligation(
     client: &Client,
     folder: &JobFolder,
     name: &CollectionName,

@@ -11,10 +11,12 @@ use crate::catalog::DrillMark;
 use crate::commands::inventory::record;
 use crate::commands::live::indexes::UNREACHED_BY_SEARCH;
 use crate::commands::receiver::{self, TargetFacts};
-use crate::commands::restore::dangling_references::count_dangling;
+use crate::commands::restore::dangling_references::count_dangling_in_whole_tenants;
 use crate::commands::restore::drill::recall::{self, Recall};
 use crate::commands::restore::drill::unproven_settings::describe_schema_changes;
-use crate::commands::restore::drill::{ABANDONED, RECORDED, RESULTS, scratch, seconds_spent};
+use crate::commands::restore::drill::{
+    ABANDONED, RECORDED, RESULTS, scratch, seconds_in_all_attempts,
+};
 use crate::commands::restore::facts::RestoreFacts;
 use crate::commands::restore::verb::Restore;
 use crate::commands::session::facts::require_stage_result;
@@ -82,7 +84,7 @@ pub(super) struct Drill<'a> {
 
 impl Drill<'_> {
     fn seconds_worked(&self) -> Result<f64> {
-        seconds_spent(
+        seconds_in_all_attempts(
             &self.restore.receiver.folder.state()?,
             Some(Timestamp::now()),
         )
@@ -135,7 +137,7 @@ impl Drill<'_> {
             }
             let (asked, made) = (
                 &member.target.definition,
-                &own.creation_result()?.definition,
+                &own.create_stage_result()?.definition,
             );
             notes.extend(describe_schema_changes(
                 member.archive.last_definition(),
@@ -188,8 +190,8 @@ impl Drill<'_> {
         }
     }
 
-    pub fn complete_report(&self, summary: &Summary) -> Result<()> {
-        self.restore.complete_report(summary)?;
+    pub fn add_results_to_report(&self, summary: &Summary) -> Result<()> {
+        self.restore.add_results_to_report(summary)?;
         let folder = &self.restore.receiver.folder;
         let results = RESULTS.in_folder(folder).read()?;
         results.map_or(Ok(()), |it| add_to_report(folder, "drill", json!(it)))
@@ -197,7 +199,7 @@ impl Drill<'_> {
 
     /// Deletes the scratch collections after `error`, and returns the error with a remark on what is left. If the
     /// server cannot be reached they stay, and a resume continues with them.
-    pub async fn abandon(&self, error: Error) -> Error {
+    pub async fn clean_up_after_error(&self, error: Error) -> Error {
         let mut members = self.restore.receiver.members.iter();
         if error.kind() == Kind::Difference
             && let Some(member) = members.find(|it| Some(it.number) == error.member())
@@ -212,7 +214,7 @@ impl Drill<'_> {
             }
         }
         if self.client.is_ready().await {
-            match self.clean_up(&error).await {
+            match self.delete_scratches_and_close(&error).await {
                 Ok(()) => return error.with_kept("the scratch collections are deleted"),
                 Err(failed) => self.session.warn(&failed.to_string()),
             }
@@ -226,7 +228,7 @@ impl Drill<'_> {
 
     /// Deletes the scratch collections. Also closes the job if a resume cannot help with `error`, so that the job does
     /// not stop the next drill.
-    async fn clean_up(&self, error: &Error) -> Result<()> {
+    async fn delete_scratches_and_close(&self, error: &Error) -> Result<()> {
         let folder = &self.restore.receiver.folder;
         folder.update_state(|state| ABANDONED.set(state))?;
         scratch::delete_job_scratches(self.session, &self.client, folder).await?;
@@ -308,7 +310,8 @@ impl Verb for Drill<'_> {
                         .any(|it| it.0 == name && it.1.contains(&tenant.to_string()))
                 };
                 for (member, own) in members.iter().zip(&mut facts.restore.members) {
-                    own.dangling = Box::pin(count_dangling(member, own, &is_whole)).await?;
+                    own.dangling =
+                        Box::pin(count_dangling_in_whole_tenants(member, own, &is_whole)).await?;
                 }
                 facts.recalls = Some(self.measure_recalls(&facts.restore).await?);
             }

@@ -25,7 +25,7 @@ impl AffectedObjects {
     }
 
     /// Adds the objects with the same problem in a later part of the archive.
-    pub fn add_later(&mut self, later: AffectedObjects) {
+    pub fn merge(&mut self, later: AffectedObjects) {
         self.count += later.count;
         self.first.extend(later.first);
         self.first.truncate(NAMED);
@@ -33,17 +33,17 @@ impl AffectedObjects {
 
     /// Adds the affected objects of each problem in `later`, which comes from a later part of the archive, to those of
     /// the same problem in `all`.
-    pub fn add_groups(
+    pub fn merge_maps(
         all: &mut BTreeMap<String, AffectedObjects>,
         later: BTreeMap<String, AffectedObjects>,
     ) {
         for (name, some) in later {
-            all.entry(name).or_default().add_later(some);
+            all.entry(name).or_default().merge(some);
         }
     }
 
     /// The number of affected objects and their first keys, as text for a message.
-    pub fn count_and_keys(&self) -> String {
+    pub fn describe_count_and_keys(&self) -> String {
         let keys: Vec<String> = self.first.iter().map(Key::to_string).collect();
         let more = if self.count > NAMED as u64 {
             ", …"

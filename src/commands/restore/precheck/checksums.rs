@@ -9,21 +9,21 @@ use crate::journal::StageProgress;
 
 /// Compares the selected units of the archive with their checksums, continuing from the recorded `progress`. `stop`
 /// gets the number of objects checked so far, and may end the check early.
-pub(super) async fn check_units(
+pub(super) async fn verify_unit_checksums(
     archive: &Archive,
     selection: &Selection,
     progress: &StageProgress,
     mut stop: impl FnMut(u64) -> Result<()>,
 ) -> Result<()> {
     let mut passed: u64 = 0;
-    let progress = progress.based_on(&("checksums", selection))?;
-    let mut walk = progress.resume_units(archive.unit_count(), |objects| passed = objects)?;
-    for index in walk.rest() {
+    let progress = progress.with_basis(&("checksums", selection))?;
+    let mut walk = progress.resume_unit_walk(archive.unit_count(), |objects| passed = objects)?;
+    for index in walk.remaining_units() {
         stop(passed)?;
-        let objects = walk.forget_if_damaged(archive.check_unit(index, selection))?;
+        let objects = walk.reset_progress_if_damaged(archive.check_unit(index, selection))?;
         passed = passed.saturating_add(objects);
         if walk.is_step_due(index + 1) {
-            walk.record_until(index + 1, &passed)?;
+            walk.record_step_until(index + 1, &passed)?;
         }
         tokio::task::yield_now().await;
     }

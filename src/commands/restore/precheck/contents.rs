@@ -14,8 +14,10 @@ use crate::archive::{Archive, Selection, TenantEntry, Trailer, dimensions};
 use crate::commands::listing::archive_scan::ArchiveScan;
 use crate::commands::restore::precheck::affected_objects::AffectedObjects;
 use crate::commands::restore::precheck::dimensions::DimensionCounts;
-use crate::commands::restore::precheck::duplicates::{CopyCheck, RepeatFinder, RepeatedIds};
-use crate::commands::restore::precheck::values::json_text_fits;
+use crate::commands::restore::precheck::duplicates::{
+    RepeatEqualityCheck, RepeatFinder, RepeatedIds,
+};
+use crate::commands::restore::precheck::values::json_fits_property;
 use crate::count::counted;
 use crate::error::Result;
 use crate::format::{Declared, Shape, undeclared_members};
@@ -68,10 +70,14 @@ pub(in crate::commands::restore) struct Contents {
 impl Contents {
     /// The number of objects for which the server must compute a vector, as text; `None` if there are none. `names` are
     /// the names that the vector may have in the archive, and an archived vector in `outdated` counts as missing.
-    pub fn to_be_computed(&self, names: &[String], outdated: &BTreeSet<String>) -> Option<String> {
+    pub fn describe_count_needing_vector(
+        &self,
+        names: &[String],
+        outdated: &BTreeSet<String>,
+    ) -> Option<String> {
         let kept = names.iter().filter(|name| !outdated.contains(*name));
         let kept = kept
-            .map(|name| self.lengths.objects_with_vector(name))
+            .map(|name| self.lengths.count_objects_with_vector(name))
             .sum();
         let count = self.count.saturating_sub(kept);
         (count > 0).then(|| counted(count, "object"))
@@ -89,14 +95,14 @@ impl Contents {
         self.tenants.insert(entry.tenant.clone(), entry.count);
         for one in vectors.iter().filter(|one| selection.has_vector(&one.name)) {
             self.lengths
-                .add_many(&entry.tenant, &one.name, one.dimensions, one.count);
+                .count_vectors(&entry.tenant, &one.name, one.dimensions, one.count);
             names.push(one.name.as_str());
         }
         Some(names)
     }
 
     /// Adds the summary of a later part of the archive.
-    fn add_later(&mut self, later: Contents) {
+    fn merge(&mut self, later: Contents) {
         // Every member is named, so that a new one does not compile until it is decided here.
         let Contents {
             count,
@@ -120,22 +126,22 @@ impl Contents {
         for (tenant, count) in tenants {
             *self.tenants.entry(tenant).or_default() += count;
         }
-        self.lengths.add_later(&lengths);
-        AffectedObjects::add_groups(&mut self.strange_vectors, strange_vectors);
-        AffectedObjects::add_groups(&mut self.strange_properties, strange_properties);
-        AffectedObjects::add_groups(&mut self.undeclared, undeclared);
-        AffectedObjects::add_groups(&mut self.unfit_values, unfit_values);
+        self.lengths.merge(&lengths);
+        AffectedObjects::merge_maps(&mut self.strange_vectors, strange_vectors);
+        AffectedObjects::merge_maps(&mut self.strange_properties, strange_properties);
+        AffectedObjects::merge_maps(&mut self.undeclared, undeclared);
+        AffectedObjects::merge_maps(&mut self.unfit_values, unfit_values);
         self.undeclared_nulls.extend(undeclared_nulls);
         for (what, (some, reason)) in misfits {
             let all = self.misfits.entry(what);
             all.or_insert((AffectedObjects::default(), reason))
                 .0
-                .add_later(some);
+                .merge(some);
         }
         self.misfit_objects += misfit_objects;
     }
 
-    fn add(&mut self, tenant: &Tenant) {
+    fn count_object(&mut self, tenant: &Tenant) {
         self.count += 1;
         match self.tenants.get_mut(tenant) {
             Some(count) => *count += 1,
@@ -167,14 +173,14 @@ pub(in crate::commands::restore) struct CheckCriteria<'a> {
 impl CheckCriteria<'_> {
     /// The recorded progress of the scan over all objects of `archive`. Only progress that was made with the same
     /// schemas and the same selection counts.
-    fn progress_in(&self, archive: &Archive) -> Result<StageProgress> {
+    fn object_scan_progress(&self, archive: &Archive) -> Result<StageProgress> {
         // A file of another program is a single unit, and its repeated ids are known only at its end.
         if !archive.is_ours() {
             return Ok(StageProgress::unrecorded());
         }
         let schemas = (self.definition, self.there, self.accepted);
         self.progress
-            .based_on(&("objects", schemas, self.selection, self.with_types))
+            .with_basis(&("objects", schemas, self.selection, self.with_types))
     }
 }
 
@@ -202,13 +208,13 @@ fn summary_from_trailer(
     let Some(trailer) = archive.trailer().filter(is_plain) else {
         return Ok(None);
     };
-    let mut reader = Reader::new(measure, false)?;
+    let mut reader = ObjectChecker::new(measure, false)?;
     let archived = archive.definition().properties()?;
     let selection = measure.selection;
     let mut selected = archived
         .iter()
         .filter(|one| selection.has_property(&one.name));
-    let has_all = selected.all(|one| reader.declares_property(one));
+    let has_all = selected.all(|one| reader.schema_declares_property(one));
     let entries = trailer.integrity.tenants.iter();
     let mut selected = entries.filter(|entry| selection.has(&entry.tenant));
     let tells_all = has_all && selected.all(|entry| reader.add_tenant_entry(entry, selection));
@@ -217,7 +223,10 @@ fn summary_from_trailer(
 
 /// The numbers of objects and vectors in the selected tenants, taken from the archive's table of contents. A selection
 /// of objects is ignored. `None` if the table does not have these numbers.
-pub(super) fn vectors_from_trailer(archive: &Archive, selection: &Selection) -> Option<Contents> {
+pub(super) fn vector_counts_from_trailer(
+    archive: &Archive,
+    selection: &Selection,
+) -> Option<Contents> {
     let mut found = Contents::default();
     let entries = archive.trailer()?.integrity.tenants.iter();
     for entry in entries.filter(|entry| selection.has(&entry.tenant)) {
@@ -234,18 +243,18 @@ pub(super) async fn summary_from_objects(
     mut stop: impl FnMut(u64) -> Result<()>,
 ) -> Result<Contents> {
     let source = archive.source().only(measure.selection.clone());
-    let mut reader = Reader::new(measure, !archive.is_ours())?;
+    let mut reader = ObjectChecker::new(measure, !archive.is_ours())?;
     let mut repeats = (!archive.is_ours())
-        .then(|| RepeatFinder::sized_for(archive.object_count(), measure.state))
+        .then(|| RepeatFinder::for_object_count(archive.object_count(), measure.state))
         .transpose()?;
     let (mut all, mut ids, mut new_ids) = (Contents::default(), BTreeSet::new(), Vec::new());
     let add = |(step, of_step): (Contents, Vec<ObjectId>)| {
-        all.add_later(step);
+        all.merge(step);
         ids.extend(of_step);
     };
-    let progress = measure.progress_in(archive)?;
+    let progress = measure.object_scan_progress(archive)?;
     let mut scan = ArchiveScan::resume(measure.policy, &source, &progress, add)?;
-    stop(scan.objects_passed())?;
+    stop(scan.objects_read())?;
     while let Some(page) = scan.next().await? {
         page.objects.walk(&mut reader)?;
         if let Some(repeats) = &mut repeats {
@@ -256,19 +265,21 @@ pub(super) async fn summary_from_objects(
             let read = page.keys.iter().chain(unreadable.clone()).map(|key| key.id);
             new_ids.extend(read.filter(|id| ids.insert(*id)));
         }
-        unreadable.for_each(|key| reader.found.add(&key.tenant));
+        unreadable.for_each(|key| reader.found.count_object(&key.tenant));
         if scan.is_step_due() {
             scan.record_step(&(&reader.found, std::mem::take(&mut new_ids)))?;
-            all.add_later(std::mem::take(&mut reader.found));
+            all.merge(std::mem::take(&mut reader.found));
         }
-        stop(scan.objects_passed())?;
+        stop(scan.objects_read())?;
     }
     if let Some(repeats) = repeats {
-        let passed = scan.objects_passed();
+        let passed = scan.objects_read();
         let (repeated, keys) = repeats.into_repeated_ids(|| stop(passed))?;
         all.repeated = repeated;
-        if let Some(check) = CopyCheck::of(keys, Shape::of(measure.definition)?) {
-            let again = ArchiveScan::unrecorded(measure.policy, &source)?;
+        if let Some(check) =
+            RepeatEqualityCheck::for_repeated_keys(keys, Shape::of(measure.definition)?)
+        {
+            let again = ArchiveScan::without_recording_progress(measure.policy, &source)?;
             all.are_repeats_equal = are_repeats_identical(again, check, || stop(passed)).await?;
         }
     }
@@ -280,7 +291,7 @@ pub(super) async fn summary_from_objects(
 /// True if the objects of each repeated id are equal. Reads the archive once more.
 async fn are_repeats_identical(
     mut scan: ArchiveScan<'_>,
-    mut check: CopyCheck,
+    mut check: RepeatEqualityCheck,
     mut stop: impl FnMut() -> Result<()>,
 ) -> Result<bool> {
     while check.are_equal
@@ -313,7 +324,7 @@ pub(super) async fn count_selected_objects(
 }
 
 /// A visitor that checks each archived object against the target's schema, and builds the summary of the objects.
-struct Reader {
+struct ObjectChecker {
     found: Contents,
     key: Key,
     /// The properties and vectors that the schema of the target declares.
@@ -326,14 +337,14 @@ struct Reader {
     has_misfit: bool,
 }
 
-impl Reader {
+impl ObjectChecker {
     fn new(measure: &CheckCriteria<'_>, is_foreign: bool) -> Result<Self> {
         let mut declared = Declared::of(measure.definition)?;
         if let Some(there) = measure.there {
             // If both schemas define a property, the values must match the one of the existing collection.
             declared = declared.with_properties_of(there)?;
         }
-        Ok(Reader {
+        Ok(ObjectChecker {
             found: Contents::default(),
             key: Key::of(ObjectId::NIL),
             declared,
@@ -352,13 +363,13 @@ impl Reader {
     }
 
     /// True if the target's schema declares the `archived` property with all its nested members.
-    fn declares_property(&self, archived: &PropertyType) -> bool {
+    fn schema_declares_property(&self, archived: &PropertyType) -> bool {
         let known = self.declared.property(&archived.name);
         known.is_some_and(|known| declares_all_members(known, archived))
     }
 
     /// Records that the current object has a property or a nested member, at `path`, that the target's schema lacks.
-    fn count_undeclared(&mut self, path: String) {
+    fn record_undeclared_member(&mut self, path: String) {
         let all = match &self.accepted {
             Some(accepted) if !accepted.has_path(&path) => &mut self.found.undeclared,
             _ => &mut self.found.strange_properties,
@@ -368,7 +379,7 @@ impl Reader {
 
     /// True if the values of `property` must be checked against its type. That is not needed if the old server has
     /// accepted them for the same type.
-    fn checks_type_of(&self, property: &PropertyType) -> bool {
+    fn needs_type_check(&self, property: &PropertyType) -> bool {
         let accepted = self.accepted.as_ref();
         self.with_types && accepted.and_then(|it| it.property(&property.name)) != Some(property)
     }
@@ -382,9 +393,9 @@ fn declares_all_members(one: &PropertyType, other: &PropertyType) -> bool {
     })
 }
 
-impl Visit for Reader {
+impl Visit for ObjectChecker {
     fn object(&mut self, key: &Key, _: Times) -> Result<()> {
-        self.found.add(&key.tenant);
+        self.found.count_object(&key.tenant);
         self.key = key.clone();
         Ok(())
     }
@@ -397,17 +408,17 @@ impl Visit for Reader {
             return Ok(());
         }
         let Some(property) = self.declared.property(name) else {
-            self.count_undeclared(name.to_owned());
+            self.record_undeclared_member(name.to_owned());
             return Ok(());
         };
         let strangers = undeclared_members(property, json);
         if !strangers.is_empty() {
             strangers
                 .into_iter()
-                .for_each(|it| self.count_undeclared(it));
+                .for_each(|it| self.record_undeclared_member(it));
             return Ok(());
         }
-        if self.checks_type_of(property) && !json_text_fits(property, json) {
+        if self.needs_type_check(property) && !json_fits_property(property, json) {
             let what = format!("`{name}` as {}", property.type_name());
             self.found
                 .unfit_values
@@ -439,7 +450,9 @@ impl Visit for Reader {
             strange.entry(name.to_owned()).or_default().add(&self.key);
         }
         let tenant = &self.key.tenant;
-        self.found.lengths.add(tenant, name, dimensions(vector));
+        self.found
+            .lengths
+            .count_vector(tenant, name, dimensions(vector));
         Ok(())
     }
 
@@ -460,7 +473,7 @@ mod tests {
     use super::*;
     use crate::archive::Format;
     use crate::archive::tests::make;
-    use crate::commands::restore::precheck::checksums::check_units;
+    use crate::commands::restore::precheck::checksums::verify_unit_checksums;
     use crate::error::{Error, Kind};
     use crate::format::Codec;
     use crate::journal::job_for_tests;
@@ -502,7 +515,7 @@ mod tests {
             contents
                 .lengths
                 .required_dimensions(&Default::default(), &[]),
-            VECTORS.map(|name| contents.lengths.objects_with_vector(name)),
+            VECTORS.map(|name| contents.lengths.count_objects_with_vector(name)),
         )
     }
 
@@ -593,7 +606,7 @@ mod tests {
             .text()
             .replace(r#""name":"title""#, r#""name":"other""#);
         let without_title = Definition::parse(text).unwrap();
-        let recorded = StageProgress::of(&job, "Article", "check");
+        let recorded = StageProgress::for_collection(&job, "Article", "check");
         // The second schema must not get the findings of the first.
         for definition in [without_title, without_z] {
             let measure = CheckCriteria {
@@ -663,7 +676,7 @@ mod tests {
             progress: &StageProgress::unrecorded(),
         };
         assert!(summary_from_trailer(&archive, &measure).unwrap().is_some());
-        let error = check_units(&archive, &selection, measure.progress, |_| Ok(()))
+        let error = verify_unit_checksums(&archive, &selection, measure.progress, |_| Ok(()))
             .await
             .unwrap_err();
         assert_eq!(error.kind(), Kind::Difference);

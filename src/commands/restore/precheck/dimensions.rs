@@ -48,14 +48,14 @@ struct Length {
 }
 
 impl DimensionCounts {
-    pub fn add(&mut self, tenant: &Tenant, name: &str, numbers: usize) {
+    pub fn count_vector(&mut self, tenant: &Tenant, name: &str, numbers: usize) {
         let numbers = u32::try_from(numbers).unwrap_or(u32::MAX);
-        self.add_many(tenant, name, numbers, 1);
+        self.count_vectors(tenant, name, numbers, 1);
     }
 
     /// Counts `count` objects of `tenant` whose vector `name` has `numbers` dimensions.
-    pub fn add_many(&mut self, tenant: &Tenant, name: &str, numbers: u32, count: u64) {
-        let name = self.index_of_name(name);
+    pub fn count_vectors(&mut self, tenant: &Tenant, name: &str, numbers: u32, count: u64) {
+        let name = self.intern_vector_name(name);
         if !self.tenants.contains_key(tenant) {
             // Nearly every tenant has one entry.
             self.tenants.insert(tenant.clone(), Vec::with_capacity(1));
@@ -75,16 +75,16 @@ impl DimensionCounts {
     }
 
     /// Adds the counts of a later part of the archive.
-    pub fn add_later(&mut self, later: &DimensionCounts) {
+    pub fn merge(&mut self, later: &DimensionCounts) {
         for (tenant, lengths) in &later.tenants {
             for length in lengths {
                 let name = &later.names[usize::from(length.name)];
-                self.add_many(tenant, name, length.numbers, length.count);
+                self.count_vectors(tenant, name, length.numbers, length.count);
             }
         }
     }
 
-    fn index_of_name(&mut self, name: &str) -> u16 {
+    fn intern_vector_name(&mut self, name: &str) -> u16 {
         let known = self.names.iter().position(|known| known == name);
         let place = known.unwrap_or_else(|| {
             self.names.push(name.to_owned());
@@ -94,7 +94,7 @@ impl DimensionCounts {
     }
 
     /// The number of archived objects, in all tenants, that have the vector called `name`.
-    pub fn objects_with_vector(&self, name: &str) -> u64 {
+    pub fn count_objects_with_vector(&self, name: &str) -> u64 {
         let all = self.tenants.values().flatten();
         let of_it = all.filter(|length| self.names[usize::from(length.name)] == name);
         of_it.map(|length| length.count).sum()
@@ -139,7 +139,7 @@ fn dimensions_to_enforce(found: &[&Length], there: Option<usize>) -> Option<usiz
 
 /// Reads the archive again to find the objects with wrong vector dimensions. Returns one line of text for each reason,
 /// and the number of those objects.
-pub(super) async fn find_mismatched_objects(
+pub(super) async fn describe_mismatched_objects(
     policy: &Policy,
     archive: &Archive,
     selection: &Selection,
@@ -148,8 +148,8 @@ pub(super) async fn find_mismatched_objects(
 ) -> Result<(Vec<String>, u64)> {
     let (mut found, mut step) = (BTreeMap::new(), BTreeMap::<String, AffectedObjects>::new());
     let source = archive.source().only(selection.clone());
-    let progress = progress.based_on(&("dimensions", selection))?;
-    let add = |step| AffectedObjects::add_groups(&mut found, step);
+    let progress = progress.with_basis(&("dimensions", selection))?;
+    let add = |step| AffectedObjects::merge_maps(&mut found, step);
     let mut scan = ArchiveScan::resume(policy, &source, &progress, add)?;
     while let Some(page) = scan.next().await? {
         for unfit in page.unreadable {
@@ -157,13 +157,13 @@ pub(super) async fn find_mismatched_objects(
         }
         if scan.is_step_due() {
             scan.record_step(&step)?;
-            AffectedObjects::add_groups(&mut found, std::mem::take(&mut step));
+            AffectedObjects::merge_maps(&mut found, std::mem::take(&mut step));
         }
         stop()?;
     }
     let words = found
         .iter()
-        .map(|(reason, some)| format!("{}: {reason}", some.count_and_keys()));
+        .map(|(reason, some)| format!("{}: {reason}", some.describe_count_and_keys()));
     Ok((words.collect(), found.values().map(|some| some.count).sum()))
 }
 
@@ -206,7 +206,7 @@ impl MergeTarget {
     ) -> Result<(Tenant, BTreeMap<String, usize>)> {
         let source = self.live.new_object_source(Fields::All, [tenant.clone()]);
         let doing = "read existing vectors";
-        let mut pages = Pages::of(policy, doing, &source, vec![Bounds::ALL_KEYS], LOOK);
+        let mut pages = Pages::new(policy, doing, &source, vec![Bounds::ALL_KEYS], LOOK);
         let (mut seen, mut objects) = (FirstDimensions::default(), 0);
         while seen.0.len() < names && objects < LOOKED_AT {
             let Some(page) = pages.next().await? else {
@@ -290,7 +290,7 @@ mod tests {
         let mut lengths = DimensionCounts::default();
         for (tenant, name, numbers, count) in list {
             for _ in 0..*count {
-                lengths.add(&Tenant::named(tenant), name, *numbers);
+                lengths.count_vector(&Tenant::named(tenant), name, *numbers);
             }
         }
         lengths
@@ -320,8 +320,8 @@ mod tests {
         );
         assert_eq!(
             (
-                found.objects_with_vector(""),
-                found.objects_with_vector("x")
+                found.count_objects_with_vector(""),
+                found.count_objects_with_vector("x")
             ),
             (8, 0)
         );

@@ -46,7 +46,7 @@ pub(in crate::commands::restore) struct RepeatFinder {
 }
 
 /// A visitor that finds out whether the objects with a repeated id are all equal to the first one with that id.
-pub(super) struct CopyCheck {
+pub(super) struct RepeatEqualityCheck {
     /// The digest of the first object with each repeated key, by the hash of the key.
     firsts: HashMap<u64, Option<[u8; 32]>>,
     digester: Digester,
@@ -55,13 +55,13 @@ pub(super) struct CopyCheck {
     pub are_equal: bool,
 }
 
-impl CopyCheck {
+impl RepeatEqualityCheck {
     /// Creates the check for the objects whose keys have the hashes in `repeated_keys`. Returns `None` if no key is
     /// repeated, or if too many are to compare their objects.
-    pub fn of(repeated_keys: HashSet<u64>, shape: Arc<Shape>) -> Option<Self> {
+    pub fn for_repeated_keys(repeated_keys: HashSet<u64>, shape: Arc<Shape>) -> Option<Self> {
         (1..=MAX_COMPARED)
             .contains(&repeated_keys.len())
-            .then(|| CopyCheck {
+            .then(|| RepeatEqualityCheck {
                 firsts: repeated_keys.into_iter().map(|it| (it, None)).collect(),
                 digester: Digester::new(shape),
                 current: None,
@@ -70,7 +70,7 @@ impl CopyCheck {
     }
 }
 
-impl Visit for CopyCheck {
+impl Visit for RepeatEqualityCheck {
     fn object(&mut self, key: &Key, times: Times) -> Result<()> {
         self.current = Some(hash_key(key)).filter(|it| self.firsts.contains_key(it));
         self.current
@@ -103,7 +103,7 @@ fn hash_key(key: &Key) -> u64 {
 
 impl RepeatFinder {
     /// Starts the search for repeated ids, with as many parts as this number of `objects` needs.
-    pub(super) fn sized_for(objects: u64, state: &StateDir) -> Result<Self> {
+    pub(super) fn for_object_count(objects: u64, state: &StateDir) -> Result<Self> {
         RepeatFinder::with_part_count(objects.div_ceil(AT_ONCE).min(MAX_PARTS), state)
     }
 
@@ -122,7 +122,7 @@ impl RepeatFinder {
         let hash = hash_key(key);
         let part = hash % (self.waiting.len() as u64 + 1);
         match self.waiting.get_mut(part as usize) {
-            Some(file) => return write_key(file, key).doing(failure_text),
+            Some(file) => return write_key(file, key).doing(scratch_failure_message),
             None if self.seen.insert(hash) => return Ok(()),
             None => {}
         }
@@ -139,7 +139,7 @@ impl RepeatFinder {
     }
 
     /// Ends the search after every key was added. Returns the repeated ids of each tenant, and the hashes of the
-    /// repeated keys for a [`CopyCheck`].
+    /// repeated keys for a [`RepeatEqualityCheck`].
     pub(super) fn into_repeated_ids(
         mut self,
         mut stop: impl FnMut() -> Result<()>,
@@ -151,11 +151,11 @@ impl RepeatFinder {
             let mut file = file
                 .into_inner()
                 .map_err(io::Error::from)
-                .doing(failure_text)?;
-            file.rewind().doing(failure_text)?;
+                .doing(scratch_failure_message)?;
+            file.rewind().doing(scratch_failure_message)?;
             let mut file = BufReader::new(file);
-            while !file.fill_buf().doing(failure_text)?.is_empty() {
-                self.add_key(&read_key(&mut file).doing(failure_text)?)?;
+            while !file.fill_buf().doing(scratch_failure_message)?.is_empty() {
+                self.add_key(&read_key(&mut file).doing(scratch_failure_message)?)?;
             }
         }
         Ok((self.found, self.repeated_keys))
@@ -163,7 +163,7 @@ impl RepeatFinder {
 }
 
 /// The message for an I/O error in the scratch files that hold the keys.
-fn failure_text() -> String {
+fn scratch_failure_message() -> String {
     "cannot keep the ids in the state directory".to_owned()
 }
 

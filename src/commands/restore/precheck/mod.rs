@@ -69,7 +69,7 @@ pub(super) struct SelectedPart {
 
 impl Precheck<'_> {
     /// The schema of the existing collection to merge into, or `None` if there is no merge or no such collection.
-    async fn existing_schema(&self) -> Result<Option<Definition>> {
+    async fn fetch_merge_target_schema(&self) -> Result<Option<Definition>> {
         let there = match self.request.merge {
             true => self.client.collection(self.name).await?,
             false => Collection::Missing,
@@ -82,7 +82,7 @@ impl Precheck<'_> {
 
     /// The archived schema with the new names of its properties. `None` unless the archive is an unedited one of this
     /// program, because only then has a server accepted every object under that schema.
-    fn accepted_definition(&self) -> Result<Option<Definition>> {
+    fn renamed_schema_if_unedited(&self) -> Result<Option<Definition>> {
         let unedited = self.archive.trailer().filter(|it| !it.is_edited());
         let archived = self.archive.last_definition();
         unedited
@@ -96,20 +96,20 @@ impl Precheck<'_> {
 
     /// Counts the restored objects that have already expired under the time to live of the schema `target`, by the
     /// clock of the server, which will delete them.
-    async fn count_expired(&self, found: &Contents, target: &Definition) -> Result<u64> {
+    async fn count_expired_objects(&self, found: &Contents, target: &Definition) -> Result<u64> {
         if !TimeToLiveRule::counts_from_date_property(target)? {
             return Ok(0);
         }
         let mut restored = selection(self.request, self.archive, self.definition)?;
-        self.choose_tenants(found, &mut restored)?;
-        let now = self.start_time().await?;
+        self.check_and_select_tenants(found, &mut restored)?;
+        let now = self.recall_or_record_start_time().await?;
         let target = self
             .request
             .reshape
             .schema_with_old_property_names(self.archive.last_definition(), target)?;
         let progress = self
             .progress
-            .based_on(&("expired", &restored, &target, now))?;
+            .with_basis(&("expired", &restored, &target, now))?;
         let Some(expired) =
             TimeToLiveRule::select_objects_expired_on_arrival(restored, &target, now)?
         else {
@@ -121,7 +121,7 @@ impl Precheck<'_> {
 
     /// The server's time when the first attempt began to count the expired objects, in Unix milliseconds. The first
     /// call asks the server and records the answer.
-    async fn start_time(&self) -> Result<i64> {
+    async fn recall_or_record_start_time(&self) -> Result<i64> {
         if let Some(time) = self.progress.last_note(START_TIME)? {
             return Ok(time);
         }
@@ -137,10 +137,13 @@ impl Precheck<'_> {
 
     /// The summary of the archived objects. Reads the archive only once, and only if its table of contents does not
     /// tell. So a plan can ask for the summary, and leave the checksums to the job, which records its progress.
-    pub async fn contents(&self, there: Option<&Definition>) -> Result<&Contents> {
+    pub async fn summarise_objects(&self, there: Option<&Definition>) -> Result<&Contents> {
         let selection = selection(self.request, self.archive, self.definition)?;
         let read = async || {
-            let (accepted, policy) = (self.accepted_definition()?, self.session.context().policy);
+            let (accepted, policy) = (
+                self.renamed_schema_if_unedited()?,
+                self.session.context().policy,
+            );
             let measure = CheckCriteria {
                 accepted: accepted.as_ref(),
                 definition: self.definition,
@@ -155,16 +158,19 @@ impl Precheck<'_> {
                 Some(told) => told,
                 None => {
                     self.announce_check();
-                    summary_from_objects(self.archive, &measure, |it| self.report_count(it)).await?
+                    summary_from_objects(self.archive, &measure, |it| {
+                        self.report_progress_or_stop(it)
+                    })
+                    .await?
                 }
             };
             found.expired = self
-                .count_expired(&found, there.unwrap_or(self.definition))
+                .count_expired_objects(&found, there.unwrap_or(self.definition))
                 .await?;
             Ok::<_, Error>(found)
         };
         let found = self.contents.get_or_try_init(read).await;
-        found.map_err(|error| self.mark_damage(error))
+        found.map_err(|error| self.mark_error_as_damage(error))
     }
 
     /// Verifies the checksums of the selected part, unless `contents` says that they are verified already.
@@ -172,11 +178,13 @@ impl Precheck<'_> {
         let check = async || {
             self.announce_check();
             let selection = selection(self.request, self.archive, self.definition)?;
-            let count = |passed| self.report_count(passed);
-            checksums::check_units(self.archive, &selection, &self.progress, count).await
+            let count = |passed| self.report_progress_or_stop(passed);
+            checksums::verify_unit_checksums(self.archive, &selection, &self.progress, count).await
         };
         let checked = contents.verified.get_or_try_init(check).await;
-        checked.copied().map_err(|error| self.mark_damage(error))
+        checked
+            .copied()
+            .map_err(|error| self.mark_error_as_damage(error))
     }
 
     fn announce_check(&self) {
@@ -188,7 +196,7 @@ impl Precheck<'_> {
     }
 
     /// Reports that the check has `passed` this many objects. Fails if the job is to stop.
-    fn report_count(&self, passed: u64) -> Result<()> {
+    fn report_progress_or_stop(&self, passed: u64) -> Result<()> {
         if !self.session.is_dry_run {
             let total = Some(self.archive.object_count());
             self.session.reporter.notice(Notice::Counted(passed, total));
@@ -197,7 +205,7 @@ impl Precheck<'_> {
     }
 
     /// Marks a difference in an archive of this program as damage, for which the job may take another archive.
-    fn mark_damage(&self, error: Error) -> Error {
+    fn mark_error_as_damage(&self, error: Error) -> Error {
         if error.kind() != Kind::Difference || !self.archive.is_ours() {
             return error;
         }

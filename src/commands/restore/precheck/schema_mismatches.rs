@@ -22,7 +22,7 @@ pub(super) fn describe_vector(name: &str) -> String {
 }
 
 /// Fails if the archived objects do not match the schema of the target, in their properties, types or vectors.
-pub(super) fn check_fit(
+pub(super) fn check_objects_match_schema(
     contents: &Contents,
     request: &RestoreOptions,
     archive: &Archive,
@@ -37,10 +37,10 @@ pub(super) fn check_fit(
     for (what, (some, reason)) in &contents.misfits {
         misfits.push(format!(
             "values have the wrong type for {what}: {}; {reason}",
-            some.count_and_keys()
+            some.describe_count_and_keys()
         ));
     }
-    let (options, hint) = choose_hint(contents, request, archive, there, is_only_types);
+    let (options, hint) = choose_mismatch_hint(contents, request, archive, there, is_only_types);
     let mut omitted = Vec::from_iter(contents.strange_properties.keys().cloned());
     let archived = archive.last_definition().properties()?;
     omitted.retain(|path| {
@@ -50,7 +50,7 @@ pub(super) fn check_fit(
     });
     let for_list = request
         .reshape
-        .patch_by_name_hint(archive.last_definition(), &omitted);
+        .hint_to_patch_by_name(archive.last_definition(), &omitted);
     let message = format!(
         "the objects do not match the schema: {}",
         misfits.join("; ")
@@ -83,7 +83,7 @@ fn describe_mismatches(
     for (name, some) in strange.iter().filter(|_| !are_many) {
         misfits.push(format!(
             "objects have the property `{name}`, which the schema lacks: {}",
-            some.count_and_keys()
+            some.describe_count_and_keys()
         ));
     }
     let columns = archive.columns().filter(|_| !strange.is_empty());
@@ -95,7 +95,7 @@ fn describe_mismatches(
     for (what, some) in &contents.unfit_values {
         misfits.push(format!(
             "values have the wrong type for {what}: {}",
-            some.count_and_keys()
+            some.describe_count_and_keys()
         ));
     }
     // A vector that the archived schema lacks, too, was not lost by a change of the schema. It is left out and not
@@ -111,7 +111,7 @@ fn describe_mismatches(
         misfits.push(format!(
             "objects have {}, which the schema lacks: {}",
             describe_vector(name),
-            some.count_and_keys()
+            some.describe_count_and_keys()
         ));
     }
     Ok(misfits)
@@ -120,7 +120,7 @@ fn describe_mismatches(
 /// Chooses the hint for objects that do not match the schema. Returns the options that the hint advises, and its text.
 /// `there` is the schema of the collection to merge into. `is_only_types` is true if the only mismatches are values
 /// that cannot get their new types.
-fn choose_hint(
+fn choose_mismatch_hint(
     contents: &Contents,
     request: &RestoreOptions,
     archive: &Archive,

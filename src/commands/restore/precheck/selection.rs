@@ -11,9 +11,11 @@ use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::precheck::contents::Contents;
 use crate::commands::restore::precheck::dimensions::{self, DimensionsByTenant, MergeTarget};
 use crate::commands::restore::precheck::duplicates::RepeatedIds;
-use crate::commands::restore::precheck::schema_mismatches::{check_fit, describe_vector};
+use crate::commands::restore::precheck::schema_mismatches::{
+    check_objects_match_schema, describe_vector,
+};
 use crate::commands::restore::precheck::{Precheck, SelectedPart};
-use crate::commands::restore::retry::check_found;
+use crate::commands::restore::retry::check_archive_has_all_rejects;
 use crate::count::{counted, grouped};
 use crate::error::{AdvisedOption, Result};
 use crate::event::Event;
@@ -27,7 +29,9 @@ const FEW_MISFITS: u64 = 10;
 impl Precheck<'_> {
     /// Checks the archive, selects the part of it that is restored, and lists what is left out. Refuses objects that
     /// the collection would change or lose.
-    pub(in crate::commands::restore) async fn inspect(&self) -> Result<SelectedPart> {
+    pub(in crate::commands::restore) async fn check_and_select_objects(
+        &self,
+    ) -> Result<SelectedPart> {
         let mut selection = selection(self.request, self.archive, self.definition)?;
         let retry = self.request.retry.as_ref();
         let mut left_out = match retry {
@@ -36,14 +40,14 @@ impl Precheck<'_> {
         };
         let (mut expected, mut repeated_objects, mut tenants) = (0, 0, Vec::new());
         if self.request.restores_objects(self.archive) {
-            let there = self.existing_schema().await?;
-            let contents = self.contents(there.as_ref()).await?;
+            let there = self.fetch_merge_target_schema().await?;
+            let contents = self.summarise_objects(there.as_ref()).await?;
             self.verify_checksums(contents).await?;
             if let Some(retry) = retry {
-                check_found(retry, contents.count)?;
+                check_archive_has_all_rejects(retry, contents.count)?;
             }
-            check_fit(contents, self.request, self.archive, there.as_ref())?;
-            self.check_moved_tenant(contents)?;
+            check_objects_match_schema(contents, self.request, self.archive, there.as_ref())?;
+            self.check_moved_tenant_exists(contents)?;
             for (some, reason) in contents
                 .misfits
                 .values()
@@ -51,7 +55,7 @@ impl Precheck<'_> {
             {
                 self.session.warn(&format!(
                     "objects will be rejected: {}; {reason}",
-                    some.count_and_keys()
+                    some.describe_count_and_keys()
                 ));
             }
             // The server stores no null, but auto-schema would add the property (seen with 1.40).
@@ -71,13 +75,14 @@ impl Precheck<'_> {
                 }
                 left_out.push(sentence);
             }
-            self.choose_tenants(contents, &mut selection)?;
+            self.check_and_select_tenants(contents, &mut selection)?;
             let of_target = self.recomputed_and_absent_vectors(contents, there.as_ref())?;
             selection.left_out.extend(of_target);
             selection.lengths = self.with_archived_vector_names(
                 self.required_vector_dimensions(contents, there).await?,
             );
-            self.report_wrong_dimensions(contents, &selection).await?;
+            self.warn_or_refuse_wrong_dimensions(contents, &selection)
+                .await?;
             for (name, some) in &contents.strange_vectors {
                 selection.left_out.insert(name.clone());
                 left_out.push(format!(
@@ -97,7 +102,7 @@ impl Precheck<'_> {
                 words => left_out.extend(words),
             }
             repeated_objects = repeated.objects;
-            tenants = ids_by_tenant(contents, &selection);
+            tenants = id_counts_by_tenant(contents, &selection);
         }
         if retry.is_none() {
             left_out.extend(empty_blob_hashes_warning(self.definition)?.filter(|_| expected > 0));
@@ -140,7 +145,7 @@ impl Precheck<'_> {
                 .required_dimensions(&DimensionsByTenant::new(), &unindexed));
         };
         let live = CollectionHandle::new(self.session, self.client, self.name, &definition);
-        let tenants = live.active_tenants().await?;
+        let tenants = live.fetch_active_tenants().await?;
         if let Some(tenant) = tenants.first() {
             lookup::check_grpc_is_same_server(self.session, self.client, self.name, tenant).await?;
         }
@@ -154,7 +159,7 @@ impl Precheck<'_> {
     }
 
     /// Warns about objects that are left out because of their vector dimensions; refuses if that is all of them.
-    async fn report_wrong_dimensions(
+    async fn warn_or_refuse_wrong_dimensions(
         &self,
         contents: &Contents,
         selection: &Selection,
@@ -164,12 +169,17 @@ impl Precheck<'_> {
         }
         let stop = || self.session.stop.check();
         let (policy, progress) = (self.session.context().policy, &self.progress);
-        let (words, count) =
-            dimensions::find_mismatched_objects(&policy, self.archive, selection, progress, stop)
-                .await?;
+        let (words, count) = dimensions::describe_mismatched_objects(
+            &policy,
+            self.archive,
+            selection,
+            progress,
+            stop,
+        )
+        .await?;
         if count == contents.count {
             let (options, other_way) = match self.request.replace {
-                true => (None, self.advice_to_clear()?),
+                true => (None, self.clear_and_replace_hint()?),
                 false => (
                     Some(AdvisedOption::SkipVectors),
                     "leave out the vectors with --skip-vectors".to_owned(),
@@ -194,7 +204,7 @@ impl Precheck<'_> {
 
     /// The advice to clear the collection and then to run `--replace` again. It names the archive, because the backup
     /// that the clear makes may become the latest one.
-    fn advice_to_clear(&self) -> Result<String> {
+    fn clear_and_replace_hint(&self) -> Result<String> {
         let name = self.name;
         let (tenant, between) = match self.definition.has_tenants()? {
             true => (
@@ -220,7 +230,7 @@ pub(in crate::commands::restore) fn is_offloaded(status: TenantStatus) -> bool {
 
 /// The selected tenants whose objects the backup has read. For a collection without tenants, the set has only
 /// [`Tenant::NONE`].
-pub(in crate::commands::restore) fn archived_tenants(
+pub(in crate::commands::restore) fn selected_backed_up_tenants(
     archive: &Archive,
     selection: &Selection,
 ) -> Result<BTreeSet<Tenant>> {
@@ -254,7 +264,7 @@ fn selected_object_count(contents: &Contents, selection: &Selection) -> u64 {
 }
 
 /// The number of distinct ids in each selected tenant.
-fn ids_by_tenant(contents: &Contents, selection: &Selection) -> Vec<(Tenant, u64)> {
+fn id_counts_by_tenant(contents: &Contents, selection: &Selection) -> Vec<(Tenant, u64)> {
     let mut ids = Vec::new();
     for (tenant, objects) in &contents.tenants {
         if tenant.name().is_some() && selection.has(tenant) {
@@ -292,7 +302,7 @@ fn repeated_ids_sentence(repeated: &RepeatedIds) -> Option<String> {
 }
 
 /// The number of objects in the selected tenants, as far as the archive says so without being read.
-pub(in crate::commands::restore) fn listed_object_count(
+pub(in crate::commands::restore) fn object_count_without_reading(
     archive: &Archive,
     selection: &Selection,
 ) -> u64 {
@@ -344,7 +354,7 @@ pub(in crate::commands::restore) fn selection(
         true => None,
         false if archive.is_ours() => {
             let names = archive.tenants().iter().map(|tenant| tenant.name.as_str());
-            let chosen = lookup::matching_tenants(
+            let chosen = lookup::tenants_matching_patterns(
                 &request.tenants,
                 names,
                 archive.header().collection.as_str(),

@@ -14,15 +14,15 @@ use crate::weaviate::{TenantState, TenantStatus};
 impl Precheck<'_> {
     /// Fails if the objects have tenants and the target has none, or the reverse. For a file of another program, which
     /// may name its tenants only in its objects, also stores the selected tenants in `selection`.
-    pub(super) fn choose_tenants(
+    pub(super) fn check_and_select_tenants(
         &self,
         contents: &Contents,
         selection: &mut Selection,
     ) -> Result<()> {
         if !self.definition.has_tenants()? {
-            return self.refuse_tenants(contents);
+            return self.refuse_objects_with_tenants(contents);
         }
-        self.refuse_without_tenants(contents)?;
+        self.require_some_valid_tenant(contents)?;
         if self.archive.is_ours() {
             return Ok(());
         }
@@ -42,10 +42,12 @@ impl Precheck<'_> {
                 let all = contents.tenants.keys().cloned();
                 all.chain(names.map(Tenant::named)).collect()
             }
-            false => lookup::matching_tenants(&self.request.tenants, names, self.name.as_str())?
-                .iter()
-                .map(|name| Tenant::named(name))
-                .collect(),
+            false => {
+                lookup::tenants_matching_patterns(&self.request.tenants, names, self.name.as_str())?
+                    .iter()
+                    .map(|name| Tenant::named(name))
+                    .collect()
+            }
         };
         selection.tenants = Some(chosen);
         selection.tenants_only = true;
@@ -54,7 +56,7 @@ impl Precheck<'_> {
 
     /// Fails if a file of another program has no object of the tenant that is to be moved. Only its objects show that,
     /// because such a file need not list its tenants.
-    pub(super) fn check_moved_tenant(&self, contents: &Contents) -> Result<()> {
+    pub(super) fn check_moved_tenant_exists(&self, contents: &Contents) -> Result<()> {
         let is_empty = contents.count == 0
             && !self.archive.is_ours()
             && !self.request.subset.selects_objects();
@@ -72,13 +74,13 @@ impl Precheck<'_> {
 
     /// True if `--schema-patch` can be used. It cannot for a file without a schema, which takes the one of the
     /// collection to merge into.
-    fn can_be_patched(&self) -> bool {
+    fn is_schema_patch_usable(&self) -> bool {
         self.request.reshape.schema.is_some()
             || self.archive.foreign().is_none_or(|it| !it.lacks_definition)
     }
 
     /// Fails if any object has a tenant, because it cannot be written to a collection without tenants.
-    fn refuse_tenants(&self, contents: &Contents) -> Result<()> {
+    fn refuse_objects_with_tenants(&self, contents: &Contents) -> Result<()> {
         let Some(first) = contents.tenants.keys().find(|it| **it != Tenant::NONE) else {
             return Ok(());
         };
@@ -98,7 +100,7 @@ impl Precheck<'_> {
              such as `{first}`",
             self.name
         );
-        if !self.can_be_patched() {
+        if !self.is_schema_patch_usable() {
             let hint = "--column tenant=PROPERTY stores the column as a property, \
                         and --column tenant= leaves it out";
             return Err(incompatible_error(message, hint));
@@ -111,7 +113,7 @@ impl Precheck<'_> {
 
     /// Fails if there are objects and none has a valid tenant, because they cannot be written to a collection with
     /// tenants.
-    fn refuse_without_tenants(&self, contents: &Contents) -> Result<()> {
+    fn require_some_valid_tenant(&self, contents: &Contents) -> Result<()> {
         let mut names = contents.tenants.keys().filter_map(Tenant::name);
         if contents.count == 0 || names.any(is_tenant_name) {
             return Ok(());
@@ -123,7 +125,7 @@ impl Precheck<'_> {
                     "collection `{}` has tenants, but no object of the archive has one",
                     self.name
                 );
-                if self.can_be_patched() {
+                if self.is_schema_patch_usable() {
                     let hint = "pass --tenant-for-all NAME, give each object a member `tenant`, \
                                 or pass --schema-patch <FILE> with a file that holds \
                                 {\"multiTenancyConfig\":{\"enabled\":false}} \
@@ -145,7 +147,7 @@ impl Precheck<'_> {
 
 /// The selected tenants of a file of another program, with their states: those that the file lists, and those that only
 /// its objects name. Fails for an unknown state.
-pub(in crate::commands::restore) fn foreign_tenants(
+pub(in crate::commands::restore) fn foreign_file_tenant_states(
     archive: &Archive,
     selection: &Selection,
 ) -> Result<Vec<TenantState>> {

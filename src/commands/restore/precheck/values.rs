@@ -6,20 +6,22 @@ use serde_json::Value;
 use crate::model::{DataType, PropertyType};
 
 /// True if the server may accept the value in the text `json` for this `property`.
-pub(super) fn json_text_fits(property: &PropertyType, json: &str) -> bool {
+pub(super) fn json_fits_property(property: &PropertyType, json: &str) -> bool {
     serde_json::from_str(json).is_ok_and(|value| value_fits_property(property, &value))
 }
 
 /// True if the server may accept the value for this property, judged by its JSON type.
 fn value_fits_property(property: &PropertyType, value: &Value) -> bool {
     match (property.is_list, value) {
-        (true, Value::Array(list)) => list.iter().all(|value| single_value_fits(property, value)),
+        (true, Value::Array(list)) => list
+            .iter()
+            .all(|value| single_value_fits_type(property, value)),
         (true, _) => false,
-        (false, value) => single_value_fits(property, value),
+        (false, value) => single_value_fits_type(property, value),
     }
 }
 
-fn single_value_fits(property: &PropertyType, value: &Value) -> bool {
+fn single_value_fits_type(property: &PropertyType, value: &Value) -> bool {
     match &property.data_type {
         DataType::Reference(_) => value.is_array(),
         DataType::Text | DataType::Blob | DataType::BlobHash => value.is_string(),

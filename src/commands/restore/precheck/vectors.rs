@@ -7,7 +7,7 @@ use crate::commands::receiver::{
     VectorModelChange, possible_source_names_of_vector, vector_names, vectors_missing_in_source,
 };
 use crate::commands::restore::precheck::Precheck;
-use crate::commands::restore::precheck::contents::{Contents, vectors_from_trailer};
+use crate::commands::restore::precheck::contents::{Contents, vector_counts_from_trailer};
 use crate::commands::restore::precheck::selection::selection;
 use crate::error::Result;
 use crate::model::Definition;
@@ -39,7 +39,7 @@ impl Precheck<'_> {
 
     /// The numbers of all objects and vectors in the selected tenants, if they are known without reading the archive. A
     /// selection of objects is ignored: if all objects have a vector, then so do the selected ones.
-    pub fn listed_vectors(&self) -> Result<Option<Contents>> {
+    pub fn vector_counts_without_reading(&self) -> Result<Option<Contents>> {
         if self
             .archive
             .conversion()
@@ -48,11 +48,14 @@ impl Precheck<'_> {
             return Ok(None);
         }
         let selection = selection(self.request, self.archive, self.definition)?;
-        Ok(vectors_from_trailer(self.archive, &selection))
+        Ok(vector_counts_from_trailer(self.archive, &selection))
     }
 
     /// The names of the vectors that the server computes again with its new model; none without `--revectorize`.
-    pub fn recomputed_vectors(&self, there: Option<&Definition>) -> Result<BTreeSet<String>> {
+    pub fn vector_names_to_recompute(
+        &self,
+        there: Option<&Definition>,
+    ) -> Result<BTreeSet<String>> {
         if !self.request.revectorize {
             return Ok(BTreeSet::new());
         }
@@ -63,7 +66,7 @@ impl Precheck<'_> {
 
     /// The names of the target's vectors that the objects of the archive may lack. An archive of elysiactl holds all
     /// vectors that its collection had.
-    pub fn optional_vectors(&self, there: Option<&Definition>) -> Result<Vec<String>> {
+    pub fn vectors_archive_may_lack(&self, there: Option<&Definition>) -> Result<Vec<String>> {
         match there.filter(|_| self.request.restores_vectors(self.archive)) {
             None => Ok(Vec::new()),
             Some(there) if self.archive.is_ours() => {
@@ -74,17 +77,17 @@ impl Precheck<'_> {
     }
 
     /// The vectors of the target that some archived objects lack, each with the number of those objects.
-    pub fn missing_vectors(
+    pub fn missing_vector_counts(
         &self,
         contents: &Contents,
         there: Option<&Definition>,
     ) -> Result<Vec<(String, u64)>> {
         let mut all = Vec::new();
-        for vector in self.optional_vectors(there)? {
+        for vector in self.vectors_archive_may_lack(there)? {
             let names = possible_source_names_of_vector(there.unwrap_or(self.definition), &vector)?;
             let found = names
                 .iter()
-                .map(|name| contents.lengths.objects_with_vector(name));
+                .map(|name| contents.lengths.count_objects_with_vector(name));
             let missing = contents.count.saturating_sub(found.sum());
             all.extend((missing > 0).then_some((vector, missing)));
         }
@@ -97,8 +100,8 @@ impl Precheck<'_> {
         contents: &Contents,
         there: Option<&Definition>,
     ) -> Result<BTreeSet<String>> {
-        let mut all = self.recomputed_vectors(there)?;
-        for (vector, missing) in self.missing_vectors(contents, there)? {
+        let mut all = self.vector_names_to_recompute(there)?;
+        for (vector, missing) in self.missing_vector_counts(contents, there)? {
             all.extend((missing == contents.count).then_some(vector));
         }
         Ok(all)

@@ -7,10 +7,10 @@
 
 use std::sync::Arc;
 
-use crate::commands::driver::{NewJob, unshare_job_folder};
+use crate::commands::driver::{NewJob, unwrap_job_folder_arc};
 use crate::commands::earlier::Earlier;
 use crate::commands::live::handle::CollectionHandle;
-use crate::commands::live::identity::{IdentityMarks, witnesses_across_tenants};
+use crate::commands::live::identity::{IdentityMarks, read_witnesses_across_tenants};
 use crate::commands::live::tenants::activation::TenantsToActivate;
 use crate::commands::live::tenants::scope::TenantScope;
 use crate::commands::live::tenants::undo;
@@ -35,7 +35,7 @@ pub(super) struct Activation<'a> {
 impl<'a> Activation<'a> {
     /// Chooses the folder that records the activation: that of the `earlier` job, or that of a new provisional one.
     /// Changes nothing on the server.
-    pub async fn prepare(
+    pub async fn prepare_job_folder(
         live: &'a CollectionHandle,
         tenants: &'a [Tenant],
         active: &[Tenant],
@@ -45,9 +45,9 @@ impl<'a> Activation<'a> {
         let (folder, marks) = if let Some(earlier) = earlier {
             (earlier.folder.clone(), None)
         } else {
-            let mut marks = IdentityMarks::of_shards(Vec::new());
+            let mut marks = IdentityMarks::from_shard_names(Vec::new());
             marks.of = IdentityMarks::storage_key_in_job_folder(&job, &live.name);
-            marks.add_witnesses(witnesses_across_tenants(live, active).await?);
+            marks.add_witnesses(read_witnesses_across_tenants(live, active).await?);
             let note = |state: &mut State| {
                 PROVISIONAL.set(state);
                 state.address = Some(live.client.address().to_owned());
@@ -72,13 +72,13 @@ impl<'a> Activation<'a> {
 
     /// Activates the `first` tenants until the comparison ends, because their objects may be all that identifies the
     /// collection. Returns the tenants that the comparison has to activate as it goes.
-    pub async fn start(&mut self, first: &[Tenant]) -> Result<TenantsToActivate> {
+    pub async fn activate_first_tenants(&mut self, first: &[Tenant]) -> Result<TenantsToActivate> {
         let live = self.live;
         self.tenant_scope()
             .activate_tenants(&tenant_names(first))
             .await?;
         if let Some(marks) = &mut self.marks {
-            marks.add_witnesses(witnesses_across_tenants(live, first).await?);
+            marks.add_witnesses(read_witnesses_across_tenants(live, first).await?);
             marks.save(&self.folder)?;
         }
         Ok(TenantsToActivate {
@@ -90,13 +90,13 @@ impl<'a> Activation<'a> {
 
     /// Deactivates the tenants that were activated for the comparison, and removes the provisional job. The caller must
     /// do this even if the comparison has failed.
-    pub async fn end(self, session: &Session) -> Result<()> {
+    pub async fn deactivate_and_clean_up(self, session: &Session) -> Result<()> {
         self.tenant_scope()
             .deactivate_tenants_activated_by_job(&tenant_names(self.tenants))
             .await?;
         undo::deactivate_borrowed_tenants(session, &self.live.client, &self.folder).await?;
         if self.marks.is_some() {
-            unshare_job_folder(self.folder)?.remove()?;
+            unwrap_job_folder_arc(self.folder)?.remove()?;
         }
         Ok(())
     }

@@ -13,7 +13,7 @@ use crate::commands::live::obligations::definition::active_tenants_among;
 use crate::commands::live::tenants::presence::none_if_tenant_deleted;
 use crate::commands::receiver::{Target, write_page_with_retries};
 use crate::commands::restore::facts::DeletionOutcome;
-use crate::commands::restore::replace::surplus_path;
+use crate::commands::restore::replace::deletion_list_path;
 use crate::commands::session::progress_counter::ProgressCounter;
 use crate::engine::Amount;
 use crate::error::Result;
@@ -29,18 +29,18 @@ const IN_MEMORY: usize = 20_000;
 
 /// Deletes the objects that the comparison has found only in the target, unless they were changed since, and returns
 /// the counts. Safe to repeat. `made` is the schema of the target.
-pub(in crate::commands::restore) async fn delete_surplus(
+pub(in crate::commands::restore) async fn delete_objects_archive_lacks(
     target: &Target<'_>,
     made: &Definition,
     member: Member,
 ) -> Result<DeletionOutcome> {
-    let surplus = Versions::open(&surplus_path(&target.folder, member))?;
+    let surplus = Versions::open(&deletion_list_path(&target.folder, member))?;
     let mut deletion = Deletion {
         target,
         live: target.collection_handle(made),
         done: DeletionOutcome::default(),
     };
-    let (mut all, mut some) = (surplus.between(None, None), BTreeMap::new());
+    let (mut all, mut some) = (surplus.reader_for_range(None, None), BTreeMap::new());
     let mut next = all.next().await?;
     let doing = "delete the objects that the archive lacks";
     if let Some((first, _)) = &next {
@@ -62,8 +62,9 @@ pub(in crate::commands::restore) async fn delete_surplus(
         let tenant = [key.tenant.clone()];
         some.insert(key, version);
         if is_last || some.len() == IN_MEMORY {
-            let delete =
-                Box::pin(deletion.delete_unchanged(std::mem::take(&mut some), &mut counter));
+            let delete = Box::pin(
+                deletion.delete_unchanged_objects(std::mem::take(&mut some), &mut counter),
+            );
             let outcome = target.with_tenants_active(&tenant, delete).await;
             none_if_tenant_deleted(&deletion.live, &tenant[0], outcome).await?;
         }
@@ -82,7 +83,7 @@ impl Deletion<'_> {
     /// are deleted.
     async fn record_surviving_witnesses(&self, surplus: &Versions) -> Result<()> {
         let (guard, live) = (&self.target.guard, &self.live);
-        if !guard.current_identity_marks().need_witnesses() {
+        if !guard.current_identity_marks().relies_on_witnesses() {
             return Ok(());
         }
         let (mut tenants, mut readable) = (Vec::new(), vec![Tenant::NONE]);
@@ -93,17 +94,17 @@ impl Deletion<'_> {
         let source = live.new_object_source(Fields::Keys, readable);
         let (mut keys, mut doomed) = (
             Keys::of(&live.policy.apart(), &source),
-            surplus.between(None, None),
+            surplus.reader_for_range(None, None),
         );
         let mut staying = Vec::new();
         while staying.len() < MAX_FIRST_WITNESSES
             && let Some((key, Times { created, .. })) = keys.next().await?
         {
-            if created != 0 && doomed.of(&key)?.is_none() {
+            if created != 0 && doomed.version_of_key(&key)?.is_none() {
                 staying.push(Witness { key, created });
             }
         }
-        guard.change_and_save_identity_marks(|marks| {
+        guard.update_and_save_marks(|marks| {
             marks.last_deletion = staying.is_empty().then(|| LastDeletion {
                 definition: Definition::clone(&live.definition),
                 tenants: tenants.into_iter().map(|it| it.name).collect(),
@@ -113,7 +114,7 @@ impl Deletion<'_> {
     }
 
     /// Deletes the objects in `open` that still have the recorded versions. All of them belong to one tenant.
-    async fn delete_unchanged(
+    async fn delete_unchanged_objects(
         &mut self,
         mut open: BTreeMap<Key, Version>,
         counter: &mut ProgressCounter<'_>,
@@ -129,7 +130,7 @@ impl Deletion<'_> {
         let source = self.live.new_object_source(Fields::Keys, [first.tenant]);
         // The listing has its own count of retries. If it counted as progress, a stage that fails after it would be
         // repeated for ever.
-        let pages = Pages::of(
+        let pages = Pages::new(
             &self.live.policy.apart(),
             "list objects",
             &source,
@@ -165,10 +166,12 @@ impl Deletion<'_> {
             let permit = rate
                 .acquire_write_permit(Amount::from(&page), &self.live.policy.stop)
                 .await?;
-            gone.extend(self.delete(&page, last_update).await?);
+            gone.extend(self.delete_page_objects(&page, last_update).await?);
             drop(permit);
             self.done.gone += gone.len() as u64;
-            self.target.replicate_objects(gone, Effect::Deleted).await?;
+            self.target
+                .ensure_replicas_agree(gone, Effect::Deleted)
+                .await?;
             counter.add_done(before - open.len());
         }
         Ok(())
@@ -176,7 +179,7 @@ impl Deletion<'_> {
 
     /// Deletes the objects of `page` and returns the deleted keys. If a request has to be repeated, it spares the
     /// objects that were updated after `last_update`.
-    async fn delete(&mut self, page: &Page, last_update: i64) -> Result<Vec<Key>> {
+    async fn delete_page_objects(&mut self, page: &Page, last_update: i64) -> Result<Vec<Key>> {
         let (target, mut keys) = (self.target, page.keys.clone());
         if !keys.is_empty() {
             let eraser = CollectionEraser::new(

@@ -26,12 +26,18 @@ pub(super) const OVERWRITE_UNTIL: Note<i64> = Note::named("last update archived"
 /// The path of the file with the versions of the target's objects that were found equal to those in `archive`. The name
 /// depends on the archive, because a job may continue with another one. The file is missing on another machine and in
 /// jobs of earlier releases.
-pub(super) fn equal_path(folder: &JobFolder, member: Member, archive: &Archive) -> Result<PathBuf> {
+pub(super) fn equal_objects_list_path(
+    folder: &JobFolder,
+    member: Member,
+    archive: &Archive,
+) -> Result<PathBuf> {
     let seal = blake3::hash(archive.hash().as_bytes()).to_hex();
     let extension = format!("equal-{}", &seal[..16]);
-    Ok(folder.versions_path(member)?.with_extension(extension))
+    Ok(folder
+        .prepare_versions_file_path(member)?
+        .with_extension(extension))
 }
 
-fn surplus_path(folder: &JobFolder, member: Member) -> PathBuf {
+fn deletion_list_path(folder: &JobFolder, member: Member) -> PathBuf {
     folder.path().join(format!("surplus-{member}"))
 }

@@ -9,11 +9,13 @@ use crate::commands::driver::Driver;
 use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::identity::{IdentityMarks, IsSameCollection, identify_collection};
 use crate::commands::live::source::Inactive;
-use crate::commands::receiver::{seen_keys_path, surveyed_times_path};
+use crate::commands::receiver::{compared_update_times_path, seen_keys_path};
 use crate::commands::request::BackupOptions;
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::replace::survey::{Survey, find_witnesses};
-use crate::commands::restore::replace::{OVERWRITE_UNTIL, equal_path, surplus_path};
+use crate::commands::restore::replace::{
+    OVERWRITE_UNTIL, deletion_list_path, equal_objects_list_path,
+};
 use crate::commands::session::server::Server;
 use crate::error::{Error, Kind, Result};
 use crate::job::Identity;
@@ -33,7 +35,7 @@ pub(in crate::commands::restore) struct ReplaceStart<'a> {
 impl<'a> ReplaceStart<'a> {
     /// Makes the backup of `--backup-to` with `driver`, and identifies the collection. Returns `None` if no existing
     /// collection is replaced.
-    pub async fn prepare(
+    pub async fn back_up_and_identify_target(
         driver: &Driver<'_>,
         server: &Server,
         job: &Identity,
@@ -53,24 +55,26 @@ impl<'a> ReplaceStart<'a> {
                 &planned.target.name,
                 found,
             ),
-            marks: IdentityMarks::of_shards(survey.shards.clone()),
+            marks: IdentityMarks::from_shard_names(survey.shards.clone()),
             overwrite_until: survey.seen_until,
         };
         start.marks.of = IdentityMarks::storage_key_in_job_folder(job, &planned.target.name);
         if let Some(destination) = &planned.request.backup_to
             && !survey.replaced.is_empty()
         {
-            let saved_until = start.back_up(driver, server, destination).await?;
+            let saved_until = start
+                .make_safety_backup(driver, server, destination)
+                .await?;
             start.overwrite_until = saved_until.min(survey.seen_until);
         }
-        let active = start.live.active_tenants().await?;
-        start.identify_target(&active).await?;
+        let active = start.live.fetch_active_tenants().await?;
+        start.check_identity_and_add_witnesses(&active).await?;
         Ok(Some(start))
     }
 
     /// Backs up the tenants that are replaced to `destination`. Returns the time up to which that archive has every
     /// update.
-    async fn back_up(
+    async fn make_safety_backup(
         &self,
         driver: &Driver<'_>,
         server: &Server,
@@ -90,16 +94,18 @@ impl<'a> ReplaceStart<'a> {
                 .await?;
         if saved.unarchived > 0 {
             // A backup leaves a tenant active that others have written to.
-            let active = &BTreeSet::from_iter(live.active_tenants().await?)
+            let active = &BTreeSet::from_iter(live.fetch_active_tenants().await?)
                 & &BTreeSet::from_iter(tenants.clone());
             let source = live.new_object_source(Fields::KeysOverRest, active);
-            saved.lower_to_first_change(driver.session, &source).await?;
+            saved
+                .cap_last_update_before_changes(driver.session, &source)
+                .await?;
         }
-        saved.announce(driver.session);
+        saved.announce_archive_path(driver.session);
         Ok(saved.last_update)
     }
 
-    async fn identify_target(&mut self, active: &[Tenant]) -> Result<()> {
+    async fn check_identity_and_add_witnesses(&mut self, active: &[Tenant]) -> Result<()> {
         let CollectionHandle {
             policy,
             client,
@@ -115,7 +121,7 @@ impl<'a> ReplaceStart<'a> {
                     .with_hint("run the command again to see and confirm the new plan"),
             );
         }
-        if !self.marks.need_witnesses() {
+        if !self.marks.relies_on_witnesses() {
             return Ok(());
         }
         let files = self.survey.files.as_ref();
@@ -125,23 +131,25 @@ impl<'a> ReplaceStart<'a> {
         Ok(())
     }
 
-    pub fn save(&self, folder: &JobFolder) -> Result<()> {
+    pub fn save_lists_and_identity(&self, folder: &JobFolder) -> Result<()> {
         if let Some(files) = &self.survey.files {
             let member = self.planned.target.member;
-            files.surplus.copy_to(&surplus_path(folder, member))?;
+            files.surplus.copy_to(&deletion_list_path(folder, member))?;
             files.common.copy_to(&seen_keys_path(folder, member)?)?;
             files
                 .common
-                .copy_to(&surveyed_times_path(folder, member)?)?;
+                .copy_to(&compared_update_times_path(folder, member)?)?;
             let archive = &self.planned.archive;
-            files.equal.copy_to(&equal_path(folder, member, archive)?)?;
+            files
+                .equal
+                .copy_to(&equal_objects_list_path(folder, member, archive)?)?;
         }
 
         // Saving the marks syncs the folder, which also makes the names of the copied lists durable.
         self.marks.save(folder)
     }
 
-    pub fn record_in_state(&self, state: &mut State) {
+    pub fn note_overwrite_time_limit(&self, state: &mut State) {
         OVERWRITE_UNTIL
             .of_member(self.planned.target.member)
             .set(state, &self.overwrite_until);

@@ -12,7 +12,7 @@ use crate::commands::earlier::Earlier;
 use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::listing::versions::Versions;
 use crate::commands::live::handle::CollectionHandle;
-use crate::commands::live::identity::{Witness, witnesses_across_tenants};
+use crate::commands::live::identity::{Witness, read_witnesses_across_tenants};
 use crate::commands::live::lookup;
 use crate::commands::live::obligations::definition::active_tenants_among;
 use crate::commands::live::tenants::TENANTS_PER_WINDOW;
@@ -21,7 +21,7 @@ use crate::commands::receiver::{
     Caution, MissingProperties, OTHER_WRITERS_PLAN_LINE, curl_put_command,
 };
 use crate::commands::restore::ArchivePlan;
-use crate::commands::restore::precheck::selection::archived_tenants;
+use crate::commands::restore::precheck::selection::selected_backed_up_tenants;
 use crate::commands::restore::precheck::tenants::parse_tenant_status;
 use crate::commands::restore::replace::activation::Activation;
 use crate::commands::session::Session;
@@ -52,7 +52,7 @@ pub(in crate::commands::restore) struct Survey {
 }
 
 impl Survey {
-    pub fn describe(&self, plan: &mut Plan) {
+    pub fn add_counts_to_plan(&self, plan: &mut Plan) {
         let written = self.different + self.missing;
         let [all, different, missing] = [written, self.different, self.missing].map(grouped);
         plan.typed(
@@ -72,9 +72,9 @@ pub(super) async fn find_witnesses(
     tenants: &[Tenant],
     files: Option<&SurveyFiles>,
 ) -> Result<Vec<Witness>> {
-    let mut found = witnesses_across_tenants(live, tenants).await?;
+    let mut found = read_witnesses_across_tenants(live, tenants).await?;
     if let Some(SurveyFiles { surplus, .. }) = files
-        && let Some((key, _)) = surplus.between(None, None).next().await?
+        && let Some((key, _)) = surplus.reader_for_range(None, None).next().await?
         && tenants.contains(&key.tenant)
     {
         let created = live.server_handle().created(&live.name, &key).await?;
@@ -84,7 +84,7 @@ pub(super) async fn find_witnesses(
 }
 
 /// Creates the temporary files in which the comparison lists the objects; `None` in a dry run.
-fn create_key_lists(session: &Session) -> Result<Option<SurveyFiles>> {
+fn create_temporary_key_lists(session: &Session) -> Result<Option<SurveyFiles>> {
     if session.is_dry_run {
         return Ok(None);
     }
@@ -119,13 +119,13 @@ impl ArchivePlan {
         earlier: Option<&Earlier>,
         new_job: Option<(NewJob<'_>, Identity)>,
     ) -> Result<()> {
-        let tenants = archived_tenants(&self.archive, &self.selection)?;
+        let tenants = selected_backed_up_tenants(&self.archive, &self.selection)?;
         if tenants.is_empty() && !self.request.tenants.is_empty() && !self.request.is_restore_point
         {
             let message = "the backup has read none of these tenants, because they were inactive";
             return Err(Error::new(Kind::Incompatible, message).with_kept("nothing was changed"));
         }
-        self.check_aliases_lead_here(session, false).await?;
+        self.refuse_moved_aliases(session, false).await?;
         self.target
             .check_new_or_mergeable(session, earlier.map(|it| &it.state.job))
             .await?;
@@ -137,7 +137,7 @@ impl ArchivePlan {
         let shards = lookup::wait_for_shard_names(session, &client, &name, &found)
             .await?
             .shards;
-        let mut selection = self.checked_selection(session).await?;
+        let mut selection = self.check_archive_and_select(session).await?;
         let (mut hot, mut others) = (vec![Tenant::NONE], Vec::new());
         let mut inactive = Vec::new();
         if found.has_tenants()? {
@@ -149,35 +149,36 @@ impl ArchivePlan {
             others.retain(|it| !tenants.contains(&Tenant::named(&it.name)));
             selection.tenants = Some(tenants.clone());
         }
-        let files = create_key_lists(session)?;
+        let files = create_temporary_key_lists(session)?;
 
-        let ((counts, seen_until), witnesses) =
-            match new_job.filter(|_| !inactive.is_empty() && !session.is_dry_run) {
-                None => (
-                    self.compare_with_target(session, selection, files.as_ref(), None)
-                        .await?,
-                    Vec::new(),
-                ),
-                Some(new) => {
-                    let live = CollectionHandle::new(session, &client, &name, &found);
-                    let mut activation =
-                        Activation::prepare(&live, &inactive, &hot, earlier, new).await?;
-                    let compared = Box::pin(async {
-                        let (first, files) = (
-                            &inactive[..inactive.len().min(TENANTS_PER_WINDOW)],
-                            files.as_ref(),
-                        );
-                        let others = Some(activation.start(first).await?);
-                        let seen = self
-                            .compare_with_target(session, selection, files, others)
-                            .await?;
-                        Ok::<_, Error>((seen, find_witnesses(&live, first, files).await?))
-                    })
-                    .await;
-                    activation.end(session).await?;
-                    compared?
-                }
-            };
+        let ((counts, seen_until), witnesses) = match new_job
+            .filter(|_| !inactive.is_empty() && !session.is_dry_run)
+        {
+            None => (
+                self.count_differences_from_target(session, selection, files.as_ref(), None)
+                    .await?,
+                Vec::new(),
+            ),
+            Some(new) => {
+                let live = CollectionHandle::new(session, &client, &name, &found);
+                let mut activation =
+                    Activation::prepare_job_folder(&live, &inactive, &hot, earlier, new).await?;
+                let compared = Box::pin(async {
+                    let (first, files) = (
+                        &inactive[..inactive.len().min(TENANTS_PER_WINDOW)],
+                        files.as_ref(),
+                    );
+                    let others = Some(activation.activate_first_tenants(first).await?);
+                    let seen = self
+                        .count_differences_from_target(session, selection, files, others)
+                        .await?;
+                    Ok::<_, Error>((seen, find_witnesses(&live, first, files).await?))
+                })
+                .await;
+                activation.deactivate_and_clean_up(session).await?;
+                compared?
+            }
+        };
 
         self.add_replace_cautions(
             &found,
@@ -204,11 +205,11 @@ impl ArchivePlan {
     }
 
     /// Checks the archive against the target's schema, and returns which of its objects the restore takes.
-    async fn checked_selection(&self, session: &Session) -> Result<Selection> {
+    async fn check_archive_and_select(&self, session: &Session) -> Result<Selection> {
         let policy = session.context().policy;
-        let precheck = self.precheck(session);
+        let precheck = self.new_precheck(session);
         let selection = policy
-            .run("check the archive", || precheck.inspect())
+            .run("check the archive", || precheck.check_and_select_objects())
             .await?
             .selection;
         if selection.tenants.is_some() {
@@ -221,7 +222,7 @@ impl ArchivePlan {
 
     /// Compares the selected objects with the target, and returns the counts of differences and the time for
     /// [`Survey::seen_until`].
-    async fn compare_with_target(
+    async fn count_differences_from_target(
         &self,
         session: &Session,
         selection: Selection,
@@ -239,7 +240,7 @@ impl ArchivePlan {
         let part = self.part_to_compare(selection);
         let found = session
             .stop
-            .cuts_short(diff::find_surplus(
+            .cuts_short(diff::compare_and_record_surplus(
                 &comparing,
                 part,
                 files,
@@ -254,11 +255,7 @@ impl ArchivePlan {
     /// Fails if an archived alias now leads to another collection, unless the user has passed `--name`. After such a
     /// switch, the archived name is no longer that of the collection which applications use. `is_all` selects the hint
     /// for `--all`.
-    pub(super) async fn check_aliases_lead_here(
-        &self,
-        session: &Session,
-        is_all: bool,
-    ) -> Result<()> {
+    pub(super) async fn refuse_moved_aliases(&self, session: &Session, is_all: bool) -> Result<()> {
         if self.request.name.is_some() {
             return Ok(());
         }

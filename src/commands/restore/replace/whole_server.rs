@@ -20,15 +20,15 @@ impl OpenedArchives {
         server: &Server,
         excluded: &[String],
     ) -> Result<()> {
-        let group = RestoreOperation::open(session, server, self.requests.clone())?
-            .look_up_targets()
+        let group = RestoreOperation::open_archives(session, server, self.requests.clone())?
+            .look_up_and_plan_targets()
             .await?;
-        warn_of_others(session, &group, excluded).await?;
+        warn_of_items_beyond_backup(session, &group, excluded).await?;
         let (mut held, mut links) = (BTreeMap::new(), Vec::new());
         for (place, planned) in group.iter().enumerate() {
             let (target, mut checked) = (
                 &planned.target,
-                planned.check_aliases_lead_here(session, true).await,
+                planned.refuse_moved_aliases(session, true).await,
             );
             let mut referred = target.fitted.definition.referred_collections()?;
             if let Some(found) = target.schema_to_merge_into() {
@@ -86,17 +86,17 @@ impl OpenedArchives {
         // consequence.
         for (place, error) in errors.into_iter().rev() {
             let name = group[place].target.name.as_str();
-            self.left_out.push(LeftOut::of(
+            self.left_out.push(LeftOut::from_error(
                 name,
                 &error.with_kept(format!("`{name}` was not changed")),
             ));
         }
-        self.remove(&places);
+        self.remove_requests_at(&places);
         Ok(())
     }
 }
 
-async fn warn_of_others(
+async fn warn_of_items_beyond_backup(
     session: &Session,
     group: &[ArchivePlan],
     excluded: &[String],

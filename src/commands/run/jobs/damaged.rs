@@ -25,14 +25,14 @@ pub(crate) struct DamagedJob {
 impl DamagedJob {
     /// Replaces the job's damaged state by one with which the job can be cancelled. If no such state can be made from
     /// the job's request, and the job has nothing to undo, deletes the job at once and returns `None`.
-    pub fn prepare(session: &Session, id: &JobId) -> Result<Option<Self>> {
+    pub fn prepare_for_cancellation(session: &Session, id: &JobId) -> Result<Option<Self>> {
         let folder = session.state.open_job(id)?;
         let owed = folder.obligations()?;
         session.warn(&format!(
             "the state of job {id} is damaged, so the job is cancelled by its other records"
         ));
-        let Some(identity) = recorded_identity(session, id) else {
-            return remove_if_settled(session, folder, &owed).map(|()| None);
+        let Some(identity) = job_identity_from_request(session, id) else {
+            return delete_if_nothing_to_undo(session, folder, &owed).map(|()| None);
         };
         let tuning = session.tuning.clone();
         let mut state = State::new(id.clone(), Spec { identity, tuning }, session.store);
@@ -57,12 +57,12 @@ impl DamagedJob {
 
 /// Rebuilds the identity of a job from its `request.json`; `None` if that file is lost too, or if cancelling this kind
 /// of job needs more than its identity.
-fn recorded_identity(session: &Session, id: &JobId) -> Option<Identity> {
+fn job_identity_from_request(session: &Session, id: &JobId) -> Option<Identity> {
     let read = |name: &str| session.state.read_about(id, name);
     match Request::load(&session.state.folder(id), read).ok()??.work {
-        Work::Backup(all) if all.len() == 1 => backup::backup_identity(&all[0]).ok(),
+        Work::Backup(all) if all.len() == 1 => backup::backup_job_identity(&all[0]).ok(),
         Work::Clear(all) if all.len() == 1 => {
-            Some(clear::clear_identity(&all[0], ClearMethod::Auto))
+            Some(clear::job_identity_of_clear(&all[0], ClearMethod::Auto))
         }
         Work::Restore(all) => RestoreOperation::identity_for_archives(session, &all).ok(),
         _ => None,
@@ -70,7 +70,11 @@ fn recorded_identity(session: &Session, id: &JobId) -> Option<Identity> {
 }
 
 /// Deletes the job unless it has a temporary change to undo. A collection that it has created is kept, as by any cancellation.
-fn remove_if_settled(session: &Session, folder: JobFolder, owed: &[Obligation]) -> Result<()> {
+fn delete_if_nothing_to_undo(
+    session: &Session,
+    folder: JobFolder,
+    owed: &[Obligation],
+) -> Result<()> {
     let id = folder.id().clone();
     let open = owed
         .iter()

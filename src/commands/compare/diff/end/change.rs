@@ -14,7 +14,7 @@ impl InspectedEnd {
     /// Counts the objects of a live collection again, and returns a note if the counts have changed during the
     /// comparison or cannot be taken. Returns `None` for an archive, for an end that selects only some objects, or if
     /// all counts are equal.
-    pub async fn concurrent_change_note(
+    pub async fn recount_and_describe_changes(
         &self,
         session: &Session,
         read: &EndTally,

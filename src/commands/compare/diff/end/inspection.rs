@@ -7,7 +7,7 @@ use crate::archive::{Archive, SKIPPED};
 use crate::commands::compare::diff::end::{EndContent, InspectedEnd, Live};
 use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::identity::IdentityMarks;
-use crate::commands::live::identity::witnesses_across_tenants;
+use crate::commands::live::identity::read_witnesses_across_tenants;
 use crate::commands::live::lookup::{self, LiveCollection};
 use crate::commands::session::Session;
 use crate::error::{Kind, Result};
@@ -16,7 +16,7 @@ use crate::pipe::Selection;
 use crate::weaviate::{Client, TenantState, TenantStatus};
 
 /// A collection without tenants and replicas that a job has just inspected.
-pub(crate) struct Inspected {
+pub(crate) struct InspectedCollection {
     pub handle: CollectionHandle,
     pub found: LiveCollection,
     pub marks: IdentityMarks,
@@ -26,7 +26,7 @@ pub(crate) struct Inspected {
 impl InspectedEnd {
     /// Builds an end from a collection that a job has just inspected, without a request. It has no aliases, so it
     /// serves only to compare objects.
-    pub fn of_inspected(source: Inspected) -> Self {
+    pub fn from_inspected_collection(source: InspectedCollection) -> Self {
         let (client, name) = (source.handle.client.clone(), source.handle.name.clone());
         InspectedEnd {
             title: format!("`{name}` at {}", client.address()),
@@ -67,7 +67,7 @@ pub(super) async fn inspect_collection(
         true => Some(session.server_handle(&client).tenants(name).await?),
         false => None,
     };
-    let hides_tenants = states.is_some() && may_hide_tenants(session, &client, name).await?;
+    let hides_tenants = states.is_some() && may_have_hidden_tenants(session, &client, name).await?;
     let total = match &states {
         None => Some(
             session
@@ -87,12 +87,12 @@ pub(super) async fn inspect_collection(
         Err(error) if error.kind() == Kind::Unauthorised => None,
         Err(error) => return Err(error),
     };
-    let (active, inactive) = split_by_activity(states.as_deref());
-    lookup::check_grpc_among_tenants(session, &client, name, &active).await?;
+    let (active, inactive) = split_active_from_inactive(states.as_deref());
+    lookup::check_grpc_using_active_tenant(session, &client, name, &active).await?;
     let handle = CollectionHandle::new(session, &client, name, &found.definition);
-    let mut marks = IdentityMarks::of_shards(now.shards);
-    if marks.need_witnesses() {
-        marks.add_witnesses(witnesses_across_tenants(&handle, &active).await?);
+    let mut marks = IdentityMarks::from_shard_names(now.shards);
+    if marks.relies_on_witnesses() {
+        marks.add_witnesses(read_witnesses_across_tenants(&handle, &active).await?);
     }
     Ok(InspectedEnd {
         title: format!("`{name}` at {}", client.address()),
@@ -121,7 +121,7 @@ pub(super) async fn inspect_collection(
     })
 }
 
-async fn may_hide_tenants(
+async fn may_have_hidden_tenants(
     session: &Session,
     client: &Client,
     name: &CollectionName,
@@ -133,7 +133,7 @@ async fn may_hide_tenants(
     }
 }
 
-fn split_by_activity(states: Option<&[TenantState]>) -> (Vec<Tenant>, Vec<String>) {
+fn split_active_from_inactive(states: Option<&[TenantState]>) -> (Vec<Tenant>, Vec<String>) {
     let Some(states) = states else {
         return (vec![Tenant::NONE], Vec::new());
     };

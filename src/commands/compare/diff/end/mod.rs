@@ -12,9 +12,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
-pub(crate) use inspection::Inspected;
+pub(crate) use inspection::InspectedCollection;
 use inspection::{inspect_archive, inspect_collection};
-use ranges::{Span, even_ranges, limit_to_range, spans_in_order, tenant_ranges};
+use ranges::{
+    Span, clamp_lanes_to_range, frames_in_key_order, group_tenants_into_key_ranges,
+    split_into_even_key_ranges,
+};
 
 use crate::archive::{Archive, Assurance};
 use crate::commands::compare::diff::reading::Feed;
@@ -124,20 +127,20 @@ impl InspectedEnd {
         match end {
             End::Collection { connection, name } => {
                 let client = Client::new(connection, Role::Source)?.with_replicas(replicas)?;
-                InspectedEnd::of_collection(session, &client, name).await
+                InspectedEnd::from_live_collection(session, &client, name).await
             }
             End::Archive(path) => {
                 let archive = Archive::open_by(path, &session.context().policy)?;
                 for warning in archive.warnings() {
                     session.warn(&warning);
                 }
-                Ok(InspectedEnd::of_archive(archive))
+                Ok(InspectedEnd::from_archive(archive))
             }
         }
     }
 
     /// Inspects the named collection on the server of `client`, as one end of a comparison.
-    pub async fn of_collection(
+    pub async fn from_live_collection(
         session: &Session,
         client: &Client,
         name: &CollectionName,
@@ -146,12 +149,12 @@ impl InspectedEnd {
         inspect_collection(session, Arc::new(client.allowing_degraded()?), name).await
     }
 
-    pub fn of_archive(archive: Archive) -> Self {
+    pub fn from_archive(archive: Archive) -> Self {
         inspect_archive(archive)
     }
 
     /// True for a live collection and for an archive of elysiactl; false for a file that another program wrote.
-    pub fn is_ours(&self) -> bool {
+    pub fn is_live_or_own_archive(&self) -> bool {
         match &self.holds {
             EndContent::Live(_) => true,
             EndContent::Archived(archive) => archive.is_ours(),
@@ -178,7 +181,7 @@ impl InspectedEnd {
     }
 
     /// Creates the check that no replica of a live end is stale in the tenants of the scope; `None` for an archive.
-    pub fn replica_check<'a>(
+    pub fn new_stale_replica_check<'a>(
         &'a self,
         session: &'a Session,
         policy: &'a Policy,
@@ -190,7 +193,7 @@ impl InspectedEnd {
         let tenants = live.tenants_in_scope(&live.tenants, scope).collect();
         let check = StaleReplicaCheck::new(session, policy, &live.client, &live.name, tenants);
         Some(match &live.presence {
-            Some(presence) => check.with_tenant_presence(presence),
+            Some(presence) => check.with_tenant_tracker(presence),
             None => check,
         })
     }
@@ -221,7 +224,7 @@ impl InspectedEnd {
 
     /// Allows the comparison to activate those tenants in `to_activate` that are inactive, so that they are read
     /// instead of being left out. Does nothing for an archive.
-    pub fn allow_activation(&mut self, mut to_activate: TenantsToActivate) {
+    pub fn allow_tenant_activation(&mut self, mut to_activate: TenantsToActivate) {
         if let EndContent::Live(live) = &mut self.holds {
             let is_allowed = |name: &String| to_activate.tenants.contains(&Tenant::named(name));
             let (allowed, inactive) = std::mem::take(&mut live.inactive)
@@ -237,7 +240,7 @@ impl InspectedEnd {
     /// Makes a live end read the tenants that `presence` tracks in whatever state they are at each moment, and also new
     /// tenants that are active. The caller must check the collection's identity afterwards, and report the tenants that
     /// could not be read.
-    pub fn follow_tenant_states(
+    pub fn use_tenant_tracker(
         &mut self,
         presence: &Arc<TenantStateTracker>,
         folder: &Arc<JobFolder>,
@@ -262,7 +265,7 @@ impl InspectedEnd {
     }
 
     /// Makes a live end read only one tenant, and present its objects as those of another tenant.
-    pub fn present_as_tenant(&mut self, moved: TenantMove) {
+    pub fn read_tenant_under_other_name(&mut self, moved: TenantMove) {
         let EndContent::Live(live) = &mut self.holds else {
             return;
         };
@@ -282,7 +285,7 @@ impl InspectedEnd {
 
     /// Notes that this live collection holds the objects of the other end after their conversion to a changed schema,
     /// so that the selection of properties by their old names is not applied here.
-    pub fn expect_converted_objects(&mut self) {
+    pub fn mark_objects_as_converted(&mut self) {
         if let EndContent::Live(live) = &mut self.holds {
             live.is_converted = true;
         }
@@ -296,7 +299,7 @@ impl InspectedEnd {
     }
 
     /// The names of the inactive tenants that the comparison may not activate, and so cannot read. An archive has none.
-    pub fn unreadable_tenants(&self) -> &[String] {
+    pub fn unreadable_inactive_tenants(&self) -> &[String] {
         match &self.holds {
             EndContent::Live(live) => &live.inactive,
             EndContent::Archived(_) => &[],
@@ -306,23 +309,23 @@ impl InspectedEnd {
     /// Returns the ranges of keys in which this end and the `other` are compared in parallel. There are several ranges
     /// only if one end is an archive, whose table of contents shows where to cut, and the other is a collection, which
     /// can be read from any key.
-    pub fn parallel_ranges_with(&self, other: &InspectedEnd, tuning: &Tuning) -> Vec<Bounds> {
+    pub fn parallel_key_ranges(&self, other: &InspectedEnd, tuning: &Tuning) -> Vec<Bounds> {
         let spans = match (&self.holds, &other.holds) {
             (EndContent::Archived(archive), EndContent::Live(live))
             | (EndContent::Live(live), EndContent::Archived(archive))
                 if !live.activates_any_tenant() && live.moved.is_none() =>
             {
-                spans_in_order(archive)
+                frames_in_key_order(archive)
             }
             _ => None,
         };
-        even_ranges(&spans.unwrap_or_default(), tuning)
+        split_into_even_key_ranges(&spans.unwrap_or_default(), tuning)
     }
 
     /// Opens for each range a feed, which returns the range's pages of objects in the order of their keys. An archive
     /// that is known to be `unsorted` is sorted first, and has a single range. `listed` is what earlier attempts have
     /// read of a live end.
-    pub async fn open_feeds(
+    pub async fn open_sorted_feeds(
         &self,
         session: &Session,
         scope: &Scope,
@@ -331,7 +334,7 @@ impl InspectedEnd {
         listed: &ListedObjects,
     ) -> Result<Vec<Feed>> {
         let policy = session.context().policy;
-        let selection = self.selection_within(&scope.selection);
+        let selection = self.selection_with_own_filters(&scope.selection);
         match &self.holds {
             EndContent::Live(live) => {
                 let selection = Selection {
@@ -339,24 +342,24 @@ impl InspectedEnd {
                     properties: selection.properties.clone().filter(|_| !live.is_converted),
                     ..selection
                 };
-                let ranges = Vec::from_iter(ranges.iter().map(|it| live.stored_range(it)));
+                let ranges = Vec::from_iter(ranges.iter().map(|it| live.key_range_on_server(it)));
                 let feeds = live
-                    .open_feeds(scope, selection, &ranges, listed, &policy)
+                    .open_sorted_feeds(scope, selection, &ranges, listed, &policy)
                     .await;
                 lookup::warn_of_slow_counts(session, &live.client);
                 feeds
             }
             EndContent::Archived(archive)
-                if !archive.holder_names().is_empty() && spans_in_order(archive).is_none() =>
+                if !archive.holder_names().is_empty() && frames_in_key_order(archive).is_none() =>
             {
                 let range = ranges.first().unwrap_or(&Bounds::ALL_KEYS);
-                let sorted = SortedTenants::of(session, archive, selection, range);
+                let sorted = SortedTenants::new(session, archive, selection, range);
                 Ok(vec![Feed::SortedTenants(Box::new(sorted))])
             }
             EndContent::Archived(archive) => {
                 let source = Arc::new(archive.source().only(selection));
-                let pages = |lanes| Pages::of(&policy, READ, source.clone(), lanes, ARCHIVED_PAGE);
-                let Some(spans) = spans_in_order(archive).filter(|_| !unsorted) else {
+                let pages = |lanes| Pages::new(&policy, READ, source.clone(), lanes, ARCHIVED_PAGE);
+                let Some(spans) = frames_in_key_order(archive).filter(|_| !unsorted) else {
                     let doing = format!("sort the objects of {}", self.title);
                     session.reporter.event(&Event::Stage { doing: &doing });
                     let sorted = sort::sort_by_key(pages(source.lanes()), &session.state).await?;
@@ -367,9 +370,9 @@ impl InspectedEnd {
                     to: span.unit + 1,
                 };
                 let feed = |(range, number): (&Bounds, _)| {
-                    let within = spans.iter().filter(|span| range.has(span.last));
+                    let within = spans.iter().filter(|span| range.contains_key(span.last));
                     Feed::Archived(
-                        pages(within.map(lane).collect()).with_reader_position(1, number),
+                        pages(within.map(lane).collect()).as_one_of_several_readers(1, number),
                     )
                 };
                 Ok(ranges.iter().zip(0..).map(feed).collect())
@@ -379,7 +382,7 @@ impl InspectedEnd {
 
     /// Checks that a live collection was not deleted or re-created while it was read, and fails if it was. Returns a
     /// note for the user if the identity of the collection is uncertain.
-    pub async fn check_identity(&self, session: &Session) -> Result<Option<String>> {
+    pub async fn check_collection_not_replaced(&self, session: &Session) -> Result<Option<String>> {
         let EndContent::Live(live) = &self.holds else {
             return Ok(None);
         };
@@ -409,14 +412,14 @@ impl Live {
 
     /// Translates a range of the comparison into the keys that the server has, if the tenant is compared under another
     /// name.
-    fn stored_range(&self, range: &Bounds) -> Bounds {
+    fn key_range_on_server(&self, range: &Bounds) -> Bounds {
         match &self.moved {
-            Some(moved) => range.in_tenant(&moved.from),
+            Some(moved) => range.moved_to_tenant(&moved.from),
             None => range.clone(),
         }
     }
 
-    async fn open_feeds(
+    async fn open_sorted_feeds(
         &self,
         scope: &Scope,
         selection: Selection,
@@ -429,12 +432,12 @@ impl Live {
             None => BTreeSet::new(),
         };
         let mut active: Vec<Tenant> = self.tenants_in_scope(&self.tenants, scope).collect();
-        active.retain(|tenant| ranges.iter().any(|it| it.reaches(tenant)));
+        active.retain(|tenant| ranges.iter().any(|it| it.has_keys_left_in_tenant(tenant)));
         let all: Vec<Tenant> = active.iter().chain(&inactive).cloned().collect();
-        let counts = self.count(policy, &active).await?;
-        let mut of_tenants = tenant_ranges(&counts);
+        let counts = self.count_objects_per_tenant(policy, &active).await?;
+        let mut of_tenants = group_tenants_into_key_ranges(&counts);
         if let [range] = ranges {
-            limit_to_range(&mut of_tenants, range);
+            clamp_lanes_to_range(&mut of_tenants, range);
         }
         let fields = Fields::whole_objects(!scope.selection.without_vectors);
         let source = self
@@ -449,14 +452,14 @@ impl Live {
             folder, visitor, ..
         }) = &self.to_activate
         else {
-            return Ok(self.open_range_feeds(source, ranges, of_tenants, Feed::Live));
+            return Ok(self.open_feed_per_range(source, ranges, of_tenants, Feed::Live));
         };
         let mut source = ActivatingSource::new(source, &self.handle, folder, &all, &inactive)
             .with_window_visitor(visitor.clone())
             .with_read_counts(&listed.counts);
         if let Some(presence) = &self.presence {
             source = source
-                .tracking_tenant_changes(presence)
+                .with_tenant_tracker(presence)
                 .with_unreadable_tenant_handling(IfUnreadable::Ignore);
         }
         let of_tenants = if self.activates_any_tenant() {
@@ -464,12 +467,12 @@ impl Live {
         } else {
             of_tenants
         };
-        Ok(self.open_range_feeds(source, ranges, of_tenants, Feed::Activated))
+        Ok(self.open_feed_per_range(source, ranges, of_tenants, Feed::Activated))
     }
 
     /// Opens one feed of the collection's pages for each range of keys. If there is only one range, its feed reads the
     /// smaller ranges `of_tenants` in parallel.
-    fn open_range_feeds<S: Source>(
+    fn open_feed_per_range<S: Source>(
         &self,
         source: S,
         ranges: &[Bounds],
@@ -482,7 +485,9 @@ impl Live {
                 self.handle
                     .page_reader_for_ranges(source.clone(), lanes, SMALLER_PAGE)
             };
-            return vec![Feed::Tenants(ParallelPages::of(of_tenants, pages))];
+            return vec![Feed::Tenants(ParallelPages::start_reading(
+                of_tenants, pages,
+            ))];
         }
         let most = if ranges.len() == 1 {
             PAGE
@@ -493,7 +498,7 @@ impl Live {
             let pages =
                 self.handle
                     .page_reader_for_ranges(source.clone(), vec![range.clone()], most);
-            feed(pages.with_reader_position(ranges.len(), number))
+            feed(pages.as_one_of_several_readers(ranges.len(), number))
         };
         ranges.iter().zip(0..).map(of_range).collect()
     }
@@ -501,11 +506,15 @@ impl Live {
     /// Returns the number of objects in each of the `active` tenants, and asks the server unless a job has just counted
     /// them. Counting in advance pays off: one request counts a hundred tenants, and each known count saves a request
     /// when the tenant is read.
-    async fn count(&self, policy: &Policy, active: &[Tenant]) -> Result<Vec<(Tenant, u64)>> {
+    async fn count_objects_per_tenant(
+        &self,
+        policy: &Policy,
+        active: &[Tenant],
+    ) -> Result<Vec<(Tenant, u64)>> {
         if let Some(presence) = &self.presence {
             return policy
                 .run("count objects", || {
-                    presence.object_counts_of_active_tenants(active)
+                    presence.count_objects_in_active_tenants(active)
                 })
                 .await;
         }
@@ -528,7 +537,7 @@ impl Live {
     ) -> impl Iterator<Item = Tenant> {
         let tenants = tenants.into_iter().filter(|tenant| {
             let shown = self.moved.as_ref().map_or(*tenant, |it| &it.to);
-            scope.objects && scope.has(shown)
+            scope.objects && scope.includes_tenant(shown)
         });
         tenants.cloned()
     }

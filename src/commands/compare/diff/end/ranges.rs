@@ -10,7 +10,7 @@ const OBJECTS: u64 = 128;
 const TENANTS: usize = 16;
 
 /// Divides all keys into consecutive ranges of a few whole tenants each, by the tenants' object counts.
-pub(super) fn tenant_ranges(counts: &[(Tenant, u64)]) -> Vec<Bounds> {
+pub(super) fn group_tenants_into_key_ranges(counts: &[(Tenant, u64)]) -> Vec<Bounds> {
     let mut counts: Vec<&(Tenant, u64)> = counts.iter().collect();
     counts.sort();
     let (mut ranges, mut after) = (Vec::new(), None);
@@ -35,7 +35,7 @@ pub(super) fn tenant_ranges(counts: &[(Tenant, u64)]) -> Vec<Bounds> {
 
 /// Makes the first lane start where `range` starts, and the last lane end where `range` ends. `range` must overlap the
 /// tenants of every lane.
-pub(super) fn limit_to_range(lanes: &mut [Bounds], range: &Bounds) {
+pub(super) fn clamp_lanes_to_range(lanes: &mut [Bounds], range: &Bounds) {
     let Bounds::Keys { after, until } = range else {
         return;
     };
@@ -65,7 +65,7 @@ pub(super) struct Span<'a> {
 
 /// Returns the frames or parts of an archive in the order of their keys. Returns `None` if they overlap or their keys
 /// are not recorded, as in a file that was edited or written by another program.
-pub(super) fn spans_in_order(archive: &Archive) -> Option<Vec<Span<'_>>> {
+pub(super) fn frames_in_key_order(archive: &Archive) -> Option<Vec<Span<'_>>> {
     let mut spans = Vec::new();
     for (frame, unit) in archive.trailer()?.integrity.frames.iter().zip(0..) {
         match (&frame.first, &frame.last) {
@@ -87,7 +87,7 @@ pub(super) fn spans_in_order(archive: &Archive) -> Option<Vec<Span<'_>>> {
 
 /// Divides all keys into ranges with whole frames or parts and about the same number of objects. The limits on workers,
 /// rate and memory also limit the number of ranges.
-pub(super) fn even_ranges(spans: &[Span<'_>], tuning: &Tuning) -> Vec<Bounds> {
+pub(super) fn split_into_even_key_ranges(spans: &[Span<'_>], tuning: &Tuning) -> Vec<Bounds> {
     let total: u128 = spans.iter().map(|span| u128::from(span.objects)).sum();
     let is_paced = tuning
         .objects_per_second
@@ -141,8 +141,12 @@ mod tests {
                 objects,
             };
             let spans: Vec<Span<'_>> = keys.iter().zip(0..).map(span).collect();
-            let ranges = even_ranges(&spans, &tuning);
-            let within = |range| keys.iter().filter(|key| Bounds::has(range, key)).count();
+            let ranges = split_into_even_key_ranges(&spans, &tuning);
+            let within = |range| {
+                keys.iter()
+                    .filter(|key| Bounds::contains_key(range, key))
+                    .count()
+            };
             ranges.iter().map(within).collect()
         };
         let usual = Tuning::default;
@@ -176,7 +180,7 @@ mod tests {
 
     #[test]
     fn lanes_are_adjacent_and_cover_every_key() {
-        let ranges = tenant_ranges(&tenants((0..500).map(|at| at % 90)));
+        let ranges = group_tenants_into_key_ranges(&tenants((0..500).map(|at| at % 90)));
         assert!(ranges.len() > 100);
         let mut before = None;
         for range in &ranges {
@@ -193,7 +197,11 @@ mod tests {
 
     #[test]
     fn a_lane_has_a_limited_number_of_objects_and_tenants() {
-        let ranges = |counts: &[u64]| borders(&tenant_ranges(&tenants(counts.iter().copied())));
+        let ranges = |counts: &[u64]| {
+            borders(&group_tenants_into_key_ranges(&tenants(
+                counts.iter().copied(),
+            )))
+        };
         assert_eq!(ranges(&[0; 40]), ["t0015", "t0031"]);
         assert_eq!(ranges(&[100, 27, 1, 5, u64::MAX, 7]), ["t0002", "t0004"]);
         assert_eq!(ranges(&[1_000]), [""; 0]);
@@ -202,8 +210,8 @@ mod tests {
     #[test]
     fn tenants_may_be_listed_in_any_order() {
         let mut counted = tenants([50; 20]);
-        let ordered = tenant_ranges(&counted);
+        let ordered = group_tenants_into_key_ranges(&counted);
         counted.reverse();
-        assert_eq!(tenant_ranges(&counted), ordered);
+        assert_eq!(group_tenants_into_key_ranges(&counted), ordered);
     }
 }

@@ -43,7 +43,7 @@ impl Default for Scope {
 impl Scope {
     /// Returns the part of `selection` that both ends can have. Inactive tenants are left out if `skip_inactive` is
     /// set, and are an error otherwise.
-    pub fn of(
+    pub fn common_to_both_ends(
         one: &InspectedEnd,
         two: &InspectedEnd,
         selection: &Selection,
@@ -54,7 +54,7 @@ impl Scope {
             ..Scope::default()
         };
         for (seen, other) in [(one, two), (two, one)] {
-            scope.narrow_to_archived(seen, other);
+            scope.narrow_to_archive_contents(seen, other);
         }
         for (seen, other) in [(one, two), (two, one)] {
             scope.check_hidden_tenants(seen, other)?;
@@ -64,12 +64,12 @@ impl Scope {
             scope.selected_inactive_tenants(two),
         ];
         for (seen, inactive) in [one, two].into_iter().zip(inactive) {
-            scope.leave_inactive_out(seen, inactive, skip_inactive)?;
+            scope.skip_or_refuse_inactive_tenants(seen, inactive, skip_inactive)?;
         }
         Ok(scope)
     }
 
-    pub fn has(&self, tenant: &Tenant) -> bool {
+    pub fn includes_tenant(&self, tenant: &Tenant) -> bool {
         self.selection.has(tenant) && !self.without.contains(tenant.as_str())
     }
 
@@ -77,13 +77,16 @@ impl Scope {
     pub fn compared_tenants(&self, ends: [&InspectedEnd; 2]) -> BTreeSet<Tenant> {
         let listed = ends.into_iter().find_map(|it| it.tenants.as_ref());
         let tenants = listed.into_iter().flat_map(BTreeMap::keys);
-        tenants.filter(|it| self.has(it)).cloned().collect()
+        tenants
+            .filter(|it| self.includes_tenant(it))
+            .cloned()
+            .collect()
     }
 
     /// Removes from the scope the tenants, properties, vectors and objects that the archive at the end `seen` was not
     /// meant to hold, and notes them for the user. No note is made of a selection that an archive at the `other` end
     /// shares.
-    fn narrow_to_archived(&mut self, seen: &InspectedEnd, other: &InspectedEnd) {
+    fn narrow_to_archive_contents(&mut self, seen: &InspectedEnd, other: &InspectedEnd) {
         let Some(archive) = seen.archive() else {
             return;
         };
@@ -91,7 +94,7 @@ impl Scope {
         let options = &archive.header().options;
         if let Some(selected) = archive.selected_tenants() {
             if other.and_then(Archive::selected_tenants) != Some(selected) {
-                self.narrow(format!(
+                self.note_not_compared(format!(
                     "tenants other than the {} in {}",
                     counted(selected.len() as u64, "tenant"),
                     seen.title
@@ -103,21 +106,21 @@ impl Scope {
         if let Some(filter) = &options.filter
             && others.and_then(|other| other.filter.as_ref()) != Some(filter)
         {
-            self.narrow(format!(
+            self.note_not_compared(format!(
                 "objects that do not match `{}`, the filter of {}",
                 Filter::abridged(filter),
                 seen.title
             ));
         }
         if !options.ids.is_empty() && others.is_none_or(|other| other.ids != options.ids) {
-            self.narrow(format!(
+            self.note_not_compared(format!(
                 "objects with other ids than those that {} was made of",
                 seen.title
             ));
         }
         if !options.properties.is_empty() {
             if others.is_none_or(|other| other.properties != options.properties) {
-                self.narrow(format!(
+                self.note_not_compared(format!(
                     "properties other than {}, which are not in {}",
                     options.properties.join(", "),
                     seen.title
@@ -129,7 +132,7 @@ impl Scope {
         }
         let skipped = archive.skipped_tenants();
         if !skipped.is_empty() {
-            self.narrow(format!(
+            self.note_not_compared(format!(
                 "{} inactive when {} was made",
                 counted(skipped.len() as u64, "tenant"),
                 seen.title
@@ -139,12 +142,12 @@ impl Scope {
         if !options.vectors {
             self.selection.without_vectors = true;
             if other.is_none_or(|other| other.header().options.vectors) {
-                self.narrow(format!("vectors, which are not in {}", seen.title));
+                self.note_not_compared(format!("vectors, which are not in {}", seen.title));
             }
         }
         if archive.header().contents == Contents::SchemaOnly {
             self.objects = false;
-            self.narrow(format!("objects, which are not in {}", seen.title));
+            self.note_not_compared(format!("objects, which are not in {}", seen.title));
         }
     }
 
@@ -157,7 +160,7 @@ impl Scope {
         let there = seen.tenants.iter().flatten().map(|(name, _)| name);
         let there: BTreeSet<&Tenant> = there.collect();
         let wanted = other.tenants.iter().flatten().map(|(name, _)| name);
-        let mut wanted = wanted.filter(|name| self.has(name));
+        let mut wanted = wanted.filter(|name| self.includes_tenant(name));
         if let Some(hidden) = wanted.find(|name| !there.contains(name)) {
             return Err(Error::new(
                 Kind::Unauthorised,
@@ -166,7 +169,7 @@ impl Scope {
             .with_hint("grant the key read_tenants on all tenants"));
         }
         if self.selection.tenants.is_none() {
-            self.narrow(format!(
+            self.note_not_compared(format!(
                 "tenants of {} that the key has no permission to see, if there are any",
                 seen.title
             ));
@@ -177,19 +180,23 @@ impl Scope {
     /// Returns a note if no object was read from an archive that holds objects or left tenants out, because then
     /// nothing was compared. Returns `None` if the archive's table of contents says that the selected tenants are
     /// empty.
-    pub fn unread_archive_note(&self, seen: &InspectedEnd, read: &EndTally) -> Option<String> {
+    pub fn describe_archive_if_unread(
+        &self,
+        seen: &InspectedEnd,
+        read: &EndTally,
+    ) -> Option<String> {
         let archive = seen.archive().filter(|_| read.objects == 0)?;
         let skipped = archive.skipped_tenants().into_iter();
         let skipped = skipped.filter(|name| self.selection.has(&Tenant::named(name)));
         let is_told = match (archive.object_count(), skipped.count()) {
             (0, skipped) => skipped == 0,
-            _ => self.lists_selection_as_empty(archive),
+            _ => self.are_selected_tenants_empty(archive),
         };
         let (objects, title) = (counted(archive.object_count(), "object"), &seen.title);
         (!is_told).then(|| format!("the {objects} in {title}"))
     }
 
-    fn lists_selection_as_empty(&self, archive: &Archive) -> bool {
+    fn are_selected_tenants_empty(&self, archive: &Archive) -> bool {
         let (Some(selected), Some(trailer)) = (&self.selection.tenants, archive.trailer()) else {
             return false;
         };
@@ -205,17 +212,17 @@ impl Scope {
             && !filled.any(|entry| selected.contains(&entry.tenant))
     }
 
-    fn narrow(&mut self, what: String) {
+    fn note_not_compared(&mut self, what: String) {
         self.narrowed.push(what);
     }
 
     fn selected_inactive_tenants(&self, seen: &InspectedEnd) -> Vec<String> {
-        let inactive = seen.unreadable_tenants().iter();
-        let is_wanted = |name: &&String| self.objects && self.has(&Tenant::named(name));
+        let inactive = seen.unreadable_inactive_tenants().iter();
+        let is_wanted = |name: &&String| self.objects && self.includes_tenant(&Tenant::named(name));
         inactive.filter(is_wanted).cloned().collect()
     }
 
-    fn leave_inactive_out(
+    fn skip_or_refuse_inactive_tenants(
         &mut self,
         seen: &InspectedEnd,
         inactive: Vec<String>,
@@ -263,11 +270,11 @@ mod tests {
     fn an_archive_whose_objects_were_not_read_is_reported() {
         let folder = tempfile::tempdir().unwrap();
         let path = make(folder.path(), Format::Json, Codec::None, 30, 9);
-        let seen = InspectedEnd::of_archive(Archive::open(&path).unwrap());
-        let none = EndTally::empty_for_end("none");
+        let seen = InspectedEnd::from_archive(Archive::open(&path).unwrap());
+        let none = EndTally::empty_with_title("none");
         let some = EndTally {
             objects: 1,
-            ..EndTally::empty_for_end("some")
+            ..EndTally::empty_with_title("some")
         };
         // The table of contents names only the tenant `a`, which holds objects.
         for tenants in [
@@ -278,16 +285,20 @@ mod tests {
         ] {
             let scope = scope_of(tenants);
             assert!(
-                scope.unread_archive_note(&seen, &none).is_some(),
+                scope.describe_archive_if_unread(&seen, &none).is_some(),
                 "{tenants:?}"
             );
             assert!(
-                scope.unread_archive_note(&seen, &some).is_none(),
+                scope.describe_archive_if_unread(&seen, &some).is_none(),
                 "{tenants:?}"
             );
         }
         let path = make(folder.path(), Format::Jsonl, Codec::None, 0, 9);
-        let empty = InspectedEnd::of_archive(Archive::open(&path).unwrap());
-        assert!(scope_of(None).unread_archive_note(&empty, &none).is_none());
+        let empty = InspectedEnd::from_archive(Archive::open(&path).unwrap());
+        assert!(
+            scope_of(None)
+                .describe_archive_if_unread(&empty, &none)
+                .is_none()
+        );
     }
 }

@@ -13,7 +13,7 @@ use crate::weaviate::with_properties;
 impl InspectedEnd {
     /// Limits this end to the objects and properties that were selected for the archive at the `other` end. `ids` are
     /// the ids that the backup has selected, if they are known; otherwise the ids in the archive are used.
-    pub async fn adopt_archive_selection(
+    pub async fn limit_to_other_archive_selection(
         &mut self,
         other: &InspectedEnd,
         ids: Option<&IdSet>,
@@ -69,7 +69,7 @@ impl InspectedEnd {
 
     /// Returns what is read at this end: the tenants, properties and vectors of `scope`, with this end's own ids and
     /// filters.
-    pub(super) fn selection_within(&self, scope: &Selection) -> Selection {
+    pub(super) fn selection_with_own_filters(&self, scope: &Selection) -> Selection {
         Selection {
             ids: self.only.ids.clone(),
             filters: self.only.filters.clone(),

@@ -65,7 +65,9 @@ pub(super) fn awaited_from_printed_merges(
             .iter()
             .filter(|it| it.address == job.address);
         let names = identity.collections.iter().zip(identity.targets());
-        for (restore, (collection, target)) in requests_of(jobs, job).into_iter().zip(names) {
+        for (restore, (collection, target)) in
+            read_recorded_restores(jobs, job).into_iter().zip(names)
+        {
             for mut merge in restore.tenant_merges {
                 let Some(path) = merge.archives.get(collection) else {
                     continue;
@@ -99,7 +101,7 @@ pub(super) fn awaited_from_printed_merges(
 }
 
 /// The restores in the recorded request of `job`, if it has ended as incomplete. Other jobs cannot have printed merges.
-fn requests_of(jobs: &StateDir, job: &State) -> Vec<RecordedRestore> {
+fn read_recorded_restores(jobs: &StateDir, job: &State) -> Vec<RecordedRestore> {
     if job.exit_code != Some(Verdict::Incomplete.exit_code()) {
         return Vec::new();
     }
@@ -124,7 +126,7 @@ fn restored_tenant_filter<'a>(
         .any(|it| Path::new(it).ends_with(file));
     let sources = TenantSources::read(jobs, &job.job, target).ok().flatten();
     let has_gaps = sources.as_ref().is_some_and(|it| !it.gaps.is_empty());
-    let supplied = sources.iter().flat_map(TenantSources::supplied_tenants);
+    let supplied = sources.iter().flat_map(TenantSources::tenants_from_holders);
     let supplied = BTreeSet::from_iter(supplied.map(str::to_owned));
     move |tenant| {
         let is_selected = identity.tenants.iter().any(|it| matches_glob(it, tenant));

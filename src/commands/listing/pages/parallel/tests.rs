@@ -84,8 +84,8 @@ impl Source for Fake {
 fn abreast(source: &Arc<Fake>, lanes: u64) -> ParallelPages {
     let bounds = (0..lanes).map(|from| Bounds::Frames { from, to: from + 1 });
     let most = Budget::of(10, 10);
-    let pages = |lanes| Pages::of(&Policy::default(), "read", source.clone(), lanes, most);
-    ParallelPages::of(bounds.collect(), pages)
+    let pages = |lanes| Pages::new(&Policy::default(), "read", source.clone(), lanes, most);
+    ParallelPages::start_reading(bounds.collect(), pages)
 }
 
 /// The numbers of the received pages, and the kind of the error at the end, if any.
