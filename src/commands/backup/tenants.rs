@@ -172,15 +172,7 @@ impl Backup<'_> {
         for TenantState { name, status } in self.seen.selected_tenants_and_other_count().0 {
             let (tenant, now) = (Tenant::named(name), now.remove(name).unwrap_or(*status));
             let objects = held.remove(&tenant).unwrap_or(0);
-            let expected = roster
-                .as_ref()
-                .and_then(|it| it.object_count_at_start(&tenant))
-                .unwrap_or(1);
-            let expected = if self.selection.selects_objects() {
-                expected.min(1)
-            } else {
-                expected
-            };
+            let expected = self.expected_objects_of_tenant(roster.as_ref(), &tenant);
             // A tenant that was read is archived as active or inactive, because one that an archive calls offloaded is
             // not restored.
             let mut state = to_archived_tenant_state(
@@ -255,6 +247,17 @@ impl Backup<'_> {
                 "deactivated while the backup ran, and possibly incomplete in the archive",
             ),
         }))
+    }
+
+    /// The number of objects that the archive must hold of a tenant which has become unreadable, if it is to count as
+    /// complete. One object is expected if the tenant was not counted, and at most one if a filter selects objects.
+    fn expected_objects_of_tenant(&self, roster: Option<&TenantRoster>, tenant: &Tenant) -> u64 {
+        let counted = roster.and_then(|it| it.object_count_at_start(tenant));
+        let expected = counted.unwrap_or(1);
+        match self.selection.selects_objects() {
+            true => expected.min(1),
+            false => expected,
+        }
     }
 
     /// The state that the archive lists for a tenant that the job has not read. In a backup before a clear or a

@@ -151,19 +151,7 @@ pub(crate) fn check_freshness_of_collections(
             group.warn_of_shared_cluster_name(session);
         }
     }
-    let mut losses = Vec::from_iter(holdings.losses.losses_protected_from_prune());
-    losses.dedup_by_key(|it| it.before);
-    for shrinkage in losses
-        .into_iter()
-        .map(|it| Shrinkage::from_loss(holdings, it))
-    {
-        if files.contains(&shrinkage.later.file) {
-            let accept = accept_loss_command(&*stock.storage, [&shrinkage.earlier]);
-            session.warn(&format!(
-                "{shrinkage}; that archive is kept until you run `{accept}`"
-            ));
-        }
-    }
+    warn_of_unaccepted_losses(session, &stock, &files);
     if all.is_empty() {
         return Err(
             Error::new(Kind::Difference, "no collection is left to check").with_hint(format!(
@@ -173,6 +161,27 @@ pub(crate) fn check_freshness_of_collections(
         );
     }
     Ok(all.into_values().collect())
+}
+
+/// Warns of each loss of objects that nobody has accepted, and that shows in one of the archives with these `files`.
+fn warn_of_unaccepted_losses(
+    session: &Session,
+    stock: &DestinationContents,
+    files: &BTreeSet<&String>,
+) {
+    let mut losses = Vec::from_iter(stock.holdings.losses.losses_protected_from_prune());
+    losses.dedup_by_key(|it| it.before);
+    for shrinkage in losses
+        .into_iter()
+        .map(|it| Shrinkage::from_loss(&stock.holdings, it))
+    {
+        if files.contains(&shrinkage.later.file) {
+            let accept = accept_loss_command(&*stock.storage, [&shrinkage.earlier]);
+            session.warn(&format!(
+                "{shrinkage}; that archive is kept until you run `{accept}`"
+            ));
+        }
+    }
 }
 
 pub(in crate::commands) fn is_recent(start: Timestamp, max_age: Duration, now: Timestamp) -> bool {

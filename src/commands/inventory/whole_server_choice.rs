@@ -245,33 +245,7 @@ impl<'a> Chooser<'a> {
                     take(1)
                 ))
             }
-            Obstacle::Deleted(last) => {
-                let (entry, mut all) = (
-                    holdings.entry_of_archive(last),
-                    choice.archives_of_collections_deleted_together(last),
-                );
-                all.retain(|at| {
-                    let name = holdings.entry_of_archive(*at).collection.as_str();
-                    self.selector.selects(name)
-                        && self.replacement_archive_path([name].into_iter()).is_none()
-                });
-                let flags = all
-                    .iter()
-                    .map(|at| Flag::use_archive(&self.archive_path(*at)));
-                let same = PrintedCommand::same().with(flags);
-                let names = Vec::from_iter(
-                    all.iter()
-                        .map(|at| holdings.entry_of_archive(*at).collection.as_str()),
-                );
-                let message = format!(
-                    "half of the server's objects or more were lost with the deletion of {}; nobody has accepted this loss",
-                    some_of(&names)
-                );
-                Error::new(Kind::Declined, message).with_hint(format!(
-                    "to bring back what was deleted, run `{same}`; if it was deleted on purpose, run `{}`",
-                    accept_loss_command(&*self.stock.storage, [entry])
-                ))
-            }
+            Obstacle::Deleted(last) => self.deleted_collections_error(choice, last),
             Obstacle::Refused(_) | Obstacle::NoArchive => {
                 let newer = chosen.archive.map(|at| {
                     self.stock
@@ -296,5 +270,36 @@ impl<'a> Chooser<'a> {
             }
         };
         error.with_kept("the archives are unchanged")
+    }
+
+    /// The error for a deletion of collections that has lost half of the server's objects, and that nobody has accepted.
+    /// `last` is the index of the last archive of one of these collections.
+    fn deleted_collections_error(&self, choice: &Choice<'_>, last: usize) -> Error {
+        let holdings = self.holdings;
+        let (entry, mut all) = (
+            holdings.entry_of_archive(last),
+            choice.archives_of_collections_deleted_together(last),
+        );
+        all.retain(|at| {
+            let name = holdings.entry_of_archive(*at).collection.as_str();
+            self.selector.selects(name)
+                && self.replacement_archive_path([name].into_iter()).is_none()
+        });
+        let flags = all
+            .iter()
+            .map(|at| Flag::use_archive(&self.archive_path(*at)));
+        let same = PrintedCommand::same().with(flags);
+        let names = Vec::from_iter(
+            all.iter()
+                .map(|at| holdings.entry_of_archive(*at).collection.as_str()),
+        );
+        let message = format!(
+            "half of the server's objects or more were lost with the deletion of {}; nobody has accepted this loss",
+            some_of(&names)
+        );
+        Error::new(Kind::Declined, message).with_hint(format!(
+            "to bring back what was deleted, run `{same}`; if it was deleted on purpose, run `{}`",
+            accept_loss_command(&*self.stock.storage, [entry])
+        ))
     }
 }

@@ -229,14 +229,7 @@ pub(super) fn restore_identity(
     let yes = |name: &str| (name.to_owned(), "yes".to_owned());
     settings.extend(replace.then(|| yes("replace")));
     settings.extend(backup_to.as_ref().map(|_| yes("backup first")));
-    for (request, name) in requests.iter().zip(&names) {
-        settings.extend(
-            request
-                .switch_alias
-                .clone()
-                .map(|alias| (format!("alias of {name}"), alias)),
-        );
-    }
+    settings.extend(alias_settings(requests, &names));
     settings.extend(retry.iter().map(Retry::identity_setting));
     let retry = retry.as_ref();
     settings.extend(
@@ -262,6 +255,14 @@ pub(super) fn restore_identity(
         collections: archived.map(CollectionName::to_string).collect(),
         ..Identity::of(JobKind::Restore, &sources.join(", "), &names.join(", "))
     }))
+}
+
+/// The settings for the job's identity that name the alias which is switched to each of the `targets`.
+fn alias_settings(requests: &[RestoreOptions], targets: &[&str]) -> Vec<(String, String)> {
+    let settings = requests.iter().zip(targets).filter_map(|(request, name)| {
+        Some((format!("alias of {name}"), request.switch_alias.clone()?))
+    });
+    settings.collect()
 }
 
 /// The setting for the job's identity that holds a hash of the schemas of all targets. `None` if the user has changed
