@@ -41,6 +41,7 @@ impl<'a> Chooser<'a> {
         all.filter(move |run| server.is_none_or(|it| run.cluster == it))
     }
 
+    /// The catalogue's choice of archives for the server that `run` has backed up, if there is one.
     fn choice_for_server_of_run(&self, run: &RunRecord) -> Option<&Choice<'a>> {
         self.choices.iter().find(|it| it.server == run.cluster)
     }

@@ -107,6 +107,7 @@ impl Description {
     }
 }
 
+/// A description of an archive's tenants that names none, and says only whether offloaded tenants are missing.
 fn tenants_without_lists(lacks_offloaded: bool) -> TenantsOfArchive {
     TenantsOfArchive {
         lacks_offloaded,

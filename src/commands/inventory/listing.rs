@@ -87,6 +87,7 @@ impl Listing {
         )
     }
 
+    /// Like [`Listing::read_matching`], but takes the `names` and lengths of the files instead of listing them.
     pub(super) fn read_among_names(
         storage: &Arc<dyn Storage>,
         names: BTreeMap<String, u64>,
@@ -140,6 +141,7 @@ impl Listing {
         Ok(listing)
     }
 
+    /// The features and files that a listed archive shows without a key; empty if the listing has no outline of it.
     pub(crate) fn outline(&self, archived: &Archived) -> Outline {
         let outline = self.outlines.get(&archived.entry.file);
         outline.cloned().unwrap_or_default()

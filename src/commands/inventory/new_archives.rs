@@ -36,6 +36,7 @@ pub(crate) struct NewArchives {
 type EntriesByCollection = BTreeMap<String, Vec<Entry>>;
 
 impl NewArchives {
+    /// Remembers the catalogue entry of a new archive. Does nothing for an archive of version 2.0.
     pub fn add(&self, archive: &Archive) {
         if archive.envelope().is_none() {
             self.entries

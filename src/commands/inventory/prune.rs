@@ -464,6 +464,7 @@ fn count_archives_of_last_runs(runs: u32, are_repeats: impl Iterator<Item = bool
     count
 }
 
+/// The facts about an archive by which the retention policy judges it.
 fn retention_candidate(archived: &Archived) -> Candidate {
     let status = archived.status();
     Candidate {

@@ -26,6 +26,7 @@ struct WantedPoints<'a> {
 }
 
 impl<'a> WantedPoints<'a> {
+    /// Collects the names and collections of the `archives`. Fails if there is no archive.
     fn of(archives: impl Iterator<Item = &'a Archive> + Clone) -> Result<Self> {
         let Some(storage) = archives.clone().next().map(|it| it.place().0.clone()) else {
             return Err(Error::new(Kind::Usage, "no archive was named"));
@@ -38,7 +39,7 @@ impl<'a> WantedPoints<'a> {
         })
     }
 
-    /// True if the archive with this name may belong to the restore points. A name that shows no collection may.
+    /// True if the archive with this name may belong to the restore points, or if its name shows no collection.
     fn may_include(&self, name: &str) -> bool {
         self.files.contains(name)
             || split_collection_from_archive_name(name)
@@ -56,7 +57,7 @@ impl<'a> WantedPoints<'a> {
 }
 
 impl DestinationContents {
-    /// Reads only the archives that may belong to the restore points of these ones. They lie at one destination.
+    /// Reads only the archives that may belong to the restore points of `archives`, which lie at one destination.
     pub fn read_related<'a>(
         session: &Session,
         archives: impl Iterator<Item = &'a Archive> + Clone,
@@ -104,6 +105,7 @@ impl SharedDestinations {
         DestinationContents::from_listing(wanted.storage, listing, runs)
     }
 
+    /// Returns the runs at a destination and the file names that show no collection. Only the first call reads them.
     fn read_common_contents(
         &self,
         session: &Session,
@@ -124,7 +126,7 @@ impl SharedDestinations {
     }
 }
 
-/// Those of `all` names that show no collection, such as those of renamed archives, with their hidden files.
+/// The file names in `all` that show no collection, such as those of renamed archives, with their hidden files.
 fn names_without_collection(all: &BTreeMap<String, u64>) -> BTreeMap<String, u64> {
     let mut found = BTreeMap::new();
     for (name, length) in all {

@@ -170,6 +170,7 @@ impl<'a> GroupHistory<'a> {
         accept_loss_command(self.storage, [self.archive_entry(place)]).to_string()
     }
 
+    /// True if `is_meant` is true for the catalogue entry of any dated archive of the group.
     pub fn has_matching_archive(&self, is_meant: impl Fn(&Entry) -> bool) -> bool {
         self.dated
             .iter()

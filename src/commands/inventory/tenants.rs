@@ -7,6 +7,7 @@ use crate::catalog::{PointRecord, PointSummary, TenantHash, TenantsOfArchive};
 use crate::error::Result;
 use crate::storage::small_file::to_bytes;
 
+/// True if the tenant was active or inactive during the backup, and so neither offloaded nor skipped.
 fn had_readable_status(tenant: &TenantState) -> bool {
     matches!(
         tenant.status.as_str(),

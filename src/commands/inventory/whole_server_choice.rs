@@ -196,6 +196,7 @@ impl<'a> Chooser<'a> {
         linked
     }
 
+    /// The error for a collection that an `obstacle`, such as a loss of objects, keeps from being restored.
     fn collection_held_back_error(
         &self,
         choice: &Choice<'_>,

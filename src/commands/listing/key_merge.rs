@@ -29,6 +29,7 @@ pub(crate) enum Pair<A, B> {
 }
 
 impl<A, B> Pair<A, B> {
+    /// True if the second stream has the key.
     pub fn has_second(&self) -> bool {
         !matches!(self, Pair::First(_))
     }
@@ -89,7 +90,7 @@ pub(crate) struct KeyMerge<A: KeyStream, B: KeyStream> {
     second: Peeked<B>,
 }
 
-/// A stream with the item that was read and not handed out yet.
+/// A stream of keys that can read one item ahead, and keeps that item until it is handed out.
 struct Peeked<S: KeyStream> {
     stream: S,
     item: Option<(Key, S::Value)>,

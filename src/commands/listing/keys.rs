@@ -72,10 +72,12 @@ pub(crate) struct Keys<'a, S: Source> {
 }
 
 impl<'a, S: Source> Keys<'a, S> {
+    /// Creates a stream of the keys in all lanes of `source`.
     pub fn of(policy: &Policy, source: &'a S) -> Self {
         Keys::within(policy, source, source.lanes())
     }
 
+    /// Creates a stream of the keys in these `lanes` of `source`.
     pub fn within(policy: &Policy, source: &'a S, lanes: Vec<Bounds>) -> Self {
         Keys {
             pages: Pages::new(policy, "compare ids", source, lanes, PAGE),

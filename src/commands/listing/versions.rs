@@ -313,6 +313,7 @@ impl VersionReader<'_> {
         Ok(None)
     }
 
+    /// Returns the next key in the reader's range with its last recorded version. Deleted objects are skipped.
     fn next_entry(&mut self) -> Next<Version, Error> {
         if self.peeked.is_some() {
             return Ok(self.peeked.take());

@@ -88,6 +88,8 @@ impl TenantRestore {
         each.collect()
     }
 
+    /// True if both restores belong in one printed command: they restore different collections from the same folder,
+    /// and either add the same tenants, or one refers to a collection that gets tenants from the other.
     fn shares_command_with(&self, other: &TenantRestore) -> bool {
         let needs = |one: &Self, two: &Self| {
             !two.tenants.is_empty() && one.references.contains(&two.collection)

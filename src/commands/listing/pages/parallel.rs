@@ -72,6 +72,7 @@ impl ParallelPages {
 }
 
 impl Reader {
+    /// Starts a task that reads the `pages` ahead. The task is aborted when the reader is dropped.
     fn spawn<S: Source>(pages: Pages<Arc<S>>) -> Self {
         let (sender, receiver) = mpsc::channel(1);
         Reader {
