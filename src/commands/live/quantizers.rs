@@ -164,6 +164,7 @@ impl TrainingRecord {
         }
     }
 
+    /// The contents of each existing file of the record: whether the vector compression of its tenants is trained.
     fn parts(&self) -> impl Iterator<Item = &TrainedByTenant> {
         self.0.iter().filter_map(|it| Option::as_ref(it))
     }

@@ -72,7 +72,7 @@ impl FillProgress<'_> {
 /// tenants are not due for training yet, and notes for the user.
 #[derive(Default)]
 pub(crate) struct TrainingOutcome {
-    /// True if the trainer has set out to update the collection's schema, which is how a training is requested.
+    /// True if the trainer may have requested a training, which it does by updating the collection's schema.
     pub is_changed: bool,
     /// The tenants whose vector compression is not due for training yet, each with its number of objects.
     pub waiting: BTreeMap<Tenant, u64>,

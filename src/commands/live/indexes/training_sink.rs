@@ -51,7 +51,7 @@ struct WrittenObjects {
     objects: BTreeMap<Tenant, u64>,
     /// The tenants that are due for training and wait for it.
     due: BTreeSet<Tenant>,
-    /// The sum of the objects that the tenants in `due` had when each became due for training.
+    /// The total number of objects in the `due` tenants, each counted at the moment when it became due for training.
     objects_due: u64,
     /// The tenants that were due for training and that the trainer has already handled. They do not become due again.
     settled: BTreeSet<Tenant>,

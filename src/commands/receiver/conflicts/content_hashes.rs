@@ -243,9 +243,9 @@ impl ContentHasher {
 
 /// The visitor that walks over a page of objects for a [`ContentHasher`], and collects the [`HashedContent`] of each.
 struct HashingVisitor<'a> {
-    /// Hashes the ordinary properties and vectors of the current object.
+    /// The hasher for the ordinary properties and vectors of the current object.
     digester: Digester,
-    /// Hashes one list of references, or one computed vector, at a time.
+    /// The hasher for a value that gets a hash of its own: one list of references, or one computed vector.
     list_digester: Digester,
     settings: &'a ContentHasher,
     /// The object that is being visited, with the hashes collected so far.

@@ -81,7 +81,7 @@ pub(in crate::commands::receiver) struct ConflictResolver {
     tenants: Arc<InactiveTenants>,
     /// True if the job has recorded its own writes to the target, for all tenants and in all attempts.
     knows_own_writes: bool,
-    /// The file to which the keys of existing objects are added that are kept although they lack references.
+    /// The file that collects the keys of unlinked objects: existing objects that are kept but lack references.
     unlinked: Option<Versions>,
 }
 

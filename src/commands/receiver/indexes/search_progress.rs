@@ -150,6 +150,7 @@ impl<'a> SearchProgress<'a> {
         self.target.forget_tenant_check_results(tenants)
     }
 
+    /// Remembers each key, in memory only, as the one up to which searches have found all objects of its tenant.
     fn set_last_found_keys(&mut self, found: Vec<Key>) {
         self.found
             .extend(found.into_iter().map(|key| (key.tenant.clone(), key)));

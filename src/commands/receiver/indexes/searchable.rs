@@ -32,7 +32,7 @@ use crate::event::Event;
 use crate::model::{Key, ObjectId, Tenant};
 use crate::weaviate::{Index, Recognise};
 
-/// The number of objects that are indexed again between two checks that the target is still the job's collection.
+/// How many objects the job reindexes before it checks again that the target is still its own collection.
 const OBJECTS_PER_REINDEX_GROUP: usize = 4_000;
 
 /// What the stage `MakeSearchable` needs from the restore or the copy that has written the objects: their keys, and a
