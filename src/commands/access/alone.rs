@@ -60,6 +60,7 @@ impl SavedAccess {
         stored::read_rules_of_run(self.choose_run(&runs)?, &*storage)
     }
 
+    /// Finds the one run with roles and users that the user has named. Fails if none or several of the `runs` match.
     fn choose_run<'a>(&self, runs: &'a [RunRecord]) -> Result<&'a RunRecord> {
         let id = self.run.as_str();
         let saving = runs.iter().filter(|it| it.has_attachments());

@@ -110,6 +110,8 @@ impl AccessDifferences {
     }
 }
 
+/// Reads the roles and users of one end of a diff, from its server or from beside its archive. Also returns the name of
+/// that end's collection.
 async fn read_rules_of_end(session: &Session, end: &End) -> Result<(AccessRules, CollectionName)> {
     match end {
         End::Collection { connection, name } => {

@@ -6,12 +6,14 @@ use crate::error::Result;
 use crate::job::{Job, Member, Pass, Summary};
 use crate::sync::erased;
 
+/// Wraps the verb of a restore or a copy, so that the job also adds roles and users if `access` is set.
 pub(in crate::commands) struct WithAccess<'a, V> {
     pub verb: &'a V,
     pub access: Option<&'a Transfer<'a>>,
 }
 
 impl<V: Verb> WithAccess<'_, V> {
+    /// Adds the missing roles, users and assignments to the target, if the job has `--with-access`.
     async fn add_access(&self) -> Result<()> {
         match self.access {
             Some(access) => access.add_missing_once().await,

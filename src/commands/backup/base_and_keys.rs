@@ -157,8 +157,8 @@ impl Lineage {
         }
     }
 
-    /// The path in the state directory with a copy of the index of the last base of this series. A backup needs the
-    /// copy if it cannot decrypt the index in the archive.
+    /// The path in the state directory at which the index of this series' last base is kept as a copy. A backup needs
+    /// the copy if it cannot decrypt the index in the archive.
     pub fn index_copy_path(&self, session: &Session, storage: &dyn Storage) -> Result<PathBuf> {
         let destination = lookup::absolute_path(&storage.path(""))?;
         let series = self.series.as_deref().unwrap_or_default();
@@ -315,6 +315,8 @@ fn find_latest_base<'a>(
     }
 }
 
+/// Opens the `archived` backup and returns it as the base of a differential. The inner error is the reason why it
+/// cannot be the base.
 fn check_base_candidate(
     storage: &Arc<dyn Storage>,
     archived: &Archived,

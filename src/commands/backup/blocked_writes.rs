@@ -75,6 +75,7 @@ impl Backup<'_> {
         }
     }
 
+    /// The handle with which the job blocks and allows writes to its collection. Creating the handle changes nothing.
     pub(super) fn write_block_handle(&self) -> WriteBlock<'_> {
         WriteBlock {
             session: self.session,
@@ -129,6 +130,8 @@ impl Backup<'_> {
         Ok(Some(why).filter(|why| !why.is_empty()))
     }
 
+    /// Asks the server for the states of the shards, and returns a sentence about one that may have accepted writes
+    /// during the read; `None` if there is no such shard.
     async fn describe_unblocked_shard(&self) -> Result<Option<String>> {
         let shards = self.client.shard_states(&self.request.collection).await?;
         let names = |is_wanted: fn(ShardStatus) -> bool| {

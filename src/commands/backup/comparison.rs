@@ -179,6 +179,7 @@ impl Backup<'_> {
         self.session.stop.cuts_short(Box::pin(read)).await
     }
 
+    /// Compares the `archive` with the collection. Fails if that is no longer the collection that the backup has read.
     async fn check_identity_and_compare(
         &self,
         job: &Job,

@@ -138,6 +138,7 @@ impl Backup<'_> {
         Ok(same)
     }
 
+    /// The time at which the job started, in Unix milliseconds by the server's clock.
     pub(super) fn start_millis_on_server(&self) -> Result<i64> {
         job_start_millis(&self.state)
     }
@@ -224,8 +225,8 @@ impl Backup<'_> {
         }
     }
 
-    /// The number of objects that were read in active tenants, selected or not. What earlier attempts did not select is
-    /// not known, so a resumed job compares the ids.
+    /// The number of objects that were read in active tenants, selected or not. The unselected objects of earlier
+    /// attempts are not counted, so a resumed job compares the ids instead of relying on this number.
     fn count_objects_read(&self, job: &Job) -> Result<u64> {
         if let Some(survey) = self.differential_counts()? {
             return Ok(survey.listed);

@@ -130,6 +130,7 @@ impl BackupFacts {
         self.created = Some(created);
     }
 
+    /// The recorded result of [`Stage::Create`]. Fails if that stage has not finished.
     pub fn created_archive(&self) -> Result<&Created> {
         require_stage_result(Stage::Create, self.created.as_ref())
     }
@@ -138,6 +139,7 @@ impl BackupFacts {
         self.at_end = Some(at_end);
     }
 
+    /// The recorded result of [`Stage::LookAgain`]. Fails if that stage has not finished.
     pub fn final_inspection(&self) -> Result<&FinalInspection> {
         require_stage_result(Stage::LookAgain, self.at_end.as_ref())
     }
@@ -146,14 +148,17 @@ impl BackupFacts {
         self.compared = Some(compared);
     }
 
+    /// The recorded result of [`Stage::Compare`]. Fails if that stage has not finished.
     pub fn id_comparison(&self) -> Result<&Compared> {
         require_stage_result(Stage::Compare, self.compared.as_ref())
     }
 
+    /// Keeps the result of [`Stage::Verify`] among the facts.
     pub fn set_verification(&mut self, found: Verification) {
         self.verification = Some(found);
     }
 
+    /// The recorded result of [`Stage::Verify`]. Fails if that stage has not finished.
     pub fn verification(&self) -> Result<&Verification> {
         require_stage_result(Stage::Verify, self.verification.as_ref())
     }

@@ -130,6 +130,7 @@ impl Backup<'_> {
         Ok(opening)
     }
 
+    /// Returns the unfinished archive of version 2.0 that begins with the header, features and keys in `opening`.
     fn unfinished_archive_from_opening(&self, opening: Opening) -> Result<UnfinishedArchive> {
         let workspace = Some(job_workspace(&self.folder));
         UnfinishedArchive::of_opening(self.storage.clone(), opening, workspace)

@@ -104,6 +104,7 @@ pub fn kept_after(state: &State) -> Result<Option<NonZeroU32>> {
 }
 
 impl BackupOptions {
+    /// Describes which tenants and data the backup reads. `within` limits a share to its ranges of keys.
     fn read_scope<'a>(&'a self, within: Option<&'a [Bounds]>) -> ReadScope<'a> {
         ReadScope {
             within,
@@ -259,8 +260,8 @@ impl BackupOperation<'_> {
         Ok(plan)
     }
 
-    /// True if the user has selected tenants, and every unfinished job that writes to the collection is a restore of
-    /// other tenants only.
+    /// True if the user has selected tenants for the backup, and every unfinished job that writes to the collection is
+    /// a restore of other tenants only.
     async fn jobs_write_only_other_tenants(&self, seen: &InspectedSource) -> Result<bool> {
         let Some(selected) = &seen.selected else {
             return Ok(false);
@@ -282,6 +283,7 @@ impl BackupOperation<'_> {
         }))
     }
 
+    /// The handle that reads the collection's earlier archives at the destination. Creating the handle reads nothing.
     fn earlier_archives(&self) -> EarlierArchives<'_> {
         EarlierArchives {
             session: self.session,
@@ -724,7 +726,8 @@ fn error_requests_repeat_backup(folder: &JobFolder, error: &Error) -> Result<boo
         && second_attempt::reason_to_repeat(&folder.state()?)?.is_some())
 }
 
-/// Closes a job whose archive could not be delivered: its reader is gone, so nobody can resume it.
+/// Marks a backup to a pipe as finished with `error`, and deletes its journal: the reader of the pipe is gone, so
+/// nobody can resume the job. Returns the error with a hint.
 fn close_undelivered_job(folder: &JobFolder, error: Error) -> Result<Error> {
     folder.update_state(|state| {
         state.is_done = true;

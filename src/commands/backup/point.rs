@@ -224,6 +224,7 @@ fn is_holder_usable(
 }
 
 impl Backup<'_> {
+    /// The handle that reads the collection's earlier archives at the destination. Creating the handle reads nothing.
     pub(super) fn earlier_archives<'a>(&'a self, address: &'a str) -> EarlierArchives<'a> {
         EarlierArchives {
             session: self.session,

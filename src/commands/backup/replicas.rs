@@ -17,6 +17,7 @@ use crate::weaviate::CollectionSource;
 const CHECKED: Note<bool> = Note::named("pages checked");
 
 impl Backup<'_> {
+    /// The handle to the job's record of how certain it is that the read saw the objects of all replicas.
     pub(super) fn assurance_record(&self) -> AssuranceRecord<'_> {
         AssuranceRecord {
             session: self.session,

@@ -61,6 +61,7 @@ pub(super) fn witness_renewal_rule(
 }
 
 impl Backup<'_> {
+    /// True if another job can repeat this backup, and this job is not itself a repetition.
     pub(super) fn may_repeat_backup(&self) -> bool {
         is_backup_repeatable(&self.request, &self.state) && !READ_AGAIN.is_in(&self.state)
     }

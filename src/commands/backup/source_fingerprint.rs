@@ -66,6 +66,7 @@ pub(super) fn tenant_name_fingerprints(
     lowest_hashes(tenants)
 }
 
+/// Computes a short hash of each text, and returns the [`MOST`] lowest hashes in sorted order.
 fn lowest_hashes(texts: impl Iterator<Item = String>) -> Vec<String> {
     let hash = |text: String| {
         format!(

@@ -387,6 +387,7 @@ impl Backup<'_> {
     }
 }
 
+/// Returns the number of tenants in `names`, followed by `what` and some of the names; `None` if there are none.
 fn describe_tenants_if_any(names: &[&str], what: &str) -> Option<String> {
     (!names.is_empty()).then(|| {
         format!(

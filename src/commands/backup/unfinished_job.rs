@@ -122,9 +122,9 @@ impl BackupOperation<'_> {
         })
     }
 
-    /// The file at the destination with which `status` is told that an unfinished backup of this collection, which was
-    /// to activate tenants, was discarded. `None` if this backup saves only a part of the collection, or goes to a
-    /// pipe.
+    /// The handle to the file at the destination which tells `status` that an unfinished backup of this collection was
+    /// discarded although it was to activate tenants. `None` if this backup saves only a part of the collection, or
+    /// goes to a pipe.
     pub(super) fn dropped_backup_mark(&self) -> Option<DroppedBackup> {
         let request = self.request;
         let cluster = request.labels.label_or_address(self.client.address());

@@ -85,6 +85,7 @@ impl Walk for WatchedObjects {
     }
 }
 
+/// The visitor with which a [`MemberWatch`] sees each property and vector on its way to the visitor `visit`.
 struct Watching<'a> {
     watch: &'a MemberWatch,
     declared: Declared,

@@ -43,12 +43,14 @@ struct ComparedHashes {
 }
 
 impl ComparedHashes {
+    /// Adds the first of the `hashes` to the sum for the archive, and the second to the sum for the collection.
     fn add_to_digests(&mut self, hashes: [[u8; 32]; 2]) {
         for (sum, hash) in self.digests.iter_mut().zip(hashes) {
             *sum = Digest(*sum).plus(Digest(hash)).0;
         }
     }
 
+    /// Adds the findings of a `later` range of keys to these findings.
     fn add(&mut self, later: ComparedHashes) {
         self.add_to_digests(later.digests);
         self.objects += later.objects;

@@ -67,6 +67,7 @@ impl Mending<'_> {
         Ok(!keys.is_empty())
     }
 
+    /// If the collection is a standby, records that the repair is about to rewrite the objects with these `keys`.
     async fn record_intents_if_standby(&self, keys: &[Key]) -> Result<()> {
         match &self.standby {
             Some(standby) => Box::pin(standby.record_rewrite_intents(keys)).await,

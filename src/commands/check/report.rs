@@ -33,7 +33,8 @@ pub(crate) struct CheckReport {
     /// The tenants that were deleted or deactivated during the scan.
     pub closed: Vec<String>,
     pub(super) skips_inactive: bool,
-    /// The missed objects, by tenant, by index, and by whether they are in the index and only not reached.
+    /// The missed objects, grouped by tenant, index and kind of miss. The third part of the key is true for objects
+    /// that are in the index, but that searches do not reach.
     holes: BTreeMap<(Tenant, Index, bool), MissedObjects>,
     gaps: CheckGaps,
 }
@@ -49,6 +50,7 @@ impl CheckReport {
     /// The sentence about what no check covers, which every result includes.
     pub const LIMIT: &str = "keyword searches and filters on properties are not checked";
 
+    /// Counts the objects that searches have missed, and keeps the first ids of each tenant and index as examples.
     pub(super) fn add_misses(&mut self, misses: &[Miss]) {
         self.unfindable += keys_of_misses(misses).len() as u64;
         let count = |is_counted: fn(&Miss) -> bool| {

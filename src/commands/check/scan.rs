@@ -82,6 +82,7 @@ impl ScanPlan {
         })
     }
 
+    /// Creates the [`IndexCheck`] that searches the indexes of this plan's collection.
     fn new_index_check<'a>(&self, session: &'a Session) -> Result<IndexCheck<'a>> {
         IndexCheck::new(session, self.client.clone(), self.definition.clone())
     }

@@ -89,6 +89,7 @@ impl ClearFacts {
         self.left = Some(left);
     }
 
+    /// The recorded numbers of objects that remain after the clear. Fails if [`Stage::CountLeft`] has not finished.
     pub fn remaining_objects(&self) -> Result<ObjectsLeft> {
         require_stage_result(Stage::CountLeft, self.left.as_ref()).copied()
     }

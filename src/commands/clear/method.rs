@@ -69,6 +69,7 @@ fn method_for_flags(
     }
 }
 
+/// Builds an error of the kind [`Kind::Usage`] with a hint.
 pub(super) fn usage_error(message: &str, hint: &str) -> Error {
     Error::new(Kind::Usage, message.to_owned()).with_hint(hint.to_owned())
 }

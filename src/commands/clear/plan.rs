@@ -47,8 +47,8 @@ pub struct ClearPlan {
     pub(super) tenants: Vec<TenantState>,
     /// Inactive tenants that are activated to delete their objects by id.
     pub(super) to_activate: BTreeSet<Tenant>,
-    /// True if the clear empties inactive tenants and keeps them. A backup that skips inactive tenants does not notice
-    /// that.
+    /// True if the clear deletes the objects of inactive tenants and keeps those tenants. A backup that skips inactive
+    /// tenants does not notice such a deletion.
     pub(super) clears_inactive_tenants: bool,
     pub(super) counts: Vec<(Tenant, u64)>,
     pub(super) client: Arc<Client>,
@@ -377,6 +377,7 @@ async fn add_size_and_time_estimates(
     Ok(())
 }
 
+/// Turns a permanent `error` into an empty list of tenants. A transient error is returned, so that it can be retried.
 fn no_tenants_unless_transient(error: Error) -> Result<Vec<TenantState>> {
     match error.is_transient() {
         true => Err(error),

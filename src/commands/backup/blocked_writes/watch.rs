@@ -46,6 +46,8 @@ impl BlockWatch {
         }
     }
 
+    /// Asks the server for the states of the shards, and notes in the job's state one that accepts writes. Does nothing
+    /// within [`CHECK_EVERY`] of the last check.
     async fn record_writable_shard_if_due(&self) -> Result<()> {
         if self
             .checked

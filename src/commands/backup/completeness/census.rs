@@ -30,6 +30,7 @@ pub(super) struct ComparedIds {
 }
 
 impl ComparedIds {
+    /// Adds the findings of a `later` range of keys to these findings.
     fn add(&mut self, later: ComparedIds) {
         self.census.lost += later.census.lost;
         self.census.added += later.census.added;
@@ -38,6 +39,8 @@ impl ComparedIds {
         self.counted.extend(later.counted);
     }
 
+    /// Counts an id that only the archive or only the collection has as removed, added or lost. The id of an object
+    /// that could not be read does not count as added or lost.
     fn count_difference<A>(&mut self, key: &Key, pair: &Pair<A, Times>, since: &SinceBackup) {
         match pair {
             Pair::First(_) => {

@@ -39,6 +39,7 @@ impl DifferentialLists<'_> {
         self.unchanged.add(old)
     }
 
+    /// Lists an entry of the base as outdated, and keeps its key for the record of the current step.
     pub fn add_outdated(&mut self, old: Indexed) -> Result<()> {
         self.step.outdated.push(old.key.clone());
         self.outdated.add(old)

@@ -8,6 +8,7 @@ use crate::archive::Indexed;
 /// The number of objects in the sample. It is enough to find a change of 2 % of the objects in 99 of 100 backups.
 const SIZE: usize = 256;
 
+/// A random sample of at most [`SIZE`] objects, which shows whether contents have changed without a new update time.
 #[derive(Default)]
 pub(super) struct Sample {
     chosen: Vec<Indexed>,

@@ -258,6 +258,7 @@ impl LeaseRequest<'_> {
         found.unwrap_or(true)
     }
 
+    /// Warns that the unfinished `archive` of another job is kept, and names the command that resumes that job.
     fn warn_archive_kept(&self, archive: &Path, note: &LeaseContent) {
         let jobs = note.folder.as_deref().and_then(Path::parent);
         let state = jobs.and_then(Path::parent).unwrap_or(Path::new(""));

@@ -165,6 +165,7 @@ impl Lease {
 }
 
 impl StoredLease {
+    /// Locks the copy of the lease's content in memory. The lease file is not touched.
     fn lock_content(&self) -> MutexGuard<'_, LeaseContent> {
         self.note.lock()
     }

@@ -84,6 +84,7 @@ impl Recreation {
         })
     }
 
+    /// Builds the obligation to re-create the collection, without recording it.
     fn recreation_obligation(&self, shards: Vec<String>) -> Obligation {
         Obligation::DroppedCollection {
             url: self.client.address().to_owned(),
@@ -136,6 +137,7 @@ impl Recreation {
         Ok(None)
     }
 
+    /// True if objects that were written after the plan are deleted, too, as `--with-new` asks.
     fn deletes_new_objects(&self) -> bool {
         self.planned
             .as_ref()

@@ -105,6 +105,7 @@ fn describe_difference(difference: &SettingDifference) -> String {
     format!("{path}: A has {one}, B has {two}")
 }
 
+/// Returns the `difference` with the values of its two ends exchanged.
 fn swap_sides(difference: SettingDifference) -> SettingDifference {
     let SettingDifference { path, one, two } = difference;
     SettingDifference {
