@@ -59,7 +59,7 @@ pub struct CopyOptions {
     /// True to complete a text that is converted to a date: a missing time becomes midnight, and a missing zone UTC.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) coerce_dates: bool,
-    /// Set to keep the target as a standby, with the limit on what one sync may delete there.
+    /// If set, the target is kept as a standby, and the value limits how many objects one sync may delete there.
     #[serde(default)]
     pub(crate) sync: Option<MaxDeletes>,
     /// True to take an existing collection without a record as the standby.

@@ -39,6 +39,8 @@ pub(super) fn remove_later_defaults(verb: &str, options: &mut Value) -> Result<(
     Ok(())
 }
 
+/// Removes each member of the JSON object `options` that equals its value in `defaults`, unless its path is in the
+/// space-separated list `released`. `prefix` is the path of `options` with a trailing dot, or empty at the top level.
 fn remove_default_members(options: &mut Value, defaults: &Value, released: &str, prefix: &str) {
     let Some(members) = options.as_object_mut() else {
         return;

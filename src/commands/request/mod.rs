@@ -272,6 +272,7 @@ impl Work {
             .collect()
     }
 
+    /// The selection of objects and properties for each collection; empty for a drill or a repair.
     fn subsets_mut(&mut self) -> Vec<&mut Subset> {
         match self {
             Work::Backup(all) => all.iter_mut().map(|it| &mut it.subset).collect(),

@@ -103,7 +103,8 @@ pub struct RestoreOptions {
     /// If set, the restore only sends these rejected objects of an earlier job again.
     #[serde(skip)]
     pub(crate) retry: Option<Retry>,
-    /// The archive, if the caller has opened it with `reading`. Opening reads all of a file of another program.
+    /// The archive, if the caller has already opened it with `reading`. It is kept because opening a file of another
+    /// program reads the whole file.
     #[serde(skip)]
     pub(crate) opened: Option<Archive>,
 }
@@ -204,6 +205,7 @@ mod whole_reading {
         collections: Vec<CollectionName>,
     }
 
+    /// Writes a [`Reading`] with its `definitions` and `collections`.
     pub fn serialize<S: Serializer>(reading: &Reading, to: S) -> Result<S::Ok, S::Error> {
         let whole = Whole {
             settings: reading.clone(),
@@ -213,6 +215,7 @@ mod whole_reading {
         whole.serialize(to)
     }
 
+    /// Reads a [`Reading`] with its `definitions` and `collections`.
     pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Reading, D::Error> {
         Whole::deserialize(from).map(|whole| Reading {
             definitions: whole.definitions,

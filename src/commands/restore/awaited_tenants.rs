@@ -23,6 +23,7 @@ use crate::job::Job;
 use crate::model::{CollectionName, Tenant};
 use crate::weaviate::TenantStatus;
 
+/// The hash of each of these tenant names.
 fn tenant_hashes<'a>(names: impl IntoIterator<Item = &'a str>) -> BTreeSet<TenantHash> {
     names.into_iter().map(TenantHash::from_name).collect()
 }

@@ -166,6 +166,8 @@ impl RestoreOperation<'_> {
         Ok(recorded.is_some_and(|it| it.options.get(member).is_some_and(|it| it.is_restore_point)))
     }
 
+    /// Asks the server which of the tenants that the archive of `member` has left out exist already, and returns the
+    /// search for holders that is still to be run. Reads no older archive yet.
     async fn prepare_holder_search(
         &self,
         member: usize,

@@ -152,6 +152,7 @@ fn schema_with_properties_of(definition: &Definition, other: &Definition) -> Res
 }
 
 impl RestoreAllRequest {
+    /// The settings for the job's identity that hold the source and the selection of `col restore --all`.
     pub(super) fn identity_settings(&self) -> [(String, String); 2] {
         [
             (Identity::EVERYTHING, &self.source),

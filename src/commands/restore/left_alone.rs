@@ -110,7 +110,8 @@ impl ExistingTenants {
         self.lacks_half || self.is_of_everything || !self.unread.is_empty()
     }
 
-    /// The tenants whose objects the job may count at its end, to see whether they are awaited.
+    /// The existing tenants whose objects the job may count at its end, to see whether they have lost so many objects
+    /// that they count as missing.
     pub fn tenants_to_count(&self) -> impl Iterator<Item = &String> {
         let with_inactive =
             self.lacks_half || self.states.len() + self.unread.len() <= MOST_COUNTED;

@@ -6,7 +6,7 @@ use crate::commands::restore::{ArchivePlan, RestoreOptions, foreign_file_gaps};
 use crate::count::grouped;
 use crate::event::Plan;
 
-/// The plan that is shown before the restore of one archive, and with its questions.
+/// Builds the plan for one archive, which the user sees before the restore and with each request for confirmation.
 pub(super) fn plan(planned: &ArchivePlan) -> Plan {
     build_plan_with_counts(planned, describe_conflicts(planned), None)
 }

@@ -10,6 +10,7 @@ use crate::error::{AdvisedOption, Error, Kind, Remedy, Result};
 use crate::job::ConflictPolicy;
 use crate::printed;
 
+/// The text `--replace` or `--switch-alias`, whichever flag the request has; `None` if it has neither.
 fn replace_or_switch_flag(request: &RestoreOptions) -> Option<&'static str> {
     let switch = request.switch_alias.as_ref().map(|_| "--switch-alias");
     request.replace.then_some("--replace").or(switch)

@@ -284,7 +284,7 @@ async fn inactive_tenants_with_proof(
 pub(super) struct InheritedRejects {
     earlier_job: JobId,
     rejects: String,
-    /// One for each plan that the job carries out.
+    /// What identifies the target collection, for each archive that has rejects to send again.
     targets: Vec<RetryTarget>,
     since: Option<i64>,
 }
@@ -362,7 +362,8 @@ impl InheritedRejects {
         Ok(claimed)
     }
 
-    /// Checks the doubtful targets while their tenants are active, and saves their marks in the new job's `folder`.
+    /// Identifies the targets that only inactive tenants can identify, by activating those tenants for a while. Saves
+    /// the identity marks in the new job's `folder`.
     async fn identify_with_activation(
         &self,
         session: &Session,

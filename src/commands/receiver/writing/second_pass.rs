@@ -29,6 +29,8 @@ pub(in crate::commands) enum FirstPassOutcome {
 }
 
 impl FirstPassOutcome {
+    /// Classifies an object by what the first pass has recorded. An object that was neither written nor rejected
+    /// already existed in the target.
     pub fn from_written_or_rejected(is_written: bool, is_rejected: bool) -> Self {
         match (is_written, is_rejected) {
             (true, _) => FirstPassOutcome::Written,

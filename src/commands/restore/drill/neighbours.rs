@@ -115,6 +115,7 @@ pub(super) struct Distances {
 }
 
 impl Search {
+    /// Creates the record of one search from its query and the objects that the server has returned for it.
     pub fn new(key: Key, vector: Embedding, distance: Distance, found: &[ObjectId]) -> Self {
         let others = found.iter().filter(|id| **id != key.id);
         Search {

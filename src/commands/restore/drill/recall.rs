@@ -265,6 +265,7 @@ async fn find_true_neighbours(
     Ok(())
 }
 
+/// The searches of all vector indexes, in one list.
 fn all_searches(indexes: &mut IndexesByName) -> Vec<&mut Search> {
     indexes
         .values_mut()

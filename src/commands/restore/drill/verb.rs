@@ -83,6 +83,7 @@ pub(super) struct Drill<'a> {
 }
 
 impl Drill<'_> {
+    /// The seconds that the drill has worked so far, in this attempt and all earlier ones.
     fn seconds_worked(&self) -> Result<f64> {
         seconds_in_all_attempts(
             &self.restore.receiver.folder.state()?,

@@ -385,7 +385,7 @@ impl ObjectChecker {
     }
 }
 
-/// True if `one` declares every member of `other`.
+/// True if the property `one` has every nested property that `other` has, at any depth. Only names are compared.
 fn declares_all_members(one: &PropertyType, other: &PropertyType) -> bool {
     other.nested.iter().all(|member| {
         let mut known = one.nested.iter();

@@ -22,7 +22,7 @@ const MAX_COMPARED: usize = 1 << 20;
 /// The maximum number of parts into which the keys are divided. It is limited because each part is an open file.
 const MAX_PARTS: u64 = 200;
 
-/// The repeated ids of a tenant.
+/// The counts of the ids that occur more than once in one tenant of an archive.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in crate::commands::restore) struct RepeatedIds {
     /// The number of repeated ids.
@@ -33,7 +33,7 @@ pub(in crate::commands::restore) struct RepeatedIds {
     pub such_as: Option<Key>,
 }
 
-/// Finds the keys that occur more than once among those it is shown.
+/// Finds the object keys that occur more than once among the keys that are added to it.
 pub(in crate::commands::restore) struct RepeatFinder {
     /// The scratch files with the keys of all parts but one, which are examined later.
     waiting: Vec<BufWriter<File>>,
@@ -107,6 +107,7 @@ impl RepeatFinder {
         RepeatFinder::with_part_count(objects.div_ceil(AT_ONCE).min(MAX_PARTS), state)
     }
 
+    /// Creates a finder that divides the keys into this many `parts`: one in memory, and the others in scratch files.
     fn with_part_count(parts: u64, state: &StateDir) -> Result<Self> {
         let waiting = (1..parts).map(|_| state.scratch_file().map(BufWriter::new));
         Ok(RepeatFinder {

@@ -65,6 +65,7 @@ impl<'a> Activation<'a> {
         })
     }
 
+    /// A handle that changes the states of the collection's tenants, and records the changes in the job's folder.
     fn tenant_scope(&self) -> TenantScope<'_> {
         let live = self.live;
         TenantScope::new(&live.policy, &self.folder, &live.client, &live.name)

@@ -149,6 +149,7 @@ impl<'a> ReplaceStart<'a> {
         self.marks.save(folder)
     }
 
+    /// Stores in the job's `state` the latest update time of the objects that `--replace` may overwrite.
     pub fn note_overwrite_time_limit(&self, state: &mut State) {
         OVERWRITE_UNTIL
             .of_member(self.planned.target.member)
