@@ -103,6 +103,7 @@ struct PendingKill {
 }
 
 impl KillAtRequest {
+    /// Counts a request that has the awaited method and path, and kills the child process at the awaited number.
     fn count_and_kill_if_due(&self, request: &RequestInfo) {
         let mut pending = self.0.lock();
         let Some(waiting) = pending.as_mut() else {
@@ -459,6 +460,7 @@ async fn clear_and_restore(
     Ok(())
 }
 
+/// Fails unless the collection [`COPY`] equals the demo's original collection.
 fn check_original_equals_copy(sandbox: &Sandbox, say: &(dyn Fn(&str) + Sync)) -> Result<()> {
     check_collections_equal(sandbox, COPY, say)
 }

@@ -454,6 +454,8 @@ pub(super) struct Differences<'a> {
 }
 
 impl Differences<'_> {
+    /// True if the source's current version of an object is the one that was copied. Without recorded versions, that
+    /// is assumed if the object was last updated before the copy began.
     fn is_current_version_copied(&mut self, key: &Key, times: Times) -> Result<bool> {
         Ok(match &mut self.copied {
             Some(copied) => copied.version_of_key(key)? == Some(Version::Updated(times.updated)),

@@ -359,6 +359,8 @@ impl CollectionCopy<'_> {
         Ok(CATCH_UP.is_in(&state) || switches_aliases(&state))
     }
 
+    /// Builds the detector that lets the job go on if this source is deleted. It detects nothing unless a pattern has
+    /// selected the source and the copy is not a live migration.
     pub fn deletable_pattern_source(&self) -> Result<PatternSource> {
         let may_go = self.request.is_matched && !self.is_live_migration()?;
         Ok(PatternSource(may_go.then(|| self.seen.live.clone())))

@@ -186,6 +186,7 @@ struct ConversionFindings {
     fitting: u64,
 }
 
+/// True if `value` has something other than null at this path of property names. In an array, any element counts.
 fn has_value_at(value: &Value, path: &[&str]) -> bool {
     match (value, path) {
         (Value::Array(all), [_, ..]) => all.iter().any(|it| has_value_at(it, path)),

@@ -172,6 +172,7 @@ pub(super) struct Settled {
 }
 
 impl MemberFacts {
+    /// Returns the recorded result of [`Stage::Create`]: the target and the tenants to copy. Fails if there is none.
     pub fn recorded_copy_setup(&self) -> Result<&Created> {
         require_stage_result(Stage::Create, self.created.as_ref())
     }
@@ -215,6 +216,7 @@ impl MemberFacts {
         self.is_switched
     }
 
+    /// Returns the differences that [`Stage::Compare`] has found between source and target. Fails before that stage.
     pub fn remaining_differences(&self) -> Result<&Changes> {
         require_stage_result(Stage::Compare, self.changes.as_ref())
     }

@@ -67,6 +67,7 @@ pub(super) use unloaded::copy_loaded_collections;
 use verb::Copy;
 
 impl CopyOptions {
+    /// Returns what the copy reads from its source: the collection, the tenants, and whether vectors are included.
     fn read_scope(&self) -> ReadScope<'_> {
         ReadScope {
             within: None,

@@ -19,6 +19,7 @@ use crate::model::{Key, ObjectId, Tenant};
 const COPIES_LATE: &str = "copies late";
 
 impl CollectionCopy<'_> {
+    /// Returns the handle that stores and reads how certain it is that the read of the source saw every object.
     pub(super) fn source_assurance_record(&self) -> AssuranceRecord<'_> {
         AssuranceRecord {
             session: self.session,

@@ -57,6 +57,8 @@ impl<'a> CollectionCopy<'a> {
         }))
     }
 
+    /// Opens what the references pass needs for this collection: its source, the factory of its sinks, and a function
+    /// that tells what the objects pass has done with each object.
     pub(super) fn prepare_references_pass(
         &'a self,
         facts: &'a MemberFacts,

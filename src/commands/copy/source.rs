@@ -15,8 +15,8 @@ use crate::model::{Key, Times};
 use crate::pipe::{Budget, Masked, Nothing, Page, PropertiesOf, Source};
 use crate::weaviate::Collection;
 
-/// The handle of a source that a pattern has selected, or `None` for any other source. Applications may delete such a
-/// source without stopping the job.
+/// Detects that a source which a pattern has selected was deleted, which applications may do without stopping the job.
+/// It holds the handle of that source, or `None` for a source whose deletion is an error.
 pub(super) struct PatternSource(pub Option<CollectionHandle>);
 
 impl PatternSource {
@@ -92,6 +92,8 @@ pub(super) struct PassSource {
 }
 
 impl PassSource {
+    /// Does with a page what `on_read` asks for: records its objects' versions, or masks properties of the existing
+    /// objects that the target keeps. Returns the page to write.
     async fn apply_on_read_action(&self, mut page: Page) -> Result<Page> {
         match &self.on_read {
             OnRead::Record(versions, sent) => {

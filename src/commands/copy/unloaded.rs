@@ -131,6 +131,7 @@ async fn fetch_error_if_unloaded(
     error.unloaded().is_some().then_some(error)
 }
 
+/// Builds the entry that reports a collection as left out because of `error`, with a hint on what to do next.
 fn left_out_entry_for_collection(request: &CopyOptions, error: &Error) -> LeftOut {
     let name = request.collection.as_str();
     let next = match request.sync {

@@ -266,6 +266,8 @@ impl Verb for Copy<'_> {
     }
 }
 
+/// Runs [`Stage::Create`]: creates the target collections or checks those to merge into, and stores each result in
+/// the facts. Existing standbys and targets that already have a result are skipped.
 async fn create_targets(mut group: Vec<Participant<'_>>) -> Result<()> {
     for (member, facts) in &mut group {
         facts.shared.is_released = member.is_standby;

@@ -284,6 +284,7 @@ struct ReplaceJudge<'a> {
 }
 
 impl<'a> ReplaceJudge<'a> {
+    /// Returns the writers of the surplus, common and equal keys, without those for which no file was given.
     fn key_writers(&self) -> impl Iterator<Item = &Mutex<KeyWriter<'a>>> {
         self.surplus.iter().chain(&self.common).chain(&self.equal)
     }
@@ -382,7 +383,7 @@ pub(crate) struct SinceBackup {
     /// True if the backup has read the current version of every object; false if it may have read one from a stale
     /// replica.
     pub has_true_versions: bool,
-    /// The collector of the objects that the archive lacks without an explanation.
+    /// The record of the objects that the archive lacks and whose absence the comparison cannot explain.
     pub lacking: LackingObjects,
     pub presence: Option<Arc<TenantStateTracker>>,
 }
@@ -393,6 +394,8 @@ pub(crate) fn recreated_source_error(why: &str) -> Error {
 }
 
 impl SinceBackup {
+    /// True if a write with this time may have been stored after the backup started: the time is known, and is not
+    /// earlier than [`SLOWEST_WRITE`] before that start.
     fn is_within_slow_write_period(&self, time: i64) -> bool {
         time > 0 && time >= self.started - SLOWEST_WRITE
     }

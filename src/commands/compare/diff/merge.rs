@@ -87,6 +87,7 @@ pub(super) struct ComputedVectors {
 impl ComputedVectors {
     const WHY: &str = "objects with a vector that the server has computed";
 
+    /// True if the difference is a vector that the target may have computed, and that the other end lacks.
     fn explains_differing_part(&self, part: &Part) -> bool {
         let Part::VectorForm { name, one, two } = part else {
             return false;
@@ -417,6 +418,7 @@ impl<'a> Merge<'a> {
     }
 }
 
+/// True if a differing property or vector counts: a property always does, and a vector if `selection` has it.
 fn is_part_selected(part: &Part, selection: &Selection) -> bool {
     match part {
         Part::Property { .. } => true,

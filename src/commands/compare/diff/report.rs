@@ -157,6 +157,7 @@ impl EndTally {
         }
     }
 
+    /// Builds the tally of a whole end from the object counts and digests of its tenants.
     pub(super) fn from_tallies(title: String, tallies: Tallies) -> Self {
         EndTally {
             title,

@@ -115,6 +115,7 @@ impl Sorter {
         self.add_file_and_merge_level(0, file)
     }
 
+    /// Adds a sorted file to a level. If that fills the level, merges its files into one file of the next level.
     fn add_file_and_merge_level(&mut self, level: usize, file: File) -> Result<()> {
         if self.levels.len() == level {
             self.levels.push(Vec::new());

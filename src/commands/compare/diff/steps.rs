@@ -165,6 +165,7 @@ impl StepRecorder<'_> {
     }
 }
 
+/// Converts the object count and the digest of each tenant into the form that a step records.
 fn to_step_tallies(tallies: &Tallies) -> Vec<StepTally> {
     let all = tallies.list().iter().map(|it| StepTally {
         tenant: it.tenant.clone(),
@@ -225,10 +226,12 @@ mod hexadecimal {
 
     use crate::format::Digest;
 
+    /// Writes a digest as hexadecimal text.
     pub fn serialize<S: Serializer>(digest: &Digest, to: S) -> Result<S::Ok, S::Error> {
         to.collect_str(digest)
     }
 
+    /// Parses a digest from hexadecimal text.
     pub fn deserialize<'a, D: Deserializer<'a>>(from: D) -> Result<Digest, D::Error> {
         Digest::parse(&String::deserialize(from)?).map_err(D::Error::custom)
     }

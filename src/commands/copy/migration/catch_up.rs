@@ -190,6 +190,7 @@ impl<'a> CatchUp<'a> {
         Ok(self.compared.iter().any(is_lost))
     }
 
+    /// Makes one try at a pass: updates the target's tenants, and applies the source's changes to its objects.
     async fn run_pass_once(&mut self) -> Result<()> {
         let session = self.member.session;
         session.stop.check()?;

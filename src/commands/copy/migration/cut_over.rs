@@ -419,6 +419,7 @@ pub(in crate::commands::copy) async fn switch_aliases(
 }
 
 impl CollectionCopy<'_> {
+    /// Returns a retry policy that gives up after `at_most`.
     fn retry_policy_within(&self, at_most: Duration) -> Policy {
         Policy {
             patience: Some(at_most),
@@ -502,6 +503,7 @@ impl CollectionCopy<'_> {
         Ok(ready.is_empty())
     }
 
+    /// Returns the handle that blocks writes to the source and checks that block. This call blocks nothing.
     fn source_write_block(&self) -> WriteBlock<'_> {
         WriteBlock {
             session: self.session,

@@ -46,6 +46,8 @@ impl<'a> CheckedStandbyKeys<'a> {
         }
     }
 
+    /// Reads the `suspects` from the standby, and fails if another program has changed one. During `--adopt`, their
+    /// versions are recorded instead.
     async fn check_objects_with_unexpected_versions(&mut self) -> Result<()> {
         let (standby, suspects) = (self.standby, std::mem::take(&mut self.suspects));
         if standby.record.is_adopted {

@@ -39,7 +39,7 @@ impl StandbyLag {
         Ok(all)
     }
 
-    /// True if a later sync has led from this standby back to the server of its source, as after a failover.
+    /// True if `other` is a later sync from this standby back to the server of its source, as after a failover.
     pub fn is_reversed_by(&self, other: &Self) -> bool {
         (&other.source, &other.source_address) == (&self.name, &self.address)
             && other.address == self.source_address

@@ -245,6 +245,8 @@ enum SyncOutcome {
     WithStaleTenants,
 }
 
+/// Scans all standbys, and applies the changes of their sources if all pass their checks. The outcome says whether
+/// a standby still has a tenant that its source has deleted meanwhile.
 async fn sync_once(members: &[&CollectionCopy<'_>], results: &mut [Synced]) -> Result<SyncOutcome> {
     let mut scanned = Vec::new();
     for member in members {

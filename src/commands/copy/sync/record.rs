@@ -153,6 +153,7 @@ fn settings_every_sync_must_share(request: &CopyOptions) -> Result<Identity> {
     }])
 }
 
+/// Builds an error of the kind `Mismatch` that also tells the user that nothing was changed.
 fn mismatch_error(message: String, hint: &str) -> Error {
     Error::new(Kind::Mismatch, message)
         .with_kept("nothing was changed")

@@ -34,7 +34,7 @@ pub(super) struct Standby<'a> {
     /// The folder of the job; `None` in a dry run, which changes neither the record nor the states of tenants.
     pub folder: Option<&'a JobFolder>,
     pub record: StandbyRecord,
-    /// After a failover: the record of the syncs in the other direction.
+    /// The record of earlier syncs from this standby to its source, which exists after a failover.
     pub opposite: Option<StandbyRecord>,
     pub now: Definitions,
     selection: Selection,

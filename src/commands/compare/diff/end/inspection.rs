@@ -149,11 +149,12 @@ fn split_active_from_inactive(states: Option<&[TenantState]>) -> (Vec<Tenant>, V
     )
 }
 
+/// Returns a tenant's name with the server's word for its state.
 fn name_and_status(tenant: &TenantState) -> (Tenant, Cow<'static, str>) {
     (Tenant::named(&tenant.name), status_name(tenant.status))
 }
 
-/// The server's word for a state. The words for the two usual states need no memory of their own.
+/// Returns the server's word for a tenant's state. It allocates no string for the two usual states.
 fn status_name(status: TenantStatus) -> Cow<'static, str> {
     match status {
         TenantStatus::Hot => "HOT".into(),

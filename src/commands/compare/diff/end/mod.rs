@@ -402,6 +402,7 @@ impl InspectedEnd {
 }
 
 impl Live {
+    /// True if the comparison may have to activate tenants of this collection in order to read them.
     fn activates_any_tenant(&self) -> bool {
         self.presence
             .as_ref()
@@ -419,6 +420,7 @@ impl Live {
         }
     }
 
+    /// Opens for each range a feed of the collection's objects in key order, limited to the tenants of the `scope`.
     async fn open_sorted_feeds(
         &self,
         scope: &Scope,

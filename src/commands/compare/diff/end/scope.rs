@@ -212,6 +212,7 @@ impl Scope {
             && !filled.any(|entry| selected.contains(&entry.tenant))
     }
 
+    /// Adds `what` to the descriptions that tell the user which data is not compared.
     fn note_not_compared(&mut self, what: String) {
         self.narrowed.push(what);
     }
