@@ -13,8 +13,8 @@ const FILE_TIME: Duration = Duration::from_secs(10);
 /// batches together, divided by this number.
 const EARLY_FRACTION: u64 = 8;
 
-/// True if the lanes of a job that was resumed this many times commit early. Its attempts may be too short for a full
-/// batch, or for the time after which a lane commits pages that have selected nothing.
+/// True if a job was resumed so often that its lanes should start with short batches. The attempts of such a job may be
+/// too short for a full batch, or for the time after which a lane commits pages that have selected nothing.
 pub(super) fn needs_early_commits(resumes: u32) -> bool {
     resumes > 1
 }

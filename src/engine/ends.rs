@@ -113,6 +113,7 @@ impl Ends {
 }
 
 trait SourceAndSink: Send + Sync {
+    /// Returns the lanes that the source chooses for a new pass, each as its collection and its bounds.
     fn lanes(&self) -> Vec<(Member, Bounds)>;
     fn register_sink(&self, committer: &Committer);
     fn run_pending_lanes<'a>(

@@ -24,7 +24,7 @@ const FAR_PAGE_BYTES: usize = 5 << 20;
 /// A page counts as the remainder of an archive's frame if it has fewer objects than the requested number divided by
 /// this.
 const REST: usize = 8;
-/// The number of pages in memory per lane that a plan assumes.
+/// The number of pages that each lane is assumed to hold in memory when the page size is estimated for a job's plan.
 const USUAL_PAGES_PER_LANE: usize = 4;
 /// The most memory that a lane needs, as a multiple of the size of its page. A lane needs so much when it turns binary
 /// vectors into decimal text.

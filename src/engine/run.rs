@@ -210,6 +210,8 @@ impl<V: Verb> Run<'_, V> {
         }
     }
 
+    /// Opens the source and the sink of `pass`, or of the objects pass for `None`, and returns the step that starts its
+    /// lanes. Collections that are set aside or already have lanes in that pass get no new ones.
     async fn build_pass_opening_step(
         &mut self,
         pass: Option<Pass>,
@@ -231,6 +233,8 @@ impl<V: Verb> Run<'_, V> {
         })
     }
 
+    /// Runs the next unfinished stage after the passes, and returns the step to commit. If no stage is left, returns
+    /// the step that ends the job, or the error of a collection that was set aside.
     async fn run_finishing_step(&mut self, job: &Job, facts: V::Facts) -> Result<Step> {
         // Source and sink hold buffers and counts for each tenant, which the final stages do not need.
         if self.ends.take().is_some() {

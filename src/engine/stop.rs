@@ -60,6 +60,7 @@ impl Stop {
         }
     }
 
+    /// Returns the token that is cancelled when a stop is requested.
     pub(super) fn token(&self) -> CancellationToken {
         self.token.clone()
     }

@@ -108,6 +108,8 @@ impl WriteSize {
         self.fit_to_duration(objects, took, aim);
     }
 
+    /// Records that a write of `objects` objects has taken the time `took`, and changes the limit for later writes so
+    /// that they take about the time `aim`.
     fn fit_to_duration(&mut self, objects: usize, took: Duration, aim: Duration) {
         if self.latest.len() >= self.workers {
             self.latest.pop_front();

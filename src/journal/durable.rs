@@ -88,6 +88,8 @@ pub(super) fn write_without_sync(path: &Path, bytes: &[u8]) -> Result<()> {
     disk.rename(&temporary, path)
 }
 
+/// Replaces the file at `path` through the calls of `disk`: writes and syncs a temporary file, renames that file, and
+/// syncs its folder.
 fn write_durably_via(disk: &mut impl Disk, path: &Path, content: Content<'_>) -> Result<()> {
     let temporary = path.with_added_extension("tmp");
     disk.write_content(&temporary, content)?;

@@ -66,6 +66,7 @@ impl JobFolder {
         }
     }
 
+    /// Marks the job as still being created under a hidden name, so that its folder is not synced after each file.
     pub(super) fn marked_as_hidden(self) -> Self {
         JobFolder {
             is_hidden: true,
@@ -73,6 +74,7 @@ impl JobFolder {
         }
     }
 
+    /// Returns the handle for a new job's folder after that folder was renamed from its hidden name to `path`.
     pub(super) fn with_final_path(self, path: PathBuf) -> Self {
         JobFolder {
             path,
@@ -194,6 +196,7 @@ impl JobFolder {
         self.update_state_with_writer(change, durable::write_without_folder_sync)
     }
 
+    /// Reads `state.json`, applies `change`, stores the result by calling `write`, and returns the new state.
     fn update_state_with_writer(
         &self,
         change: impl FnOnce(&mut State),
@@ -209,7 +212,7 @@ impl JobFolder {
         written.map(|()| state)
     }
 
-    /// Opens `rejects.jsonl`.
+    /// Opens `rejects.jsonl`, the list of the objects that the server has refused, for appending.
     pub fn rejects(&self) -> Result<Rejects> {
         let rejects = Rejects::open(&self.file_path("rejects.jsonl"))?;
         durable::sync_folder(&self.path)?;
@@ -300,6 +303,8 @@ impl JobFolder {
         self.stream(path, &|file| file.write_all(bytes))
     }
 
+    /// Replaces the job's file at `path` with what `content` writes, and reports the change to the checkpoint. While
+    /// the job is being created, its folder is not synced and nothing is reported.
     fn stream(&self, path: &Path, content: durable::Content<'_>) -> Result<()> {
         let written = if self.is_hidden {
             durable::stream_relaxed(path, content)

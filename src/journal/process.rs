@@ -35,6 +35,8 @@ impl Process {
         self.is_in_own_namespace() && (self.pid == std::process::id() || !self.is_running_here())
     }
 
+    /// True if the process is known to have the same machine boot and process namespace as the current one, so that its
+    /// id is valid here.
     fn is_in_own_namespace(&self) -> bool {
         self.among.is_some() && self.among == Process::current().among
     }

@@ -248,6 +248,8 @@ impl StateDir {
         Ok(sort_oldest_first(jobs))
     }
 
+    /// Returns the index entry for a job that is done, is not running, and has neither a journal nor obligations left.
+    /// `None` for any other job, and for a job at a checkpoint.
     fn index_entry_if_finished(&self, job: &Listed) -> Option<IndexEntry> {
         let state = job.state.as_ref().ok()?;
         // A job at a checkpoint is never indexed, because its folder is replaced. And until the journal is gone, a
@@ -429,8 +431,8 @@ impl StateDir {
         self.jobs.with_file_name("pipes")
     }
 
-    /// Claims the work that `key` names until the claim is dropped. If two processes start at the same time, one gets
-    /// the claim; the other fails with [`Kind::Locked`] and leaves nothing behind.
+    /// Takes an exclusive lock on the work that `key` names, until the returned claim is dropped. If two processes
+    /// start at the same time, one gets the claim; the other fails with [`Kind::Locked`] and leaves nothing behind.
     pub fn claim(&self, key: &str, what: &str) -> Result<Claim> {
         Claim::take(&self.jobs.join(format!(".claim-{key}")), what)
     }

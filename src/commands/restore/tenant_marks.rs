@@ -32,7 +32,7 @@ use crate::weaviate::{Collection, TenantState};
 struct TenantChanges {
     session: Session,
     request: RestoreOptions,
-    /// The archive with its holders.
+    /// The restored archive, together with the older archives that hold the tenants which it has left out.
     archive: Arc<Archive>,
     tenants: Arc<BTreeSet<Tenant>>,
     /// The tenants in which a merge has put archived objects beside other ones, so that they equal no archive.
@@ -96,7 +96,7 @@ impl CollectionRestore<'_> {
             && !self.request.restores_only_some_objects()
     }
 
-    /// Those of the restored `tenants` that a merge has written to, and that may also hold objects or versions which the
+    /// Returns the restored `tenants` that a merge has written to, and that may also hold objects or versions which the
     /// archive lacks.
     fn tenants_with_mixed_objects(
         &self,

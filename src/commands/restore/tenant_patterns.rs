@@ -296,6 +296,8 @@ fn backed_up_tenant_names(archive: &Archive) -> Vec<String> {
 }
 
 impl UnmatchedPatterns {
+    /// Builds the message and the suggested restore for `word`, a value of `--tenant` that matches a tenant only in the
+    /// `older` archive.
     fn match_in_older_archive(&self, older: &CatalogArchive, word: String) -> InOlderArchive {
         let (name, file) = (self.archive.header().collection.as_str(), &older.entry.file);
         let message = format!(

@@ -101,7 +101,7 @@ impl RestoreOperation<'_> {
         }
     }
 
-    /// The jobs that have restored everything from this source to this server, newest first.
+    /// The finished jobs of `col restore --all` from this source to this server, newest first.
     fn finished_restores_of_all(&self) -> Result<Vec<State>> {
         let (identity, address) = (&self.group.identity, self.client.address());
         let jobs = self

@@ -48,6 +48,7 @@ pub(super) struct Restore<'a> {
 }
 
 impl Restore<'_> {
+    /// Returns the stages of this restore that run before its passes, and those that run after them.
     fn stages_around_passes(&self) -> Result<(Vec<Stage>, Vec<Stage>)> {
         let any = |is: fn(&RestoreOptions) -> bool| {
             self.receiver.members.iter().any(|it| is(&it.request))

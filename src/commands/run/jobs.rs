@@ -238,7 +238,7 @@ pub fn status(listed: &Listed) -> &'static str {
     }
 }
 
-/// True for a job that was given up, which shows in an exit code that no verdict has.
+/// True if the job has ended with an exit code that belongs to no verdict, which means that the job was given up.
 fn has_failed(state: &State) -> bool {
     state
         .exit_code
@@ -445,6 +445,7 @@ fn job_location(jobs: &StateDir, id: &JobId) -> PathBuf {
     log.unwrap_or_else(|| jobs.folder(id))
 }
 
+/// The path at which a run is kept: its folder, or its log in the checkpoint.
 fn run_location(jobs: &StateDir, run: &RunState) -> PathBuf {
     match jobs.checkpoint() {
         Some(checkpoint) => checkpoint.storage().path(&checkpoint.log_name(&run.key)),

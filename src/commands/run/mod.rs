@@ -113,6 +113,7 @@ impl Caller {
         })
     }
 
+    /// Runs the jobs of the driver's request, and adds their results to `outcomes`.
     async fn run_jobs(
         &self,
         driver: &Driver<'_>,

@@ -86,6 +86,8 @@ impl<'a> PartitionTask<'a> {
         self.session().reporter.event(&Event::Note(text));
     }
 
+    /// Carries out this task's part of the partitioned job, and adds the result to `outcomes`. The job is planned first
+    /// if no other task has planned it.
     pub async fn run(&self, outcomes: &mut Outcomes) -> Result<()> {
         let (session, task) = (self.session(), self.partition.task);
         outcomes.is_step = true;

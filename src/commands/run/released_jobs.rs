@@ -33,6 +33,7 @@ pub(in crate::commands) fn rebuild_job_options(jobs: &StateDir, job: &State) -> 
     })
 }
 
+/// Rebuilds the `--where`, `--ids` and `--property` of `job` from its identity and its stored ids.
 fn rebuild_subset(jobs: &StateDir, job: &State) -> Result<Subset> {
     let identity = &job.spec.identity;
     let ids = identity.setting(Identity::IDS).map(|_| {
@@ -198,6 +199,7 @@ fn rebuild_clear_options(identity: &Identity, subset: Subset) -> Result<ClearOpt
     })
 }
 
+/// Parses JSON that a job has recorded about its archives. Invalid JSON is reported as a damaged job.
 fn decode<T: DeserializeOwned>(text: &str) -> Result<T> {
     serde_json::from_str(text).map_err(|cause| {
         damaged_job_error("the job's record of its archives is damaged").with_cause(cause)

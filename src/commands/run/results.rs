@@ -198,7 +198,7 @@ fn has_passed_verification(jobs: &StateDir, job: &State) -> Option<bool> {
     verdict.map(|it| it == Verdict::Complete)
 }
 
-/// The collection that a restore writes, as far as that is known without a job.
+/// The name of the target collection of a restore; `None` if that name cannot be told before a job has run.
 fn restore_target_name(request: &RestoreOptions) -> Option<String> {
     let archived = request.opened.as_ref().map(|it| &it.header().collection);
     let name = request.name.as_ref().or(archived).map(ToString::to_string);

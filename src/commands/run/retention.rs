@@ -16,8 +16,9 @@ use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::error::Result;
 use crate::job::JobKind;
 
-/// Marks every complete archive of a run except the first one of its collection, so that retention counts the run once.
-/// In a restart loop, an earlier run has made the first one.
+/// Marks every complete archive of a run as repeated, except the first one of each collection, so that retention counts
+/// the run once. If the run is the restart of a failed one, all its complete archives are marked, because the earlier
+/// run has made the first ones.
 pub(super) fn mark_repeated_archives(session: &Session, run: &RunState) -> Result<()> {
     let (jobs, mut counted) = (
         session.state.candidate_jobs_for_run(&run.id)?,

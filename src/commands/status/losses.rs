@@ -488,8 +488,9 @@ impl<'a> StatusContext<'a> {
         findings
     }
 
-    /// Works out how many objects were lost since the archive at index `before`, given that `left` objects, if that is known, remained at
-    /// the time `until`, and how many of them restores with `--replace` have deleted.
+    /// Works out how many objects were lost since the archive at index `before`, and how many of those were deleted by
+    /// restores with `--replace`. `left` is the number of objects that remained at the time `until`; `None` counts as
+    /// zero.
     fn count_lost_objects_by_cause(
         &self,
         before: usize,

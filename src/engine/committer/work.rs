@@ -139,6 +139,8 @@ impl CommitterThread {
         }
     }
 
+    /// Moves the waiting batches that continue a single-file archive without a gap into the `group` that is committed
+    /// next. If a lane has failed, the batches that still wait are refused.
     fn take_contiguous_batches(&mut self, group: &mut Vec<Request>) {
         let Some(mut next) = self.place else {
             return;
@@ -337,6 +339,7 @@ fn is_batch_receipt(ask: &CommitAction) -> bool {
     )
 }
 
+/// Returns the journal entry that records a commit action. A split gets the job's next lane number for its new lane.
 fn entry_for_request(ask: &CommitAction, job: &Job) -> Entry {
     match ask {
         CommitAction::Entry(entry) => entry.clone(),
@@ -349,6 +352,7 @@ fn entry_for_request(ask: &CommitAction, job: &Job) -> Entry {
     }
 }
 
+/// Returns the text for a job's phase that `state.json` stores, such as "preparing".
 fn phase_name(phase: &Phase) -> &'static str {
     match phase {
         Phase::Planned => "planned",

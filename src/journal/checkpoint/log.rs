@@ -126,6 +126,7 @@ impl Log {
         self.lock_cached_record().head.clone()
     }
 
+    /// Returns a copy of the job and run folders in the cached record of the log.
     pub fn recorded_folders(&self) -> Folders {
         self.lock_cached_record().folders.clone()
     }

@@ -285,6 +285,7 @@ impl Checkpoint {
         }
     }
 
+    /// Maps the local folders to a `log` that this process has just taken, and starts the heartbeat of that log.
     fn start_holding(&self, log: Arc<Log>) -> Result<Hold> {
         self.map_folders_to_log(&log);
         Hold::start_heartbeat(log, self.on_fenced.lock().clone())

@@ -154,6 +154,8 @@ impl CheckpointStore {
             .map(|it| it.0))
     }
 
+    /// Reads and decodes one record of a log through `storage`; `None` if there is no record with this number.
+    /// `decrypt` is called for encrypted folders.
     fn read_record_from(
         &self,
         storage: &dyn Storage,

@@ -13,8 +13,8 @@ use crate::job::Verdict;
 
 /// The version of `history.json`.
 const VERSION: u8 = 1;
-/// The most attempts that a history lists. The next four constants also limit the whole job, and leave each attempt at
-/// least two samples and one outage.
+/// The most attempts that a history lists. The next four constants are also limits for the whole job; they are large
+/// enough for each attempt to keep at least two samples and one outage.
 const MAX_RUNS: usize = 100;
 const MAX_SAMPLES: usize = 600;
 const MAX_OUTAGES: usize = 200;

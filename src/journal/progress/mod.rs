@@ -144,7 +144,8 @@ impl StageProgress {
         self.0.is_some()
     }
 
-    /// Returns a separate progress within this one, whose steps only attempts with an equal `basis` can see.
+    /// Returns a handle for a separate part of this stage's progress. A later attempt sees the steps in that part only
+    /// if it passes an equal `basis`, such as the seal of the same archive.
     pub fn with_basis(&self, basis: &impl Serialize) -> Result<Self> {
         let Some(recorded) = &self.0 else {
             return Ok(self.clone());

@@ -130,6 +130,8 @@ impl Loader {
         })
     }
 
+    /// Takes the journal's head record out of the loader. Fails if that record belongs to another job, or does not
+    /// match the steps that were read.
     fn take_checked_head(&mut self) -> Result<Head> {
         let Some(head) = self.head.take() else {
             return self.head_of_empty_journal();

@@ -171,6 +171,8 @@ fn collect_ids_of_lane(
     Ok(LaneIds { batches, pending })
 }
 
+/// Removes the records of ids at these `addresses` from `found`, and returns them. A missing record is reported as a
+/// damaged journal.
 fn take_records(
     addresses: impl Iterator<Item = Address>,
     found: &mut BTreeMap<Address, Vec<u8>>,
