@@ -133,7 +133,7 @@ impl Runner {
 
     pub(crate) async fn run_recorded(&self, recorded: &RecordedCommand) -> Outcomes {
         self.0
-            .run_request(&recorded.request, recorded.named_by())
+            .run_request(&recorded.request, recorded.named_as_job_or_run())
             .await
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{Answers, Caller, Connection, Question, Runner};
-use crate::commands::{Server, Servers, Session, cancel};
+use crate::commands::{Server, Servers, Session, cancel_and_undo_job};
 use crate::error::Result;
 use crate::job::JobId;
 
@@ -25,6 +25,6 @@ impl Runner {
 
     /// Does what `jobs cancel` does with one job.
     pub async fn test_cancel(&self, id: &JobId) -> Result<()> {
-        cancel(&self.0.session, &self.0.servers, id, false).await
+        cancel_and_undo_job(&self.0.session, &self.0.servers, id, false).await
     }
 }

@@ -66,7 +66,7 @@ pub(crate) async fn list_collection_details(
         let name = definition.name()?;
         if patterns.is_empty() || patterns.iter().any(|it| is_meant(it, name.as_str())) {
             rows.push(read_collection_details(session, &client, &definition).await?);
-            lookup::warn_of_slow_counts(session, &client);
+            lookup::warn_if_counting_by_listing(session, &client);
         }
         names.push(name);
     }

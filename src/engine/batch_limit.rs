@@ -15,7 +15,7 @@ const EARLY_FRACTION: u64 = 8;
 
 /// True if a job was resumed so often that its lanes should start with short batches. The attempts of such a job may be
 /// too short for a full batch, or for the time after which a lane commits pages that have selected nothing.
-pub(super) fn needs_early_commits(resumes: u32) -> bool {
+pub(super) fn needs_short_first_batches(resumes: u32) -> bool {
     resumes > 1
 }
 

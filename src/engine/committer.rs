@@ -99,12 +99,12 @@ impl Committer {
 
     /// Returns the state of the job after the last commit.
     pub async fn job(&self) -> Result<Job> {
-        self.shared_job().await.map(Arc::unwrap_or_clone)
+        self.committed_job().await.map(Arc::unwrap_or_clone)
     }
 
     /// Returns the state of the job after the last commit, like [`Committer::job`], but shares it instead of copying
     /// it.
-    pub(crate) async fn shared_job(&self) -> Result<Arc<Job>> {
+    pub(crate) async fn committed_job(&self) -> Result<Arc<Job>> {
         let (reply, job) = oneshot::channel();
         self.inbox
             .send(Message::Show(reply))

@@ -51,7 +51,7 @@ impl Context {
         let policy = Policy {
             progress: policy.progress.watched_by(watch),
             observer: Arc::new(observer),
-            stop: stop.token(),
+            stop: stop.cancellation_token(),
             ..policy
         };
         Context {

@@ -11,7 +11,7 @@ use futures_util::future::BoxFuture;
 use crate::engine::Context;
 use crate::engine::committer::Committer;
 use crate::engine::lanes::run_all_lanes;
-use crate::engine::page_size::FarSource;
+use crate::engine::page_size::SourceMemoryNeeds;
 use crate::engine::shared::{PassState, PendingLanes};
 use crate::error::Result;
 use crate::job::{Bounds, Job, Lane, Member};
@@ -21,7 +21,7 @@ use crate::pipe::{Sink, Source};
 /// The source that a pass reads and the sink that it writes, with the settings of that pass.
 pub struct Ends {
     pair: Box<dyn SourceAndSink>,
-    far: Option<FarSource>,
+    far: Option<SourceMemoryNeeds>,
     expected: Option<u64>,
     lanes: Option<Vec<(Member, Bounds)>>,
     last: Vec<Member>,
@@ -54,13 +54,13 @@ impl Ends {
     }
 
     /// Sets the collections whose lanes begin only when all other lanes have ended.
-    pub(crate) fn with_last_collections(self, last: Vec<Member>) -> Self {
+    pub(crate) fn with_collections_to_run_last(self, last: Vec<Member>) -> Self {
         Ends { last, ..self }
     }
 
     /// Sets whether the sink is a distant server, which needs as many batches in flight as memory allows. `source` says
     /// how much memory each lane then needs.
-    pub(crate) fn with_distant_sink(self, is_far: bool, source: FarSource) -> Self {
+    pub(crate) fn with_distant_sink(self, is_far: bool, source: SourceMemoryNeeds) -> Self {
         Ends {
             far: is_far.then_some(source),
             ..self
@@ -72,7 +72,9 @@ impl Ends {
     }
 
     pub(super) fn initial_lanes(&self) -> Vec<(Member, Bounds)> {
-        self.lanes.clone().unwrap_or_else(|| self.pair.lanes())
+        self.lanes
+            .clone()
+            .unwrap_or_else(|| self.pair.initial_lane_bounds())
     }
 
     /// Registers the sink with the committer, which makes the sink's writes durable before each commit.
@@ -81,7 +83,7 @@ impl Ends {
     }
 
     /// Moves the objects of the job's unfinished lanes. The lanes of the collections that were passed to
-    /// [`Ends::with_last_collections`] are left to a later call while any other lane is unfinished. With
+    /// [`Ends::with_collections_to_run_last`] are left to a later call while any other lane is unfinished. With
     /// `commits_early`, the first batches of each lane are short.
     pub(super) fn run_lanes<'a>(
         &'a self,
@@ -114,7 +116,7 @@ impl Ends {
 
 trait SourceAndSink: Send + Sync {
     /// Returns the lanes that the source chooses for a new pass, each as its collection and its bounds.
-    fn lanes(&self) -> Vec<(Member, Bounds)>;
+    fn initial_lane_bounds(&self) -> Vec<(Member, Bounds)>;
     fn register_sink(&self, committer: &Committer);
     fn run_pending_lanes<'a>(
         &'a self,
@@ -122,12 +124,12 @@ trait SourceAndSink: Send + Sync {
         committer: &'a Committer,
         ids: &'a Arc<KeptIds>,
         work: PendingLanes,
-        far: Option<FarSource>,
+        far: Option<SourceMemoryNeeds>,
     ) -> BoxFuture<'a, Result<()>>;
 }
 
 impl<S: Source, K: Sink> SourceAndSink for (Arc<S>, Arc<K>) {
-    fn lanes(&self) -> Vec<(Member, Bounds)> {
+    fn initial_lane_bounds(&self) -> Vec<(Member, Bounds)> {
         self.0.lanes_of_group()
     }
 
@@ -141,7 +143,7 @@ impl<S: Source, K: Sink> SourceAndSink for (Arc<S>, Arc<K>) {
         committer: &'a Committer,
         ids: &'a Arc<KeptIds>,
         work: PendingLanes,
-        far: Option<FarSource>,
+        far: Option<SourceMemoryNeeds>,
     ) -> BoxFuture<'a, Result<()>> {
         let ends = (self.0.clone(), self.1.clone());
         let shared = PassState::new(ends, context, committer, ids, work, far);

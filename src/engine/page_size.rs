@@ -44,11 +44,12 @@ const SMALL_PAGE_BYTES: usize = 128 << 10;
 
 /// Returns the most bytes that all pages in memory may have together, under the `--max-memory` in `tuning`.
 pub(super) fn max_bytes_in_flight(tuning: &Tuning) -> usize {
-    BYTES_IN_FLIGHT.min((tuning.max_memory / 4) as usize) + max_memory_above_default(tuning) / 4
+    BYTES_IN_FLIGHT.min((tuning.max_memory / 4) as usize)
+        + bytes_above_default_memory_limit(tuning) / 4
 }
 
 /// Returns the number of bytes by which `--max-memory` exceeds its default, or 0.
-fn max_memory_above_default(tuning: &Tuning) -> usize {
+fn bytes_above_default_memory_limit(tuning: &Tuning) -> usize {
     tuning
         .max_memory
         .saturating_sub(Tuning::default().max_memory) as usize
@@ -62,7 +63,7 @@ pub(super) fn is_limited_by_memory(tuning: &Tuning) -> bool {
 /// The memory needs of a source, from which a pass that writes to a distant server chooses its workers and its page
 /// size.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct FarSource {
+pub(crate) struct SourceMemoryNeeds {
     /// The bytes of memory that the source needs for each lane.
     pub bytes_per_lane: u64,
     /// True if the source's pages hold vectors as decimal text, and so are much larger than the write requests made
@@ -70,9 +71,9 @@ pub(crate) struct FarSource {
     pub is_decimal: bool,
 }
 
-impl FarSource {
+impl SourceMemoryNeeds {
     /// A source that needs memory for one page in each lane and for nothing else, such as a live collection.
-    pub const PAGES: FarSource = FarSource {
+    pub const PAGES: SourceMemoryNeeds = SourceMemoryNeeds {
         bytes_per_lane: PAGE_BYTES as u64,
         is_decimal: false,
     };
@@ -129,7 +130,7 @@ impl PageSize {
         let pages = workers.max(1) * (footprint + ahead - 1);
         let bytes = max_bytes_in_flight(tuning).min(BYTES_IN_FLIGHT) / pages;
         let bytes = bytes.clamp(64 << 10, PAGE_BYTES)
-            + max_memory_above_default(tuning)
+            + bytes_above_default_memory_limit(tuning)
                 / (workers.max(1) * (MOST_PAGES_PER_LANE + ahead - 1));
         let bytes = if tuning.batch_size.is_some() {
             bytes
@@ -170,7 +171,7 @@ impl PageSize {
 
     /// Adapts the page size to a distant server as the sink. No page is read ahead, because the memory is better spent
     /// on more requests in flight.
-    pub fn for_distant_sink(self, source: FarSource) -> Self {
+    pub fn for_distant_sink(self, source: SourceMemoryNeeds) -> Self {
         PageSize {
             ahead: 0,
             min_objects: 1,
@@ -198,7 +199,7 @@ impl PageSize {
     }
 
     /// Limits the size of the next page, so that it holds about `most` objects that the user's selection matches.
-    pub fn limit_selected_objects(&mut self, most: usize) {
+    pub fn limit_matches_per_page(&mut self, most: usize) {
         let (selected, all) = self.selected;
         // A page without a selected object counts as if it had half of one, so that pages grow until they find some.
         self.writable =
@@ -277,13 +278,13 @@ impl PageSize {
     }
 
     /// The expected size of the next page in bytes; 0 before the first page.
-    pub fn expected_bytes(&self) -> usize {
+    pub fn expected_next_page_bytes(&self) -> usize {
         let objects = (self.objects as usize).min(self.portion.most());
         objects * self.bytes_per_object.unwrap_or(0)
     }
 
     /// Halves the number of objects in the next page. Returns false if the page had only one object already.
-    pub fn halve(&mut self) -> bool {
+    pub fn try_halve_object_count(&mut self) -> bool {
         let was = self.objects;
         self.growth = 2;
         self.is_settled = false;
@@ -348,7 +349,7 @@ mod tests {
     #[test]
     fn pages_for_a_far_sink_grow_to_take_the_small_rest_of_a_frame() {
         let mut size = PageSize::new(&Tuning::default(), (8, 4), 2_000, None)
-            .for_distant_sink(FarSource::PAGES);
+            .for_distant_sink(SourceMemoryNeeds::PAGES);
         let mut next_after = |objects| {
             size.adapt_to_page(&page(objects, objects * 4_096));
             size.fit_to_write_request(2.0);
@@ -361,7 +362,7 @@ mod tests {
 
     #[test]
     fn the_first_page_of_decimal_text_for_a_far_sink_fills_a_request() {
-        let source = FarSource {
+        let source = SourceMemoryNeeds {
             bytes_per_lane: 7 << 20,
             is_decimal: true,
         };
@@ -412,7 +413,7 @@ mod tests {
         let mut size = PageSize::new(&Tuning::default(), (4, 4), 2_000, Some(20_000));
         size.adapt_to_page(&page(1_000, 1_000 * 12_500));
         let best = size.next_page_budget().bytes;
-        assert!((best / 2..2 * best).contains(&size.expected_bytes()));
+        assert!((best / 2..2 * best).contains(&size.expected_next_page_bytes()));
     }
 
     #[test]
@@ -458,7 +459,7 @@ mod tests {
     #[test]
     fn after_halving_pages_grow_back() {
         let mut size = PageSize::new(&Tuning::default(), (1, 4), 2_000, None);
-        while size.halve() {}
+        while size.try_halve_object_count() {}
         assert_eq!(size.next_page_budget().objects, 1);
         for _ in 0..12 {
             size.adapt_to_page(&page(1, 10));
@@ -511,7 +512,7 @@ mod tests {
         let mut size = PageSize::new(&Tuning::default(), (1, 8), 2_000, None);
         for (selected, objects) in [(100, 50), (10, 500), (0, 1_000)] {
             size.selected = (selected, 100);
-            size.limit_selected_objects(50);
+            size.limit_matches_per_page(50);
             assert_eq!(size.next_page_budget().objects, objects);
         }
     }

@@ -48,13 +48,13 @@ pub(crate) struct RateLimiter {
     objects_per_second: Option<f64>,
     bytes_per_second: Option<f64>,
     is_lifted: AtomicBool,
-    ledger: Mutex<Ledger>,
+    ledger: Mutex<RateWindow>,
 }
 
 /// The record of the running and recent requests of a [`RateLimiter`]. The cost of a request is the time that it may
 /// take at the allowed rate.
 #[derive(Default)]
-struct Ledger {
+struct RateWindow {
     /// The time at which the costs of all requests so far have passed, so that the next request may start.
     paid_at: Option<Instant>,
     /// The requests that have ended within the window, oldest first, each with its end and its cost.
@@ -66,7 +66,7 @@ struct Ledger {
     waited: Duration,
 }
 
-impl Ledger {
+impl RateWindow {
     /// Counts a request as running and returns true, if its cost fits into the rate window. A request that costs more
     /// than the whole window is admitted when the window is empty.
     fn try_admit_request(&mut self, now: Instant, cost: Duration) -> bool {
@@ -121,7 +121,7 @@ impl RateLimiter {
     }
 
     /// Returns how long requests have waited for the rate since the last call, and resets that sum.
-    pub fn take_wait_time(&self) -> Duration {
+    pub fn take_total_time_waited(&self) -> Duration {
         std::mem::take(&mut self.ledger.lock().waited)
     }
 
@@ -163,14 +163,14 @@ impl RateLimiter {
         stop: &CancellationToken,
     ) -> Result<Permit<'_>> {
         self.wait_for_permit(
-            self.duration_at_allowed_rate(self.estimate_amount(objects)),
+            self.duration_at_allowed_rate(self.estimate_size_of_objects(objects)),
             stop,
         )
         .await
     }
 
     /// Estimates the size of this many objects from the size of those that were read last.
-    pub fn estimate_amount(&self, objects: usize) -> Amount {
+    pub fn estimate_size_of_objects(&self, objects: usize) -> Amount {
         let size = self.ledger.lock().bytes_per_object.unwrap_or(0);
         let bytes = objects.saturating_mul(size);
         Amount { objects, bytes }
@@ -312,7 +312,7 @@ mod tests {
 
     #[test]
     fn an_outage_saves_up_no_time_for_a_burst() {
-        let (mut ledger, start) = (Ledger::default(), Instant::now());
+        let (mut ledger, start) = (RateWindow::default(), Instant::now());
         ledger.reserve_start_time(start, SECOND);
         let back = start + 60 * SECOND;
         let turns = [(); 3].map(|()| ledger.reserve_start_time(back, SECOND) - back);
@@ -321,7 +321,7 @@ mod tests {
 
     #[test]
     fn requests_that_a_server_has_held_count_from_their_end() {
-        let (mut ledger, start) = (Ledger::default(), Instant::now());
+        let (mut ledger, start) = (RateWindow::default(), Instant::now());
         assert!((0..10).all(|_| ledger.try_admit_request(start, SECOND)));
         let back = start + 60 * SECOND;
         assert!(!ledger.try_admit_request(back, SECOND));
@@ -332,7 +332,7 @@ mod tests {
 
     #[test]
     fn a_short_page_leaves_its_room_to_others_and_a_huge_one_is_not_stuck() {
-        let (mut ledger, now) = (Ledger::default(), Instant::now());
+        let (mut ledger, now) = (RateWindow::default(), Instant::now());
         assert!(
             ledger.try_admit_request(now, 3 * WINDOW) && !ledger.try_admit_request(now, SECOND)
         );

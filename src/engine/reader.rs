@@ -72,7 +72,7 @@ async fn send_lane_pages<S: Source, K: Sink>(
                 size.fit_to_write_request(multiple);
             }
         }
-        size.limit_selected_objects(shared.max_batch_objects());
+        size.limit_matches_per_page(shared.max_batch_objects());
         // The following page may be requested ahead if the channel has a free slot for it.
         let prefetch_next = sender.capacity() > 0 && size.is_settled;
         let read =
@@ -132,7 +132,9 @@ async fn read_page_with_retries<S: Source, K: Sink>(
             size.record_time_out(budget.objects, began.elapsed());
         }
         let is_suspicious = suspicion.grows_certain(&error);
-        if (error.reaction() == Reaction::TooLarge || is_suspicious) && size.halve() {
+        if (error.reaction() == Reaction::TooLarge || is_suspicious)
+            && size.try_halve_object_count()
+        {
             continue;
         }
         if is_suspicious {
@@ -167,7 +169,7 @@ async fn read_page_with_retries<S: Source, K: Sink>(
         ));
     }
     size.adapt_to_page(&page);
-    shared.share_page_size(size);
+    shared.store_learned_page_size(size);
     permit.finish_read_and_throttle(&page, &shared.halt).await?;
     Ok(page)
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::engine::Context;
-use crate::engine::batch_limit::needs_early_commits;
+use crate::engine::batch_limit::needs_short_first_batches;
 use crate::engine::committer::Committer;
 use crate::engine::ends::Ends;
 use crate::engine::verb::{Stage, Verb, decode_facts, encode_facts};
@@ -22,7 +22,7 @@ pub async fn run<V: Verb>(
     opened: Opened,
     context: &Context,
 ) -> Result<Summary> {
-    let summary = run_job_or_lanes(verb, (folder, opened), context, None, 0).await?;
+    let summary = run_whole_job_or_share(verb, (folder, opened), context, None, 0).await?;
     summary.ok_or_else(|| Error::new(Kind::Failed, "the job has not reached its end"))
 }
 
@@ -32,7 +32,7 @@ type LaneFilter<'a> = &'a (dyn Fn(LaneId) -> bool + Sync);
 /// Runs a job like [`run`], or one share of a partitioned job. With `own`, this process works only on the chosen lanes
 /// of the objects pass and splits none of them. It returns `None` instead of a summary when those lanes are finished.
 /// `resumes` is the number of times that the job was resumed, including this attempt.
-pub(crate) async fn run_job_or_lanes<V: Verb>(
+pub(crate) async fn run_whole_job_or_share<V: Verb>(
     verb: &V,
     (folder, opened): (Arc<JobFolder>, Opened),
     context: &Context,
@@ -92,12 +92,12 @@ struct Run<'a, V: Verb> {
 
 impl<V: Verb> Run<'_, V> {
     async fn run_until_done(&mut self) -> Result<Option<Summary>> {
-        if !self.committer.shared_job().await?.set_aside.is_empty() {
+        if !self.committer.committed_job().await?.set_aside.is_empty() {
             self.committer.commit(Step::Reopened.into()).await?;
         }
         let mut tries = self.context.policy.tries("store a batch");
         loop {
-            let mut job = self.committer.shared_job().await?;
+            let mut job = self.committer.committed_job().await?;
             if let Phase::Done(summary) = &job.phase {
                 return Ok(Some(summary.clone()));
             }
@@ -180,7 +180,7 @@ impl<V: Verb> Run<'_, V> {
             },
             Phase::Moving(pass) if job.open_lanes().next().is_some() => {
                 let (context, committer, ids) = (self.context, self.committer, self.ids.clone());
-                let commits_early = needs_early_commits(self.resumes);
+                let commits_early = needs_short_first_batches(self.resumes);
                 let ends = self.open_source_and_sink(*pass, job, &facts).await?;
                 if *pass == Pass::Objects {
                     context.reporter.notice(Notice::Moving);
@@ -194,9 +194,9 @@ impl<V: Verb> Run<'_, V> {
                     .build_pass_opening_step(Some(next), job, &facts)
                     .await
                     .map(Some),
-                None => self.run_finishing_step(job, facts).await.map(Some),
+                None => self.run_final_stage_or_finish(job, facts).await.map(Some),
             },
-            Phase::Finishing => self.run_finishing_step(job, facts).await.map(Some),
+            Phase::Finishing => self.run_final_stage_or_finish(job, facts).await.map(Some),
             Phase::Done(_) => Ok(None),
         }
     }
@@ -235,7 +235,7 @@ impl<V: Verb> Run<'_, V> {
 
     /// Runs the next unfinished stage after the passes, and returns the step to commit. If no stage is left, returns
     /// the step that ends the job, or the error of a collection that was set aside.
-    async fn run_finishing_step(&mut self, job: &Job, facts: V::Facts) -> Result<Step> {
+    async fn run_final_stage_or_finish(&mut self, job: &Job, facts: V::Facts) -> Result<Step> {
         // Source and sink hold buffers and counts for each tenant, which the final stages do not need.
         if self.ends.take().is_some() {
             self.committer.release_sink();

@@ -14,7 +14,7 @@ use crate::engine::batch_limit::BatchLimit;
 use crate::engine::committer::Committer;
 use crate::engine::memory::Memory;
 use crate::engine::page_size;
-use crate::engine::page_size::{FarSource, PageSize};
+use crate::engine::page_size::{PageSize, SourceMemoryNeeds};
 use crate::engine::rate::RateLimiter;
 use crate::engine::write_size::WriteSize;
 use crate::event::{Event, Load, Notice};
@@ -116,7 +116,7 @@ impl<S: Source, K: Sink> PassState<S, K> {
         committer: &Committer,
         ids: &Arc<KeptIds>,
         work: PendingLanes,
-        far: Option<FarSource>,
+        far: Option<SourceMemoryNeeds>,
     ) -> Self {
         let total = work.expected;
         let workers = initial_worker_count::<K>(context, total);
@@ -148,7 +148,7 @@ impl<S: Source, K: Sink> PassState<S, K> {
             expected: total,
             gathered: Mutex::new((work.committed, Instant::now())),
             page_multiple: Mutex::default(),
-            halt: context.stop.token().child_token(),
+            halt: context.stop.cancellation_token().child_token(),
             context: context.clone(),
             workers: AtomicUsize::new(workers),
             max_workers: workers,
@@ -222,7 +222,7 @@ impl<S: Source, K: Sink> PassState<S, K> {
 
     /// Stores the page size that a lane has learned, so that new lanes start with it. Also fits the number of workers
     /// to that size, and reports the load about once a second.
-    pub fn share_page_size(&self, size: &PageSize) {
+    pub fn store_learned_page_size(&self, size: &PageSize) {
         size.clone_into(&mut self.size.lock());
         self.fit_workers_to_memory(size);
         self.emit_load_event_if_due(size);
@@ -253,7 +253,7 @@ impl<S: Source, K: Sink> PassState<S, K> {
         if self.is_chosen {
             return;
         }
-        let page_bytes = size.expected_bytes();
+        let page_bytes = size.expected_next_page_bytes();
         let usual_bytes = page_size::PAGE_BYTES.max(size.next_page_budget().bytes);
         let lane = (page_bytes * K::PAGES_PER_LANE).max(1);
         let (tuning, most) = (&self.context.tuning, self.max_workers);

@@ -61,7 +61,7 @@ impl Stop {
     }
 
     /// Returns the token that is cancelled when a stop is requested.
-    pub(super) fn token(&self) -> CancellationToken {
+    pub(super) fn cancellation_token(&self) -> CancellationToken {
         self.token.clone()
     }
 }

@@ -204,7 +204,7 @@ fn hash_keys(keys: &[Key]) -> [u8; 32] {
 /// True if the keys in `read` are those of the batch that `intent` records. `recorded` has the batch's keys from the
 /// journal, and is needed because a live collection may return the keys in another order after it has deleted some of
 /// the objects.
-fn is_intended_batch(read: &[Key], intent: &Intent, recorded: &[Key]) -> bool {
+fn keys_match_intent(read: &[Key], intent: &Intent, recorded: &[Key]) -> bool {
     let is_same_set = || {
         let (read, recorded): (HashSet<&Key>, HashSet<&Key>) =
             (read.iter().collect(), recorded.iter().collect());
@@ -390,7 +390,7 @@ async fn repeat_intended_batch<S: Source, K: Sink>(
     shared.sink.append(&mut batch, &page)?;
     gathered.add_page(page);
     gathered.end = intent.end.clone();
-    if !is_intended_batch(&gathered.keys, intent, &keys) {
+    if !keys_match_intent(&gathered.keys, intent, &keys) {
         return Err(Error::new(
             Kind::Mismatch,
             "objects of the interrupted batch no longer exist in the source",

@@ -97,7 +97,7 @@ impl WriteSize {
                 // lanes.
                 self.probes = 2 * self.workers;
                 (self.overhead, self.trusted_for, self.largest) = (took, TRUSTED_FOR, 0);
-                return self.fit_to_duration(objects, took, AIM);
+                return self.resize_for_target_duration(objects, took, AIM);
             }
         }
         let aim = if self.trusted_for > 0 {
@@ -105,12 +105,12 @@ impl WriteSize {
         } else {
             AIM
         };
-        self.fit_to_duration(objects, took, aim);
+        self.resize_for_target_duration(objects, took, aim);
     }
 
     /// Records that a write of `objects` objects has taken the time `took`, and changes the limit for later writes so
     /// that they take about the time `aim`.
-    fn fit_to_duration(&mut self, objects: usize, took: Duration, aim: Duration) {
+    fn resize_for_target_duration(&mut self, objects: usize, took: Duration, aim: Duration) {
         if self.latest.len() >= self.workers {
             self.latest.pop_front();
         }

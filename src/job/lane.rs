@@ -63,7 +63,7 @@ impl Bounds {
     };
 
     /// Returns consecutive ranges that together cover all keys, divided after each of the sorted `cuts`.
-    pub(crate) fn from_cuts(mut cuts: Vec<Key>) -> Vec<Bounds> {
+    pub(crate) fn divide_all_keys_at(mut cuts: Vec<Key>) -> Vec<Bounds> {
         cuts.dedup();
         let starts = std::iter::once(None).chain(cuts.iter().cloned().map(Some));
         let ends = cuts.iter().cloned().map(Some).chain([None]);
@@ -97,7 +97,7 @@ impl Bounds {
     }
 
     /// Returns bounds with the same range of ids, but in `tenant`. These bounds must lie within one tenant.
-    pub(crate) fn moved_to_tenant(&self, tenant: &Tenant) -> Bounds {
+    pub(crate) fn same_ids_in_tenant(&self, tenant: &Tenant) -> Bounds {
         let Bounds::Keys { after, until } = self else {
             return self.clone();
         };

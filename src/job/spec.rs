@@ -162,7 +162,7 @@ impl Identity {
     pub(crate) const DRILL: &str = "drill";
 
     pub(crate) fn is_drill(&self) -> bool {
-        self.setting(Identity::DRILL).is_some()
+        self.setting_value(Identity::DRILL).is_some()
     }
 
     /// The name of the setting that marks a restore as a repair of indexes. Such a job has no source, and adds nothing
@@ -170,7 +170,7 @@ impl Identity {
     pub(crate) const REPAIR: &str = "repair";
 
     pub(crate) fn is_repair(&self) -> bool {
-        self.setting(Identity::REPAIR).is_some()
+        self.setting_value(Identity::REPAIR).is_some()
     }
 
     /// The name of the setting that says that a clear also deletes the schema, or that a restore or a copy changes it.
@@ -178,16 +178,16 @@ impl Identity {
 
     /// Returns the word for the job in messages, such as "backup", "drill" or "deletion".
     pub(crate) fn noun_for_messages(&self) -> String {
-        if self.kind == JobKind::Clear && self.setting(Identity::SCHEMA).is_some() {
+        if self.kind == JobKind::Clear && self.setting_value(Identity::SCHEMA).is_some() {
             return "deletion".to_owned();
         }
         let mut nouns = [Identity::DRILL, Identity::REPAIR].into_iter();
-        let own = nouns.find(|noun| self.setting(noun).is_some());
+        let own = nouns.find(|noun| self.setting_value(noun).is_some());
         own.map_or_else(|| self.kind.to_string(), str::to_owned)
     }
 
     /// Returns the value of the entry with this name in [`Identity::settings`], if there is one.
-    pub(crate) fn setting(&self, name: &str) -> Option<&str> {
+    pub(crate) fn setting_value(&self, name: &str) -> Option<&str> {
         let found = self.settings.iter().find(|setting| setting.0 == name);
         found.map(|setting| setting.1.as_str())
     }
@@ -219,7 +219,7 @@ impl Identity {
     pub(crate) const EVERYTHING: &str = "everything of";
 
     fn source_and_target(&self) -> [&str; 2] {
-        let everything = self.setting(Self::EVERYTHING);
+        let everything = self.setting_value(Self::EVERYTHING);
         everything.map_or([&self.source, &self.target], |it| [it, ""])
     }
 
@@ -230,13 +230,16 @@ impl Identity {
     /// unfinished. The label of a cluster is a part of the source.
     pub fn is_about_the_same(&self, other: &Identity) -> bool {
         (self.kind, self.source_and_target()) == (other.kind, other.source_and_target())
-            && self.setting(Self::CLUSTER_LABEL) == other.setting(Self::CLUSTER_LABEL)
+            && self.setting_value(Self::CLUSTER_LABEL) == other.setting_value(Self::CLUSTER_LABEL)
     }
 
     /// A key that is equal for two jobs with the same verb, source and target, whatever their settings.
     pub fn key(&self) -> String {
         let mut hasher = blake3::Hasher::new();
-        let (kind, label) = (self.kind.to_string(), self.setting(Self::CLUSTER_LABEL));
+        let (kind, label) = (
+            self.kind.to_string(),
+            self.setting_value(Self::CLUSTER_LABEL),
+        );
         let [source, target] = self.source_and_target();
         for part in [kind.as_str(), source, target].into_iter().chain(label) {
             hasher.update(&(part.len() as u64).to_le_bytes());

@@ -159,6 +159,6 @@ impl fmt::Display for IllegalStep {
 impl std::error::Error for IllegalStep {}
 
 /// Returns the error for a step that the job's state does not allow, with the reason `why`.
-pub(super) fn refuse_step<T>(why: impl Into<String>) -> Result<T, IllegalStep> {
+pub(super) fn illegal_step_error<T>(why: impl Into<String>) -> Result<T, IllegalStep> {
     Err(IllegalStep { why: why.into() })
 }

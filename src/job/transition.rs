@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::job::lane::{Bounds, Conflicts, Cursor, Intent, Lane, LaneId, Member, Pass, Receipt};
-use crate::job::step::{Facts, IllegalStep, Phase, Step, Summary, Tally, refuse_step};
+use crate::job::step::{Facts, IllegalStep, Phase, Step, Summary, Tally, illegal_step_error};
 
 /// The state of a job after all its steps.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -128,7 +128,7 @@ impl Job {
 
     fn start_job(&mut self) -> Result<(), IllegalStep> {
         if self.phase != Phase::Planned {
-            return refuse_step("the job is planned already");
+            return illegal_step_error("the job is planned already");
         }
         self.phase = Phase::Preparing;
         Ok(())
@@ -139,11 +139,11 @@ impl Job {
             Phase::Preparing => Phase::Preparing,
             Phase::Finishing => Phase::Finishing,
             Phase::Moving(_) if self.open_lanes().next().is_none() => Phase::Finishing,
-            Phase::Moving(_) => return refuse_step("some workers have not finished"),
-            phase => return refuse_step(format!("`{stage}` cannot end in {phase:?}")),
+            Phase::Moving(_) => return illegal_step_error("some workers have not finished"),
+            phase => return illegal_step_error(format!("`{stage}` cannot end in {phase:?}")),
         };
         if self.stages.contains(&stage) {
-            return refuse_step(format!("`{stage}` has ended already"));
+            return illegal_step_error(format!("`{stage}` has ended already"));
         }
         self.stages.push(stage);
         self.facts = facts;
@@ -163,7 +163,7 @@ impl Job {
             _ => false,
         };
         if !may_open {
-            return refuse_step(format!("{pass:?} cannot begin in {:?}", self.phase));
+            return illegal_step_error(format!("{pass:?} cannot begin in {:?}", self.phase));
         }
         self.phase = Phase::Moving(pass);
         self.expected = expected;
@@ -180,12 +180,12 @@ impl Job {
 
     fn unfinished_lane(&mut self, id: LaneId) -> Result<&mut Lane, IllegalStep> {
         let Phase::Moving(pass) = self.phase else {
-            return refuse_step(format!("worker {id} cannot work in {:?}", self.phase));
+            return illegal_step_error(format!("worker {id} cannot work in {:?}", self.phase));
         };
         match self.lanes.get_mut(id as usize) {
             Some(lane) if lane.pass == pass && !lane.is_drained => Ok(lane),
-            Some(_) => refuse_step(format!("worker {id} has finished")),
-            None => refuse_step(format!("there is no worker {id}")),
+            Some(_) => illegal_step_error(format!("worker {id} has finished")),
+            None => illegal_step_error(format!("there is no worker {id}")),
         }
     }
 
@@ -196,7 +196,7 @@ impl Job {
         child: LaneId,
     ) -> Result<(), IllegalStep> {
         if child as usize != self.lanes.len() {
-            return refuse_step(format!(
+            return illegal_step_error(format!(
                 "the new worker has number {child}, expected {}",
                 self.lanes.len()
             ));
@@ -208,7 +208,7 @@ impl Job {
             .as_ref()
             .map_or(&lane.cursor, |intent| &intent.end);
         let Some((kept, off)) = lane.bounds.cut(taken, end) else {
-            return refuse_step(format!(
+            return illegal_step_error(format!(
                 "the range of worker {parent} cannot be split at {end:?}"
             ));
         };
@@ -221,7 +221,7 @@ impl Job {
     fn record_intent(&mut self, id: LaneId, intent: Intent) -> Result<(), IllegalStep> {
         let lane = self.unfinished_lane(id)?;
         if intent.seq != lane.seq {
-            return refuse_step(format!(
+            return illegal_step_error(format!(
                 "worker {id} starts batch {}, expected {}",
                 intent.seq, lane.seq
             ));
@@ -232,7 +232,7 @@ impl Job {
             .as_ref()
             .is_some_and(|pending| *pending != intent)
         {
-            return refuse_step(format!(
+            return illegal_step_error(format!(
                 "worker {id} starts batch {} again with other objects",
                 intent.seq
             ));
@@ -249,7 +249,7 @@ impl Job {
     ) -> Result<(), IllegalStep> {
         let lane = self.unfinished_lane(id)?;
         if receipt.lane != id || receipt.seq != lane.seq {
-            return refuse_step(format!(
+            return illegal_step_error(format!(
                 "worker {id} commits batch {} of worker {}, expected {}",
                 receipt.seq, receipt.lane, lane.seq
             ));
@@ -257,7 +257,7 @@ impl Job {
         if let Some(intent) = &lane.intent
             && (intent.count != receipt.count || intent.end != cursor)
         {
-            return refuse_step(format!(
+            return illegal_step_error(format!(
                 "worker {id} commits batch {} with other objects than it started",
                 receipt.seq
             ));
@@ -265,7 +265,7 @@ impl Job {
         // A batch that was replaced by smaller ones is committed empty, only to use up its sequence number.
         let is_given_up = receipt.count == 0 && receipt.rejected == 0 && lane.cursor == cursor;
         if !is_given_up && !is_cursor_advancing(&lane.cursor, &cursor) {
-            return refuse_step(format!(
+            return illegal_step_error(format!(
                 "worker {id} would go back from {:?} to {cursor:?}",
                 lane.cursor
             ));
@@ -275,7 +275,7 @@ impl Job {
             .checked_add(receipt.rejected)
             .is_none_or(|sum| sum < receipt.count)
         {
-            return refuse_step(format!(
+            return illegal_step_error(format!(
                 "batch {} of worker {id} has fewer results than objects",
                 receipt.seq
             ));
@@ -307,7 +307,7 @@ impl Job {
     fn finish_lane(&mut self, id: LaneId) -> Result<(), IllegalStep> {
         let lane = self.unfinished_lane(id)?;
         if lane.intent.is_some() {
-            return refuse_step(format!("worker {id} finishes before its batch"));
+            return illegal_step_error(format!("worker {id} finishes before its batch"));
         }
         lane.is_drained = true;
         Ok(())
@@ -315,7 +315,7 @@ impl Job {
 
     fn set_collection_aside(&mut self, member: Member, message: String) -> Result<(), IllegalStep> {
         if matches!(self.phase, Phase::Planned | Phase::Done(_)) {
-            return refuse_step(format!("no collection can fail in {:?}", self.phase));
+            return illegal_step_error(format!("no collection can fail in {:?}", self.phase));
         }
         self.set_aside.insert(member, message);
         Ok(())
@@ -323,7 +323,7 @@ impl Job {
 
     fn reopen_failed_collections(&mut self) -> Result<(), IllegalStep> {
         if self.set_aside.is_empty() {
-            return refuse_step("no collection has failed");
+            return illegal_step_error("no collection has failed");
         }
         self.set_aside.clear();
         self.stages.clear();
@@ -333,14 +333,14 @@ impl Job {
 
     fn finish_job(&mut self, summary: Summary) -> Result<(), IllegalStep> {
         if !self.set_aside.is_empty() {
-            return refuse_step("a collection has failed");
+            return illegal_step_error("a collection has failed");
         }
         match self.phase {
             Phase::Finishing => {
                 self.phase = Phase::Done(summary);
                 Ok(())
             }
-            ref phase => refuse_step(format!("a job cannot be done in {phase:?}")),
+            ref phase => illegal_step_error(format!("a job cannot be done in {phase:?}")),
         }
     }
 }

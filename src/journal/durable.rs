@@ -57,22 +57,22 @@ impl Disk for RealDisk {
 /// Replaces the content of a file, durable on return. After a crash at any moment the file has either the old or the
 /// new content. Only one caller may write a file at a time.
 pub(super) fn write(path: &Path, bytes: &[u8]) -> Result<()> {
-    stream(path, &|file| file.write_all(bytes))
+    write_streamed(path, &|file| file.write_all(bytes))
 }
 
 /// Replaces the content of a file like [`write`], with what `content` writes.
-pub(super) fn stream(path: &Path, content: Content<'_>) -> Result<()> {
-    write_durably_via(&mut RealDisk::default(), path, content)
+pub(super) fn write_streamed(path: &Path, content: Content<'_>) -> Result<()> {
+    replace_file_durably(&mut RealDisk::default(), path, content)
 }
 
 /// Replaces the content of a file like [`write`], but a crash may bring back the old content until the file's folder is
 /// synced.
 pub(super) fn write_without_folder_sync(path: &Path, bytes: &[u8]) -> Result<()> {
-    stream_relaxed(path, &|file| file.write_all(bytes))
+    stream_without_folder_sync(path, &|file| file.write_all(bytes))
 }
 
 /// Replaces the content of a file like [`write_without_folder_sync`], with what `content` writes.
-pub(super) fn stream_relaxed(path: &Path, content: Content<'_>) -> Result<()> {
+pub(super) fn stream_without_folder_sync(path: &Path, content: Content<'_>) -> Result<()> {
     let (mut disk, temporary) = (RealDisk::default(), path.with_added_extension("tmp"));
     disk.write_content(&temporary, content)?;
     disk.sync_data()?;
@@ -90,7 +90,7 @@ pub(super) fn write_without_sync(path: &Path, bytes: &[u8]) -> Result<()> {
 
 /// Replaces the file at `path` through the calls of `disk`: writes and syncs a temporary file, renames that file, and
 /// syncs its folder.
-fn write_durably_via(disk: &mut impl Disk, path: &Path, content: Content<'_>) -> Result<()> {
+fn replace_file_durably(disk: &mut impl Disk, path: &Path, content: Content<'_>) -> Result<()> {
     let temporary = path.with_added_extension("tmp");
     disk.write_content(&temporary, content)?;
     // The content must be durable before the name points to it.
@@ -188,7 +188,7 @@ mod tests {
     #[test]
     fn content_is_durable_before_the_rename_and_the_rename_before_the_return() {
         let mut disk = Recorder::default();
-        write_durably_via(&mut disk, Path::new("/j/state.json"), &|_| Ok(())).unwrap();
+        replace_file_durably(&mut disk, Path::new("/j/state.json"), &|_| Ok(())).unwrap();
         assert_eq!(
             disk.0,
             [

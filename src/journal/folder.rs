@@ -46,7 +46,7 @@ pub struct JobFolder {
 impl JobFolder {
     /// Returns the file name `TOPIC-COLLECTION`. A long collection name is replaced by its hash, because it could
     /// exceed the limit for file names.
-    pub(crate) fn collection_file_name(topic: &str, collection: &str) -> String {
+    pub(crate) fn file_name_for_collection(topic: &str, collection: &str) -> String {
         match collection.len() {
             0..=200 => format!("{topic}-{collection}"),
             _ => format!("{topic}-{}", blake3::hash(collection.as_bytes()).to_hex()),
@@ -67,7 +67,7 @@ impl JobFolder {
     }
 
     /// Marks the job as still being created under a hidden name, so that its folder is not synced after each file.
-    pub(super) fn marked_as_hidden(self) -> Self {
+    pub(super) fn marked_as_being_created(self) -> Self {
         JobFolder {
             is_hidden: true,
             ..self
@@ -145,7 +145,7 @@ impl JobFolder {
         let (expected, found) = (state.commit_number, store.last_number());
         check_journal_exists(found > 0, state)?;
         if let Some(checkpoint) = &self.hooks.checkpoint {
-            store = checkpoint.mirror_journal(&self.path, store);
+            store = checkpoint.wrap_journal_with_mirror(&self.path, store);
         }
         Ok(Opened {
             store: self.hooks.wrap_store(store),
@@ -163,12 +163,12 @@ impl JobFolder {
     /// Returns the job's state like [`JobFolder::state`], but shared from a cache instead of copied. The state grows
     /// with the collections of a job, so use this in a step for a single collection.
     pub(crate) fn cached_state(&self) -> Result<Arc<State>> {
-        self.read_cached("state.json", || read_state(&self.path, &self.id))
+        self.parse_file_with_cache("state.json", || read_state(&self.path, &self.id))
     }
 
     /// Returns the content of the job's file `name`, as `parse` reads it. The result is cached until the file changes.
     /// `parse` must not call this function.
-    pub(crate) fn read_cached<T: Send + Sync + 'static>(
+    pub(crate) fn parse_file_with_cache<T: Send + Sync + 'static>(
         &self,
         name: &str,
         parse: impl FnOnce() -> Result<T>,
@@ -185,7 +185,7 @@ impl JobFolder {
     /// Reads, changes and replaces `state.json`, and returns the new content. Durable on return; concurrent callers
     /// wait.
     pub fn update_state(&self, change: impl FnOnce(&mut State)) -> Result<State> {
-        self.update_state_with_writer(change, |path, bytes| {
+        self.update_state_with_write_function(change, |path, bytes| {
             self.write_and_notify_checkpoint(path, bytes)
         })
     }
@@ -193,11 +193,11 @@ impl JobFolder {
     /// Changes `state.json` like [`JobFolder::update_state`], but a crash may bring back the previous state. Use it
     /// only for values that the journal holds, too.
     pub fn note_state(&self, change: impl FnOnce(&mut State)) -> Result<State> {
-        self.update_state_with_writer(change, durable::write_without_folder_sync)
+        self.update_state_with_write_function(change, durable::write_without_folder_sync)
     }
 
     /// Reads `state.json`, applies `change`, stores the result by calling `write`, and returns the new state.
-    fn update_state_with_writer(
+    fn update_state_with_write_function(
         &self,
         change: impl FnOnce(&mut State),
         write: impl FnOnce(&Path, &[u8]) -> Result<()>,
@@ -227,7 +227,7 @@ impl JobFolder {
 
     /// Writes `retried.jsonl`: the rejects of an earlier job that this job sends again.
     pub fn save_retried(&self, text: &str) -> Result<()> {
-        self.save("retried.jsonl", text.as_bytes())
+        self.save_file("retried.jsonl", text.as_bytes())
     }
 
     /// Reads `retried.jsonl`, the rejects of an earlier job that this job sends again; `None` if the file does not
@@ -248,7 +248,7 @@ impl JobFolder {
     }
 
     fn cached_obligation_files(&self) -> Result<Arc<ObligationFiles>> {
-        self.read_cached(&obligation_file_name(0), || {
+        self.parse_file_with_cache(&obligation_file_name(0), || {
             ObligationFiles::read(&self.path)
         })
     }
@@ -294,22 +294,26 @@ impl JobFolder {
 
     /// Durably replaces the named file in the job's folder. Use it for a file of the request or a list for the user; a
     /// record that the job reads again is declared as a [`JobRecord`](super::JobRecord) instead.
-    pub(crate) fn save(&self, name: &str, bytes: &[u8]) -> Result<()> {
+    pub(crate) fn save_file(&self, name: &str, bytes: &[u8]) -> Result<()> {
         let _writing = self.lock_for_writing();
         self.write_and_notify_checkpoint(&self.file_path(name), bytes)
     }
 
     fn write_and_notify_checkpoint(&self, path: &Path, bytes: &[u8]) -> Result<()> {
-        self.stream(path, &|file| file.write_all(bytes))
+        self.stream_file_and_notify_checkpoint(path, &|file| file.write_all(bytes))
     }
 
     /// Replaces the job's file at `path` with what `content` writes, and reports the change to the checkpoint. While
     /// the job is being created, its folder is not synced and nothing is reported.
-    fn stream(&self, path: &Path, content: durable::Content<'_>) -> Result<()> {
+    fn stream_file_and_notify_checkpoint(
+        &self,
+        path: &Path,
+        content: durable::Content<'_>,
+    ) -> Result<()> {
         let written = if self.is_hidden {
-            durable::stream_relaxed(path, content)
+            durable::stream_without_folder_sync(path, content)
         } else {
-            durable::stream(path, content)
+            durable::write_streamed(path, content)
         };
         self.parsed.forget(path);
         if written.is_err() || self.is_hidden {
@@ -321,7 +325,7 @@ impl JobFolder {
 
     /// Writes the schema of the job's collection to `definition.json`. Call this before the collection is deleted.
     pub fn save_definition(&self, text: &str) -> Result<()> {
-        self.save("definition.json", text.as_bytes())
+        self.save_file("definition.json", text.as_bytes())
     }
 
     /// Reads the collection schema that the job has saved in `definition.json`; `None` if the file does not exist.
@@ -331,12 +335,12 @@ impl JobFolder {
 
     /// Writes `ids`: the ids that the user selects, 16 bytes each.
     pub fn save_ids(&self, bytes: &[u8]) -> Result<()> {
-        self.save("ids", bytes)
+        self.save_file("ids", bytes)
     }
 
     /// Records what identifies the live collection of the job; for a job of several collections, one call for each.
     pub fn save_identity(&self, collection: Option<&str>, text: &str) -> Result<()> {
-        self.save(&identity_file_name(collection), text.as_bytes())
+        self.save_file(&identity_file_name(collection), text.as_bytes())
     }
 
     /// Reads what identifies the live collection of the job, as [`JobFolder::save_identity`] has written it; `None` if
@@ -347,13 +351,13 @@ impl JobFolder {
 
     /// Writes `report.json`.
     pub fn write_report(&self, text: &str) -> Result<()> {
-        self.save("report.json", text.as_bytes())
+        self.save_file("report.json", text.as_bytes())
     }
 
     /// Writes `report.json` with what `content` writes, which may be too much to hold in memory.
     pub(crate) fn stream_report(&self, content: durable::Content<'_>) -> Result<()> {
         let _writing = self.lock_for_writing();
-        self.stream(&self.file_path("report.json"), content)
+        self.stream_file_and_notify_checkpoint(&self.file_path("report.json"), content)
     }
 
     /// The content of `report.json`, if it was written.
@@ -363,7 +367,7 @@ impl JobFolder {
 
     /// Writes `verification.json`, the result of the comparison at the end of the job.
     pub fn write_verification(&self, text: &str) -> Result<()> {
-        self.save("verification.json", text.as_bytes())
+        self.save_file("verification.json", text.as_bytes())
     }
 
     /// The content of `verification.json`, if it was written.
@@ -372,7 +376,7 @@ impl JobFolder {
     }
 
     /// Makes other updates of the job's declared records wait until the guard is dropped.
-    pub(super) fn lock_records(&self) -> MutexGuard<'_, ()> {
+    pub(super) fn lock_record_updates(&self) -> MutexGuard<'_, ()> {
         self.updating_records.lock()
     }
 

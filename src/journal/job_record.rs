@@ -142,14 +142,16 @@ impl<F, T> JobRecord<F, T> {
         };
         let decoded = (self.encoding.decode)(&bytes);
         self.on_damage
-            .handle_decode_result(decoded, &format!("`{name}` of job {job}"))
+            .ignore_or_report_damage(decoded, &format!("`{name}` of job {job}"))
     }
 }
 
 impl FilePerCollection {
     fn file_name(&self, collection: &str) -> String {
         match self {
-            FilePerCollection::Topic(topic) => JobFolder::collection_file_name(topic, collection),
+            FilePerCollection::Topic(topic) => {
+                JobFolder::file_name_for_collection(topic, collection)
+            }
             FilePerCollection::TopicAndFullName(topic) => format!("{topic}-{collection}"),
         }
     }
@@ -158,7 +160,7 @@ impl FilePerCollection {
 impl OnDamage {
     /// Returns the decoded content of a record. If decoding has failed, returns `None` or an error with the matching
     /// hint, as this rule says. `described` names the file in that error.
-    fn handle_decode_result<T>(
+    fn ignore_or_report_damage<T>(
         self,
         decoded: Result<T, Cause>,
         described: &str,
@@ -201,7 +203,7 @@ impl<T> RecordFile<'_, T> {
         };
         let decoded = (self.encoding.decode)(&bytes);
         self.on_damage
-            .handle_decode_result(decoded, &format!("`{}`", self.name))
+            .ignore_or_report_damage(decoded, &format!("`{}`", self.name))
     }
 
     /// Writes `content` to the record's file, replacing what the file held. The write is durable on return.
@@ -214,13 +216,13 @@ impl<T> RecordFile<'_, T> {
 
     /// Replaces the record by content that the caller has encoded as the declaration says.
     pub fn save_encoded(&self, bytes: &[u8]) -> Result<()> {
-        self.folder.save(&self.name, bytes)
+        self.folder.save_file(&self.name, bytes)
     }
 
     /// Reads the record, and replaces it by what `change` returns, unless that is `None`. Other updates of the job's
     /// records wait meanwhile, so none is lost. For the same reason, `change` must not update a record itself.
     pub fn update(&self, change: impl FnOnce(Option<T>) -> Result<Option<T>>) -> Result<()> {
-        let _updating = self.folder.lock_records();
+        let _updating = self.folder.lock_record_updates();
         match change(self.read()?)? {
             Some(changed) => self.save(&changed),
             None => Ok(()),
@@ -237,7 +239,7 @@ impl<T> RecordFile<'_, T> {
 
     /// Reads the copy of this record's file that a new job inherits when it replaces this job; `None` if the record is
     /// not inherited, or was never saved.
-    pub fn inherited_copy(&self) -> Result<Option<InheritedFile>> {
+    pub fn read_for_replacing_job(&self) -> Result<Option<InheritedFile>> {
         if self.on_restart == OnRestart::Dropped {
             return Ok(None);
         }
@@ -262,7 +264,7 @@ impl InheritedFile {
         if let Some((parent, _)) = self.name.rsplit_once('/') {
             durable::create_folder(&folder.path().join(parent))?;
         }
-        folder.save(&self.name, &self.bytes)
+        folder.save_file(&self.name, &self.bytes)
     }
 }
 
@@ -292,7 +294,7 @@ mod tests {
     fn damage_means_what_the_declaration_says() {
         let dir = tempfile::tempdir().unwrap();
         let folder = new_job(&dir);
-        folder.save("counts.json", b"[1,\xff").unwrap();
+        folder.save_file("counts.json", b"[1,\xff").unwrap();
         let read = |on_damage| {
             counts(OnRestart::Dropped, on_damage)
                 .in_folder(&folder)
@@ -349,7 +351,7 @@ mod tests {
             let [old, new] = [new_job(&dir), new_job(&dir)];
             let record = counts(on_restart, OnDamage::StartOver);
             record.in_folder(&old).save(&vec![7]).unwrap();
-            if let Some(copy) = record.in_folder(&old).inherited_copy().unwrap() {
+            if let Some(copy) = record.in_folder(&old).read_for_replacing_job().unwrap() {
                 copy.save_in(&new).unwrap();
             }
             assert_eq!(record.in_folder(&new).read().unwrap(), expected);

@@ -16,7 +16,7 @@ pub(crate) struct MergeFolder(PathBuf);
 
 impl StateDir {
     /// Returns the folder for the records of the merges into `collection`, without creating that folder.
-    pub(crate) fn merge_folder(&self, collection: &CollectionName) -> MergeFolder {
+    pub(crate) fn merge_records_folder(&self, collection: &CollectionName) -> MergeFolder {
         MergeFolder(
             self.persistent_dir_path()
                 .join("merges")

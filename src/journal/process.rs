@@ -26,18 +26,19 @@ impl Process {
 
     /// True if the process ran on this machine in this process namespace, and a process with its id exists there now.
     pub fn is_running_here(&self) -> bool {
-        self.is_in_own_namespace() && Path::new("/proc").join(self.pid.to_string()).exists()
+        self.shares_our_pid_namespace() && Path::new("/proc").join(self.pid.to_string()).exists()
     }
 
     /// True if the process is known to have ended, which only its own machine can tell. Call this only for another
     /// process: a `pid` equal to that of the current process is taken to be that of an earlier, ended one.
     pub fn has_ended(&self) -> bool {
-        self.is_in_own_namespace() && (self.pid == std::process::id() || !self.is_running_here())
+        self.shares_our_pid_namespace()
+            && (self.pid == std::process::id() || !self.is_running_here())
     }
 
     /// True if the process is known to have the same machine boot and process namespace as the current one, so that its
     /// id is valid here.
-    fn is_in_own_namespace(&self) -> bool {
+    fn shares_our_pid_namespace(&self) -> bool {
         self.among.is_some() && self.among == Process::current().among
     }
 }

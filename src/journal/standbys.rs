@@ -36,7 +36,10 @@ impl StateDir {
     }
 
     /// The folders of the standbys with this name, at any server.
-    pub(crate) fn standbys_named(&self, collection: &CollectionName) -> Result<Vec<StandbyFolder>> {
+    pub(crate) fn standby_folders_of_collection(
+        &self,
+        collection: &CollectionName,
+    ) -> Result<Vec<StandbyFolder>> {
         let mut all = self.all_standbys()?;
         all.retain(|it| it.collection() == collection.as_str());
         Ok(all)
@@ -78,7 +81,7 @@ impl StandbyFolder {
     }
 
     /// Keeps other processes from using this standby's record until the returned claim is dropped.
-    pub fn claim(&self, state: &StateDir) -> Result<Claim> {
+    pub fn lock_record(&self, state: &StateDir) -> Result<Claim> {
         state.claim(&self.name, &format!("the standby `{}`", self.name))
     }
 

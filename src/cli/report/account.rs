@@ -78,7 +78,7 @@ pub fn remarks(history: &History) -> Vec<String> {
 
 /// Adds the attempts, outages and stages to the description of their job.
 pub fn describe(plan: &mut Plan, history: &History, is_running: bool) {
-    for (name, value) in history.report_json_members(is_running) {
+    for (name, value) in history.json_members_for_report(is_running) {
         plan.member(name, value);
     }
     let mut number = history.dropped_runs;

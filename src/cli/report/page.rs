@@ -301,7 +301,7 @@ mod tests {
         let mut history = History::default();
         history.add_warning(HOSTILE);
         let fields = [(HOSTILE.to_owned(), HOSTILE.to_owned())];
-        ShownPlan::push_unless_full(&mut history.plans, HOSTILE, &fields);
+        ShownPlan::append_to_list_unless_full(&mut history.plans, HOSTILE, &fields);
         history.with_attempt_added(&run).with_attempt_added(&run)
     }
 
@@ -399,7 +399,7 @@ mod tests {
             History::parse(input).map(|it| it.with_attempt_added(&AttemptRecord::starting_at(0)));
         history
             .iter()
-            .for_each(|it| drop(it.report_json_members(false)));
+            .for_each(|it| drop(it.json_members_for_report(false)));
         !page(&state(), &report, &history.unwrap_or_default()).contains("<script")
     }
 

@@ -315,7 +315,7 @@ mod tests {
     fn run(started: i64, seconds: i64, per_second: u64) -> AttemptRecord {
         let mut run = AttemptRecord::starting_at(started);
         for second in 0..=seconds {
-            run.raise_objects_done(second as u64 * per_second);
+            run.raise_done_count_to(second as u64 * per_second);
             run.add_sample_if_due(started + second * 1_000, true, || Some(50_000_000));
         }
         run
@@ -326,7 +326,7 @@ mod tests {
         let mut one = run(0, 100, 500);
         // A minute without progress, then the objects of ten seconds.
         one.add_sample_if_due(160_000, true, || None);
-        one.raise_objects_done(55_000);
+        one.raise_done_count_to(55_000);
         one.add_sample_if_due(170_000, true, || None);
         let runs = [one];
         let spans = spans(&runs);

@@ -183,7 +183,7 @@ impl Recorder {
         self.news.extend(slot.attempt(now).recovery(now));
         match event {
             Event::Planned(plan) => {
-                ShownPlan::push_unless_full(&mut slot.plans, &plan.title, &plan.fields)
+                ShownPlan::append_to_list_unless_full(&mut slot.plans, &plan.title, &plan.fields)
             }
             Event::Started { job, kept, .. } => {
                 let plans = std::mem::take(&mut slot.plans);
@@ -205,7 +205,7 @@ impl Recorder {
                 if done > run.done {
                     run.record_stage_start(now, MOVING);
                 }
-                run.raise_objects_done(done);
+                run.raise_done_count_to(done);
                 run.end_outage_on_progress(now);
                 run.add_sample_if_due(now, false, used_memory);
             }
@@ -268,7 +268,7 @@ impl Recorder {
                 };
                 attempt
                     .run
-                    .raise_objects_done(summary.tally.accepted + summary.tally.rejected);
+                    .raise_done_count_to(summary.tally.accepted + summary.tally.rejected);
                 attempt.run.ending = Some(AttemptEnd::new(summary.verdict.exit_code(), None));
                 self.close(&mut attempt, None);
                 let stored = self.jobs.as_ref().map(|it| it.read_history(job));

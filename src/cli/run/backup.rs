@@ -67,7 +67,7 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
     // Two profiles that share a destination and a state directory would otherwise share their jobs and their locks.
     let address = ends.main.connection.address()?;
     if run.from_profile.table.is_some()
-        && !commands::has_unlabelled_backup(&session.state, &address)?
+        && !commands::has_unfinished_unlabelled_backup(&session.state, &address)?
     {
         archive.cluster_label.get_or_insert(address.clone());
     }

@@ -79,7 +79,8 @@ async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
     });
     if run.line.output.json {
         for archived in &archives {
-            let mut members = with_outline(members(archived), &listing.outline(archived));
+            let mut members =
+                with_outline(members(archived), &listing.outline_of_archive(archived));
             members["drill"] = drill::members(drills.of_archive(archived));
             run.screen.data_of("backup", String::new, members)?;
         }
@@ -111,7 +112,7 @@ async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
             None => it.status().name(),
         };
         let mut cells = cells(it, status);
-        cells[3] = holds_with(it, &listing.outline(it));
+        cells[3] = holds_with(it, &listing.outline_of_archive(it));
         let drill = [drill::cell(drills.of_archive(it))];
         [&cells, &drill[..drilled], &labels(it)[..columns]].concat()
     });
@@ -429,9 +430,10 @@ async fn remove(run: &Run, args: &BackupsRmArgs) -> Result<Done> {
         },
     };
     let (own, asked, id) = (session.clone(), request.clone(), args.id.clone());
-    let plan =
-        run_on_blocking_thread(move || commands::plan_removal(&own, &asked, &id, Timestamp::now()))
-            .await?;
+    let plan = run_on_blocking_thread(move || {
+        commands::plan_removal_of_one_archive(&own, &asked, &id, Timestamp::now())
+    })
+    .await?;
     if args.deletion.dry_run {
         return show_fates(run, &plan);
     }
@@ -490,7 +492,7 @@ async fn accept_losses(run: &Run, args: &BackupsPruneArgs) -> Result<Done> {
 async fn planned(session: &Session, request: &PruneRequest, retire: bool) -> Result<PrunePlan> {
     let (session, request) = (session.clone(), request.clone());
     let plan = if retire {
-        commands::plan_prune_of_retired
+        commands::plan_prune_of_deleted_collections
     } else {
         commands::plan_prune
     };

@@ -65,7 +65,7 @@ async fn check(run: &Run, args: &CheckArgs, limits: Limits) -> Result<Done> {
     let mut damaged = Vec::new();
     let (all, unmatched) = options(&session, &ends, args).await?;
     for pattern in unmatched {
-        outcomes.add(&*run.screen, &pattern.subject, Err(pattern.to_error()));
+        outcomes.add_job_result(&*run.screen, &pattern.subject, Err(pattern.to_error()));
     }
     for options in all {
         let name = options.collection.as_str();
@@ -83,7 +83,7 @@ async fn check(run: &Run, args: &CheckArgs, limits: Limits) -> Result<Done> {
                 damaged.extend((report.repairable > 0).then(|| name.to_owned()));
                 verdict = verdict.max(report.verdict());
             }
-            Err(error) => outcomes.add(&*run.screen, name, Err(error)),
+            Err(error) => outcomes.add_job_result(&*run.screen, name, Err(error)),
         }
         if outcomes.is_interrupted() {
             return Ok(outcomes.into());
@@ -106,7 +106,7 @@ async fn check(run: &Run, args: &CheckArgs, limits: Limits) -> Result<Done> {
             ..Outcome::default()
         })
     };
-    outcomes.add(&*run.screen, "check", outcome);
+    outcomes.add_job_result(&*run.screen, "check", outcome);
     Ok(outcomes.into())
 }
 

@@ -50,7 +50,7 @@ impl JobPlace {
     /// The state directory that has the folders of the jobs.
     pub fn path(&self, line: &CommandLine, environment: &Environment) -> Result<PathBuf> {
         match &self.0 {
-            Some(checkpoint) => Ok(checkpoint.path().to_owned()),
+            Some(checkpoint) => Ok(checkpoint.scratch_dir_path().to_owned()),
             None => connect::state_dir(&line.globals, environment),
         }
     }
@@ -80,8 +80,9 @@ impl JobPlace {
             commands::list_logs_of_partitioned_jobs(checkpoint)?,
         ];
         let mut unreadable = commands::fetch_checkpoint_logs(checkpoint, &logs.concat())?;
-        let is_missing =
-            |id: &String| JobOrRun::find(&StateDir::look(checkpoint.path()), id).is_err();
+        let is_missing = |id: &String| {
+            JobOrRun::find(&StateDir::look(checkpoint.scratch_dir_path()), id).is_err()
+        };
         match unreadable.pop_if(|_| id.is_some_and(is_missing)) {
             Some(error) => Err(error),
             None => Ok(unreadable),

@@ -144,7 +144,7 @@ fn row(jobs: &StateDir, listed: &Listed) -> Vec<String> {
         let done = state.tally.accepted + state.tally.rejected;
         row[1] = state.spec.identity.noun_for_messages();
         row[2] = state.collection().to_owned();
-        row[2].extend(commands::partition_run_id(state).map(|id| format!(" ({id})")));
+        row[2].extend(commands::run_id_of_partitioned_job(state).map(|id| format!(" ({id})")));
         row[4] = match state.total {
             Some(total) if !state.is_done => {
                 format!("{}/{}", grouped(done), grouped(total))
@@ -198,7 +198,7 @@ pub(super) fn members(listed: &Listed) -> Value {
                 "exit_code": state.last_exit_code(),
                 "started": state.started,
                 "run": commands::run_id_of_job(state),
-                "run_id": commands::partition_run_id(state),
+                "run_id": commands::run_id_of_partitioned_job(state),
             })
         }
     }
@@ -422,12 +422,12 @@ async fn cancel_damaged_job(
             Error::new(Kind::JournalDamaged, message).with_hint("leave --remove-target out")
         );
     }
-    let Some(damaged) = commands::DamagedJob::prepare_for_cancellation(session, id)? else {
+    let Some(damaged) = commands::DamagedJob::replace_state_or_delete_job(session, id)? else {
         return Ok(());
     };
     let cancelled = cancel_job(run, session, args, id).await;
     if cancelled.is_err() {
-        damaged.restore_damaged_state(session)?;
+        damaged.put_damaged_state_back(session)?;
     }
     cancelled
 }
@@ -452,7 +452,7 @@ async fn cancel_job(run: &Run, session: &Session, args: &JobsCancelArgs, id: &Jo
         let asker = run.asker(session, args.force, &ends.main.protect);
         asker.destroy(&plan, target).await?;
     }
-    commands::cancel(session, &ends.servers(), id, args.remove_target).await
+    commands::cancel_and_undo_job(session, &ends.servers(), id, args.remove_target).await
 }
 
 fn prune(run: &Run, args: &JobsPruneArgs) -> Result<Done> {

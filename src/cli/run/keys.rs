@@ -153,7 +153,7 @@ pub(super) async fn rekey(run: &Run, args: &RekeyArgs) -> Result<Done> {
             Ok(false) => before += 1,
             Err(error) => {
                 let failed: Result<Outcome> = Err(error.within(format_args!("`{path}`")));
-                all.add(&*run.screen, &path, failed);
+                all.add_job_result(&*run.screen, &path, failed);
             }
         }
     }

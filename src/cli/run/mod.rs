@@ -215,14 +215,14 @@ fn run_line(
     });
     if let Some(checkpoint) = &run.place.0 {
         // The error of a job that still owes a change names the files that describe it.
-        let state = StateDir::look(checkpoint.path());
+        let state = StateDir::look(checkpoint.scratch_dir_path());
         let jobs = done
             .error
             .iter()
             .flat_map(|_| state.jobs().unwrap_or_default());
         let owing = jobs.filter(|it| state.obligations_of(&it.id).is_ok_and(|it| !it.is_empty()));
         let files = rejects.iter().chain(&reports).map(Into::into);
-        checkpoint.keep_scratch_if_containing(files.chain(owing.map(|it| state.folder(&it.id))));
+        checkpoint.keep_scratch_dir_for_files(files.chain(owing.map(|it| state.folder(&it.id))));
     }
     monitor.finish((code, done.is_step), &screen);
     code

@@ -181,7 +181,7 @@ impl Run {
 
     /// Adds a collection to the summary that needs no job, because the earlier `job` has restored it.
     pub(super) fn add_restored(&self, request: &RestoreOptions, job: &JobId) {
-        let result = CollectionResult::already_restored(request, job);
+        let result = CollectionResult::for_already_restored_collection(request, job);
         self.screen.add_results(None, vec![result]);
     }
 

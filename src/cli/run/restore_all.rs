@@ -41,7 +41,7 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
     let (mut requests, mut left_out) = (Vec::new(), Vec::new());
     if !chosen.paths.is_empty() {
         let mut opened = requests_for(run, &session, &ends, args, &chosen)?;
-        Box::pin(opened.assign_matching_tenant_patterns(&session, earlier.is_some())).await?;
+        Box::pin(opened.match_tenant_patterns_to_archives(&session, earlier.is_some())).await?;
         OpenedArchives { requests, left_out } = opened;
     }
     run.warn_of_omitted_access(&session, args, &requests)
@@ -53,7 +53,7 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
     if let Some(earlier) = earlier {
         for (request, recorded) in requests.iter_mut().zip(&earlier.options) {
             if recorded.fills {
-                request.set_to_fill_empty();
+                request.enable_merge_into_empty_collection();
             }
         }
         left_out.extend(earlier.left_out);
@@ -134,15 +134,14 @@ async fn archives_of(
             .await?,
     );
     let session = run.looking_session()?;
-    commands::replace_archives(&session, paths.iter_mut().collect(), &replacements).map_err(
-        |error| {
+    commands::substitute_user_chosen_archives(&session, paths.iter_mut().collect(), &replacements)
+        .map_err(|error| {
             let id = &earlier.job.job;
             error.with_hint(format!(
                 "job {id} is unfinished; finish it with `{}`, then run this command again",
                 printed::jobs_resume(&id)
             ))
-        },
-    )?;
+        })?;
     let lost = paths.iter().zip(&earlier.options);
     let lost = lost.filter_map(|(path, it)| Some((path.clone(), it.superseded_by.clone()?)));
     let superseded = BTreeMap::from_iter(lost);
@@ -190,7 +189,7 @@ async fn triage(
                 run.screen.event(&Event::Note(&format!(
                     "`{name}` exists and is empty; the archive is restored into it"
                 )));
-                request.set_to_fill_empty();
+                request.enable_merge_into_empty_collection();
                 kept.push(request);
             }
             Triage::Done(earlier) => {

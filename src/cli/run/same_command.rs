@@ -21,7 +21,7 @@ pub(super) fn pass_on_places(line: &CommandLine, environment: &Environment, plac
     if let Some(checkpoint) = &place.0 {
         // A job records its variables and its keys, but these are needed to read that record.
         let key = line.command.place().and_then(|it| it.index_key.as_deref());
-        jobs.push(Flag::Checkpoint(shown(checkpoint.place())));
+        jobs.push(Flag::Checkpoint(shown(checkpoint.path_or_url())));
         jobs.extend(key.map(|it| Flag::Repeated("index-key".to_owned(), printed::absolute(it))));
         jobs.extend(env_file_flag(environment));
     } else if let Some(path) = connect::chosen_state_dir(&line.globals, environment) {

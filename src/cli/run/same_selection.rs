@@ -68,7 +68,7 @@ pub(super) async fn archives_of_job(
                 reporter: Arc::new(Silent),
                 ..session.clone()
             };
-            commands::cancel(&quiet, &ends.servers(), &earlier.job.job, true).await?;
+            commands::cancel_and_undo_job(&quiet, &ends.servers(), &earlier.job.job, true).await?;
         }
         return Ok(None);
     }

@@ -29,7 +29,7 @@ pub(crate) struct SavedAccess {
 }
 
 /// Adds those of the `saved` roles, users and assignments that `target` lacks. A dry run only shows the plan.
-pub(crate) async fn restore_access_alone(
+pub(crate) async fn restore_only_roles_and_users(
     session: &Session,
     target: &Server,
     saved: SavedAccess,
@@ -37,15 +37,15 @@ pub(crate) async fn restore_access_alone(
 ) -> Result<Verdict> {
     let own = session.clone();
     let wanted = run_on_blocking_thread(move || saved.read_rules(&own)).await?;
-    let transfer = Transfer::prepare_without_collections(session, target, options, wanted).await?;
+    let transfer = Transfer::plan_without_collections(session, target, options, wanted).await?;
     if session.is_dry_run {
         return Ok(Verdict::Complete);
     }
     transfer
-        .add_missing_once()
+        .add_missing_items_once()
         .await
         .map_err(|it| transfer.mention_additions_in_error(it))?;
-    if transfer.warn_if_incomplete() {
+    if transfer.warn_if_items_not_added() {
         return Ok(Verdict::Incomplete);
     }
     Ok(Verdict::Complete)
@@ -57,11 +57,11 @@ impl SavedAccess {
         let storage =
             inventory::open_existing_destination(Path::new(&self.from), &session.context().policy)?;
         let Runs(runs) = Runs::read(session, &*storage, self.cluster.as_deref())?;
-        stored::read_rules_of_run(self.choose_run(&runs)?, &*storage)
+        stored::read_rules_of_run(self.find_requested_run(&runs)?, &*storage)
     }
 
     /// Finds the one run with roles and users that the user has named. Fails if none or several of the `runs` match.
-    fn choose_run<'a>(&self, runs: &'a [RunRecord]) -> Result<&'a RunRecord> {
+    fn find_requested_run<'a>(&self, runs: &'a [RunRecord]) -> Result<&'a RunRecord> {
         let id = self.run.as_str();
         let saving = runs.iter().filter(|it| it.has_attachments());
         let found: Vec<&RunRecord> = if id == "latest" {

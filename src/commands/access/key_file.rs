@@ -61,7 +61,7 @@ impl KeyFile {
     }
 
     /// True if the creation of this user has begun, and no key is known.
-    pub fn is_key_pending(&self, user: &str) -> bool {
+    pub fn is_user_creation_unfinished(&self, user: &str) -> bool {
         matches!(self.keys.get(user), Some(None))
     }
 

@@ -18,11 +18,11 @@ use crate::storage::Storage;
 
 /// The flags with which a restore also brings back the roles and users of `run`. The list is empty if the run has saved
 /// none.
-pub(in crate::commands) fn access_restore_flags(
+pub(in crate::commands) fn flags_to_restore_access(
     run: &RunRecord,
     storage: &dyn Storage,
 ) -> Vec<Flag> {
-    let summary = stored::summarise_access(run, storage);
+    let summary = stored::access_summary_of_run(run, storage);
     if summary.as_ref().is_some_and(AccessSummary::is_empty) {
         return Vec::new();
     }
@@ -65,7 +65,7 @@ pub(in crate::commands) fn access_restore_command(
 /// The command that adds the roles and users which a restore of these `archives` without `--with-access` leaves out;
 /// `None` if their backup has none. `new_keys_to` is the file for new keys, if the user has named one. Does blocking
 /// I/O.
-pub(crate) fn command_for_omitted_access(
+pub(crate) fn command_to_add_omitted_access(
     session: &Session,
     archives: &[Archive],
     new_keys_to: Option<&Path>,
@@ -74,7 +74,7 @@ pub(crate) fn command_for_omitted_access(
         return Ok(None);
     };
     let storage = &**stored::newest_archive(archives)?.place().0;
-    let mut flags = access_restore_flags(&run, storage);
+    let mut flags = flags_to_restore_access(&run, storage);
     if flags.is_empty() {
         return Ok(None);
     }
@@ -127,7 +127,7 @@ pub(in crate::commands) fn describe_unreadable_access(run: &RunRecord) -> String
 /// Compares the `present` roles and users, which the run `current` is about to save, with those of the earlier runs of
 /// its cluster. Marks the last run if all of its roles and users have vanished, and warns of each such run until they
 /// are back or the user accepts the loss.
-pub(in crate::commands) fn mark_and_warn_of_losses(
+pub(in crate::commands) fn mark_and_warn_lost_access(
     session: &Session,
     storage: &dyn Storage,
     current: &RunRecord,
@@ -144,7 +144,7 @@ pub(in crate::commands) fn mark_and_warn_of_losses(
         if !is_marked && (Some(place) != last || run.is_access_settled()) {
             continue;
         }
-        let saved = stored::summarise_access(run, storage);
+        let saved = stored::access_summary_of_run(run, storage);
         if !has_server_lost_access(run, saved.as_ref(), present) {
             if is_marked {
                 run.mark_access_settled(storage)?;

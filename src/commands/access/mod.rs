@@ -30,7 +30,7 @@ pub(super) async fn read_rules_for_backup(
     session: &Session,
     server: &Server,
 ) -> Result<AccessRules> {
-    let rules = read_source_rules(session, server).await?;
+    let rules = connect_and_read_rules(session, server).await?;
     drop_nameless_permissions(session, &mut rules.clone());
     let note = format!(
         "the backup includes {}, {} and {}; it has no keys",
@@ -56,13 +56,16 @@ fn drop_nameless_permissions(session: &Session, rules: &mut AccessRules) -> bool
 }
 
 /// Reads the roles, users and assignments of `server`, with a client for a source.
-async fn read_source_rules(session: &Session, server: &Server) -> Result<AccessRules> {
-    read_server_rules(session, &*server.new_client(Role::Source)?).await
+async fn connect_and_read_rules(session: &Session, server: &Server) -> Result<AccessRules> {
+    check_version_and_read_rules(session, &*server.new_client(Role::Source)?).await
 }
 
 /// Reads the roles, users and assignments of a server. Refuses a version of Weaviate whose permissions `--with-access`
 /// cannot carry.
-pub(super) async fn read_server_rules(session: &Session, client: &Client) -> Result<AccessRules> {
+pub(super) async fn check_version_and_read_rules(
+    session: &Session,
+    client: &Client,
+) -> Result<AccessRules> {
     let version = lookup::connect_and_check_version(session, client).await?;
     if !Capability::CurrentPermissions.is_in(version_numbers(&version)) {
         let message = format!(
@@ -82,8 +85,8 @@ impl AccessDifferences {
     /// Reads and compares the roles, users and assignments of the two ends of a diff. Permissions on the collection of
     /// the first end are compared with those on the collection of the second.
     pub async fn read_and_compare(session: &Session, request: &DiffRequest) -> Result<Self> {
-        let (mut one, old) = read_rules_of_end(session, &request.one).await?;
-        let (mut two, new) = read_rules_of_end(session, &request.two).await?;
+        let (mut one, old) = read_rules_of_diff_end(session, &request.one).await?;
+        let (mut two, new) = read_rules_of_diff_end(session, &request.two).await?;
         if old != new {
             one.leave_out(&new);
             two.leave_out(&old);
@@ -112,15 +115,20 @@ impl AccessDifferences {
 
 /// Reads the roles and users of one end of a diff, from its server or from beside its archive. Also returns the name of
 /// that end's collection.
-async fn read_rules_of_end(session: &Session, end: &End) -> Result<(AccessRules, CollectionName)> {
+async fn read_rules_of_diff_end(
+    session: &Session,
+    end: &End,
+) -> Result<(AccessRules, CollectionName)> {
     match end {
         End::Collection { connection, name } => {
-            let rules = read_source_rules(session, &Server::from_connection(connection)).await?;
+            let rules =
+                connect_and_read_rules(session, &Server::from_connection(connection)).await?;
             Ok((rules, name.clone()))
         }
         End::Archive(path) => {
             let archive = Archive::open_by(path, &session.context().policy)?;
-            let rules = stored::read_rules_for_archives(session, std::slice::from_ref(&archive))?;
+            let rules =
+                stored::read_rules_of_newest_archive(session, std::slice::from_ref(&archive))?;
             Ok((rules, archive.header().collection.clone()))
         }
     }

@@ -60,7 +60,7 @@ pub(in crate::commands) fn write_rules_of_run(
 
 /// Reads the roles and users that belong to the newest of the `archives`: those of its run, or else of the last run
 /// before it that has any.
-pub(super) fn read_rules_for_archives(
+pub(super) fn read_rules_of_newest_archive(
     session: &Session,
     archives: &[Archive],
 ) -> Result<AccessRules> {
@@ -96,7 +96,7 @@ pub(super) fn newest_archive(archives: &[Archive]) -> Result<&Archive> {
     newest.ok_or_else(|| Error::new(Kind::Usage, "no archive was named"))
 }
 
-/// The run whose roles and users [`read_rules_for_archives`] takes for these archives, if there is one.
+/// The run whose roles and users [`read_rules_of_newest_archive`] takes for these archives, if there is one.
 pub(super) fn find_run_with_rules(
     session: &Session,
     archives: &[Archive],
@@ -128,7 +128,7 @@ pub(super) fn find_run_with_rules(
 
 /// The summary of a run's roles and users. `None` if the run is of an earlier release, and their file is damaged or
 /// needs a missing key.
-pub(in crate::commands) fn summarise_access(
+pub(in crate::commands) fn access_summary_of_run(
     run: &RunRecord,
     storage: &dyn Storage,
 ) -> Option<AccessSummary> {

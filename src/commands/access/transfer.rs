@@ -13,7 +13,7 @@ use tokio::sync::OnceCell;
 use crate::archive::Archive;
 use crate::commands::access::key_file::KeyFile;
 use crate::commands::access::{
-    drop_nameless_permissions, read_server_rules, read_source_rules, stored,
+    check_version_and_read_rules, connect_and_read_rules, drop_nameless_permissions, stored,
 };
 use crate::commands::request::{AccessOptions, Request, Work};
 use crate::commands::session::server::{Server, Servers};
@@ -45,7 +45,7 @@ pub(in crate::commands) struct Transfer<'a> {
 impl<'a> Transfer<'a> {
     /// Reads the roles and users of both ends and shows the plan. Refuses a target or an API key that cannot take them.
     /// Returns `None` unless the request is a restore or a copy with `--with-access`.
-    pub async fn prepare(
+    pub async fn plan_if_access_requested(
         session: &'a Session,
         request: &'a Request,
         servers: &Servers,
@@ -65,12 +65,12 @@ impl<'a> Transfer<'a> {
                     renames.extend(it.name.clone().map(|new| (old.clone(), new)));
                     archives.push(archive);
                 }
-                stored::read_rules_for_archives(session, &archives)?
+                stored::read_rules_of_newest_archive(session, &archives)?
             }
             Work::Copy(all) => {
                 let names = all.iter();
                 renames.extend(names.map(|it| (it.collection.clone(), it.name.clone())));
-                read_source_rules(session, servers.source_of_copy()?).await?
+                connect_and_read_rules(session, servers.source_of_copy()?).await?
             }
             _ => return Ok(None),
         };
@@ -82,9 +82,9 @@ impl<'a> Transfer<'a> {
             .map(|()| Some(transfer))
     }
 
-    /// Prepares a transfer of only the `wanted` roles and users, without any collection. Like [`Self::prepare`], it
-    /// shows the plan and refuses a target or an API key that cannot take them.
-    pub(super) async fn prepare_without_collections(
+    /// Prepares a transfer of only the `wanted` roles and users, without any collection. Like
+    /// [`Self::plan_if_access_requested`], it shows the plan and refuses a target or an API key that cannot take them.
+    pub(super) async fn plan_without_collections(
         session: &'a Session,
         target: &Server,
         options: &'a AccessOptions,
@@ -148,7 +148,7 @@ impl<'a> Transfer<'a> {
         let (session, client) = (self.session, &self.client);
         let (keys, there) = (
             self.open_key_file()?,
-            read_server_rules(session, client).await?,
+            check_version_and_read_rules(session, client).await?,
         );
         let (items, left_out) = self.missing_access_items(&there);
         let mut plan = Plan::new("add the missing roles, users and assignments");
@@ -215,7 +215,7 @@ impl<'a> Transfer<'a> {
 
     /// Adds the missing roles, users and assignments, and reports what still differs. Does nothing if this attempt has
     /// done so before.
-    pub fn add_missing_once(&self) -> OperationFuture<'_, ()> {
+    pub fn add_missing_items_once(&self) -> OperationFuture<'_, ()> {
         Box::pin(async {
             self.applied
                 .get_or_try_init(|| self.add_missing_items())
@@ -243,10 +243,13 @@ impl<'a> Transfer<'a> {
         let (session, client) = (self.session, &self.client);
         let (mut keys, mut there) = (
             self.open_key_file()?,
-            read_server_rules(session, client).await?,
+            check_version_and_read_rules(session, client).await?,
         );
         // Users whom an earlier attempt has created, and whose keys it has lost, count as missing.
-        let is_awaited = |user: &str| keys.as_ref().is_some_and(|keys| keys.is_key_pending(user));
+        let is_awaited = |user: &str| {
+            keys.as_ref()
+                .is_some_and(|keys| keys.is_user_creation_unfinished(user))
+        };
         there.users.retain(|name, _| !is_awaited(name));
         let (items, left_out) = self.missing_access_items(&there);
         let mut refused = Vec::new();
@@ -264,7 +267,7 @@ impl<'a> Transfer<'a> {
             }
         }
         // Most replies have no body, so only the lists show what was done.
-        let there = read_server_rules(session, client).await?;
+        let there = check_version_and_read_rules(session, client).await?;
         let (missing, _) = self.missing_access_items(&there);
         for item in missing.iter().filter(|item| !refused.contains(item)) {
             session.warn(&format!(
@@ -311,7 +314,7 @@ impl<'a> Transfer<'a> {
         keys: &mut KeyFile,
     ) -> Result<()> {
         let (client, policy) = (&self.client, self.session.context().policy);
-        let (doing, mut may_be_ours) = ("create a user", keys.is_key_pending(name));
+        let (doing, mut may_be_ours) = ("create a user", keys.is_user_creation_unfinished(name));
         keys.store_key(name, None)?;
         let mut tries = policy.tries(doing);
         let key = loop {
@@ -365,7 +368,7 @@ impl<'a> Transfer<'a> {
     }
 
     /// Returns true, and warns, if a role, a user or an assignment could not be added.
-    pub(super) fn warn_if_incomplete(&self) -> bool {
+    pub(super) fn warn_if_items_not_added(&self) -> bool {
         let is_incomplete = self.is_incomplete.load(Ordering::Relaxed);
         if is_incomplete {
             self.session.warn(INCOMPLETE);
@@ -375,7 +378,7 @@ impl<'a> Transfer<'a> {
 
     /// Marks the `outcome` of the job as incomplete if a role, a user or an assignment could not be added.
     pub fn mark_outcome_if_incomplete(&self, outcome: &mut Outcome) {
-        if self.warn_if_incomplete() {
+        if self.warn_if_items_not_added() {
             outcome.notes.push(INCOMPLETE.to_owned());
             outcome.exit_code = outcome.exit_code.max(Verdict::Incomplete.exit_code());
         }

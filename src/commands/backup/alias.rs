@@ -17,11 +17,11 @@ use crate::weaviate::{Collection, Role};
 
 /// The name by which the user has asked for the collection of this backup job: the alias if one was given, or else the
 /// collection's own name.
-pub(in crate::commands) fn requested_collection_name(job: &State) -> &str {
+pub(in crate::commands) fn requested_alias_or_collection(job: &State) -> &str {
     let mut tags = job
         .spec
         .identity
-        .setting("tags")
+        .setting_value("tags")
         .unwrap_or_default()
         .split(',');
     tags.find_map(|tag| tag.strip_prefix(ALIAS_TAG))

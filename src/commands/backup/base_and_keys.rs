@@ -41,7 +41,7 @@ pub(super) struct Lineage {
 
 /// Returns the job's workspace: the local files from which it builds an archive of version 2.0. The files are deleted
 /// with the journal.
-pub(super) fn job_workspace(folder: &JobFolder) -> Workspace {
+pub(super) fn archive_workspace_of_job(folder: &JobFolder) -> Workspace {
     Workspace::at(&folder.archive_workspace_path())
 }
 
@@ -61,12 +61,14 @@ impl Lineage {
     }
 
     pub fn load_from_job(folder: &JobFolder) -> Result<Self> {
-        Ok(job_workspace(folder).load(FILE)?.unwrap_or_default())
+        Ok(archive_workspace_of_job(folder)
+            .load(FILE)?
+            .unwrap_or_default())
     }
 
     pub fn save_unless_default(&self, folder: &JobFolder) -> Result<()> {
         match self.needs_archive_version_2() {
-            true => job_workspace(folder).save(FILE, self),
+            true => archive_workspace_of_job(folder).save(FILE, self),
             false => Ok(()),
         }
     }
@@ -106,7 +108,7 @@ impl Lineage {
                     .pop()
                 {
                     Some((name, _)) => Err(format!("the base `{name}` is in cold storage")),
-                    None => check_base_candidate(storage, base, origin)?,
+                    None => base_from_archive_if_usable(storage, base, origin)?,
                 },
                 Err(why) => Err(why),
             };
@@ -144,7 +146,7 @@ impl Lineage {
             Ok(archive) => archive,
             Err(why) => return Ok(Err(why)),
         };
-        let copy = self.index_copy_path(session, &**storage)?;
+        let copy = self.local_base_index_path(session, &**storage)?;
         match archive.index(&copy) {
             Err(error) if error.kind() == Kind::Unauthorised && archive.is_encrypted() => {
                 Ok(Err(format!(
@@ -159,7 +161,11 @@ impl Lineage {
 
     /// The path in the state directory at which the index of this series' last base is kept as a copy. A backup needs
     /// the copy if it cannot decrypt the index in the archive.
-    pub fn index_copy_path(&self, session: &Session, storage: &dyn Storage) -> Result<PathBuf> {
+    pub fn local_base_index_path(
+        &self,
+        session: &Session,
+        storage: &dyn Storage,
+    ) -> Result<PathBuf> {
         let destination = lookup::absolute_path(&storage.path(""))?;
         let series = self.series.as_deref().unwrap_or_default();
         let name = tenants_hash([destination.as_str(), series]);
@@ -196,7 +202,7 @@ fn choose_recipients(
     (earlier, storage): (&Listing, &Arc<dyn Storage>),
 ) -> Result<Recipients> {
     let encrypted = |it: &Archived| {
-        let outline = earlier.outline(it);
+        let outline = earlier.outline_of_archive(it);
         Some((
             it.entry.file.clone(),
             outline.features.encryption?,
@@ -279,10 +285,11 @@ fn find_latest_base<'a>(
     let is_related = |it: &&Archived| {
         it.entry.timestamp <= now
             && it.entry.has_given_name()
-            && earlier.outline(it).features.series.as_deref() == Some(series)
+            && earlier.outline_of_archive(it).features.series.as_deref() == Some(series)
     };
     let mut related = earlier.archives.iter().filter(is_related);
-    let is_base = |it: &&Archived| it.entry.is_complete && earlier.outline(it).features.is_base();
+    let is_base =
+        |it: &&Archived| it.entry.is_complete && earlier.outline_of_archive(it).features.is_base();
     let base = related.clone().rfind(is_base);
     if let Some((file, error)) = earlier.unreadable.last().filter(|it| {
         !is_differential_archive_name(&it.0) && base.is_none_or(|base| it.0 > base.entry.file)
@@ -304,7 +311,7 @@ fn find_latest_base<'a>(
     // without a new update time.
     let is_on_it = |it: &Archived| {
         earlier
-            .outline(it)
+            .outline_of_archive(it)
             .features
             .base
             .is_some_and(|it| it.name == *name)
@@ -317,7 +324,7 @@ fn find_latest_base<'a>(
 
 /// Opens the `archived` backup and returns it as the base of a differential. The inner error is the reason why it
 /// cannot be the base.
-fn check_base_candidate(
+fn base_from_archive_if_usable(
     storage: &Arc<dyn Storage>,
     archived: &Archived,
     origin: &BaseRequirements<'_>,

@@ -36,14 +36,14 @@ const LIMIT: Note<humantime::Duration> = Note::named("block writes at most");
 
 /// Records the limit of `--block-writes-at-most` in the job's state, for later attempts that are resumed by the job's
 /// id.
-pub(super) fn record_block_limit(request: &BackupOptions, state: &mut State) {
+pub(super) fn record_block_time_limit(request: &BackupOptions, state: &mut State) {
     if let Some(limit) = request.block_time_limit() {
         LIMIT.set(state, &limit.into());
     }
 }
 
 /// The limit of `--block-writes-at-most` that the job has recorded.
-pub(super) fn recorded_block_limit(state: &State) -> Result<Option<Duration>> {
+pub(super) fn recorded_block_time_limit(state: &State) -> Result<Option<Duration>> {
     Ok(LIMIT.of(state)?.map(Into::into))
 }
 
@@ -109,7 +109,7 @@ impl Backup<'_> {
             Some(why) => why,
             None => {
                 let found = [
-                    self.describe_unblocked_shard().await?,
+                    self.describe_gap_in_write_block().await?,
                     self.write_block_handle()
                         .describe_unindexed_new_properties()
                         .await?,
@@ -132,7 +132,7 @@ impl Backup<'_> {
 
     /// Asks the server for the states of the shards, and returns a sentence about one that may have accepted writes
     /// during the read; `None` if there is no such shard.
-    async fn describe_unblocked_shard(&self) -> Result<Option<String>> {
+    async fn describe_gap_in_write_block(&self) -> Result<Option<String>> {
         let shards = self.client.shard_states(&self.request.collection).await?;
         let names = |is_wanted: fn(ShardStatus) -> bool| {
             let shards = shards.iter().filter(move |shard| is_wanted(shard.status));

@@ -6,7 +6,7 @@
 use crate::archive::Archive;
 use crate::commands::backup::DECRYPTED;
 use crate::commands::backup::facts::BackupFacts;
-use crate::commands::backup::job::{Backup, open_without_key};
+use crate::commands::backup::job::{Backup, open_archive_without_decrypting};
 use crate::commands::compare::diff::{
     BackupComparison, Comparison, Difference, InspectedCollection, LATE, recreated_source_error,
     verify_backup,
@@ -16,7 +16,7 @@ use crate::commands::compare::verify::stage::Verification;
 use crate::commands::inventory::record;
 use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::identity::{IdentityDoubt, IsSameCollection};
-use crate::commands::live::progress::is_too_short_to_record;
+use crate::commands::live::progress::is_progress_not_worth_recording;
 use crate::commands::live::{lookup, obligations};
 use crate::commands::session::run_on_blocking_thread;
 use crate::error::{Error, Kind, Result};
@@ -33,12 +33,12 @@ const CHECKED_PIECES: &str = "checked pieces";
 impl Backup<'_> {
     /// Opens the recorded progress of the named stage. No progress is recorded for a short stage, nor in a backup
     /// before a clear, whose checks permit a deletion.
-    pub(super) fn open_progress(&self, stage: &str) -> StageProgress {
+    pub(super) fn open_stage_progress(&self, stage: &str) -> StageProgress {
         let (seen, tuning) = (&self.seen, &self.session.tuning);
         // Inactive tenants are not counted, so they may be large.
         let is_short = self.resumed == 0
             && seen.to_activate.is_empty()
-            && is_too_short_to_record(tuning, seen.count, seen.chosen.len());
+            && is_progress_not_worth_recording(tuning, seen.count, seen.chosen.len());
         if is_short || self.is_before_clear {
             return StageProgress::unrecorded();
         }
@@ -48,7 +48,8 @@ impl Backup<'_> {
     /// Opens the recorded progress of `--verify`. Progress that was made with another archive than `archive` does not
     /// count.
     fn open_verify_progress(&self, archive: &Archive) -> Result<StageProgress> {
-        self.open_progress("verify").with_basis(&archive.hash())
+        self.open_stage_progress("verify")
+            .with_basis(&archive.hash())
     }
 
     pub(super) async fn verify_finished_archive(
@@ -76,7 +77,7 @@ impl Backup<'_> {
         self.session.reporter.event(&Event::Stage {
             doing: &format!("verify the archive of `{}`", self.request.collection),
         });
-        let (archive, compared) = match self.check_and_compare_archive(job, facts).await {
+        let (archive, compared) = match self.check_for_damage_and_compare(job, facts).await {
             Err(error) if is_archive_damage(&error) => {
                 return self.handle_damaged_archive(facts, &error);
             }
@@ -131,7 +132,11 @@ impl Backup<'_> {
 
     /// Reads every byte of the finished archive, and compares its objects with the collection if they can be decrypted.
     /// Damage is returned as the error, whatever the comparison has found.
-    async fn check_and_compare_archive(&self, job: &Job, facts: &BackupFacts) -> Result<ReadBack> {
+    async fn check_for_damage_and_compare(
+        &self,
+        job: &Job,
+        facts: &BackupFacts,
+    ) -> Result<ReadBack> {
         let (storage, name) = (
             self.storage.clone(),
             facts.created_archive()?.archive.clone(),
@@ -147,7 +152,7 @@ impl Backup<'_> {
             let mut compared = None;
             if archive.is_readable() {
                 compared =
-                    Some(Box::pin(self.check_identity_and_compare(job, facts, &archive)).await);
+                    Some(Box::pin(self.compare_if_same_collection(job, facts, &archive)).await);
             }
             let (progress, stop) = (
                 self.open_verify_progress(&archive)?,
@@ -180,13 +185,13 @@ impl Backup<'_> {
     }
 
     /// Compares the `archive` with the collection. Fails if that is no longer the collection that the backup has read.
-    async fn check_identity_and_compare(
+    async fn compare_if_same_collection(
         &self,
         job: &Job,
         facts: &BackupFacts,
         archive: &Archive,
     ) -> Result<Comparison> {
-        match self.reusable_source_inspection(facts).await? {
+        match self.reuse_final_inspection_if_possible(facts).await? {
             // No check of the identity is needed before: the comparison ends with a check of the shard names, and if
             // these are still those of the job, they have been all the time.
             Some(source) => {
@@ -204,7 +209,7 @@ impl Backup<'_> {
     /// Describes the collection for `--verify` from what this attempt has learnt at the end of its reading, which saves
     /// a second inspection. Returns `None` if the comparison must inspect the collection itself, as after a resume or
     /// with tenants or replicas.
-    async fn reusable_source_inspection(
+    async fn reuse_final_inspection_if_possible(
         &self,
         facts: &BackupFacts,
     ) -> Result<Option<InspectedCollection>> {
@@ -238,7 +243,7 @@ impl Backup<'_> {
             handle: CollectionHandle::new(self.session, &self.client, name, &found.definition),
             found,
             marks,
-            count: facts.final_inspection()?.counted,
+            count: facts.recorded_final_inspection()?.counted,
         }))
     }
 
@@ -248,7 +253,7 @@ impl Backup<'_> {
         archive: &Archive,
         source: Option<InspectedCollection>,
     ) -> Result<Comparison> {
-        let (session, since) = (self.session, self.late_change_evidence()?);
+        let (session, since) = (self.session, self.evidence_of_changes_since_start()?);
         let mut found = verify_backup(
             session,
             archive.clone(),
@@ -288,7 +293,7 @@ impl Backup<'_> {
     /// Returns the verification result for a damaged archive. For a differential, it instead ends the job and requests
     /// a full backup if the job may be repeated, because the damage may be in the base.
     fn handle_damaged_archive(&self, facts: &BackupFacts, error: &Error) -> Result<Verification> {
-        if self.differential_counts()?.is_some() {
+        if self.change_counts_if_differential()?.is_some() {
             self.mark_failed_and_request_repeat(facts, error.to_string())?;
         }
         Ok(Verification::with_one_finding(
@@ -301,8 +306,9 @@ impl Backup<'_> {
     /// follow. Does nothing if this job may not be repeated.
     fn mark_failed_and_request_repeat(&self, facts: &BackupFacts, why: String) -> Result<()> {
         // An archive that cannot be opened needs no mark.
-        if self.may_repeat_backup()
-            && let Ok(archive) = open_without_key(&self.storage, &facts.created_archive()?.archive)
+        if self.is_repeat_still_allowed()
+            && let Ok(archive) =
+                open_archive_without_decrypting(&self.storage, &facts.created_archive()?.archive)
         {
             record::mark_failed_verification(&archive)?;
         }
@@ -327,7 +333,7 @@ impl Backup<'_> {
     /// Fails if the collection is no longer the one that the backup has read. After a re-creation every object is newer
     /// than the backup, so no loss could be detected.
     async fn require_same_collection(&self) -> Result<()> {
-        match self.check_source_identity().await? {
+        match self.ask_whether_same_collection().await? {
             IsSameCollection::Yes(_)
             | IsSameCollection::Unknown(IdentityDoubt::NoMarks(_) | IdentityDoubt::Inactive(_)) => {
                 Ok(())

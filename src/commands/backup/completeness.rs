@@ -43,7 +43,7 @@ type Shortfalls = BTreeMap<Tenant, (u64, u64)>;
 impl Backup<'_> {
     /// Inspects the collection again after all objects were read, and ends a write block. Returns the object count, the
     /// aliases, and the schema if it has changed.
-    pub(super) async fn inspect_after_reading(
+    pub(super) async fn inspect_collection_after_reading(
         &self,
         job: &Job,
         facts: &BackupFacts,
@@ -94,7 +94,9 @@ impl Backup<'_> {
     /// Returns the reasons why the archive may lack objects, one sentence each. Any reason marks the archive as
     /// incomplete and gives exit code 3.
     pub(super) fn incompleteness_reasons(&self, facts: &BackupFacts) -> Result<Vec<String>> {
-        let mut doubts = Vec::from_iter(describe_counted_but_unlisted(facts.id_comparison()?));
+        let mut doubts = Vec::from_iter(describe_counted_but_unlisted(
+            facts.recorded_id_comparison()?,
+        ));
         doubts.extend(self.describe_unproven_read()?);
         replicas::verdict_on_missing_replicas(&self.folder, &mut doubts)?;
         doubts.extend(facts.tenants.as_ref().and_then(|it| it.doubt.clone()));
@@ -115,13 +117,13 @@ impl Backup<'_> {
                     .await?;
             return self.guard.accept_identity_or_fail(same);
         }
-        let same = self.check_source_identity().await?;
+        let same = self.ask_whether_same_collection().await?;
         self.guard.accept_identity_or_fail(same)
     }
 
     /// Asks the server whether the collection is still the one that the backup has read. If all its witnesses were
     /// rewritten meanwhile and the job may be repeated, fails with an error that makes another backup follow.
-    pub(super) async fn check_source_identity(&self) -> Result<IsSameCollection> {
+    pub(super) async fn ask_whether_same_collection(&self) -> Result<IsSameCollection> {
         let look = || Box::pin(self.guard.identify_with_writes_paused());
         let same = self
             .seen
@@ -139,7 +141,7 @@ impl Backup<'_> {
     }
 
     /// The time at which the job started, in Unix milliseconds by the server's clock.
-    pub(super) fn start_millis_on_server(&self) -> Result<i64> {
+    pub(super) fn job_start_in_server_millis(&self) -> Result<i64> {
         job_start_millis(&self.state)
     }
 
@@ -150,7 +152,10 @@ impl Backup<'_> {
     /// True if the backup has read a whole collection without tenants, and the server's counts before and after equal
     /// the number of objects read. Every attempt of the job gets the same answer.
     pub(super) fn counts_prove_completeness(&self, job: &Job, facts: &BackupFacts) -> Result<bool> {
-        let (read, at_end) = (self.count_objects_read(job)?, facts.final_inspection()?);
+        let (read, at_end) = (
+            self.count_objects_read(job)?,
+            facts.recorded_final_inspection()?,
+        );
         Ok(!self.selection.selects_objects()
             && !self.seen.live.definition.has_tenants()?
             && at_end.uncounted == 0
@@ -165,14 +170,14 @@ impl Backup<'_> {
         job: &Job,
         facts: &BackupFacts,
     ) -> Result<Compared> {
-        let at_end = facts.final_inspection()?;
+        let at_end = facts.recorded_final_inspection()?;
         let counts = [
             self.count_objects_read(job)?,
             facts.created_archive()?.counted,
             at_end.counted,
         ];
         let is_complete = at_end.uncounted == 0 && counts.iter().all(|count| *count == counts[0]);
-        let (name, record) = (&self.request.collection, self.assurance_record());
+        let (name, record) = (&self.request.collection, self.assurance_record_handle());
         let is_open =
             self.client.replication(name).is_some() && record.recorded_read_assurance()?.is_none();
         if self.request.schema_only || is_complete && !is_open {
@@ -189,7 +194,9 @@ impl Backup<'_> {
         let doing = &format!("compare ids of `{name}`, {why}");
         self.session.reporter.event(&Event::Stage { doing });
         let (all, presence) = (&self.seen.chosen, &self.seen.presence);
-        let progress = self.open_progress("compare ids").with_basis(&is_open)?;
+        let progress = self
+            .open_stage_progress("compare ids")
+            .with_basis(&is_open)?;
         if !is_open {
             return Box::pin(self.compare_ids_and_counts(job, facts, &progress)).await;
         }
@@ -203,11 +210,11 @@ impl Backup<'_> {
         }
         loop {
             self.refresh_tenant_states().await?;
-            check.prepare_for_read().await?;
+            check.record_counts_before_read().await?;
             let census = Box::pin(self.compare_all_ids(job, facts, &progress))
                 .await?
                 .census;
-            if let ControlFlow::Break(assurance) = check.accept_or_repeat_read().await? {
+            if let ControlFlow::Break(assurance) = check.decide_whether_to_read_again().await? {
                 self.repeat_if_objects_lost(census.lost)?;
                 // An object that was rewritten during the backup counts as added. So an added object may have
                 // existed before, and have been missing on the replica that was read.
@@ -228,7 +235,7 @@ impl Backup<'_> {
     /// The number of objects that were read in active tenants, selected or not. The unselected objects of earlier
     /// attempts are not counted, so a resumed job compares the ids instead of relying on this number.
     fn count_objects_read(&self, job: &Job) -> Result<u64> {
-        if let Some(survey) = self.differential_counts()? {
+        if let Some(survey) = self.change_counts_if_differential()? {
             return Ok(survey.listed);
         }
         let unselected = self.unselected.load(Ordering::Relaxed);
@@ -240,7 +247,7 @@ impl Backup<'_> {
 
     /// Asks the server for the object count of each active tenant among `tenants`. Returns `None` if only some objects
     /// are selected, or if the read compares replicas, which has its own check.
-    async fn fetch_comparable_tenant_counts(
+    async fn fetch_object_counts_if_comparable(
         &self,
         tenants: &[Tenant],
     ) -> Result<Option<BTreeMap<Tenant, u64>>> {
@@ -268,7 +275,7 @@ impl Backup<'_> {
             Some(before) => before,
             None => {
                 let before = self
-                    .fetch_comparable_tenant_counts(&self.seen.chosen)
+                    .fetch_object_counts_if_comparable(&self.seen.chosen)
                     .await?;
                 progress
                     .record_note(COUNTS_BEFORE, &before)
@@ -327,16 +334,16 @@ impl Backup<'_> {
         if tenants.is_empty() {
             return Ok(Shortfalls::new());
         }
-        let before = self.fetch_comparable_tenant_counts(&tenants).await?;
+        let before = self.fetch_object_counts_if_comparable(&tenants).await?;
         let listing = self.id_listing_source(tenants);
         let mut keys = Keys::of(&self.seen.live.policy, &listing);
         while keys.next().await?.is_some() {}
-        let listed = ListedObjects::from_counts_and_evidence(
+        let listed = ListedObjects::from_counts_and_replica_evidence(
             keys.take_counts_by_tenant(),
             &self.client,
             &self.request.collection,
         );
-        self.find_underlisted_tenants(before, &listed, listing.take_server_counts())
+        self.find_underlisted_tenants(before, &listed, listing.take_server_counts_per_tenant())
             .await
     }
 
@@ -364,7 +371,7 @@ impl Backup<'_> {
 
     /// Counts how many of the ids that `--ids` selects were found in at least one tenant. Returns `None` if no ids must
     /// exist, or if the collection has no tenants.
-    pub(super) async fn count_selected_ids_found(
+    pub(super) async fn count_requested_ids_found(
         &self,
         job: &Job,
         facts: &BackupFacts,
@@ -400,7 +407,11 @@ fn describe_counted_but_unlisted(compared: &Compared) -> Option<String> {
 
 /// A sentence that says why the aliases are not in the archive; `None` if they are.
 pub(super) fn describe_why_aliases_missing(facts: &BackupFacts) -> Option<String> {
-    let why = facts.final_inspection().ok()?.unlisted_aliases.as_ref()?;
+    let why = facts
+        .recorded_final_inspection()
+        .ok()?
+        .unlisted_aliases
+        .as_ref()?;
     Some(format!("the aliases are not in the archive: {why}"))
 }
 
@@ -445,12 +456,12 @@ pub(super) fn describe_changes_during_backup(
     notes.extend(describe_why_aliases_missing(facts));
     notes.extend(
         facts
-            .final_inspection()
+            .recorded_final_inspection()
             .ok()
             .and_then(|at_end| at_end.interrupted.clone()),
     );
     if facts
-        .final_inspection()
+        .recorded_final_inspection()
         .is_ok_and(|at_end| at_end.definition.is_some())
     {
         notes.push(

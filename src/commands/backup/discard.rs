@@ -55,7 +55,7 @@ pub(super) fn discard_unfinished_backup(folder: JobFolder, state: &State) -> Res
 }
 
 /// Removes an unfinished backup with [`discard_unfinished_backup`], and tells the user what has become of its archive.
-pub(super) fn discard_and_report(
+pub(super) fn discard_backup_and_tell_user(
     session: &Session,
     folder: JobFolder,
     state: &State,
@@ -75,7 +75,7 @@ pub(super) fn discard_and_report(
 }
 
 /// Cancels an unfinished backup: deactivates tenants and deletes the unfinished archive.
-pub(in crate::commands) async fn cancel(
+pub(in crate::commands) async fn cancel_unfinished_backup(
     session: &Session,
     server: &Server,
     folder: JobFolder,
@@ -87,7 +87,7 @@ pub(in crate::commands) async fn cancel(
         obligations::undo_changes_of_cancelled_job(session, (&folder, state), &client).await?;
     }
     drop_obligations_and_delete_job(Arc::new(folder), state, |folder| {
-        discard_and_report(session, folder, state)
+        discard_backup_and_tell_user(session, folder, state)
     })
 }
 
@@ -117,7 +117,7 @@ pub(in crate::commands) async fn discard_backup_of_deleted_collection(
         .obligations()?
         .iter()
         .try_for_each(|owed| folder.discharge(owed))?;
-    discard_and_report(session, folder, &state)
+    discard_backup_and_tell_user(session, folder, &state)
 }
 
 /// Cancels the killed jobs that were backing up this collection to a pipe. Such jobs cannot be resumed, and may still
@@ -137,8 +137,9 @@ pub(super) async fn cancel_killed_piped_backups(
         let is_same = state.collection() == name.as_str()
             && state.address.as_deref() == Some(client.address());
         if is_same && is_backup_to_pipe(&state) && !state.is_done {
-            let cancelled =
-                async { cancel(session, server, session.state.open_job(&state.job)?).await };
+            let cancelled = async {
+                cancel_unfinished_backup(session, server, session.state.open_job(&state.job)?).await
+            };
             if let Err(error) = cancelled.await {
                 session.warn(&format!("job {} is kept: {error}", state.job));
             }

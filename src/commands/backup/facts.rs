@@ -140,7 +140,7 @@ impl BackupFacts {
     }
 
     /// The recorded result of [`Stage::LookAgain`]. Fails if that stage has not finished.
-    pub fn final_inspection(&self) -> Result<&FinalInspection> {
+    pub fn recorded_final_inspection(&self) -> Result<&FinalInspection> {
         require_stage_result(Stage::LookAgain, self.at_end.as_ref())
     }
 
@@ -149,7 +149,7 @@ impl BackupFacts {
     }
 
     /// The recorded result of [`Stage::Compare`]. Fails if that stage has not finished.
-    pub fn id_comparison(&self) -> Result<&Compared> {
+    pub fn recorded_id_comparison(&self) -> Result<&Compared> {
         require_stage_result(Stage::Compare, self.compared.as_ref())
     }
 
@@ -159,7 +159,7 @@ impl BackupFacts {
     }
 
     /// The recorded result of [`Stage::Verify`]. Fails if that stage has not finished.
-    pub fn verification(&self) -> Result<&Verification> {
+    pub fn recorded_verification(&self) -> Result<&Verification> {
         require_stage_result(Stage::Verify, self.verification.as_ref())
     }
 }
@@ -174,9 +174,9 @@ mod tests {
         let facts = BackupFacts::default();
         let missing = [
             (facts.created_archive().err(), "create archive"),
-            (facts.final_inspection().err(), "look again"),
-            (facts.id_comparison().err(), "compare"),
-            (facts.verification().err(), "verify"),
+            (facts.recorded_final_inspection().err(), "look again"),
+            (facts.recorded_id_comparison().err(), "compare"),
+            (facts.recorded_verification().err(), "verify"),
         ];
         for (error, stage) in missing {
             let error = error.unwrap();

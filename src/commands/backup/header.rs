@@ -10,12 +10,12 @@ use crate::archive::{
     UnfinishedArchive,
 };
 use crate::catalog::{HALF_FILLED_TAG, swap_full_and_diff};
-use crate::commands::backup::base_and_keys::{job_workspace, open_base};
+use crate::commands::backup::base_and_keys::{archive_workspace_of_job, open_base};
 use crate::commands::backup::completeness::describe_changes_during_backup;
 use crate::commands::backup::facts::{BackupFacts, Created, IdDifferences};
 use crate::commands::backup::job::{Backup, SEALED_STATE};
 use crate::commands::backup::source_fingerprint::TRAITS;
-use crate::commands::backup::stream::Stream;
+use crate::commands::backup::stream::PipedDocument;
 use crate::commands::backup::{ARCHIVE_KEY, BackupOptions, CLUSTER, FILLER, SERVER_VERSION};
 use crate::commands::inventory::encode_left_out_tenants_note;
 use crate::commands::live::quantizers;
@@ -37,7 +37,7 @@ const OPENING: &str = "opening";
 
 /// Refuses to continue an archive that the passphrase of this attempt would not open.
 pub(super) fn check_passphrase_unchanged(folder: &JobFolder) -> Result<()> {
-    let opening: Option<Opening> = job_workspace(folder).load(OPENING)?;
+    let opening: Option<Opening> = archive_workspace_of_job(folder).load(OPENING)?;
     if !opening.is_some_and(|it| it.has_other_passphrase()) {
         return Ok(());
     }
@@ -71,7 +71,9 @@ impl Backup<'_> {
             None => (self.request.format, self.request.codec),
         };
         let draft = match self.lineage.needs_archive_version_2() {
-            true => self.unfinished_archive_from_opening(self.load_or_create_opening(&header)?)?,
+            true => {
+                self.unfinished_archive_from_opening(self.load_or_create_archive_opening(&header)?)?
+            }
             false => UnfinishedArchive::new(self.storage.clone(), header, format, codec),
         };
         // An earlier attempt may have chosen a name and created the archive.
@@ -108,8 +110,8 @@ impl Backup<'_> {
 
     /// Returns the header, the features and the keys with which an archive of version 2.0 begins. The first attempt
     /// creates and stores them, and later attempts read them from the job's workspace.
-    fn load_or_create_opening(&self, header: &Header) -> Result<Opening> {
-        let (workspace, lineage) = (job_workspace(&self.folder), &self.lineage);
+    fn load_or_create_archive_opening(&self, header: &Header) -> Result<Opening> {
+        let (workspace, lineage) = (archive_workspace_of_job(&self.folder), &self.lineage);
         if let Some(opening) = workspace.load(OPENING)? {
             return Ok(opening);
         }
@@ -120,27 +122,29 @@ impl Backup<'_> {
         let (encryption, key_file) = keys.unzip();
         let features = Features {
             series: lineage.series.clone(),
-            base: self.differential_counts()?.and(lineage.base.clone()),
+            base: self
+                .change_counts_if_differential()?
+                .and(lineage.base.clone()),
             encryption,
         };
         let spelling = (self.request.format.name(), self.request.codec);
         let mut opening = Opening::new(header, spelling, features, Vec::from_iter(key_file))?;
-        opening.read_after = self.start_millis_on_server()?;
+        opening.read_after = self.job_start_in_server_millis()?;
         workspace.save(OPENING, &opening)?;
         Ok(opening)
     }
 
     /// Returns the unfinished archive of version 2.0 that begins with the header, features and keys in `opening`.
     fn unfinished_archive_from_opening(&self, opening: Opening) -> Result<UnfinishedArchive> {
-        let workspace = Some(job_workspace(&self.folder));
+        let workspace = Some(archive_workspace_of_job(&self.folder));
         UnfinishedArchive::of_opening(self.storage.clone(), opening, workspace)
     }
 
     /// Returns the index of an archive of version 2.0: the key, update time and hash of every object that the archive
     /// restores, including the unchanged objects of a differential's base.
     pub(super) fn archive_index_entries(&self, job: &Job) -> Result<Entries> {
-        let is_differential = self.differential_counts()?.is_some();
-        job_workspace(&self.folder).state(&job.receipts_in_order(), is_differential)
+        let is_differential = self.change_counts_if_differential()?.is_some();
+        archive_workspace_of_job(&self.folder).state(&job.receipts_in_order(), is_differential)
     }
 
     /// The schema of the collection as the job has recorded it at its start.
@@ -204,7 +208,7 @@ impl Backup<'_> {
         }
         let created = facts.created_archive()?;
         if self.lineage.needs_archive_version_2() {
-            let opening = job_workspace(&self.folder).require(OPENING)?;
+            let opening = archive_workspace_of_job(&self.folder).require(OPENING)?;
             return self
                 .unfinished_archive_from_opening(opening)?
                 .found_as(&created.archive);
@@ -214,7 +218,7 @@ impl Backup<'_> {
 
     pub(super) fn create_archive(&self) -> Result<Created> {
         let archive = self.draft_archive_with_free_name()?;
-        let opening: Option<Opening> = job_workspace(&self.folder).load(OPENING)?;
+        let opening: Option<Opening> = archive_workspace_of_job(&self.folder).load(OPENING)?;
         // Recorded before the file is created, so that a cancelled job can delete it.
         self.folder.update_state(|state| {
             if let Some(encryption) = opening.and_then(|it| it.features.encryption) {
@@ -251,10 +255,10 @@ impl Backup<'_> {
         facts: &BackupFacts,
         census: Option<IdDifferences>,
     ) -> Result<Ending> {
-        let at_end = facts.final_inspection()?;
+        let at_end = facts.recorded_final_inspection()?;
 
         let assurance = self
-            .assurance_record()
+            .assurance_record_handle()
             .recorded_read_assurance()?
             .map(|it| it.to_string());
         let doubts = census.map_or(Ok(Vec::new()), |_| self.incompleteness_reasons(facts))?;
@@ -286,14 +290,19 @@ impl Backup<'_> {
                 .clone()
                 .map_or_else(|| self.definition_at_start(), Ok)?;
             let is_complete = doubts.is_empty() && census.lost + job.tally.rejected == 0;
-            notes.extend(self.restore_point_notes(job, &tenants, &definition, is_complete)?);
+            notes.extend(self.restore_point_notes_for_trailer(
+                job,
+                &tenants,
+                &definition,
+                is_complete,
+            )?);
         }
         Ok(Ending {
             // The clock may have been set back during the backup.
             finished: Timestamp::now().max(self.folder.state()?.started_at()?),
             resumed: self.resumed,
             tenants: tenants.states,
-            other_tenants: self.seen.selected_tenants_and_other_count().1,
+            other_tenants: self.seen.selected_tenants_and_unselected_count().1,
             aliases: at_end.aliases.clone(),
             definition_at_end: at_end.definition.clone(),
             notes,
@@ -338,7 +347,10 @@ impl Backup<'_> {
     /// Fails if the archive is a differential and its base is gone, replaced or damaged, because it could not be
     /// restored without it.
     fn check_base_still_usable(&self) -> Result<()> {
-        let Some(base) = self.differential_counts()?.and(self.lineage.base.as_ref()) else {
+        let Some(base) = self
+            .change_counts_if_differential()?
+            .and(self.lineage.base.as_ref())
+        else {
             return Ok(());
         };
         open_base(&self.storage, base)?.map(drop).map_err(|why| {
@@ -350,14 +362,15 @@ impl Backup<'_> {
 
     /// Saves two things of a sealed archive of version 2.0 before the job's workspace is deleted: its trailer, for the
     /// report, and the local copy of its index, for later differentials.
-    fn keep_trailer_and_index(&self) -> Result<()> {
-        let workspace = job_workspace(&self.folder);
+    fn save_trailer_and_index_locally(&self) -> Result<()> {
+        let workspace = archive_workspace_of_job(&self.folder);
         let mut state = workspace.sealed_state()?;
         state.integrity.frames.clear();
         SEALED_STATE.in_folder(&self.folder).save(&state)?;
         let (index, kept) = (
             workspace.index_copy(),
-            self.lineage.index_copy_path(self.session, &*self.storage)?,
+            self.lineage
+                .local_base_index_path(self.session, &*self.storage)?,
         );
         if !index.exists() || !state.is_complete() {
             return Ok(());
@@ -370,11 +383,11 @@ impl Backup<'_> {
 
     /// The document that is sent to the pipe, which is started on the first call; `None` for a backup to a folder.
     /// `header` is that of the local archive.
-    pub(super) fn open_pipe_stream(&self, header: &Header) -> Option<&Arc<Stream>> {
+    pub(super) fn open_pipe_stream(&self, header: &Header) -> Option<&Arc<PipedDocument>> {
         let delivery = self.request.delivery.clone()?;
         Some(
             self.stream
-                .get_or_init(|| Arc::new(Stream::new(header, self.request.codec, delivery))),
+                .get_or_init(|| Arc::new(PipedDocument::new(header, self.request.codec, delivery))),
         )
     }
 
@@ -382,9 +395,9 @@ impl Backup<'_> {
     /// files beside the archive in which to record it.
     pub(super) async fn send_ending_to_pipe(&self, job: &Job, facts: &BackupFacts) -> Result<()> {
         let mut ending =
-            self.build_archive_ending(job, facts, Some(facts.id_comparison()?.census))?;
+            self.build_archive_ending(job, facts, Some(facts.recorded_id_comparison()?.census))?;
         if facts
-            .verification()
+            .recorded_verification()
             .is_ok_and(|found| found.verdict == Verdict::Different)
         {
             ending
@@ -409,7 +422,7 @@ impl Backup<'_> {
         // If the lease is lost, the process that took over may be deleting the archive.
         self.check_lease_not_lost()?;
         if self.lineage.needs_archive_version_2() {
-            self.keep_trailer_and_index()?;
+            self.save_trailer_and_index_locally()?;
         }
         let opened = self.open_unfinished_archive(facts)?.publish_and_open()?;
         if let Some(archive) = opened.filter(|_| !self.lineage.needs_archive_version_2()) {

@@ -8,7 +8,7 @@ use crate::archive::{Archive, Outline, Selection, Trailer, UnfinishedArchive};
 use crate::commands::backup::base_and_keys::Lineage;
 use crate::commands::backup::lease::{self, Lease};
 use crate::commands::backup::sidecar_files::write_sidecar_file;
-use crate::commands::backup::stream::Stream;
+use crate::commands::backup::stream::PipedDocument;
 use crate::commands::backup::{BackupOptions, DECRYPTED, recorded_archive_name};
 use crate::commands::compare::verify::stage;
 use crate::commands::inventory::description::save_summary_file;
@@ -62,7 +62,7 @@ pub(super) struct Backup<'a> {
     /// collection may be missed.
     pub(super) is_before_clear: bool,
     /// The document that the backup sends to a pipe; unset until that document is started, and in a backup to a folder.
-    pub(super) stream: OnceLock<Arc<Stream>>,
+    pub(super) stream: OnceLock<Arc<PipedDocument>>,
     /// The version of the server at the start of this attempt.
     pub(super) version: String,
     /// The unfinished archive in an object store, if this attempt has created it.
@@ -77,7 +77,7 @@ pub(super) struct FinishedBackup<'a> {
     pub(super) session: &'a Session,
     pub(super) storage: &'a Arc<dyn Storage>,
     pub(super) folder: &'a JobFolder,
-    pub(super) stream: Option<&'a Arc<Stream>>,
+    pub(super) stream: Option<&'a Arc<PipedDocument>>,
     /// The finished archive, if the job has opened it already.
     pub(super) opened: Option<&'a Archive>,
     pub(super) new_archives: Option<&'a NewArchives>,
@@ -127,7 +127,9 @@ impl FinishedBackup<'_> {
         let is_different = summary.verdict == Verdict::Different;
         let archive = match self.opened.filter(|_| !is_different) {
             Some(archive) => Ok(archive.clone()),
-            None => open_without_key(self.storage, &recorded_archive_name(self.folder)?),
+            None => {
+                open_archive_without_decrypting(self.storage, &recorded_archive_name(self.folder)?)
+            }
         };
         match &archive {
             Ok(archive) => self.add_archive_to_report(summary, archive)?,
@@ -166,14 +168,14 @@ impl FinishedBackup<'_> {
         let recorded = archive.and_then(|archive| {
             match summary.verdict {
                 Verdict::Complete if is_verified => {
-                    record::save_verification_result(&archive, true, is_decrypted)?
+                    record::save_verification_with_decrypted_flag(&archive, true, is_decrypted)?
                 }
                 Verdict::Different if is_verified => record::mark_failed_verification(&archive)?,
                 _ => {}
             }
             save_summary_file(&archive)?;
             if let Some(new) = self.new_archives {
-                new.add(&archive);
+                new.remember_catalog_entry(&archive);
             }
             if self.is_catalogued_by_run {
                 return Ok(());
@@ -278,7 +280,10 @@ impl Backup<'_> {
 }
 
 /// Opens the archive `name` as far as that is possible without a private key.
-pub(super) fn open_without_key(storage: &Arc<dyn Storage>, name: &str) -> Result<Archive> {
+pub(super) fn open_archive_without_decrypting(
+    storage: &Arc<dyn Storage>,
+    name: &str,
+) -> Result<Archive> {
     let found = Archive::find_ours(storage, name)?;
     found.map_or_else(|| Archive::open_in(storage.clone(), name), Ok)
 }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::archive::Options;
-use crate::commands::backup::blocked_writes::{record_block_limit, recorded_block_limit};
+use crate::commands::backup::blocked_writes::{record_block_time_limit, recorded_block_time_limit};
 use crate::commands::backup::sidecar_files::write_sidecar_file;
 use crate::commands::backup::{BackupOptions, BlockedUntil, KEEP_LAST};
 use crate::commands::compare::verify::stage;
@@ -83,7 +83,7 @@ pub(in crate::commands) fn backup_job_identity(request: &BackupOptions) -> Resul
         format: format.name().to_owned(),
         compression: codec.name().to_owned(),
         settings: inactive
-            .to_job_setting()
+            .to_setting_name_and_value()
             // The job records which tenants are due, so a later attempt may have another time.
             .map(|(name, word)| (name, word + activate_every.map_or("", |_| " when due")))
             .into_iter()
@@ -91,9 +91,9 @@ pub(in crate::commands) fn backup_job_identity(request: &BackupOptions) -> Resul
             .chain(is_append_only.then_some(append_only))
             .chain(delivery.as_ref().map(|_| piped))
             .chain(block_writes.map(|_| blocked))
-            .chain(labels.identity_settings())
+            .chain(labels.to_job_identity_settings())
             .chain(differential.map(|_| (DIFFERENTIAL.to_owned(), "yes".to_owned())))
-            .chain(encrypt_to.iter().map(EncryptTo::identity_setting))
+            .chain(encrypt_to.iter().map(EncryptTo::to_job_identity_setting))
             .collect(),
         ..Identity::of(JobKind::Backup, collection.as_str(), &destination)
     };
@@ -104,7 +104,7 @@ pub(in crate::commands) fn backup_job_identity(request: &BackupOptions) -> Resul
 /// meanwhile.
 pub(super) fn open_job_destination(identity: &Identity) -> Result<Arc<dyn Storage>> {
     let writing = Writing {
-        is_group_readable: identity.setting(READERS).is_some(),
+        is_group_readable: identity.setting_value(READERS).is_some(),
         is_append_only: has_append_only_destination(identity),
     };
     storage::open_for_backup(Path::new(&identity.target), &storage::hurried(), writing)
@@ -131,7 +131,7 @@ pub fn put_beside_archive(state: &State, what: &str, bytes: &[u8]) -> Result<Opt
 
 impl EncryptTo {
     /// The setting in a job's identity that says for whom the archive is encrypted.
-    fn identity_setting(&self) -> (String, String) {
+    fn to_job_identity_setting(&self) -> (String, String) {
         let who = match self.keys.is_empty() {
             true => "a passphrase".to_owned(),
             false => self.keys.join(COMMA),
@@ -150,37 +150,37 @@ pub(super) fn record_options_for_resume(request: &BackupOptions, state: &mut Sta
     if request.verify {
         stage::WANTED.set(state);
     }
-    record_block_limit(request, state);
+    record_block_time_limit(request, state);
     if let Some(last) = &request.keep_last {
         KEEP_LAST.set(state, last);
     }
 }
 
 /// Adds to `request` the `--verify`, `--keep-last` and limit of a write block that an attempt of the job has recorded.
-pub(in crate::commands) fn add_recorded_options(
+pub(in crate::commands) fn apply_options_recorded_for_resume(
     request: &mut BackupOptions,
     state: &State,
 ) -> Result<()> {
     request.verify |= stage::WANTED.is_in(state);
     request.keep_last = KEEP_LAST.of(state)?;
     if let Some(BlockedUntil::Read(limit)) = &mut request.block_writes {
-        *limit = recorded_block_limit(state)?;
+        *limit = recorded_block_time_limit(state)?;
     }
     Ok(())
 }
 
 pub(super) fn has_append_only_destination(identity: &Identity) -> bool {
-    identity.setting(DESTINATION).is_some()
+    identity.setting_value(DESTINATION).is_some()
 }
 
 /// True if the job writes to a pipe.
 pub(in crate::commands) fn is_backup_to_pipe(state: &State) -> bool {
-    state.spec.identity.setting(OUTPUT).is_some()
+    state.spec.identity.setting_value(OUTPUT).is_some()
 }
 
 impl Labels {
     /// Returns the tags, the note and the cluster label as settings for a job's identity, without the empty ones.
-    fn identity_settings(&self) -> impl Iterator<Item = (String, String)> {
+    fn to_job_identity_settings(&self) -> impl Iterator<Item = (String, String)> {
         let all = [
             (TAGS, self.tags.join(COMMA)),
             (NOTE, self.note.clone()),
@@ -195,11 +195,11 @@ impl Labels {
     pub(super) fn copy_to_header_options(&self, options: &mut Options, address: &str) {
         options.tags.clone_from(&self.tags);
         options.note.clone_from(&self.note);
-        options.cluster = self.label_or_address(address).to_owned();
+        options.cluster = self.cluster_label_or_address(address).to_owned();
     }
 
     /// The name by which archives identify the cluster at this `address`: its label, or else the address.
-    pub(in crate::commands) fn label_or_address<'a>(&'a self, address: &'a str) -> &'a str {
+    pub(in crate::commands) fn cluster_label_or_address<'a>(&'a self, address: &'a str) -> &'a str {
         match self.cluster.as_str() {
             "" => address,
             label => label,

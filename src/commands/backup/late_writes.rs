@@ -36,19 +36,21 @@ impl Backup<'_> {
         if !READ_AGAIN.is_in(&self.state) || self.request.block_writes.is_some() {
             return Ok(());
         }
-        let progress = self.open_progress("list recent objects");
-        progress.declare_covered_tenants(&self.seen.chosen.iter().cloned().collect())?;
+        let progress = self.open_stage_progress("list recent objects");
+        progress.record_tenants_of_attempt(&self.seen.chosen.iter().cloned().collect())?;
         let (mut recent, mut listed) = (Vec::new(), ListedObjects::default());
         let mut walk = progress.resume_key_walk(|(step, in_step): (Vec<u64>, ListedObjects)| {
             recent.extend(step);
-            listed.add_later_part(in_step);
+            listed.merge_later_listing(in_step);
         })?;
         let source = self.id_listing_source(self.seen.chosen.clone());
-        let source = source.with_read_counts(&listed.counts);
+        let source = source.with_earlier_read_counts(&listed.counts);
         let rest = Vec::from_iter(walk.remaining_keys().cloned());
         let mut keys = Keys::within(&self.seen.live.policy, &source, rest);
-        let (earliest, mut recorded) =
-            (self.start_millis_on_server()? - SLOWEST_WRITE, recent.len());
+        let (earliest, mut recorded) = (
+            self.job_start_in_server_millis()? - SLOWEST_WRITE,
+            recent.len(),
+        );
         while walk.remaining_keys().is_some() {
             self.session.stop.check()?;
             let next = keys.next().await?;
@@ -59,12 +61,12 @@ impl Backup<'_> {
                     continue;
                 }
             }
-            let listed = ListedObjects::from_counts_and_evidence(
+            let listed = ListedObjects::from_counts_and_replica_evidence(
                 keys.take_counts_by_tenant(),
                 &self.client,
                 &self.request.collection,
             );
-            walk.record_step_until(
+            walk.record_keys_done_through(
                 next.as_ref().map(|it| &it.0),
                 &(&recent[recorded..], listed),
             )?;
@@ -75,21 +77,21 @@ impl Backup<'_> {
 
     /// Returns the facts that a comparison needs to decide whether a difference is a change since the start of the
     /// backup, or an object that the backup has missed.
-    pub(super) fn late_change_evidence(&self) -> Result<SinceBackup> {
+    pub(super) fn evidence_of_changes_since_start(&self) -> Result<SinceBackup> {
         let recent = RECENT_OBJECTS.in_folder(&self.folder).read()?;
         Ok(SinceBackup {
             ids: self.selection.ids.clone(),
             is_filtered: !self.selection.filters.is_empty(),
             rejected: reconcile::read_rejected_keys(&self.folder, 0)?,
-            started: self.start_millis_on_server()?,
-            has_true_versions: self.always_reads_newest_versions(),
+            started: self.job_start_in_server_millis()?,
+            has_true_versions: self.is_safe_from_stale_replicas(),
             lacking: LackingObjects::new(recent.map(HashSet::from_iter)),
             presence: Some(self.seen.presence.clone()),
         })
     }
 
     /// True if every read returns the newest version of an object; false if a page may come from a stale replica.
-    fn always_reads_newest_versions(&self) -> bool {
+    fn is_safe_from_stale_replicas(&self) -> bool {
         let name = &self.request.collection;
         self.client.replication(name).is_none() || self.client.checks_replicas(name)
     }

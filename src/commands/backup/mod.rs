@@ -67,11 +67,13 @@ use crate::weaviate::{Client, Role};
 use base_and_keys::{BaseRequirements, Lineage};
 pub(crate) use destination::{check_destination_not_vanished, mark_as_backup_destination};
 use discard::discard_unfinished_backup;
-pub(super) use discard::{cancel, discard_backup_of_deleted_collection};
+pub(super) use discard::{cancel_unfinished_backup, discard_backup_of_deleted_collection};
 pub(super) use job::complete_killed_backup_records;
 use job::{Backup, FinishedBackup, SEALED_STATE};
 pub use job_settings::put_beside_archive;
-pub(super) use job_settings::{add_recorded_options, backup_job_identity, is_backup_to_pipe};
+pub(super) use job_settings::{
+    apply_options_recorded_for_resume, backup_job_identity, is_backup_to_pipe,
+};
 use lease::{Lease, LeaseRequest};
 pub(super) use next_backup::{FollowUpBackup, is_recent_enough_to_reuse};
 use plan::{add_size_estimate_to_plan, build_backup_plan};
@@ -105,7 +107,7 @@ pub fn kept_after(state: &State) -> Result<Option<NonZeroU32>> {
 
 impl BackupOptions {
     /// Describes which tenants and data the backup reads. `within` limits a share to its ranges of keys.
-    fn read_scope<'a>(&'a self, within: Option<&'a [Bounds]>) -> ReadScope<'a> {
+    fn to_read_scope<'a>(&'a self, within: Option<&'a [Bounds]>) -> ReadScope<'a> {
         ReadScope {
             within,
             collection: &self.collection,
@@ -118,12 +120,12 @@ impl BackupOptions {
 
     /// Opens the destination of the backup as a storage.
     pub(super) fn open_destination_storage(&self, session: &Session) -> Result<Arc<dyn Storage>> {
-        self.open_shared_storage(session, &Places::default())
+        self.open_destination_reusing_connections(session, &Places::default())
     }
 
     /// Opens the destination of the backup as a storage, and reuses the connections that earlier jobs have left in
     /// `places`.
-    pub(super) fn open_shared_storage(
+    pub(super) fn open_destination_reusing_connections(
         &self,
         session: &Session,
         places: &Places,
@@ -262,7 +264,7 @@ impl BackupOperation<'_> {
 
     /// True if the user has selected tenants for the backup, and every unfinished job that writes to the collection is
     /// a restore of other tenants only.
-    async fn jobs_write_only_other_tenants(&self, seen: &InspectedSource) -> Result<bool> {
+    async fn do_writers_avoid_selected_tenants(&self, seen: &InspectedSource) -> Result<bool> {
         let Some(selected) = &seen.selected else {
             return Ok(false);
         };
@@ -277,14 +279,14 @@ impl BackupOperation<'_> {
             |pattern: &String| selected.iter().any(|name| matches_glob(pattern, name));
         Ok(writers.iter().map(|it| &it.spec.identity).all(|job| {
             job.kind == JobKind::Restore
-                && job.setting("moved tenant").is_none()
+                && job.setting_value("moved tenant").is_none()
                 && !job.tenants.is_empty()
                 && !job.tenants.iter().any(is_selected)
         }))
     }
 
     /// The handle that reads the collection's earlier archives at the destination. Creating the handle reads nothing.
-    fn earlier_archives(&self) -> EarlierArchives<'_> {
+    fn earlier_archives_reader(&self) -> EarlierArchives<'_> {
         EarlierArchives {
             session: self.session,
             request: self.request,
@@ -296,7 +298,7 @@ impl BackupOperation<'_> {
 
     /// Inspects the collection of a job that continues with the tenants in its `roster`. Also returns the start of the
     /// restore point that the roster has recorded.
-    async fn inspect_for_resume(
+    async fn inspect_source_for_resume(
         &self,
         found: &LiveCollection,
         mut reads: ReadScope<'_>,
@@ -333,7 +335,10 @@ impl BackupOperation<'_> {
             return Lineage::load_from_job(&earlier.folder);
         }
         let origin = BaseRequirements {
-            cluster: self.request.labels.label_or_address(self.client.address()),
+            cluster: self
+                .request
+                .labels
+                .cluster_label_or_address(self.client.address()),
             shards: &seen.incarnation.shards,
             reads_again,
         };
@@ -346,7 +351,7 @@ impl BackupOperation<'_> {
     fn new_identity_guard(&self, claimed: &ClaimedJob) -> Result<IdentityGuard> {
         let (client, name) = (self.client.clone(), self.request.collection.clone());
         let guard = IdentityGuard::new(client, name, claimed.folder.clone(), &claimed.state)?;
-        let renewal = second_attempt::witness_renewal_rule(
+        let renewal = second_attempt::choose_rule_for_rewritten_witnesses(
             self.request,
             &claimed.state,
             self.is_before_clear,
@@ -375,13 +380,17 @@ impl BackupOperation<'_> {
     fn remove_obsolete_records(&self, folder: &JobFolder, summary: &Summary, had_marks: bool) {
         let _ = TenantRoster::clear_stored_record(folder);
         let _ = SEALED_STATE.in_folder(folder).clear();
-        if had_marks && let Err(error) = self.earlier_archives().remove_obsolete_restore_marks() {
+        if had_marks
+            && let Err(error) = self
+                .earlier_archives_reader()
+                .remove_obsolete_restore_marks()
+        {
             self.session
                 .warn(&format!("the marks of old restores are kept: {error}"));
         }
         if summary.verdict == Verdict::Complete
             && self.request.inactive == Inactive::Activate
-            && let Some(dropped) = self.dropped_backup_mark()
+            && let Some(dropped) = self.dropped_backup_file_handle()
             && let Err(error) = dropped.clear(&*self.storage)
         {
             self.session
@@ -393,7 +402,7 @@ impl BackupOperation<'_> {
 impl Operation for BackupOperation<'_> {
     type Plan = BackupPlan;
 
-    fn job_key(&self) -> &Identity {
+    fn unfinished_job_lookup_key(&self) -> &Identity {
         &self.identity
     }
 
@@ -401,7 +410,7 @@ impl Operation for BackupOperation<'_> {
         check_server_address_unchanged(self.session, job, &self.client)
     }
 
-    fn reason_to_replace(&self, job: &State) -> Option<String> {
+    fn reason_to_replace_job(&self, job: &State) -> Option<String> {
         self.describe_inactive_tenant_mismatch(job)
     }
 
@@ -414,7 +423,7 @@ impl Operation for BackupOperation<'_> {
         let found =
             lookup::find_collection_and_connect_grpc(session, client, &request.collection).await?;
         let filler = warn_of_unfinished_writers(session, client, &request.collection).await?;
-        let selection = request.subset.selection_for_schema(&found.definition)?;
+        let selection = request.subset.to_checked_selection(&found.definition)?;
         let (mut activated, mut reads_again) = (BTreeSet::new(), self.is_repeated);
         let mut roster = None;
         if let Some(earlier) = earlier.filter(|it| !it.blocks_new_command() && !session.is_dry_run)
@@ -429,14 +438,14 @@ impl Operation for BackupOperation<'_> {
             }
         }
         let ranges = earlier.map(key_ranges_of_share).transpose()?.flatten();
-        let reads = request.read_scope(ranges.as_deref());
+        let reads = request.to_read_scope(ranges.as_deref());
         let continued = earlier.filter(|it| it.will_be_resumed() && !session.is_dry_run);
         let definition =
             (request.subset).schema_with_only_selected_properties(found.definition.clone())?;
         let is_first_look = roster.is_none();
         let mut marks = None;
         if is_first_look && request.records_restore_point(&definition)? {
-            let read = self.earlier_archives().read_restore_marks();
+            let read = self.earlier_archives_reader().read_restore_marks();
             marks = Some(map_destination_error(read, self.destination_flag)?);
         }
         let inspect = |reads| {
@@ -446,18 +455,16 @@ impl Operation for BackupOperation<'_> {
         };
         let (mut seen, mut point) = match roster {
             Some(roster) => {
-                Box::pin(self.inspect_for_resume(&found, reads, &activated, roster)).await?
+                Box::pin(self.inspect_source_for_resume(&found, reads, &activated, roster)).await?
             }
             None => (inspect(reads).await?, None),
         };
         let lineage = self.choose_or_load_lineage(continued, &seen, reads_again)?;
         if let Some(marks) = &marks {
-            point = Some(self.earlier_archives().prepare_restore_point(
-                &seen,
-                marks,
-                &lineage,
-                &definition,
-            )?);
+            point = Some(
+                self.earlier_archives_reader()
+                    .find_holders_and_due_tenants(&seen, marks, &lineage, &definition)?,
+            );
         }
         if let Some(due) = point.as_ref().and_then(|it| it.due.as_ref()) {
             seen.skip_inactive_tenants_except(due);
@@ -468,7 +475,7 @@ impl Operation for BackupOperation<'_> {
             seen = inspect(ReadScope { inactive, ..reads }).await?;
         }
         let is_spared =
-            filler.is_some() && Box::pin(self.jobs_write_only_other_tenants(&seen)).await?;
+            filler.is_some() && Box::pin(self.do_writers_avoid_selected_tenants(&seen)).await?;
         Ok(BackupPlan {
             seen,
             lineage,
@@ -568,12 +575,12 @@ impl Operation for BackupOperation<'_> {
         let Some(earlier) = earlier else {
             return Ok(Vec::new());
         };
-        self.record_dropped_activating_backup(earlier)?;
+        self.record_if_tenant_activation_dropped(earlier)?;
         earlier.folder.obligations()
     }
 
     fn delete_earlier_job(&self, folder: JobFolder, state: &State) -> Result<()> {
-        discard::discard_and_report(self.session, folder, state)
+        discard::discard_backup_and_tell_user(self.session, folder, state)
     }
 
     fn options_to_record(&self) -> Work {
@@ -666,7 +673,11 @@ impl Operation for BackupOperation<'_> {
             session,
         };
         let outcome = session
-            .run_job_or_share(&verb, claimed, alias::requested_collection_name(&before))
+            .run_job_or_share(
+                &verb,
+                claimed,
+                alias::requested_alias_or_collection(&before),
+            )
             .await;
         let is_done = matches!(outcome, Ok(Some(_)));
         in_use.is_kept = !is_done;
@@ -702,7 +713,7 @@ impl Operation for BackupOperation<'_> {
                 return Err(error);
             }
             Err(error) if request.delivery.is_some() => {
-                return Err(close_undelivered_job(&folder, error)?);
+                return Err(close_job_after_pipe_failure(&folder, error)?);
             }
             Err(error) => {
                 return Err(session.discard_refused_job(folder, error, discard_unfinished_backup));
@@ -728,7 +739,7 @@ fn error_requests_repeat_backup(folder: &JobFolder, error: &Error) -> Result<boo
 
 /// Marks a backup to a pipe as finished with `error`, and deletes its journal: the reader of the pipe is gone, so
 /// nobody can resume the job. Returns the error with a hint.
-fn close_undelivered_job(folder: &JobFolder, error: Error) -> Result<Error> {
+fn close_job_after_pipe_failure(folder: &JobFolder, error: Error) -> Result<Error> {
     folder.update_state(|state| {
         state.is_done = true;
         state.exit_code = Some(error.kind().exit_code());

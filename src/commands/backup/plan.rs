@@ -40,7 +40,7 @@ pub(super) fn build_backup_plan(
     }
     .field("format", request.format.name());
     plan.field("compression", request.codec.name());
-    request.subset.add_partial_count_to_plan(
+    request.subset.add_object_count_to_plan(
         &mut plan,
         seen.count,
         selected,

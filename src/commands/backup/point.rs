@@ -24,7 +24,8 @@ use crate::catalog::{
 use crate::commands::inventory::new_archives::NewArchives;
 use crate::commands::inventory::points::HistoryKey;
 use crate::commands::inventory::{
-    DestinationContents, encode_restore_point_notes, unread_tenants, user_selection_text,
+    DestinationContents, describe_backup_filters, encode_restore_point_notes,
+    tenants_not_read_by_backup,
 };
 use crate::commands::live::source::InspectedSource;
 use crate::commands::request::BackupOptions;
@@ -44,13 +45,13 @@ impl BackupOptions {
     }
 
     /// The user's selection as the text that the catalogue entry of the archive will have.
-    pub(super) fn selection_text(&self) -> String {
+    pub(super) fn selection_text_for_catalogue(&self) -> String {
         let mut options = Options::default();
         self.copy_selection_to_header(&mut options);
         if self.encrypt_to.is_some() {
             options = options.as_shown_encrypted();
         }
-        user_selection_text(&options)
+        describe_backup_filters(&options)
     }
 }
 
@@ -77,7 +78,7 @@ impl EarlierArchives<'_> {
 
     /// Finds the holders of the tenants that the job may leave out. With `--activate-every`, also decides which inactive
     /// tenants are due. `definition` is the schema of the new archive.
-    pub fn prepare_restore_point(
+    pub fn find_holders_and_due_tenants(
         &self,
         seen: &InspectedSource,
         marks: &[RestoreMark],
@@ -103,7 +104,8 @@ impl EarlierArchives<'_> {
                 let holders = earlier.tenants.values().filter_map(RecordedTenant::holder);
                 reliable.extend(holders.map(|it| &**it));
                 reliable.retain(|it| {
-                    is_holder_recent(it, every) && is_holder_usable(&stock, it, lineage, definition)
+                    is_holder_younger_than(it, every)
+                        && is_holder_usable(&stock, it, lineage, definition)
                 });
             }
             let may_rest = |it: &Tenant| {
@@ -147,10 +149,10 @@ impl EarlierArchives<'_> {
     ) -> Result<PointRecord> {
         let key = HistoryKey {
             collection: self.request.collection.as_str(),
-            cluster: self.request.labels.label_or_address(self.address),
-            selection: &self.request.selection_text(),
+            cluster: self.request.labels.cluster_label_or_address(self.address),
+            selection: &self.request.selection_text_for_catalogue(),
         };
-        let tenants = seen.selected_tenants_and_other_count().0;
+        let tenants = seen.selected_tenants_and_unselected_count().0;
         let tenants = tenants.iter().map(|it| TenantHash::from_name(&it.name));
         let mut earlier = stock.find_holders_of_tenants(key, tenants)?;
         earlier.apply_marks(marks, self.address, |it| {
@@ -175,15 +177,15 @@ impl EarlierArchives<'_> {
         };
         let history = stock.holdings.history_of(
             self.request.collection.as_str(),
-            self.request.labels.label_or_address(self.address),
-            &self.request.selection_text(),
+            self.request.labels.cluster_label_or_address(self.address),
+            &self.request.selection_text_for_catalogue(),
         );
         history.iter().position(is_own).is_some_and(|nth| nth > 0)
     }
 }
 
 /// True if the backup of the `holder` started less than `every` ago.
-fn is_holder_recent(holder: &ArchiveRef, every: Duration) -> bool {
+fn is_holder_younger_than(holder: &ArchiveRef, every: Duration) -> bool {
     let age = Timestamp::now().duration_since(holder.started);
     age > -CLOCK_TOLERANCE && age.unsigned_abs() < every
 }
@@ -205,7 +207,9 @@ fn is_holder_usable(
         summary,
         ..
     } = &stock.holdings.archives[place];
-    let outline = stock.listing.outline(&stock.listing.archives[place]);
+    let outline = stock
+        .listing
+        .outline_of_archive(&stock.listing.archives[place]);
     let has_recipients = match (&outline.features.encryption, &lineage.recipients) {
         (Some(theirs), Some(ours)) => {
             theirs.recipients == *ours || outline.key_files.contains(&ours.key_file())
@@ -225,7 +229,7 @@ fn is_holder_usable(
 
 impl Backup<'_> {
     /// The handle that reads the collection's earlier archives at the destination. Creating the handle reads nothing.
-    pub(super) fn earlier_archives<'a>(&'a self, address: &'a str) -> EarlierArchives<'a> {
+    pub(super) fn earlier_archives_reader<'a>(&'a self, address: &'a str) -> EarlierArchives<'a> {
         EarlierArchives {
             session: self.session,
             request: &self.request,
@@ -237,7 +241,7 @@ impl Backup<'_> {
 
     /// Returns the notes for the archive's trailer that hold the summary and the record of its restore point. There are
     /// none if an earlier release has started the job. `definition` is the last schema of the collection.
-    pub(super) fn restore_point_notes(
+    pub(super) fn restore_point_notes_for_trailer(
         &self,
         job: &Job,
         tenants: &ArchivedTenants,
@@ -254,7 +258,7 @@ impl Backup<'_> {
             None if left_out.is_empty() => PointRecord::default(),
             // A tenant was deactivated or offloaded before the job could read it.
             None => {
-                let earlier = self.earlier_archives(&address);
+                let earlier = self.earlier_archives_reader(&address);
                 let mut marks = earlier.read_restore_marks()?;
                 marks.retain(|it| start.seen_marks.contains(&it.id));
                 earlier.find_tenant_holders(
@@ -299,7 +303,7 @@ impl Backup<'_> {
         tenants: &ArchivedTenants,
     ) -> Result<(BTreeMap<TenantHash, ReadTenant>, BTreeMap<TenantHash, bool>)> {
         let offloaded = BTreeSet::from_iter(self.seen.offloaded.iter().map(String::as_str));
-        let left_out = unread_tenants(&self.seen.skipped, &tenants.states).into_iter();
+        let left_out = tenants_not_read_by_backup(&self.seen.skipped, &tenants.states).into_iter();
         let left_out = left_out.map(|it| (TenantHash::from_name(it), offloaded.contains(it)));
         let left_out = BTreeMap::from_iter(left_out);
         let counts = self.archived_counts_by_tenant(job)?;

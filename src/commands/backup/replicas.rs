@@ -18,7 +18,7 @@ const CHECKED: Note<bool> = Note::named("pages checked");
 
 impl Backup<'_> {
     /// The handle to the job's record of how certain it is that the read saw the objects of all replicas.
-    pub(super) fn assurance_record(&self) -> AssuranceRecord<'_> {
+    pub(super) fn assurance_record_handle(&self) -> AssuranceRecord<'_> {
         AssuranceRecord {
             session: self.session,
             client: &self.client,
@@ -48,7 +48,10 @@ impl Backup<'_> {
             )
             .await
         };
-        self.seen.presence.retry_after_tenant_changes(list).await
+        self.seen
+            .presence
+            .retry_request_if_tenants_changed(list)
+            .await
     }
 
     /// A source that lists the ids of all objects in the active tenants, selected or not.
@@ -61,21 +64,21 @@ impl Backup<'_> {
     /// True if this attempt has listed the ids of all objects that the job has `read`, as a first attempt always has. A
     /// resumed attempt with blocked writes lists the ids again if the server's count, `counted`, differs from `read`,
     /// because that count may include deletions that replicas have missed. Any other resumed attempt returns false.
-    async fn confirm_all_ids_listed(&self, counted: Option<u64>, read: u64) -> Result<bool> {
+    async fn has_attempt_listed_all_ids(&self, counted: Option<u64>, read: u64) -> Result<bool> {
         if self.resumed == 0 || self.request.block_writes.is_none() || counted == Some(read) {
             return Ok(self.resumed == 0);
         }
         self.client.clear_evidence(&self.request.collection);
         let policy = self.session.context().policy.apart();
         let (listed, _) =
-            reconcile::count_objects_with_examples(&policy, &self.active_tenants_id_source(), 0)
+            reconcile::count_objects_and_list_first(&policy, &self.active_tenants_id_source(), 0)
                 .await?;
         Ok(listed == read)
     }
 
     /// Forgets what the client has seen of stale replicas, and records whether this attempt compares replicas. Call it
     /// before the attempt reads its first page. `is_first` is true if nothing that earlier attempts have read counts.
-    pub(super) fn reset_replica_evidence(&self, is_first: bool) -> Result<()> {
+    pub(super) fn reset_stale_replica_tracking(&self, is_first: bool) -> Result<()> {
         self.client.clear_evidence(&self.request.collection);
         self.record_whether_replicas_compared(is_first)
     }
@@ -103,7 +106,7 @@ impl Backup<'_> {
         read: u64,
     ) -> Result<()> {
         let (client, name) = (&self.client, &self.request.collection);
-        let record = self.assurance_record();
+        let record = self.assurance_record_handle();
         if client.replication(name).is_none()
             || self.request.schema_only
             || record.recorded_read_assurance()?.is_some()
@@ -113,12 +116,12 @@ impl Backup<'_> {
         if CHECKED.of(&self.folder.state()?)? != Some(true) {
             return record.record_and_warn_if_unproven(Some(Assurance::OneReplica));
         }
-        let has_listed_all = Box::pin(self.confirm_all_ids_listed(counted, read)).await?;
+        let has_listed_all = Box::pin(self.has_attempt_listed_all_ids(counted, read)).await?;
         let evidence = client.evidence(name);
         let misses_a_node = counted.is_some_and(|count| evidence.misses_a_node(read, count));
         let has_all_ids = !evidence.needs_count && has_listed_all && !misses_a_node;
         let is_old = self.request.block_writes.is_some()
-            || self.resumed == 0 && evidence.newest < self.start_millis_on_server()?;
+            || self.resumed == 0 && evidence.newest < self.job_start_in_server_millis()?;
         let is_counted = counted == Some(read)
             && is_old
             && client.counts_majority()
@@ -136,7 +139,7 @@ impl Backup<'_> {
     /// Returns a sentence that says that the archive is not proven to have the objects of all replicas. Returns `None`
     /// if that is proven, or if this backup needs no such proof to be complete.
     pub(super) fn describe_unproven_read(&self) -> Result<Option<String>> {
-        let record = self.assurance_record();
+        let record = self.assurance_record_handle();
         let is_needed = self.request.block_writes.is_some()
             || record.verdict_on_read_completeness()? != Verdict::Complete;
         let why = "it is not proven that the archive has the objects of all replicas";

@@ -77,7 +77,7 @@ impl SafetyBackup {
     }
 
     /// Lowers `last_update` to just before the earliest change in the `live` collection that the archive lacks.
-    pub async fn cap_last_update_before_changes(
+    pub async fn lower_cutoff_before_unarchived_changes(
         &mut self,
         session: &Session,
         live: &CollectionSource,

@@ -3,10 +3,10 @@
 //! An inactive tenant is never cut, because one share would deactivate it while another reads it.
 
 use crate::archive::List;
-use crate::commands::backup::base_and_keys::job_workspace;
+use crate::commands::backup::base_and_keys::archive_workspace_of_job;
 use crate::commands::backup::job::Backup;
 use crate::commands::live::handle::Fields;
-use crate::commands::session::shares::planned_lanes_and_shares;
+use crate::commands::session::shares::choose_lane_and_share_counts;
 use crate::error::Result;
 use crate::event::Event;
 use crate::job::{Bounds, Member};
@@ -16,9 +16,12 @@ impl Backup<'_> {
     /// The ranges of keys into which the backup is divided for its shares; `None` unless this attempt plans a
     /// partitioned job.
     pub(super) async fn plan_lanes_for_shares(&self) -> Result<Option<Vec<(Member, Bounds)>>> {
-        let wanted = self.differential_counts()?.map(|survey| survey.wanted);
+        let wanted = self
+            .change_counts_if_differential()?
+            .map(|survey| survey.wanted);
         let objects = wanted.unwrap_or(self.seen.count);
-        let Some(numbers) = planned_lanes_and_shares(&self.state, &self.session.tuning, objects)?
+        let Some(numbers) =
+            choose_lane_and_share_counts(&self.state, &self.session.tuning, objects)?
         else {
             return Ok(None);
         };
@@ -29,15 +32,17 @@ impl Backup<'_> {
             Some(wanted) => self.divide_changed_keys_into_ranges(wanted, numbers.0)?,
             None => {
                 let seen = &self.seen;
-                let ranges = seen.presence.retry_after_tenant_changes(|| async move {
-                    let mut counts = seen.counts.clone();
-                    counts.retain(|it| seen.presence.is_active(&it.0));
-                    let source = seen
-                        .live
-                        .new_object_source(Fields::Keys, seen.chosen.clone())
-                        .counted(counts);
-                    source.even_ranges(&seen.live.policy, numbers).await
-                });
+                let ranges = seen
+                    .presence
+                    .retry_request_if_tenants_changed(|| async move {
+                        let mut counts = seen.counts.clone();
+                        counts.retain(|it| seen.presence.is_active(&it.0));
+                        let source = seen
+                            .live
+                            .new_object_source(Fields::Keys, seen.chosen.clone())
+                            .counted(counts);
+                        source.even_ranges(&seen.live.policy, numbers).await
+                    });
                 self.session.stop.cuts_short(ranges).await?
             }
         };
@@ -48,13 +53,17 @@ impl Backup<'_> {
     fn divide_changed_keys_into_ranges(&self, count: u64, lanes: u32) -> Result<Vec<Bounds>> {
         let lane_of = |at: u64| u128::from(at) * u128::from(lanes) / u128::from(count.max(1));
         let mut cuts = Vec::new();
-        for (at, entry) in (0..).zip(job_workspace(&self.folder).list(List::Wanted)?.after(None)) {
+        for (at, entry) in (0..).zip(
+            archive_workspace_of_job(&self.folder)
+                .list(List::Wanted)?
+                .after(None),
+        ) {
             let mut key = entry?.key;
             if self.seen.to_activate.contains(&key.tenant) {
                 key.id = ObjectId::MAX;
             }
             cuts.extend((at + 1 < count && lane_of(at + 1) > lane_of(at)).then_some(key));
         }
-        Ok(Bounds::from_cuts(cuts))
+        Ok(Bounds::divide_all_keys_at(cuts))
     }
 }

@@ -37,7 +37,7 @@ pub(super) fn record_source_fingerprint(
     let objects = objects.map(|it| format!("{} {}", it.key, it.created));
     let traits = [
         tenant_name_fingerprints(session, address, seen),
-        lowest_hashes(objects),
+        hash_and_keep_lowest(objects),
     ];
     TRAITS.set(state, &traits.concat().join(" "));
 }
@@ -63,11 +63,11 @@ pub(super) fn tenant_name_fingerprints(
         .tenants
         .iter()
         .map(|it| format!("{writer} {}", it.name));
-    lowest_hashes(tenants)
+    hash_and_keep_lowest(tenants)
 }
 
 /// Computes a short hash of each text, and returns the [`MOST`] lowest hashes in sorted order.
-fn lowest_hashes(texts: impl Iterator<Item = String>) -> Vec<String> {
+fn hash_and_keep_lowest(texts: impl Iterator<Item = String>) -> Vec<String> {
     let hash = |text: String| {
         format!(
             "{}{}",

@@ -16,7 +16,7 @@ use crate::pipe::{Appetite, Applied, Mask, Masked, Page, Sink};
 use crate::sync::Mutex;
 
 /// The document that a running backup sends to a pipe.
-pub(super) struct Stream {
+pub(super) struct PipedDocument {
     document: Arc<StreamedDocument>,
     /// The pipe. It is locked while a batch is added and sent, so that the reader gets the frames in order.
     delivery: tokio::sync::Mutex<Delivery>,
@@ -27,9 +27,9 @@ pub(super) struct Stream {
     pub sealed: OnceLock<(Trailer, String)>,
 }
 
-impl Stream {
+impl PipedDocument {
     pub fn new(header: &Header, codec: Codec, delivery: Delivery) -> Self {
-        Stream {
+        PipedDocument {
             document: Arc::new(StreamedDocument::new(header, codec)),
             delivery: delivery.into(),
             local_receipts: Mutex::default(),
@@ -41,7 +41,7 @@ impl Stream {
     pub async fn seal_and_send_ending(&self, receipts: &[&Receipt], ending: &Ending) -> Result<()> {
         let delivery = self.delivery.lock().await;
         let sealed = self.document.seal(receipts, ending)?;
-        delivery.send(self.document.take()).await?;
+        delivery.send_archive_bytes(self.document.take()).await?;
         self.sealed.get_or_init(|| sealed);
         Ok(())
     }
@@ -49,7 +49,7 @@ impl Stream {
 
 /// The sink of a backup to a pipe. It writes each batch to the piped document and to a local archive.
 pub(super) struct StreamSink {
-    stream: Arc<Stream>,
+    stream: Arc<PipedDocument>,
     sent: ArchiveSink,
     local: ArchiveSink,
     keeps: ContentsMask,
@@ -83,7 +83,7 @@ impl StreamSink {
     /// A sink that sends each batch to `stream` and writes it to the `local` archive. Without `keeps_contents`, the
     /// local archive gets only ids and times.
     pub fn new(
-        stream: &Arc<Stream>,
+        stream: &Arc<PipedDocument>,
         local: ArchiveSink,
         keeps_contents: bool,
         watch: Option<Arc<BlockWatch>>,
@@ -131,9 +131,9 @@ impl Sink for StreamSink {
         }
         let delivery = self.stream.delivery.lock().await;
         let applied = self.sent.apply(&mut batch.sent).await?;
-        let sent = delivery.send(self.stream.document.take());
+        let sent = delivery.send_archive_bytes(self.stream.document.take());
         match &self.watch {
-            Some(watch) => watch.within_time_limit(sent).await?,
+            Some(watch) => watch.run_within_time_limit(sent).await?,
             None => sent.await?,
         }
         Ok(applied)

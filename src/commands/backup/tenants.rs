@@ -141,7 +141,11 @@ impl Backup<'_> {
 
     /// The tenants with the states that they had at the start of the job, in the form for the archive.
     pub(super) fn tenant_states_at_start(&self) -> ArchivedTenants {
-        let tenants = self.seen.selected_tenants_and_other_count().0.into_iter();
+        let tenants = self
+            .seen
+            .selected_tenants_and_unselected_count()
+            .0
+            .into_iter();
         ArchivedTenants {
             states: tenants
                 .map(|it| to_archived_tenant_state(&it.name, it.status))
@@ -169,10 +173,10 @@ impl Backup<'_> {
         let (mut states, mut deleted, mut changed, mut unfinished) =
             (Vec::new(), Vec::new(), Vec::new(), Vec::new());
         let mut woken = Vec::new();
-        for TenantState { name, status } in self.seen.selected_tenants_and_other_count().0 {
+        for TenantState { name, status } in self.seen.selected_tenants_and_unselected_count().0 {
             let (tenant, now) = (Tenant::named(name), now.remove(name).unwrap_or(*status));
             let objects = held.remove(&tenant).unwrap_or(0);
-            let expected = self.expected_objects_of_tenant(roster.as_ref(), &tenant);
+            let expected = self.expected_object_count_of_tenant(roster.as_ref(), &tenant);
             // A tenant that was read is archived as active or inactive, because one that an archive calls offloaded is
             // not restored.
             let mut state = to_archived_tenant_state(
@@ -231,18 +235,18 @@ impl Backup<'_> {
             )?;
         }
         let notes = [
-            describe_tenants_if_any(
+            count_and_names_message(
                 &created,
                 "created while the backup ran, and not in the archive",
             ),
-            describe_tenants_if_any(&deleted, "deleted while the backup ran"),
-            describe_tenants_if_any(&changed, "activated or deactivated while the backup ran"),
+            count_and_names_message(&deleted, "deleted while the backup ran"),
+            count_and_names_message(&changed, "activated or deactivated while the backup ran"),
         ];
         Ok(Some(ArchivedTenants {
             states,
             woken,
             notes: notes.into_iter().flatten().collect(),
-            doubt: describe_tenants_if_any(
+            doubt: count_and_names_message(
                 &unfinished,
                 "deactivated while the backup ran, and possibly incomplete in the archive",
             ),
@@ -251,7 +255,11 @@ impl Backup<'_> {
 
     /// The number of objects that the archive must hold of a tenant which has become unreadable, if it is to count as
     /// complete. One object is expected if the tenant was not counted, and at most one if a filter selects objects.
-    fn expected_objects_of_tenant(&self, roster: Option<&TenantRoster>, tenant: &Tenant) -> u64 {
+    fn expected_object_count_of_tenant(
+        &self,
+        roster: Option<&TenantRoster>,
+        tenant: &Tenant,
+    ) -> u64 {
         let counted = roster.and_then(|it| it.object_count_at_start(tenant));
         let expected = counted.unwrap_or(1);
         match self.selection.selects_objects() {
@@ -299,7 +307,7 @@ impl Backup<'_> {
     /// The number of objects that the archive restores in each tenant that has any.
     pub(super) fn archived_counts_by_tenant(&self, job: &Job) -> Result<BTreeMap<Tenant, u64>> {
         let mut counts = BTreeMap::<Tenant, u64>::new();
-        if self.differential_counts()?.is_some() {
+        if self.change_counts_if_differential()?.is_some() {
             for entry in self.archive_index_entries(job)? {
                 *counts.entry(entry?.key.tenant).or_default() += 1;
             }
@@ -340,7 +348,7 @@ impl Backup<'_> {
         let mut skipped = self.seen.skipped.len();
         if self.request.inactive == Inactive::Activate {
             let refused = Vec::from_iter(skipped_due_tenants(&self.seen, self.due.as_ref()));
-            missing.extend(describe_tenants_if_any(
+            missing.extend(count_and_names_message(
                 &refused,
                 "inactive and not in the archive, because the server's OPERATIONAL_MODE refuses to activate tenants",
             ));
@@ -378,7 +386,7 @@ impl Backup<'_> {
                 .chosen
                 .iter()
                 .filter(|it| self.seen.presence.is_deleted_or_unreadable(it));
-            missing.extend(describe_tenants_if_any(
+            missing.extend(count_and_names_message(
                 &Vec::from_iter(absent.map(Tenant::as_str)),
                 "not compared with the archive",
             ));
@@ -388,7 +396,7 @@ impl Backup<'_> {
 }
 
 /// Returns the number of tenants in `names`, followed by `what` and some of the names; `None` if there are none.
-fn describe_tenants_if_any(names: &[&str], what: &str) -> Option<String> {
+fn count_and_names_message(names: &[&str], what: &str) -> Option<String> {
     (!names.is_empty()).then(|| {
         format!(
             "{} {what}: {}",

@@ -10,7 +10,7 @@ use crate::commands::backup::{BackupOperation, lease, second_attempt};
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::identity::{
     self, CollectionAge, IdentityDoubt, IdentityMarks, IsSameCollection, Resumption,
-    decide_resumption, identify_collection, identify_collection_activating_tenants,
+    decide_whether_job_resumes, identify_collection, identify_collection_activating_tenants,
     moved_flag_vouches_for_collection, record_server_address_if_moved, user_vouches_at_job_address,
 };
 use crate::commands::live::obligations;
@@ -66,7 +66,7 @@ impl BackupOperation<'_> {
                 {
                     Resumption::PlanAgain
                 }
-                same => decide_resumption(session, (state, client), same, true)?,
+                same => decide_whether_job_resumes(session, (state, client), same, true)?,
             };
             if next == Resumption::PlanAgain {
                 earlier.fate = replaced(format!(
@@ -125,22 +125,24 @@ impl BackupOperation<'_> {
     /// The handle to the file at the destination which tells `status` that an unfinished backup of this collection was
     /// discarded although it was to activate tenants. `None` if this backup saves only a part of the collection, or
     /// goes to a pipe.
-    pub(super) fn dropped_backup_mark(&self) -> Option<DroppedBackup> {
+    pub(super) fn dropped_backup_file_handle(&self) -> Option<DroppedBackup> {
         let request = self.request;
-        let cluster = request.labels.label_or_address(self.client.address());
+        let cluster = request
+            .labels
+            .cluster_label_or_address(self.client.address());
         let is_whole = !request.schema_only
             && request.delivery.is_none()
-            && request.selection_text().is_empty();
+            && request.selection_text_for_catalogue().is_empty();
         is_whole.then(|| DroppedBackup::of(&short_name(request.collection.as_str()), cluster))
     }
 
     /// Writes a file at the destination that tells `status` that the `earlier` job was discarded. It does so only if
     /// that job was to activate tenants, and this backup activates none.
-    pub(super) fn record_dropped_activating_backup(&self, earlier: &Earlier) -> Result<()> {
+    pub(super) fn record_if_tenant_activation_dropped(&self, earlier: &Earlier) -> Result<()> {
         let is_dropped = earlier.fate != Fate::Restarts
             && Inactive::job_activates_tenants(&earlier.state.spec.identity)
             && self.request.inactive != Inactive::Activate;
-        match self.dropped_backup_mark().filter(|_| is_dropped) {
+        match self.dropped_backup_file_handle().filter(|_| is_dropped) {
             Some(dropped) => dropped.save(&*self.storage, earlier.state.job.as_str()),
             None => Ok(()),
         }

@@ -77,7 +77,7 @@ struct WatchedObjects(Arc<dyn Walk>, Arc<MemberWatch>);
 
 impl Walk for WatchedObjects {
     fn walk(&self, visit: &mut dyn Visit) -> Result<()> {
-        self.0.walk(&mut Watching {
+        self.0.walk(&mut MemberWatchVisitor {
             watch: &self.1,
             declared: Declared::of(&self.1.definition)?,
             visit,
@@ -86,13 +86,13 @@ impl Walk for WatchedObjects {
 }
 
 /// The visitor with which a [`MemberWatch`] sees each property and vector on its way to the visitor `visit`.
-struct Watching<'a> {
+struct MemberWatchVisitor<'a> {
     watch: &'a MemberWatch,
     declared: Declared,
     visit: &'a mut dyn Visit,
 }
 
-impl Visit for Watching<'_> {
+impl Visit for MemberWatchVisitor<'_> {
     fn object(&mut self, key: &Key, times: Times) -> Result<()> {
         self.visit.object(key, times)
     }
@@ -148,7 +148,7 @@ impl Backup<'_> {
         let state = self.folder.state()?;
         let has_seen_all = !self.request.schema_only
             && !SHARES.is_in(&state)
-            && self.differential_counts()?.is_none();
+            && self.change_counts_if_differential()?.is_none();
         let has_none = UNDECLARED.of(&state)?.is_some_and(|it| it.is_empty());
         Ok((has_seen_all && has_none).then(|| Trailer::ONLY_DECLARED.to_owned()))
     }

@@ -72,9 +72,8 @@ impl Verb for Backup<'_> {
                 }
                 facts.set_created_archive(created);
             }
-            Stage::LookAgain => {
-                facts.set_final_inspection(self.inspect_after_reading(job, &facts).await?)
-            }
+            Stage::LookAgain => facts
+                .set_final_inspection(self.inspect_collection_after_reading(job, &facts).await?),
             // This seal only lets the comparison of the ids read the archive.
             Stage::Seal
                 if self.counts_prove_completeness(job, &facts)? && !self.is_replicated() => {}
@@ -82,10 +81,10 @@ impl Verb for Backup<'_> {
             Stage::Compare => {
                 facts.set_id_comparison(self.compare_ids_if_needed(job, &facts).await?);
                 facts.tenants = self.decide_archived_tenant_states(job).await?;
-                facts.distinct_ids = self.count_selected_ids_found(job, &facts).await?;
+                facts.distinct_ids = self.count_requested_ids_found(job, &facts).await?;
             }
             Stage::SealAgain => {
-                self.seal_archive(job, &facts, Some(facts.id_comparison()?.census))?
+                self.seal_archive(job, &facts, Some(facts.recorded_id_comparison()?.census))?
             }
             Stage::Publish => self.publish_archive(&facts)?,
             Stage::Verify => {
@@ -100,7 +99,7 @@ impl Verb for Backup<'_> {
         replicas::record_missing_replicas(self.session, &self.client, &self.folder)?;
         // Writes are blocked here, too, because an earlier attempt may have run the stage that creates the archive.
         self.block_writes_if_requested().await?;
-        if let Some(survey) = self.differential_counts()? {
+        if let Some(survey) = self.change_counts_if_differential()? {
             self.record_whether_replicas_compared(false)?;
             let unfinished = self.open_unfinished_archive(facts)?;
             let sink = unfinished.reopen(&job.receipts_in_order(), self.sink_options())?;
@@ -108,14 +107,14 @@ impl Verb for Backup<'_> {
             let ends = Ends::new(source, sink).expecting(Some(survey.wanted));
             return Ok(ends.with_lanes(self.plan_lanes_for_shares().await?));
         }
-        self.reset_replica_evidence(job.receipts.is_empty())?;
+        self.reset_stale_replica_tracking(job.receipts.is_empty())?;
         let tenants = if !self.request.schema_only {
             self.seen.chosen.clone()
         } else {
             Vec::new()
         };
         let source = self.tenant_activating_source(tenants, self.seen.fields, &self.seen.counts);
-        let source = source.with_unselected_counter(self.unselected.clone());
+        let source = source.with_unselected_object_counter(self.unselected.clone());
         let source =
             source.with_read_counts_from_receipts(&job.receipts_in_order(), &self.selection);
         let source = self.wrap_with_block_watch(source);
@@ -134,7 +133,7 @@ impl Verb for Backup<'_> {
     }
 
     fn summary(&self, job: &Job, facts: &BackupFacts) -> Result<Summary> {
-        let compared = facts.id_comparison()?;
+        let compared = facts.recorded_id_comparison()?;
         let is_filtered = !self.selection.filters.is_empty();
         let mut notes = describe_changes_during_backup(job, facts, compared.census, is_filtered);
         let tenants = facts
@@ -143,7 +142,10 @@ impl Verb for Backup<'_> {
             .unwrap_or_else(|| self.tenant_states_at_start());
         let missing_tenants = self.describe_missing_tenants(&tenants, &mut notes);
         let whole = Tally {
-            accepted: job.tally.accepted + self.differential_counts()?.map_or(0, |it| it.unchanged),
+            accepted: job.tally.accepted
+                + self
+                    .change_counts_if_differential()?
+                    .map_or(0, |it| it.unchanged),
             ..job.tally
         };
         notes.extend(
@@ -162,7 +164,7 @@ impl Verb for Backup<'_> {
         let is_whole = job.tally.rejected == 0
             && left_out.is_empty()
             && describe_why_aliases_missing(facts).is_none()
-            && facts.final_inspection()?.interrupted.is_none();
+            && facts.recorded_final_inspection()?.interrupted.is_none();
         notes.extend(left_out);
         if let Some(job) = FILLER.of(&self.state)? {
             notes.push(format!(
@@ -171,14 +173,14 @@ impl Verb for Backup<'_> {
                 printed::jobs_cancel(&job)
             ));
         }
-        notes.extend(self.assurance_record().unproven_read_message()?);
+        notes.extend(self.assurance_record_handle().unproven_read_message()?);
         let mut verdict = match (compared.census.lost, is_whole) {
             (0, true) => Verdict::Complete,
             (0, false) => Verdict::Incomplete,
             _ => Verdict::Different,
         };
         if stage::WANTED.is_in(&self.folder.state()?) {
-            let found = facts.verification()?;
+            let found = facts.recorded_verification()?;
             notes.extend(found.findings.iter().cloned());
             verdict = verdict.max(found.verdict);
         }

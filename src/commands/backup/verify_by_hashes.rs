@@ -10,7 +10,7 @@ use crate::commands::backup::job::Backup;
 use crate::commands::backup::versions::LiveVersion;
 use crate::commands::compare::diff::{Change, LATE, LackingPart, SinceBackup};
 use crate::commands::compare::verify::stage::Verification;
-use crate::commands::listing::key_merge::{Following, KeyMerge, Pair};
+use crate::commands::listing::key_merge::{KeyMerge, KeysAfter, Pair};
 use crate::commands::live::progress::ListedObjects;
 use crate::count::{counted, grouped};
 use crate::error::Result;
@@ -44,15 +44,15 @@ struct ComparedHashes {
 
 impl ComparedHashes {
     /// Adds the first of the `hashes` to the sum for the archive, and the second to the sum for the collection.
-    fn add_to_digests(&mut self, hashes: [[u8; 32]; 2]) {
+    fn add_to_hash_sums(&mut self, hashes: [[u8; 32]; 2]) {
         for (sum, hash) in self.digests.iter_mut().zip(hashes) {
             *sum = Digest(*sum).plus(Digest(hash)).0;
         }
     }
 
     /// Adds the findings of a `later` range of keys to these findings.
-    fn add(&mut self, later: ComparedHashes) {
-        self.add_to_digests(later.digests);
+    fn merge_later_range(&mut self, later: ComparedHashes) {
+        self.add_to_hash_sums(later.digests);
         self.objects += later.objects;
         self.differences += later.differences;
         self.lacking += later.lacking;
@@ -61,7 +61,7 @@ impl ComparedHashes {
         for (why, count) in later.explained {
             *self.explained.entry(why).or_default() += count;
         }
-        self.listed.add_later_part(later.listed);
+        self.listed.merge_later_listing(later.listed);
     }
 
     fn compare_and_count_object(
@@ -76,7 +76,7 @@ impl ComparedHashes {
             Pair::Both(old, now) => (Some(old), Some(now), Change::Different),
         };
         let hashes = [archived.map(|it| it.hash), live.and_then(|it| it.hash)];
-        self.add_to_digests(hashes.map(Option::unwrap_or_default));
+        self.add_to_hash_sums(hashes.map(Option::unwrap_or_default));
         self.objects += u64::from(live.is_some());
         if archived.is_some() && hashes[0] == hashes[1] {
             return;
@@ -85,7 +85,7 @@ impl ComparedHashes {
             created: 0,
             updated: it.updated,
         });
-        match since.explain_difference(change, key, [then, live.map(|it| it.times)]) {
+        match since.reason_difference_is_harmless(change, key, [then, live.map(|it| it.times)]) {
             Some(why) => *self.explained.entry(why.to_owned()).or_default() += 1,
             None => {
                 self.differences += 1;
@@ -109,7 +109,7 @@ impl Backup<'_> {
         let mut found = ComparedHashes::default();
         let mut walk =
             progress.resume_key_walk(|(step, lacking): (ComparedHashes, LackingPart)| {
-                found.add(step);
+                found.merge_later_range(step);
                 since.lacking.add_earlier_findings(lacking);
             })?;
         if walk.remaining_keys().is_none() {
@@ -118,7 +118,7 @@ impl Backup<'_> {
         let shape = Shape::of(&self.definition_at_start()?)?;
         let live = self.stream_live_versions(Some(shape), &walk, &found.listed)?;
         let mut pairs = KeyMerge::new(
-            Following::after_key(walk.cursor(), self.archive_index_entries(job)?),
+            KeysAfter::after_key(walk.cursor(), self.archive_index_entries(job)?),
             live,
         );
         let mut step = ComparedHashes::default();
@@ -127,16 +127,16 @@ impl Backup<'_> {
             if let Some((key, pair)) = &next {
                 step.compare_and_count_object(key, pair, since);
                 walk.count_key_as_work(key);
-                if !(pair.has_second() && walk.is_step_due()) {
+                if !(pair.is_in_second_stream() && walk.is_step_due()) {
                     continue;
                 }
             }
-            step.listed = pairs.streams_mut().1.take_listed_counts();
+            step.listed = pairs.streams_mut().1.take_object_counts_per_tenant();
             let lacking = since
                 .lacking
                 .findings_for_tenants(step.listed.counts.keys());
-            walk.record_step_until(next.as_ref().map(|it| &it.0), &(&step, lacking))?;
-            found.add(std::mem::take(&mut step));
+            walk.record_keys_done_through(next.as_ref().map(|it| &it.0), &(&step, lacking))?;
+            found.merge_later_range(std::mem::take(&mut step));
             self.session
                 .reporter
                 .notice(Notice::Counted(found.objects, None));
@@ -151,7 +151,7 @@ impl Backup<'_> {
         job: &Job,
         progress: &StageProgress,
     ) -> Result<Verification> {
-        let since = self.late_change_evidence()?;
+        let since = self.evidence_of_changes_since_start()?;
         let ComparedHashes {
             digests,
             objects,

@@ -58,7 +58,7 @@ impl Backup<'_> {
         walk: &KeyWalk,
         listed: &ListedObjects,
     ) -> Result<LiveVersions<'_>> {
-        listed.pass_evidence_to_client(&self.client, &self.request.collection);
+        listed.set_replica_evidence_in_client(&self.client, &self.request.collection);
         let fields = shape.as_ref().map_or(Fields::Keys, |_| self.seen.fields);
         let keys = self
             .selected_objects_source(Vec::new(), fields)
@@ -66,7 +66,7 @@ impl Backup<'_> {
         let most = Budget::of(keys.unwrap_or(PAGE.objects), PAGE.bytes);
         let mut source =
             self.tenant_activating_source(self.seen.chosen.clone(), fields, &self.seen.counts);
-        source = source.with_read_counts(&listed.counts);
+        source = source.with_earlier_read_counts(&listed.counts);
         if has_published_archive(&self.folder.state()?) {
             source = source.with_unreadable_tenant_handling(IfUnreadable::Ignore);
         }
@@ -95,8 +95,8 @@ pub(super) fn hash_objects(page: &Page, shape: &Arc<Shape>) -> Result<Vec<Indexe
 impl LiveVersions<'_> {
     /// Returns the number of objects in each tenant that the stream has listed since the last call, up to the object
     /// that it has handed out last.
-    pub fn take_listed_counts(&mut self) -> ListedObjects {
-        ListedObjects::from_counts_and_evidence(
+    pub fn take_object_counts_per_tenant(&mut self) -> ListedObjects {
+        ListedObjects::from_counts_and_replica_evidence(
             self.page.take_counts_by_tenant(),
             &self.live.client,
             &self.live.name,
@@ -134,7 +134,7 @@ impl KeyStream for LiveVersions<'_> {
             };
             let unselected = std::mem::take(&mut page.unselected);
             let versions = self.versions_of_page(page)?;
-            self.page.refill(versions, unselected);
+            self.page.replace_with_next_page(versions, unselected);
         }
     }
 }

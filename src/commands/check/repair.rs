@@ -16,8 +16,8 @@ use crate::commands::driver::{Driver, NewJob, Operation};
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::identity::check_server_address_unchanged;
 use crate::commands::live::indexes::{
-    CheckGaps, RepairRounds, UNSTABLE_INDEX_MESSAGE, has_nudged_vectors_to_undo, open_mender,
-    undo_nudges,
+    CheckGaps, RepairRounds, UNSTABLE_INDEX_MESSAGE, has_nudged_vectors_to_undo,
+    new_mender_with_recorded_doubts, undo_nudges,
 };
 use crate::commands::live::obligations;
 use crate::commands::live::permissions::{self, StepNeedingPermission};
@@ -81,7 +81,7 @@ pub(in crate::commands) async fn cancel_repair(
     let (client, state) = (server.new_client(Role::Target)?, folder.state()?);
     check_server_address_unchanged(session, &state, &client)?;
     undo_temporary_changes(session, &client, &folder).await?;
-    session::cancel::delete_job_with_note(session, folder, &state)
+    session::cancel::delete_job_and_tell_user(session, folder, &state)
 }
 
 /// Restores the vectors that the repair has left changed by one bit, and deactivates the tenants that it has activated.
@@ -149,7 +149,7 @@ fn build_displayed_plan(scan: &ScanPlan) -> Plan {
 impl Operation for RepairOperation<'_> {
     type Plan = ScanPlan;
 
-    fn job_key(&self) -> &Identity {
+    fn unfinished_job_lookup_key(&self) -> &Identity {
         &self.identity
     }
 
@@ -185,7 +185,11 @@ impl Operation for RepairOperation<'_> {
 
     async fn show_and_check_plan(&mut self, plan: &ScanPlan, _: Option<&Earlier>) -> Result<()> {
         self.show_plan_and_check_permissions(plan).await?;
-        self.standby = RepairedStandby::open(self.session, &self.client, &plan.definition)?;
+        self.standby = RepairedStandby::open_if_recorded_standby(
+            self.session,
+            &self.client,
+            &plan.definition,
+        )?;
         Ok(())
     }
 
@@ -223,7 +227,7 @@ impl Operation for RepairOperation<'_> {
     async fn run_job(&mut self, plan: ScanPlan, claimed: ClaimedJob) -> Result<Outcome> {
         let (session, folder) = (self.session, claimed.folder.clone());
         let mending = Mending {
-            mender: open_mender(&self.client, &folder, &plan.definition)?,
+            mender: new_mender_with_recorded_doubts(&self.client, &folder, &plan.definition)?,
             folder: folder.clone(),
             standby: self.standby.take(),
             follows_another: self.follows_another,

@@ -24,7 +24,7 @@ pub(super) struct Mending<'a> {
 
 impl Mending<'_> {
     /// Completes the interrupted writes of earlier attempts in these `tenants`, and flushes their indexes.
-    pub async fn finish_earlier_writes(
+    pub async fn finish_interrupted_writes_and_flush(
         &self,
         check: &IndexCheck<'_>,
         tenants: &BTreeSet<Tenant>,

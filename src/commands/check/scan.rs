@@ -183,7 +183,9 @@ impl<'a> Scan<'a> {
             self.check.checked_key_count(),
         );
         if let Some(mending) = self.mending {
-            mending.finish_earlier_writes(&self.check, &tenants).await?;
+            mending
+                .finish_interrupted_writes_and_flush(&self.check, &tenants)
+                .await?;
         }
         self.check.wait_for_indexing_queue(&tenants).await?;
         let source = self
@@ -194,7 +196,7 @@ impl<'a> Scan<'a> {
         loop {
             let found = Box::pin(
                 self.check
-                    .next_portion_of_findings(&mut keys, &mut |_| Ok(())),
+                    .find_next_missed_objects(&mut keys, &mut |_| Ok(())),
             )
             .await?;
             let is_last = found.is_none();
@@ -212,7 +214,7 @@ impl<'a> Scan<'a> {
             if has_failures && self.remove_no_longer_active_tenants(window).await? {
                 return Ok(false);
             }
-            self.report.add_misses(&misses);
+            self.report.add_objects_missed_by_search(&misses);
             for miss in misses {
                 (self.on_miss)(&miss)?;
                 self.reported = Some(miss.key);

@@ -41,7 +41,10 @@ pub(super) async fn back_up_before_clear(
             return Err(changed_since_backup_error(saved.unarchived, &saved.path));
         }
         saved
-            .cap_last_update_before_changes(session, &plan.source_of_ids_to_delete(request)?)
+            .lower_cutoff_before_unarchived_changes(
+                session,
+                &plan.source_of_ids_to_delete(request)?,
+            )
             .await?;
     }
     saved.announce_archive_path(session);
@@ -133,7 +136,7 @@ fn backup_options_for_clear(request: &ClearOptions, destination: &Path) -> Resul
 
 /// Builds the error for `--backup-to` on a resumed clear that began without it. A backup would now lack the objects
 /// that are already deleted.
-pub(super) fn late_backup_error(request: &ClearOptions, state: &State) -> Error {
+pub(super) fn backup_requested_too_late_error(request: &ClearOptions, state: &State) -> Error {
     Error::new(
         Kind::Mismatch,
         format!(

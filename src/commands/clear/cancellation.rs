@@ -6,7 +6,7 @@ use crate::commands::clear::recreate::{Recreation, UndoOutcome};
 use crate::commands::live::identity::check_server_address_unchanged;
 use crate::commands::live::obligations;
 use crate::commands::session::Session;
-use crate::commands::session::cancel::{delete_job_with_note, drop_obligations_and_delete_job};
+use crate::commands::session::cancel::{delete_job_and_tell_user, drop_obligations_and_delete_job};
 use crate::commands::session::server::Server;
 use crate::error::{Kind, Result};
 use crate::event::Event;
@@ -17,7 +17,7 @@ use crate::weaviate::{Client, Role};
 
 /// Undoes what an unfinished clear has left on the server: deletes its scratch collection, and re-creates a collection
 /// that it has deleted, because only the job has that schema.
-pub(super) async fn undo_scratch_and_deletion(
+pub(super) async fn delete_scratch_and_recreate_collection(
     session: &Session,
     (folder, state): (&Arc<JobFolder>, &State),
     client: &Arc<Client>,
@@ -31,7 +31,7 @@ pub(super) async fn undo_scratch_and_deletion(
         is_vouched_for: session.is_moved,
     };
     let undone = recreation
-        .fulfil_all_obligations(&session.first_contact_policy())
+        .fulfil_all_obligations(&session.first_contact_retry_policy())
         .await?;
     if undone == UndoOutcome::Deletion {
         session.reporter.event(&Event::Note(&format!(
@@ -59,7 +59,7 @@ pub(super) fn close_job_keeping_schema(session: &Session, folder: &JobFolder) ->
 }
 
 /// Cancels an unfinished clear. A collection that it has deleted is re-created first.
-pub(in crate::commands) async fn cancel(
+pub(in crate::commands) async fn cancel_unfinished_clear(
     session: &Session,
     server: &Server,
     folder: JobFolder,
@@ -68,7 +68,8 @@ pub(in crate::commands) async fn cancel(
     if !folder.obligations()?.is_empty() {
         let client = server.new_client(Role::Target)?;
         check_server_address_unchanged(session, state, &client)?;
-        let undone = undo_scratch_and_deletion(session, (&folder, state), &client).await?;
+        let undone =
+            delete_scratch_and_recreate_collection(session, (&folder, state), &client).await?;
         obligations::undo_changes_of_cancelled_job(session, (&folder, state), &client).await?;
         if undone == UndoOutcome::Replaced {
             close_job_keeping_schema(session, &folder)?;
@@ -76,6 +77,6 @@ pub(in crate::commands) async fn cancel(
     }
     let state = &folder.state()?;
     drop_obligations_and_delete_job(folder, state, |folder| {
-        delete_job_with_note(session, folder, state)
+        delete_job_and_tell_user(session, folder, state)
     })
 }

@@ -11,7 +11,7 @@ use crate::weaviate::{self, Creatable, Quantizers, creatable_as_it_is};
 
 /// Returns the requests that re-create a collection with this schema. A collection with vector compression gets its
 /// settings for tenants in the first request, because applications may have written by the time of a later update.
-pub(super) fn creation_requests(definition: &Definition) -> Result<Creatable> {
+pub(super) fn requests_to_recreate_collection(definition: &Definition) -> Result<Creatable> {
     match Quantizers::of(definition)? {
         Some(_) => creatable_as_it_is(definition),
         None => weaviate::creatable(definition),

@@ -85,12 +85,12 @@ impl ClearFacts {
         require_stage_result(Stage::CountInactive, self.inactive.as_ref()).copied()
     }
 
-    pub fn set_remaining_objects(&mut self, left: ObjectsLeft) {
+    pub fn set_remaining_object_counts(&mut self, left: ObjectsLeft) {
         self.left = Some(left);
     }
 
     /// The recorded numbers of objects that remain after the clear. Fails if [`Stage::CountLeft`] has not finished.
-    pub fn remaining_objects(&self) -> Result<ObjectsLeft> {
+    pub fn remaining_object_counts(&self) -> Result<ObjectsLeft> {
         require_stage_result(Stage::CountLeft, self.left.as_ref()).copied()
     }
 }
@@ -104,7 +104,7 @@ mod tests {
     fn a_missing_count_is_damage_instead_of_zero() {
         let facts = ClearFacts::default();
         for error in [
-            facts.remaining_objects().err(),
+            facts.remaining_object_counts().err(),
             facts.inactive_object_count().err(),
         ] {
             assert_eq!(error.unwrap().kind(), Kind::JournalDamaged);

@@ -30,7 +30,7 @@ use super::live::identity::{IdentityGuard, check_server_address_unchanged};
 use super::live::obligations::blocked_writes::{self, open_backups_still_blocking_writes};
 use super::live::obligations::definition::SavedSchema;
 use super::request::{ClearInactive, ClearMethod, ClearOptions, Work};
-use super::session::cancel::delete_job_with_note;
+use super::session::cancel::delete_job_and_tell_user;
 use super::session::notes::SERVER_START_TIME;
 use super::session::question::{Question, Risk};
 use super::session::server::Server;
@@ -41,7 +41,7 @@ use crate::journal::{JobFolder, Note, Obligation, State};
 use crate::printed;
 use crate::weaviate::{Client, Role, TenantStatus};
 use archived_copy::ArchivedCopy;
-pub(super) use cancellation::cancel;
+pub(super) use cancellation::cancel_unfinished_clear;
 pub use plan::ClearPlan;
 pub(super) use plan::plan_clear;
 use recreate::{ConfirmedDeletion, Recreation};
@@ -72,7 +72,7 @@ const WRITES: &str = "writes";
 
 impl ClearInactive {
     /// Returns the name and value that record this choice in a job's identity; `None` for the default.
-    fn identity_setting(self) -> Option<(String, String)> {
+    fn to_job_identity_setting(self) -> Option<(String, String)> {
         let word = match self {
             ClearInactive::Refuse => return None,
             ClearInactive::Activate => "activated",
@@ -109,7 +109,7 @@ pub(super) fn job_identity_of_clear(request: &ClearOptions, method: ClearMethod)
     } else if method != ClearMethod::Auto {
         settings.push(("method".to_owned(), method.name().to_owned()));
     }
-    settings.extend(inactive.identity_setting());
+    settings.extend(inactive.to_job_identity_setting());
     if *with_new {
         settings.push((NEW.to_owned(), "deleted".to_owned()));
     }
@@ -165,7 +165,7 @@ struct ClearOperation<'a> {
 impl Operation for ClearOperation<'_> {
     type Plan = ClearPlan;
 
-    fn job_key(&self) -> &Identity {
+    fn unfinished_job_lookup_key(&self) -> &Identity {
         &self.key
     }
 
@@ -176,7 +176,7 @@ impl Operation for ClearOperation<'_> {
     /// Refuses to take over a clear that deletes the collection while its process may be alive. That process could
     /// still delete the re-created collection, with all that was written to it since.
     fn check_takeover_allowed(&self, job: &State) -> Result<()> {
-        if job.spec.identity.setting("method") == Some(ClearMethod::ById.name()) {
+        if job.spec.identity.setting_value("method") == Some(ClearMethod::ById.name()) {
             return Ok(());
         }
         let (id, name) = (&job.job, job.collection());
@@ -249,7 +249,7 @@ impl Operation for ClearOperation<'_> {
         Ok(plan)
     }
 
-    fn job_identity(&self, plan: &ClearPlan) -> Identity {
+    fn identity_of_planned_job(&self, plan: &ClearPlan) -> Identity {
         job_identity_of_clear(self.request, plan.method)
     }
 
@@ -279,7 +279,7 @@ impl Operation for ClearOperation<'_> {
     ) -> Result<()> {
         let lacks_backup = self.request.backup_to.is_some() && plan.archived.is_none();
         match earlier.filter(|it| it.will_be_resumed() && lacks_backup) {
-            Some(earlier) => Err(backup_first::late_backup_error(
+            Some(earlier) => Err(backup_first::backup_requested_too_late_error(
                 self.request,
                 &earlier.state,
             )),
@@ -324,7 +324,7 @@ impl Operation for ClearOperation<'_> {
         if folder.state()?.is_done {
             return Ok(());
         }
-        delete_job_with_note(self.session, folder, state)
+        delete_job_and_tell_user(self.session, folder, state)
     }
 
     fn options_to_record(&self) -> Work {
@@ -409,7 +409,7 @@ impl ClearOperation<'_> {
             plan.marks.save(folder)?;
             folder.save_definition(&kept)
         };
-        new.create(self.job_identity(plan), fill, |state| {
+        new.create(self.identity_of_planned_job(plan), fill, |state| {
             state.incarnation = Some(plan.incarnation.shards.clone());
             state.total = Some(plan.objects_to_delete_count());
             state.address = Some(plan.client.address().to_owned());

@@ -7,7 +7,7 @@ use crate::commands::clear::archived_copy::ArchivedCopy;
 use crate::commands::clear::collection_identity::identify_cleared_collection;
 use crate::commands::clear::method::{choose_method, usage_error};
 use crate::commands::clear::recreate::{self, UndoOutcome};
-use crate::commands::clear::selected_count::{CountedSelection, total_objects};
+use crate::commands::clear::selected_count::{CountedSelection, sum_object_counts};
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions, LAST_UPDATE};
 use crate::commands::earlier::Earlier;
 use crate::commands::live::handle::{CollectionHandle, Fields};
@@ -84,12 +84,16 @@ impl ClearPlan {
     pub(super) fn objects_to_delete_count(&self) -> u64 {
         self.selected
             .count
-            .unwrap_or_else(|| total_objects(&self.counts))
+            .unwrap_or_else(|| sum_object_counts(&self.counts))
     }
 
     /// True if this plan deletes nothing beyond the plan that the user was `shown`: it has the same tenants, and no
     /// more objects unless new ones are allowed.
-    pub(super) fn deletes_no_more_than(&self, shown: &ClearPlan, request: &ClearOptions) -> bool {
+    pub(super) fn stays_within_shown_plan(
+        &self,
+        shown: &ClearPlan,
+        request: &ClearOptions,
+    ) -> bool {
         let is_more = self.objects_to_delete_count() > shown.objects_to_delete_count();
         // A tenant that an unfinished job has activated is inactive again after the job was undone.
         let is_as_shown = |(now, shown): (&TenantState, &TenantState)| {
@@ -110,7 +114,8 @@ pub(in crate::commands) async fn plan_clear(
     earlier: Option<&Earlier>,
 ) -> Result<ClearPlan> {
     let client = client.clone();
-    let found = match recall_collection_deleted_by_job(session, request, &client, earlier).await? {
+    let found = match saved_schema_of_deleted_collection(session, request, &client, earlier).await?
+    {
         Some(found) => found,
         None => lookup::connect_and_find_collection(session, &client, &request.collection).await?,
     };
@@ -141,7 +146,7 @@ pub(in crate::commands) async fn plan_clear(
     let seen = (&live, &found);
     let selected =
         CountedSelection::by_counting_matches(session, request, seen, &counts, server_time).await?;
-    let count = selected.count.unwrap_or_else(|| total_objects(&counts));
+    let count = selected.count.unwrap_or_else(|| sum_object_counts(&counts));
     let first = active_selected_tenants(request, &found, &tenants)?
         .into_iter()
         .next();
@@ -149,7 +154,7 @@ pub(in crate::commands) async fn plan_clear(
         lookup::check_grpc_is_same_server(session, &client, name, &tenant).await?;
     }
     let looked = (&*client, &found, live.choose_read_plan(Fields::Keys));
-    let objects = (total_objects(&counts), selected.count);
+    let objects = (sum_object_counts(&counts), selected.count);
     let mut plan = build_displayed_plan(
         request,
         looked,
@@ -214,7 +219,7 @@ async fn list_tenants(
     let name = &request.collection;
     lookup::check_all_tenants_visible(session, client, name, &request.tenants).await?;
     let list = session.server_handle(client).tenants(name);
-    list.await.or_else(no_tenants_unless_transient)
+    list.await.or_else(empty_list_on_permanent_error)
 }
 
 /// Fails if the API key lacks a permission that a clear with this `method` needs.
@@ -283,7 +288,7 @@ fn build_displayed_plan(
     };
     request
         .subset
-        .add_partial_count_to_plan(&mut plan, all, selected, uncounted);
+        .add_object_count_to_plan(&mut plan, all, selected, uncounted);
     lookup::add_schema_summary_to_plan(&mut plan, &found.definition);
     plan.typed(
         "tenants",
@@ -378,7 +383,7 @@ async fn add_size_and_time_estimates(
 }
 
 /// Turns a permanent `error` into an empty list of tenants. A transient error is returned, so that it can be retried.
-fn no_tenants_unless_transient(error: Error) -> Result<Vec<TenantState>> {
+fn empty_list_on_permanent_error(error: Error) -> Result<Vec<TenantState>> {
     match error.is_transient() {
         true => Err(error),
         false => Ok(Vec::new()),
@@ -387,7 +392,7 @@ fn no_tenants_unless_transient(error: Error) -> Result<Vec<TenantState>> {
 
 /// Returns the recorded schema of a collection that an interrupted clear has deleted and not yet re-created; `None` in
 /// every other case.
-async fn recall_collection_deleted_by_job(
+async fn saved_schema_of_deleted_collection(
     session: &Session,
     request: &ClearOptions,
     client: &Client,
@@ -523,7 +528,7 @@ async fn count_objects_per_tenant(
         .server_handle(client)
         .counts_of(&request.collection, &tenants)
         .await?;
-    lookup::warn_of_slow_counts(session, client);
+    lookup::warn_if_counting_by_listing(session, client);
     Ok(tenants.into_iter().zip(counts).collect())
 }
 

@@ -23,7 +23,7 @@ impl CountedSelection {
     /// Builds the selection of a clear without reading or counting any object.
     pub fn without_counting(request: &ClearOptions, found: &LiveCollection) -> Result<Self> {
         Ok(CountedSelection {
-            selection: request.subset.selection_for_schema(&found.definition)?,
+            selection: request.subset.to_checked_selection(&found.definition)?,
             count: None,
             first: Vec::new(),
         })
@@ -57,7 +57,7 @@ impl CountedSelection {
             session.context().policy,
             source.only(selected.selection.clone()),
         );
-        let count = reconcile::count_objects_with_examples(&policy, &source, MAX_FIRST_WITNESSES);
+        let count = reconcile::count_objects_and_list_first(&policy, &source, MAX_FIRST_WITNESSES);
         let (count, first) = session.stop.cuts_short(count).await?;
         selected.count = Some(count);
         let witness = |(key, times): (_, crate::model::Times)| Witness {
@@ -70,6 +70,6 @@ impl CountedSelection {
 }
 
 /// The number of objects in all tenants.
-pub(super) fn total_objects(counts: &[(Tenant, u64)]) -> u64 {
+pub(super) fn sum_object_counts(counts: &[(Tenant, u64)]) -> u64 {
     counts.iter().map(|(_, count)| count).sum()
 }

@@ -3,15 +3,17 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use crate::commands::clear::cancellation::{close_job_keeping_schema, undo_scratch_and_deletion};
+use crate::commands::clear::cancellation::{
+    close_job_keeping_schema, delete_scratch_and_recreate_collection,
+};
 use crate::commands::clear::collection_identity::identify_cleared_collection;
 use crate::commands::clear::plan::{ClearPlan, active_selected_tenants, plan_clear};
 use crate::commands::clear::recreate::{self, UndoOutcome};
-use crate::commands::clear::selected_count::total_objects;
+use crate::commands::clear::selected_count::sum_object_counts;
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions, confirm_new_plan_hint};
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::identity::{
-    IdentityDoubt, IdentityMarks, IsSameCollection, Resumption, decide_resumption,
+    IdentityDoubt, IdentityMarks, IsSameCollection, Resumption, decide_whether_job_resumes,
     identify_collection, record_server_address_if_moved, user_vouches_at_job_address,
 };
 use crate::commands::live::obligations;
@@ -34,7 +36,7 @@ pub(super) async fn undo_unfinished_clear(
     earlier: &Earlier,
 ) -> Result<UndoOutcome> {
     let (folder, state, name) = (&earlier.folder, &earlier.state, &request.collection);
-    let undone = undo_scratch_and_deletion(session, (folder, state), client).await?;
+    let undone = delete_scratch_and_recreate_collection(session, (folder, state), client).await?;
     if !folder.obligations()?.is_empty() {
         let marks = IdentityMarks::read(folder, state, name)?;
         let same = identify_collection(&session.context().policy, client, name, &marks).await?;
@@ -60,7 +62,7 @@ pub(super) async fn deactivate_tenants_activated_for_count(
     (folder, state): (&JobFolder, &State),
 ) -> Result<()> {
     let is_woken = |owed: &Obligation| matches!(owed, Obligation::WokenTenants { .. });
-    let is_by_id = state.spec.identity.setting("method") == Some(ClearMethod::ById.name());
+    let is_by_id = state.spec.identity.setting_value("method") == Some(ClearMethod::ById.name());
     if is_by_id
         || !folder.obligations()?.iter().any(is_woken)
         || recreate::may_have_deleted_collection(folder)?
@@ -96,7 +98,7 @@ pub(super) async fn replan_within_confirmed_limits(
     let same =
         identify_collection(&session.context().policy, &shown.client, name, &shown.marks).await?;
     if (same.is_proven() || same.has_no_comparable_witness())
-        && now.deletes_no_more_than(shown, request)
+        && now.stays_within_shown_plan(shown, request)
     {
         return Ok(now);
     }
@@ -173,7 +175,7 @@ pub(super) async fn decide_earlier_job_fate(
         }
         _ => true,
     };
-    match decide_resumption(session, (state, client), &same, has_committed)? {
+    match decide_whether_job_resumes(session, (state, client), &same, has_committed)? {
         Resumption::AsItIs => {
             record_server_address_if_moved(session, folder, state, client, name, &same).await?;
             Ok(Fate::Continues)
@@ -220,7 +222,7 @@ pub(super) async fn check_unchanged_since_plan(
         .server_handle(client)
         .count_in(name, &tenants)
         .await?;
-    if count > total_objects(&plan.counts) {
+    if count > sum_object_counts(&plan.counts) {
         return Err(changed(&format!(
             "it now holds {}",
             counted(count, "object")

@@ -16,7 +16,9 @@ use crate::commands::live::identity::replicas;
 use crate::commands::live::identity::{LastDeletion, read_first_objects_as_witnesses};
 use crate::commands::live::obligations;
 use crate::commands::live::obligations::definition;
-use crate::commands::live::progress::{is_too_short_to_record, limit_progress_to_server_uptime};
+use crate::commands::live::progress::{
+    is_progress_not_worth_recording, progress_valid_until_server_restart,
+};
 use crate::commands::live::tenants::TENANTS_PER_WINDOW;
 use crate::commands::live::tenants::temporary_activation;
 use crate::commands::session::Session;
@@ -123,7 +125,7 @@ impl Clear<'_> {
 
     /// True if the clear still selects the object with this key. With `--where` or `--ids`, the object is read again
     /// and must exist and match; otherwise the answer is always true.
-    async fn is_still_selected(&self, key: &Key) -> Result<bool> {
+    async fn does_object_still_match_selection(&self, key: &Key) -> Result<bool> {
         if !self.selection.selects_objects() {
             return Ok(true);
         }
@@ -170,7 +172,7 @@ impl Clear<'_> {
             let source = self.source_of_objects_to_delete(facts, Fields::KeysOverRest);
             self.wait_until_replicas_agree(facts).await?;
             let times = (began, self.updated_until);
-            let progress = self.open_listing_progress(all).await?;
+            let progress = self.open_final_count_progress(all).await?;
             let remains = reconcile::retry_deletes_and_count_remaining(
                 &policy,
                 &self.client,
@@ -188,16 +190,18 @@ impl Clear<'_> {
 
     /// Opens the recorded progress of the stage that lists the objects remaining after the clear. `objects` is their
     /// approximate number; a short listing in a first attempt records no progress.
-    async fn open_listing_progress(&self, objects: u64) -> Result<StageProgress> {
+    async fn open_final_count_progress(&self, objects: u64) -> Result<StageProgress> {
         let tenants = BTreeSet::from_iter(self.tenants_to_clear());
         let is_resumed = RESUME_COUNT.is_in(&self.folder.state()?);
-        if !is_resumed && is_too_short_to_record(&self.session.tuning, objects, tenants.len()) {
+        if !is_resumed
+            && is_progress_not_worth_recording(&self.session.tuning, objects, tenants.len())
+        {
             return Ok(StageProgress::unrecorded());
         }
         let name = self.request.collection.as_str();
         let progress = StageProgress::for_collection(&self.folder, name, Stage::CountLeft.name());
         let progress =
-            limit_progress_to_server_uptime(self.session, &self.client, progress).await?;
+            progress_valid_until_server_restart(self.session, &self.client, progress).await?;
         progress.with_basis(&tenants)
     }
 
@@ -242,7 +246,7 @@ impl Clear<'_> {
                     .is_none_or(|until| times.updated <= until);
                 times.created == witness.created && is_archived
             });
-            if is_it && self.is_still_selected(&witness.key).await? {
+            if is_it && self.does_object_still_match_selection(&witness.key).await? {
                 self.client.delete_object(name, &witness.key).await?;
             }
             let is_left = self.client.created(name, &witness.key).await?.is_some();
@@ -436,8 +440,9 @@ impl Verb for Clear<'_> {
                 let is_checked = facts.check.as_ref() == Some(&passed);
                 facts.differs = self.recreation.recreate(is_checked).await?;
             }
-            Stage::CountLeft => facts
-                .set_remaining_objects(self.delete_witnesses_and_count_remaining(&facts).await?),
+            Stage::CountLeft => facts.set_remaining_object_counts(
+                self.delete_witnesses_and_count_remaining(&facts).await?,
+            ),
             Stage::Deactivate => {
                 obligations::check_identity_and_undo_changes(
                     self.session,
@@ -469,7 +474,7 @@ impl Verb for Clear<'_> {
     }
 
     fn summary(&self, job: &Job, facts: &ClearFacts) -> Result<Summary> {
-        let left = facts.remaining_objects()?;
+        let left = facts.remaining_object_counts()?;
         let mut notes = Vec::new();
         if left.stuck > 0 {
             notes.push(format!(

@@ -12,7 +12,7 @@ use crate::archive::{Archive, Told};
 use crate::commands::live::lookup;
 use crate::commands::live::obligations::definition;
 use crate::commands::receiver::{
-    check_handwritten_schema, find_missing_modules, find_node_shortage,
+    check_handwritten_schema, find_missing_modules, find_node_shortage_for_replication,
     find_reference_property_server_refuses,
 };
 use crate::commands::session::Session;
@@ -115,13 +115,15 @@ async fn check_modules_and_nodes(
 ) -> Result<()> {
     let remedy = |flag: Flag, edit: &str| match file {
         None => format!("pass{flag}"),
-        Some(file) => restore_instead_hint(file, flag).unwrap_or_else(|| edit.to_owned()),
+        Some(file) => hint_to_use_restore(file, flag).unwrap_or_else(|| edit.to_owned()),
     };
     let error = if let Some(lacking) = find_missing_modules(session, client, definition).await? {
         let remedy = remedy(Flag::WithoutVectorizers, "remove it from the file");
         Error::new(Kind::TargetRefused, lacking.message)
             .with_hint(format!("enable the module on the server, or {remedy}"))
-    } else if let Some((nodes, error)) = find_node_shortage(session, client, definition).await? {
+    } else if let Some((nodes, error)) =
+        find_node_shortage_for_replication(session, client, definition).await?
+    {
         let edit = format!("set `replicationConfig.factor` to {nodes} in the file");
         error.with_hint(remedy(Flag::ReplicationFactor(nodes as u64), &edit))
     } else {
@@ -132,7 +134,7 @@ async fn check_modules_and_nodes(
 
 /// The advice to create the collections of `file` by a restore, which has more flags; `None` if a restore cannot read
 /// the file.
-fn restore_instead_hint(file: &Path, flag: Flag) -> Option<String> {
+fn hint_to_use_restore(file: &Path, flag: Flag) -> Option<String> {
     let is_readable = match Archive::open(file) {
         Ok(archive) => archive.foreign().is_none_or(|it| !it.lacks_definition),
         Err(_) => Archive::collections_at(file, &hurried(), &Told::default())
@@ -161,7 +163,7 @@ async fn refuse_any_existing_collection(
     };
     let error = already_exists_error(existing).with_kept("nothing was created");
     Err(
-        error.with_hint(match (missing, restore_instead_hint(file, Flag::Merge)) {
+        error.with_hint(match (missing, hint_to_use_restore(file, Flag::Merge)) {
             (None, _) => format!(
                 "all collections of the file exist; `{}` prints the schema of one",
                 PrintedCommand::of(Verb::Show, "NAME")

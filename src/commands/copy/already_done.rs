@@ -20,7 +20,7 @@ use crate::weaviate::Collection;
 
 /// Returns the outcome of the finished job if source and target still agree, and fails if they differ. Returns `None`
 /// if the copy must run, as a merge always does, because it copies what has changed.
-pub(super) async fn outcome_if_unchanged(
+pub(super) async fn earlier_outcome_if_still_equal(
     session: &Session,
     group: &[CollectionPlan],
     state: &State,
@@ -137,6 +137,6 @@ async fn count_differences(
 }
 
 fn changed_target_error(planned: &CollectionPlan, state: &State, why: &str) -> Error {
-    let in_use = planned.refuse_already_aliased_target().err();
+    let in_use = planned.refuse_if_alias_already_switched().err();
     in_use.unwrap_or_else(|| planned.target.changed_since_job_error(state, why))
 }

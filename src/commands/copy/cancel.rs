@@ -25,7 +25,8 @@ pub(in crate::commands) async fn cancel(
     if !folder.obligations()?.is_empty() {
         let source = source.new_client(Role::Source)?;
         check_server_address_unchanged(session, &state_with_source_as_target(&state)?, &source)?;
-        receiver::checked_client_for_cancel(session, target, &folder, remove_target).await?;
+        receiver::check_cancellable_and_create_client(session, target, &folder, remove_target)
+            .await?;
         obligations::undo_changes_of_cancelled_job(session, (&folder, &state), &source).await?;
     }
     receiver::cancel_restore_or_copy(session, target, folder, remove_target).await

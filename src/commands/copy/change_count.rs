@@ -37,11 +37,11 @@ impl ChangeCount {
         comparison: &Comparison,
         last: &Tenant,
     ) -> Result<()> {
-        let mut differences = comparison.difference_reader_after(self.walk.cursor().cloned());
+        let mut differences = comparison.difference_reader_after_key(self.walk.cursor().cloned());
         let (source, mut changes) = (&comparison.source.live, Changes::default());
         loop {
             let group = differences
-                .next_group_with_progress(Some(&mut self.walk))
+                .next_group_tracking_progress(Some(&mut self.walk))
                 .await?;
             for (_, change) in group.iter().flat_map(|it| &it.changed) {
                 changes.count_change(*change);
@@ -53,13 +53,13 @@ impl ChangeCount {
             if let Some(end) = end {
                 let step = CountedStep {
                     changes: std::mem::take(&mut changes),
-                    listed: ListedObjects::from_counts_and_evidence(
+                    listed: ListedObjects::from_counts_and_replica_evidence(
                         differences.take_listed_object_counts(),
                         &source.client,
                         &source.name,
                     ),
                 };
-                self.walk.record_step_until(Some(&end), &step)?;
+                self.walk.record_keys_done_through(Some(&end), &step)?;
                 self.changes.add_object_counts(step.changes);
             }
             if group.is_none() {
@@ -72,18 +72,18 @@ impl ChangeCount {
 impl CollectionCopy<'_> {
     /// Starts to count the differences in these tenants of the source, from the position and the sums that earlier
     /// attempts have recorded in `progress`.
-    pub(super) fn resume_difference_count(
+    pub(super) fn load_difference_count_progress(
         &self,
         progress: &StageProgress,
         tenants: &[Tenant],
     ) -> Result<ChangeCount> {
-        progress.declare_covered_tenants(&self.request.tenants_in_target(tenants))?;
+        progress.record_tenants_of_attempt(&self.request.tenants_in_target(tenants))?;
         let (mut changes, mut listed) = (Changes::default(), ListedObjects::default());
         let walk = progress.resume_key_walk(|step: CountedStep| {
             changes.add_object_counts(step.changes);
-            listed.add_later_part(step.listed);
+            listed.merge_later_listing(step.listed);
         })?;
-        listed.pass_evidence_to_client(&self.source, &self.request.collection);
+        listed.set_replica_evidence_in_client(&self.source, &self.request.collection);
         Ok(ChangeCount { changes, walk })
     }
 

@@ -128,7 +128,10 @@ impl End {
     ) -> Self {
         End {
             keys: live.new_object_source(Fields::Keys, tenants.to_vec()),
-            objects: live.new_object_source(Fields::whole_objects(with_vectors), tenants.to_vec()),
+            objects: live.new_object_source(
+                Fields::properties_and_optional_vectors(with_vectors),
+                tenants.to_vec(),
+            ),
             live,
             shape,
         }
@@ -141,7 +144,7 @@ impl End {
 
     /// Reads objects like [`End::read_objects`], but lists those that the server cannot return as unreadable instead of
     /// failing.
-    pub async fn read_objects_listing_unreadable(&self, keys: &[Key]) -> Result<Page> {
+    pub async fn read_objects_tolerating_unreadable(&self, keys: &[Key]) -> Result<Page> {
         self.live
             .read_by_keys_listing_unreadable(&self.objects, keys)
             .await
@@ -237,15 +240,13 @@ impl Comparison {
         (tenants, renames): (&[Tenant], Renames),
     ) -> Result<Self> {
         let (with_vectors, definition) = (!request.skip_vectors, &source.definition);
-        let references = request
-            .reshape
-            .patched_reference_property_names(definition)?;
+        let references = request.reshape.reference_names_after_patch(definition)?;
         let conversion = request.object_conversion(definition, made)?;
         let hidden = match request.skip_references {
             true => references.clone(),
             false => BTreeSet::new(),
         };
-        let selection = request.subset.selection_for_schema(definition)?;
+        let selection = request.subset.to_checked_selection(definition)?;
         let shape = object_shape_in_target(made, &renames)?;
         let target = CollectionHandle::new(session, target, &request.name, made);
         // Each object counts against `--rate` only once, when it is read from the source.
@@ -306,7 +307,7 @@ impl Comparison {
                 (Some(ours), Some(theirs)) if ours.equals_existing_object(theirs) => {}
                 (Some(_), Some(_)) => changes.count_change(Change::Changed),
                 (Some(ours), None) => {
-                    changes.count_change(self.classify_missing_object(ours.times))
+                    changes.count_change(self.classify_as_lost_or_added(ours.times))
                 }
                 (None, Some(_)) => changes.count_change(Change::Removed),
                 (None, None) => {}
@@ -323,12 +324,12 @@ impl Comparison {
 
     /// Returns a reader that finds all differences while it lists source and target.
     pub fn difference_reader(&self) -> Differences<'_> {
-        self.difference_reader_after(None)
+        self.difference_reader_after_key(None)
     }
 
     /// Returns a reader of the differences after the key `after`, which has the target's tenant. With `None` it finds
     /// all of them.
-    pub fn difference_reader_after(&self, after: Option<Key>) -> Differences<'_> {
+    pub fn difference_reader_after_key(&self, after: Option<Key>) -> Differences<'_> {
         // A server that was just written to sorts its unflushed objects for each page, so large pages are faster. The
         // source's page size serves both, because only the source has shown how large the objects are.
         let keys = self.source.keys.keys_at_once();
@@ -356,7 +357,7 @@ impl Comparison {
 
     /// Decides from its times whether an object that only the source has was lost by the copy or added since its start.
     /// With a filter, the update time decides, because an old object may match only since it was changed.
-    fn classify_missing_object(&self, times: Times) -> Change {
+    fn classify_as_lost_or_added(&self, times: Times) -> Change {
         let then = match self.is_filtered {
             true => times.updated,
             false => times.created,
@@ -415,7 +416,7 @@ impl Comparison {
 
     /// Reads the `written` objects of a page back from the target, and returns the keys of those that have other
     /// contents there. A missing object counts too, unless it `may_expire`. The keys must be sorted.
-    pub async fn find_altered_objects(
+    pub async fn read_back_and_find_mismatches(
         &self,
         page: &Page,
         written: &[Key],
@@ -485,12 +486,12 @@ impl Differences<'_> {
 
     /// Returns the next group of compared objects, which may have no differences; `None` at the end.
     pub async fn next(&mut self) -> Result<Option<ComparedGroup>> {
-        self.next_group_with_progress(None).await
+        self.next_group_tracking_progress(None).await
     }
 
     /// Returns the next group of compared objects like [`Differences::next`], and counts its keys in `walk`, which
     /// tracks the stage's progress. The group ends early when that progress is due to be recorded.
-    pub async fn next_group_with_progress(
+    pub async fn next_group_tracking_progress(
         &mut self,
         mut walk: Option<&mut KeyWalk>,
     ) -> Result<Option<ComparedGroup>> {
@@ -519,7 +520,7 @@ impl Differences<'_> {
                 }
                 Pair::First(times) => found
                     .changed
-                    .push((key, self.of.classify_missing_object(times))),
+                    .push((key, self.of.classify_as_lost_or_added(times))),
                 Pair::Both(times, _) if !self.is_current_version_copied(&key, times)? => {
                     doubtful.push(key)
                 }

@@ -33,7 +33,7 @@ const MAX_LOOKED_UP: usize = 1_000;
 
 impl CollectionCopy<'_> {
     /// True if `--ids` selects objects in a source with tenants, where several tenants may have the same id.
-    pub fn selects_ids_across_tenants(&self) -> bool {
+    pub fn has_id_selection_and_tenants(&self) -> bool {
         self.request.subset.selected_ids_that_must_exist().is_some()
             && !self.seen.tenants.is_empty()
     }
@@ -54,7 +54,7 @@ impl CollectionCopy<'_> {
     pub async fn refuse_conflicts(&self, facts: &MemberFacts) -> Result<()> {
         let (now, made, mut tenants) = (
             self.read_both_schemas().await?,
-            facts.create_stage_result()?,
+            facts.result_of_create_stage()?,
             self.copied_tenants(facts)?,
         );
         let existing = &made.active | &made.inactive;
@@ -71,7 +71,7 @@ impl CollectionCopy<'_> {
         let progress = self.open_stage_progress("check conflicts", facts).await?;
         let (live, mut count) = (
             &self.seen.live,
-            self.resume_difference_count(&progress, &tenants)?,
+            self.load_difference_count_progress(&progress, &tenants)?,
         );
         let scope = TenantScope::new(&live.policy, &self.target.folder, &live.client, &live.name);
         let is_inactive = |it: &Tenant| self.seen.to_activate.contains(it);
@@ -141,7 +141,7 @@ impl CollectionCopy<'_> {
         let now = self.read_both_schemas().await?;
         let mut changes = loop {
             let error = match self
-                .count_differences_copying_unlisted(facts, &now, &tenants.active)
+                .copy_missed_then_count_differences(facts, &now, &tenants.active)
                 .await
             {
                 Err(error) if error.kind() == Kind::SourceRefused => error,
@@ -187,7 +187,7 @@ impl CollectionCopy<'_> {
             let inactive = self.copied_tenants(facts)?.len().saturating_sub(settled);
             changes.uncounted = changes.uncounted.max(inactive as u64);
         }
-        tenants.set_tenant_counts_in_changes(&mut changes);
+        tenants.store_changed_tenant_counts(&mut changes);
         if facts.catch_up_result().is_none() {
             changes.gone = self
                 .count_rejects_gone_from_source(&self.rejected_keys(facts)?, &tenants)
@@ -199,13 +199,13 @@ impl CollectionCopy<'_> {
     /// Counts the objects that differ between source and target in these tenants, and counts again while a replica of
     /// the source is stale. Objects that a cluster had left out of its listing are copied first, but only once in a
     /// job.
-    async fn count_differences_copying_unlisted(
+    async fn copy_missed_then_count_differences(
         &self,
         facts: &MemberFacts,
         now: &Definitions,
         tenants: &[Tenant],
     ) -> Result<Changes> {
-        let versions = Arc::new(self.open_source_versions()?);
+        let versions = Arc::new(self.open_source_versions_file()?);
         let has_other_vectors = now.source_vector_names_differ_from(&self.source_definition)?;
         if has_other_vectors {
             versions.clear()?;
@@ -222,7 +222,7 @@ impl CollectionCopy<'_> {
             let mut comparison = self.build_comparison(now, tenants)?;
             comparison.hidden.extend(
                 self.target
-                    .target_only_properties(facts.create_stage_result()?)?,
+                    .target_only_properties(facts.result_of_create_stage()?)?,
             );
             Ok::<_, Error>(Comparison {
                 rejected: self.rejected_keys(facts)?,
@@ -249,11 +249,11 @@ impl CollectionCopy<'_> {
             check.wait_for_replica_repair_round().await?;
         }
         loop {
-            check.prepare_for_read().await?;
-            let mut count = self.resume_difference_count(&progress, &tenants)?;
+            check.record_counts_before_read().await?;
+            let mut count = self.load_difference_count_progress(&progress, &tenants)?;
             self.count_differences_by_window(&mut count, &tenants, &comparison)
                 .await?;
-            let ControlFlow::Break(assurance) = check.accept_or_repeat_read().await? else {
+            let ControlFlow::Break(assurance) = check.decide_whether_to_read_again().await? else {
                 progress.start_over()?;
                 continue;
             };
@@ -262,7 +262,7 @@ impl CollectionCopy<'_> {
                 || late.is_some()
                 || !self.may_copy_missing_objects().await?
             {
-                self.source_assurance_record()
+                self.source_assurance_recorder()
                     .record_and_warn_if_unproven(assurance)?;
                 return Ok(Changes {
                     copied_late: late.unwrap_or(0),
@@ -312,15 +312,12 @@ impl CollectionCopy<'_> {
         let tenants = has_tenants.then(|| copied.into_iter().collect());
         let mut skipped = self
             .target
-            .target_only_properties(facts.create_stage_result()?)?;
+            .target_only_properties(facts.result_of_create_stage()?)?;
         if self.request.skip_references {
             skipped.extend(self.source_definition.reference_names()?);
         }
         let mut excused = self.rejected_keys(facts)?;
-        if facts
-            .remaining_differences()
-            .is_ok_and(|it| it.vanished > 0)
-        {
+        if facts.compare_stage_result().is_ok_and(|it| it.vanished > 0) {
             self.target.add_missing_object_keys_to(&mut excused).await?;
         }
         let part = CopiedPart {
@@ -346,7 +343,7 @@ impl CollectionCopy<'_> {
             cut_over: facts
                 .cut_over_result()
                 .map(|done| (done.target_time, done.source_time)),
-            to_activate_in_target: self.target.deactivate_tenants_for_reader().await?,
+            to_activate_in_target: self.target.deactivate_and_plan_reactivation().await?,
             to_activate: TenantsToActivate {
                 tenants: self.seen.to_activate.clone(),
                 folder: self.target.folder.clone(),

@@ -8,7 +8,7 @@ use crate::commands::copy::changes::{Comparison, object_shape_in_target};
 use crate::commands::copy::facts::{Created, MemberFacts, Settled};
 use crate::commands::copy::first_sync_writes::SentObjects;
 use crate::commands::copy::job_settings::{has_user_schema_changes, switches_aliases};
-use crate::commands::copy::source::{OnRead, PassSource, PatternSource, VersionRecorder};
+use crate::commands::copy::source::{OnRead, PassSource, SourceDeletionDetector, VersionRecorder};
 use crate::commands::listing::reconcile;
 use crate::commands::listing::versions::Versions;
 use crate::commands::live::handle::Fields;
@@ -109,7 +109,7 @@ pub(super) struct CollectionCopy<'a> {
 impl CollectionCopy<'_> {
     /// Builds the result of the stage that creates the target: the collection that was `made`, the tenants to copy, and
     /// the properties that the user has removed.
-    pub fn creation_stage_result(&self, made: PreparedCollection) -> Result<Created> {
+    pub fn build_create_stage_result(&self, made: PreparedCollection) -> Result<Created> {
         let mut removed = BTreeSet::new();
         if has_user_schema_changes(&self.target.folder.state()?) {
             let lacking =
@@ -118,7 +118,7 @@ impl CollectionCopy<'_> {
         }
         Ok(Created {
             made,
-            tenants: self.initial_target_tenants(),
+            tenants: self.tenants_to_create_initially(),
             known: self.seen.tenants.iter().map(|it| it.name.clone()).collect(),
             removed,
         })
@@ -147,7 +147,7 @@ impl CollectionCopy<'_> {
         now.properties_missing_in_target(
             &self.request,
             &self.target.renames,
-            &facts.recorded_copy_setup()?.removed,
+            &facts.full_create_stage_result()?.removed,
         )
     }
 
@@ -157,7 +157,7 @@ impl CollectionCopy<'_> {
         let policy = self.session.context().policy;
         let made = policy
             .run("add properties", || {
-                self.target.add_properties_while_running(new)
+                self.target.add_properties_and_update_identity(new)
             })
             .await?;
         let (name, words) = (&self.target.name, new.describe_names_and_types());
@@ -222,7 +222,7 @@ impl CollectionCopy<'_> {
     }
 
     /// Returns the tenants to create in the target, each with the state that it should have at the end.
-    fn initial_target_tenants(&self) -> Vec<TenantState> {
+    fn tenants_to_create_initially(&self) -> Vec<TenantState> {
         let is_chosen = |state: &&TenantState| {
             let tenant = Tenant::named(&state.name);
             self.seen.chosen.binary_search(&tenant).is_ok()
@@ -239,7 +239,7 @@ impl CollectionCopy<'_> {
     /// True if the job has created the collection or the tenant that it writes, so that every object there is its own.
     pub fn is_target_created_by_job(&self, facts: &MemberFacts) -> Result<bool> {
         let existing =
-            &facts.create_stage_result()?.active | &facts.create_stage_result()?.inactive;
+            &facts.result_of_create_stage()?.active | &facts.result_of_create_stage()?.inactive;
         let tenant = self.request.single_target_tenant();
         Ok(!self.request.merge || tenant.is_some_and(|tenant| !existing.contains(&tenant)))
     }
@@ -251,7 +251,7 @@ impl CollectionCopy<'_> {
             return Ok(vec![moved.from.clone()]);
         }
         let (tenants, followed) = (
-            &facts.recorded_copy_setup()?.tenants,
+            &facts.full_create_stage_result()?.tenants,
             facts.tenant_changes_of_catch_up(),
         );
         let created: BTreeSet<&str> = tenants.iter().map(|it| it.name.as_str()).collect();
@@ -290,7 +290,7 @@ impl CollectionCopy<'_> {
     }
 
     /// Returns the factory of the sinks that write objects of the schema `source` into a target with the schema `made`.
-    pub fn sink_factory<'s>(
+    pub fn build_sink_factory<'s>(
         &'s self,
         source: &Definition,
         made: &'s Definition,
@@ -300,10 +300,7 @@ impl CollectionCopy<'_> {
             known_equal: None,
             target: &self.target,
             made,
-            references: self
-                .request
-                .reshape
-                .patched_reference_property_names(source)?,
+            references: self.request.reshape.reference_names_after_patch(source)?,
             requirements: Requirements::of_live_source(made, !self.request.revectorize)?,
             hasher: ContentHasher {
                 hidden_vectors: self.selection.left_out.clone(),
@@ -337,7 +334,7 @@ impl CollectionCopy<'_> {
         let sink = self.open_objects_pass_sink(job, facts, versions.file.clone())?;
         let now = Definitions {
             source: self.source_definition.clone(),
-            target: facts.recorded_copy_setup()?.made.definition.clone(),
+            target: facts.full_create_stage_result()?.made.definition.clone(),
         };
         let sent = SentObjects::open(
             &target.folder,
@@ -346,7 +343,7 @@ impl CollectionCopy<'_> {
         )?;
         let source = PassSource {
             on_read: OnRead::Record(versions, sent.map(Box::new)),
-            matched: self.deletable_pattern_source()?,
+            matched: self.build_source_deletion_detector()?,
             source,
         };
         Ok((source, sink))
@@ -361,14 +358,16 @@ impl CollectionCopy<'_> {
 
     /// Builds the detector that lets the job go on if this source is deleted. It detects nothing unless a pattern has
     /// selected the source and the copy is not a live migration.
-    pub fn deletable_pattern_source(&self) -> Result<PatternSource> {
+    pub fn build_source_deletion_detector(&self) -> Result<SourceDeletionDetector> {
         let may_go = self.request.is_matched && !self.is_live_migration()?;
-        Ok(PatternSource(may_go.then(|| self.seen.live.clone())))
+        Ok(SourceDeletionDetector(
+            may_go.then(|| self.seen.live.clone()),
+        ))
     }
 
     /// Gives up copying a collection whose source was deleted: undoes the job's temporary changes in the target, and
     /// marks the collection as finished. The target keeps the objects that were copied so far.
-    pub async fn abandon_deleted_source(&self, facts: &mut MemberFacts) -> Result<()> {
+    pub async fn give_up_after_source_deletion(&self, facts: &mut MemberFacts) -> Result<()> {
         let (target, name) = (&self.target, &self.request.collection);
         for owed in obligations::obligations_in_collection(&target.folder, &self.source, name)? {
             target.folder.discharge(&owed)?;
@@ -387,13 +386,13 @@ impl CollectionCopy<'_> {
     }
 
     /// Opens the file that records, for each copied object, its update time in the source.
-    pub fn open_source_versions(&self) -> Result<Versions> {
+    pub fn open_source_versions_file(&self) -> Result<Versions> {
         Versions::open(&self.target.folder.prepare_versions_file_path(self.number)?)
     }
 
     pub fn version_recorder(&self) -> Result<VersionRecorder> {
         Ok(VersionRecorder {
-            file: Arc::new(self.open_source_versions()?),
+            file: Arc::new(self.open_source_versions_file()?),
             started: self.began - SKEW,
         })
     }
@@ -403,7 +402,7 @@ impl CollectionCopy<'_> {
         let comparison = Comparison::new(
             self.session,
             &self.request,
-            self.seen.live.with_definition(&now.source),
+            self.seen.live.clone_with_schema(&now.source),
             (&self.target.client, &now.target),
             (tenants, self.target.renames.clone()),
         )?
@@ -444,7 +443,7 @@ impl CollectionCopy<'_> {
         let selection = expiry.narrow_selection_to_expired(
             self.request
                 .subset
-                .selection_for_schema(&self.source_definition)?,
+                .to_checked_selection(&self.source_definition)?,
         )?;
         let tenants = self
             .compare_source_and_target_tenants(facts, &facts.tenant_changes_of_catch_up())
@@ -456,7 +455,7 @@ impl CollectionCopy<'_> {
             .new_object_source(Fields::Properties, tenants)
             .only(selection);
         let (count, _) =
-            reconcile::count_objects_with_examples(&self.session.context().policy, &source, 0)
+            reconcile::count_objects_and_list_first(&self.session.context().policy, &source, 0)
                 .await?;
         Ok(count)
     }

@@ -156,12 +156,12 @@ impl CollectionPlan {
         earlier: RecordedEnds,
         renames: Renames,
     ) -> Result<Self> {
-        let request = &request.with_tenant_move(&ends.found.definition)?;
+        let request = &request.with_derived_tenant_move(&ends.found.definition)?;
         let selection = request
             .subset
-            .selection_for_schema(&ends.found.definition)?;
+            .to_checked_selection(&ends.found.definition)?;
         let activated = &earlier.activated;
-        let reads = request.read_scope();
+        let reads = request.what_to_read_from_source();
         let seen =
             InspectedSource::inspect(session, &ends.source, &ends.found, reads, activated).await?;
         if let Some(tenant) = request
@@ -199,7 +199,7 @@ impl CollectionPlan {
             client: ends.target.clone(),
             version: ends.version.clone(),
             name: request.name.clone(),
-            rules: request.target_rules(),
+            rules: request.rules_for_writing_target(),
             fitted: adapt_schema_to_server_version(&wanted.definition, &ends.version)?,
             compares_schema: true,
             filled: BTreeSet::new(),
@@ -236,7 +236,7 @@ impl CollectionPlan {
 
     /// Fails if the alias of `--switch-alias` already leads to the target, because applications then use that
     /// collection.
-    pub fn refuse_already_aliased_target(&self) -> Result<()> {
+    pub fn refuse_if_alias_already_switched(&self) -> Result<()> {
         let alias = self
             .request
             .switch_alias
@@ -253,7 +253,7 @@ impl CollectionPlan {
     ) -> Result<Vec<Tenant>> {
         let mut tenants = self
             .target
-            .handle_for_existing_collection(session, found)
+            .existing_collection_handle(session, found)
             .fetch_active_tenants()
             .await?;
         if let Some(own) = self
@@ -429,7 +429,7 @@ impl CollectionPlan {
             .await?;
         }
         if earlier.is_none() {
-            self.refuse_already_aliased_target()?;
+            self.refuse_if_alias_already_switched()?;
             refuse_unconfirmed_vectorization(self.describe_unconfirmed_vector_cost()?)?;
         }
         Ok(())

@@ -86,7 +86,7 @@ impl CollectionPlan {
                 "the new schema lacks `{}`, and {who}",
                 look.omitted.join("`, `")
             );
-            let hint = reshape.hint_to_patch_by_name(source, &look.omitted);
+            let hint = reshape.hint_for_omitted_properties(source, &look.omitted);
             return Err(incompatible_error(
                 message,
                 hint.as_deref().unwrap_or("add them to the schema"),
@@ -187,10 +187,10 @@ struct ConversionFindings {
 }
 
 /// True if `value` has something other than null at this path of property names. In an array, any element counts.
-fn has_value_at(value: &Value, path: &[&str]) -> bool {
+fn has_value_at_path(value: &Value, path: &[&str]) -> bool {
     match (value, path) {
-        (Value::Array(all), [_, ..]) => all.iter().any(|it| has_value_at(it, path)),
-        (_, [name, rest @ ..]) => has_value_at(&value[*name], rest),
+        (Value::Array(all), [_, ..]) => all.iter().any(|it| has_value_at_path(it, path)),
+        (_, [name, rest @ ..]) => has_value_at_path(&value[*name], rest),
         (_, []) => !value.is_null(),
     }
 }
@@ -205,7 +205,7 @@ impl Visit for ConversionFindings {
         let is_found = |path: &&String| {
             let path = Vec::from_iter(path.split('.'));
             path[0] == name
-                && serde_json::from_str(json).is_ok_and(|it| has_value_at(&it, &path[1..]))
+                && serde_json::from_str(json).is_ok_and(|it| has_value_at_path(&it, &path[1..]))
         };
         if let Some(path) = self.omitted.iter().find(is_found) {
             self.with_omitted

@@ -106,8 +106,8 @@ impl CollectionCopy<'_> {
         let mut found = Vec::new();
         for keys in keys.chunks(comparison.objects_per_request()) {
             let (ours, theirs) = (
-                source.read_objects_listing_unreadable(keys).await?,
-                target.read_objects_listing_unreadable(keys).await?,
+                source.read_objects_tolerating_unreadable(keys).await?,
+                target.read_objects_tolerating_unreadable(keys).await?,
             );
             let ours = hasher(source).hash_objects(&*ours.objects)?;
             let theirs = hasher(target).hash_objects(&*theirs.objects)?;

@@ -173,7 +173,7 @@ pub(super) struct Settled {
 
 impl MemberFacts {
     /// Returns the recorded result of [`Stage::Create`]: the target and the tenants to copy. Fails if there is none.
-    pub fn recorded_copy_setup(&self) -> Result<&Created> {
+    pub fn full_create_stage_result(&self) -> Result<&Created> {
         require_stage_result(Stage::Create, self.created.as_ref())
     }
 
@@ -217,7 +217,7 @@ impl MemberFacts {
     }
 
     /// Returns the differences that [`Stage::Compare`] has found between source and target. Fails before that stage.
-    pub fn remaining_differences(&self) -> Result<&Changes> {
+    pub fn compare_stage_result(&self) -> Result<&Changes> {
         require_stage_result(Stage::Compare, self.changes.as_ref())
     }
 
@@ -227,8 +227,8 @@ impl MemberFacts {
 }
 
 impl TargetFacts for MemberFacts {
-    fn create_stage_result(&self) -> Result<&PreparedCollection> {
-        Ok(&self.recorded_copy_setup()?.made)
+    fn result_of_create_stage(&self) -> Result<&PreparedCollection> {
+        Ok(&self.full_create_stage_result()?.made)
     }
 
     fn common_facts(&self) -> &CommonTargetFacts {

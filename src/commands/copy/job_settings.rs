@@ -40,7 +40,7 @@ const VECTORS_LEFT_OUT: Note<String> = Note::named("vectors left out");
 
 /// Builds the identity of a copy: the options that a later attempt must match to resume the job.
 pub(super) fn job_identity_of_copy(requests: &[CopyOptions]) -> Result<Identity> {
-    let request = first_collection(requests)?;
+    let request = first_entry_or_error(requests)?;
     // Every option is named, so that a new one does not compile until it is decided here.
     let CopyOptions {
         tenants,
@@ -76,7 +76,8 @@ pub(super) fn job_identity_of_copy(requests: &[CopyOptions]) -> Result<Identity>
         .collect();
     let targets: Vec<&str> = requests.iter().map(|it| it.name.as_str()).collect();
     let plain = Identity::of(JobKind::Copy, &sources.join(", "), &targets.join(", "));
-    let mut settings: Vec<(String, String)> = inactive.to_job_setting().into_iter().collect();
+    let mut settings: Vec<(String, String)> =
+        inactive.to_setting_name_and_value().into_iter().collect();
     let is_reshaped = requests.iter().any(|it| !it.reshape.is_empty());
     // Each collection may get a different part of the schema patch, so each has its own hash.
     let mut hashes = Vec::from_iter(requests.iter().map(|it| hash_schema_changes(&it.reshape)));
@@ -113,7 +114,7 @@ pub(super) fn job_identity_of_copy(requests: &[CopyOptions]) -> Result<Identity>
 
 /// Returns the entry of the job's first collection, which stands for all because they share servers and settings. Fails
 /// if there is none.
-pub(super) fn first_collection<T>(group: &[T]) -> Result<&T> {
+pub(super) fn first_entry_or_error<T>(group: &[T]) -> Result<&T> {
     group
         .first()
         .ok_or_else(|| Error::new(Kind::Usage, "no collection was named"))
@@ -121,7 +122,7 @@ pub(super) fn first_collection<T>(group: &[T]) -> Result<&T> {
 
 /// True if the job gives its targets a schema that the user has changed.
 pub(super) fn has_user_schema_changes(state: &State) -> bool {
-    state.spec.identity.setting(DEFINITION).is_some()
+    state.spec.identity.setting_value(DEFINITION).is_some()
 }
 
 /// True if any attempt of the job has named an alias with `--switch-alias` for one of its collections.
@@ -200,7 +201,7 @@ pub(super) fn recorded_write_block_settings(state: &State) -> Result<Option<Bloc
 }
 
 /// Adds to a request the options that any attempt of the job was given, such as `--verify` and `--switch-alias`.
-pub(in crate::commands) fn add_recorded_options(
+pub(in crate::commands) fn add_recorded_options_to_request(
     request: &mut CopyOptions,
     member: Member,
     state: &State,

@@ -57,8 +57,8 @@ use crate::model::{CollectionName, matches_glob};
 pub(super) use cancel::cancel;
 use collection_copy::CollectionCopy;
 use collection_plan::{CollectionPlan, Ends};
-pub(super) use job_settings::add_recorded_options;
-use job_settings::first_collection;
+pub(super) use job_settings::add_recorded_options_to_request;
+use job_settings::first_entry_or_error;
 use plan::build_displayed_plan;
 pub(super) use sync::index_repair::RepairedStandby;
 pub(super) use sync::lag::StandbyLag;
@@ -68,7 +68,7 @@ use verb::Copy;
 
 impl CopyOptions {
     /// Returns what the copy reads from its source: the collection, the tenants, and whether vectors are included.
-    fn read_scope(&self) -> ReadScope<'_> {
+    fn what_to_read_from_source(&self) -> ReadScope<'_> {
         ReadScope {
             within: None,
             collection: &self.collection,
@@ -90,7 +90,7 @@ impl CopyOptions {
     }
 
     /// Returns the rules that the copy's options set for the target collection, such as whether it may be merged into.
-    fn target_rules(&self) -> TargetRules {
+    fn rules_for_writing_target(&self) -> TargetRules {
         TargetRules {
             words: RestoreOrCopyWording::COPY,
             merge: self.merge,
@@ -114,7 +114,7 @@ pub(super) fn copy<'a>(
     requests: &'a [CopyOptions],
 ) -> OperationFuture<'a, Outcome> {
     Box::pin(async move {
-        copy_reporting_if_subset_allowed(driver, source, target, requests)
+        copy_and_tell_if_retryable(driver, source, target, requests)
             .await
             .0
     })
@@ -122,7 +122,7 @@ pub(super) fn copy<'a>(
 
 /// Runs a copy like [`copy`], and returns its outcome with a flag. The flag is true if the caller may try again with
 /// only some of the collections, because no unfinished job holds the targets.
-async fn copy_reporting_if_subset_allowed(
+async fn copy_and_tell_if_retryable(
     driver: &Driver<'_>,
     source: &Server,
     target: &Server,
@@ -133,7 +133,7 @@ async fn copy_reporting_if_subset_allowed(
         let mut operation =
             CopyOperation::connect(driver.session, source, target, requests).await?;
         operation.access = driver.access;
-        let (identity, ends) = (&operation.identity, operation.first_collection_ends()?);
+        let (identity, ends) = (&operation.identity, operation.source_and_target_clients()?);
         Box::pin(sync::stopped_job::cancel_reverse_sync(
             driver.session,
             identity,
@@ -143,7 +143,8 @@ async fn copy_reporting_if_subset_allowed(
         .await?;
         let mut driver = driver.clone();
         // A sync resumes its unfinished job without `--resume`, because a scheduler repeats the same command.
-        if first_collection(requests)?.sync.is_some() && driver.unfinished == Unfinished::Refuse {
+        if first_entry_or_error(requests)?.sync.is_some() && driver.unfinished == Unfinished::Refuse
+        {
             driver.unfinished = Unfinished::Resume;
         }
         let outcome = driver.plan_and_run(&mut operation).await;
@@ -200,33 +201,33 @@ impl<'a> CopyOperation<'a> {
 
     /// True if this sync simply replaces the unfinished `earlier` one, which it does if that job has created no
     /// standby. The standbys' records show the new job what is left to do.
-    fn replaces_earlier_sync(&self, earlier: &Earlier) -> Result<bool> {
+    fn may_replace_unfinished_sync(&self, earlier: &Earlier) -> Result<bool> {
         let are_syncs =
-            first_collection(&self.requests)?.sync.is_some() && is_sync_job(&earlier.state);
+            first_entry_or_error(&self.requests)?.sync.is_some() && is_sync_job(&earlier.state);
         Ok(are_syncs && CreatedCollection::all_of_job(&earlier.folder, &earlier.state)?.is_empty())
     }
 
     /// Returns the clients of the source's and the target's server, which all collections share.
-    fn first_collection_ends(&self) -> Result<&Ends> {
-        first_collection(&self.ends)
+    fn source_and_target_clients(&self) -> Result<&Ends> {
+        first_entry_or_error(&self.ends)
     }
 
     /// Fails if a target refers to a collection that will not exist, or if applications already use a target.
-    async fn check_references_and_target_use(
+    async fn refuse_used_or_dangling_targets(
         &self,
         group: &[CollectionPlan],
         earlier: Option<&Earlier>,
     ) -> Result<()> {
         receiver::refuse_targets_used_through_alias(
             self.session,
-            &self.first_collection_ends()?.target,
+            &self.source_and_target_clients()?.target,
             earlier,
         )
         .await?;
         if earlier.is_some_and(|it| it.fate == Fate::Restarts) {
             group
                 .iter()
-                .try_for_each(CollectionPlan::refuse_already_aliased_target)?;
+                .try_for_each(CollectionPlan::refuse_if_alias_already_switched)?;
         }
         receiver::check_reference_properties_of_targets(self.session, &target_plans(group)).await
     }
@@ -235,27 +236,31 @@ impl<'a> CopyOperation<'a> {
 impl Operation for CopyOperation<'_> {
     type Plan = Vec<CollectionPlan>;
 
-    fn job_key(&self) -> &Identity {
+    fn unfinished_job_lookup_key(&self) -> &Identity {
         &self.identity
     }
 
     fn check_same_servers(&self, job: &State) -> Result<()> {
-        check_server_address_unchanged(self.session, job, &self.first_collection_ends()?.target)?;
+        check_server_address_unchanged(
+            self.session,
+            job,
+            &self.source_and_target_clients()?.target,
+        )?;
         check_server_address_unchanged(
             self.session,
             &state_with_source_as_target(job)?,
-            &self.first_collection_ends()?.source,
+            &self.source_and_target_clients()?.source,
         )
     }
 
     async fn are_written_targets_gone(&self, job: &State) -> Result<bool> {
         // A sync and a live migration have changed more than their targets, so only the user may discard such a job.
-        let request = first_collection(&self.requests)?;
+        let request = first_entry_or_error(&self.requests)?;
         Ok(request.sync.is_none()
             && request.block_writes.is_none()
             && receiver::are_all_written_targets_gone(
                 self.session,
-                &self.first_collection_ends()?.target,
+                &self.source_and_target_clients()?.target,
                 job,
             )
             .await?)
@@ -264,14 +269,14 @@ impl Operation for CopyOperation<'_> {
     async fn questions_before_restart(&self, earlier: &Earlier) -> Result<Vec<Question>> {
         receiver::restart_confirmation_questions(
             self.session,
-            &self.first_collection_ends()?.target,
+            &self.source_and_target_clients()?.target,
             earlier,
         )
         .await
     }
 
     async fn check_source_and_undo_changes(&self, earlier: &mut Earlier) -> Result<()> {
-        if self.replaces_earlier_sync(earlier)? {
+        if self.may_replace_unfinished_sync(earlier)? {
             earlier.fate = Fate::Replaced(None);
         } else {
             self.holds_targets.store(true, Ordering::Relaxed);
@@ -283,7 +288,7 @@ impl Operation for CopyOperation<'_> {
         }
         receiver::undo_earlier_nudges_and_activations(
             self.session,
-            &self.first_collection_ends()?.target,
+            &self.source_and_target_clients()?.target,
             earlier,
         )
         .await
@@ -331,18 +336,18 @@ impl Operation for CopyOperation<'_> {
         if is_sync_job(finished) {
             return Ok(None);
         }
-        already_done::outcome_if_unchanged(self.session, group, finished).await
+        already_done::earlier_outcome_if_still_equal(self.session, group, finished).await
     }
 
     async fn dry_run(&self, group: &Vec<CollectionPlan>, earlier: Option<&Earlier>) -> Result<()> {
         let earlier = match earlier {
-            Some(earlier) if self.replaces_earlier_sync(earlier)? => None,
+            Some(earlier) if self.may_replace_unfinished_sync(earlier)? => None,
             earlier => earlier,
         };
         for planned in group {
             plan::dry_run::dry_run(self.session, planned, group, earlier).await?;
         }
-        self.check_references_and_target_use(group, earlier).await?;
+        self.refuse_used_or_dangling_targets(group, earlier).await?;
         match earlier.filter(|it| !it.blocks_new_command()) {
             Some(earlier) => {
                 unfinished_job::check_resumability_in_dry_run(self.session, group, earlier).await
@@ -359,7 +364,7 @@ impl Operation for CopyOperation<'_> {
         plan::questions::questions_before_copy(self.session, group, earlier).await
     }
 
-    fn accept_risk(&mut self, group: &mut Vec<CollectionPlan>, risk: &Risk) {
+    fn adjust_plan_to_accepted_risk(&mut self, group: &mut Vec<CollectionPlan>, risk: &Risk) {
         let planned = group.iter_mut().map(|planned| &mut planned.request);
         for request in planned.chain(&mut self.requests) {
             request.revectorize |= matches!(risk, Risk::Cost(_));
@@ -378,11 +383,11 @@ impl Operation for CopyOperation<'_> {
                 .run_checks_before_copy(session, group, earlier)
                 .await?;
         }
-        self.check_references_and_target_use(group, earlier).await?;
+        self.refuse_used_or_dangling_targets(group, earlier).await?;
         // Name both servers, because either address may come from the environment.
         let (source, target) = (
-            self.first_collection_ends()?.source.address(),
-            self.first_collection_ends()?.target.address(),
+            self.source_and_target_clients()?.source.address(),
+            self.source_and_target_clients()?.target.address(),
         );
         if source != target {
             let note = format!("the copy reads from {source} and writes to {target}");
@@ -397,7 +402,7 @@ impl Operation for CopyOperation<'_> {
         earlier: &Earlier,
     ) -> Result<Fate> {
         let fate =
-            unfinished_job::decide_job_fate_from_targets(self.session, group, earlier).await?;
+            unfinished_job::decide_to_continue_or_replace(self.session, group, earlier).await?;
         if fate == Fate::Continues {
             migration::target_in_use::check_targets_unused(self.session, group, &earlier.state)
                 .await?;
@@ -425,7 +430,7 @@ impl Operation for CopyOperation<'_> {
         let mut targets = Vec::from_iter(new.map(|planned| &mut planned.target));
         let deletion = receiver::delete_created_targets_on_restart(
             self.session,
-            &self.first_collection_ends()?.target,
+            &self.source_and_target_clients()?.target,
             &mut targets,
             earlier,
         );
@@ -445,12 +450,12 @@ impl Operation for CopyOperation<'_> {
         group: &mut Vec<CollectionPlan>,
         new: NewJob<'_>,
     ) -> Result<ClaimedJob> {
-        let (group, ends) = (&*group, self.first_collection_ends()?);
+        let (group, ends) = (&*group, self.source_and_target_clients()?);
         let mut marks = Vec::new();
         for planned in group {
             let name = &planned.request.collection;
             let found = planned.seen.collect_identity_marks().await?;
-            marks.push(found.with_copy_source_key(&self.identity, name));
+            marks.push(found.with_source_storage_key(&self.identity, name));
         }
         let fill = |folder: &JobFolder| {
             marks.iter().try_for_each(|marks| marks.save(folder))?;
@@ -464,7 +469,7 @@ impl Operation for CopyOperation<'_> {
         };
         let note_targets =
             receiver::state_initializer_for_new_job(self.session, target_plans(group)).await?;
-        let server_time = first_collection(group)?.seen.server_time;
+        let server_time = first_entry_or_error(group)?.seen.server_time;
         new.create(self.identity.clone(), fill, |state| {
             let total = || group.iter().map(|it| it.seen.count).sum();
             state.total = group.iter().all(is_known).then(total);
@@ -499,8 +504,8 @@ impl Operation for CopyOperation<'_> {
             access: self.access.filter(|_| !only_syncs),
         };
         let run = Box::pin(self.session.run_job(&job, claimed, &subject));
-        let outcome = migration::target_in_use::run_recording_target_time(
-            first_collection(&verb.receiver.members)?,
+        let outcome = migration::target_in_use::run_while_recording_heartbeat(
+            first_entry_or_error(&verb.receiver.members)?,
             run,
         )
         .await;

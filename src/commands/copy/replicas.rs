@@ -20,7 +20,7 @@ const COPIES_LATE: &str = "copies late";
 
 impl CollectionCopy<'_> {
     /// Returns the handle that stores and reads how certain it is that the read of the source saw every object.
-    pub(super) fn source_assurance_record(&self) -> AssuranceRecord<'_> {
+    pub(super) fn source_assurance_recorder(&self) -> AssuranceRecord<'_> {
         AssuranceRecord {
             session: self.session,
             client: &self.source,
@@ -36,7 +36,7 @@ impl CollectionCopy<'_> {
         job: &Job,
         facts: &MemberFacts,
     ) -> Result<()> {
-        let versions = self.open_source_versions()?;
+        let versions = self.open_source_versions_file()?;
         let progress = self.open_stage_progress("spread", facts).await?;
         // Unlike a listing, the versions include objects that were deleted from the source since.
         self.target
@@ -100,7 +100,12 @@ impl CollectionCopy<'_> {
         let doing = "copy the objects that were not listed before";
         self.session.reporter.event(&Event::Stage { doing });
         stage.record_note(COPIES_LATE, &true)?;
-        let (progress, mut copied) = (stage.with_basis(&COPIES_LATE)?.kept_valid_after_writes(), 0);
+        let (progress, mut copied) = (
+            stage
+                .with_basis(&COPIES_LATE)?
+                .with_steps_surviving_writes(),
+            0,
+        );
         let mut walk = progress.resume_key_walk(|step: u64| copied += step)?;
         for (window, in_target) in self.divide_tenants_into_windows(tenants) {
             if let Some(last) = in_target.last().filter(|it| walk.has_keys_left_in(it)) {
@@ -122,9 +127,9 @@ impl CollectionCopy<'_> {
     ) -> Result<u64> {
         let mut differences = copier
             .comparison
-            .difference_reader_after(walk.cursor().cloned());
+            .difference_reader_after_key(walk.cursor().cloned());
         let (mut copied, mut recorded) = (0, 0);
-        while let Some(found) = differences.next_group_with_progress(Some(walk)).await? {
+        while let Some(found) = differences.next_group_tracking_progress(Some(walk)).await? {
             let missing = found.changed.into_iter();
             let missing =
                 missing.filter(|(_, change)| matches!(change, Change::Added | Change::Lost));
@@ -134,12 +139,12 @@ impl CollectionCopy<'_> {
                 copied += copier.copy_objects(self, &missing).await?.written.len() as u64;
             }
             if let Some(end) = &found.ends_step {
-                walk.record_step_until(Some(end), &(copied - recorded))?;
+                walk.record_keys_done_through(Some(end), &(copied - recorded))?;
                 recorded = copied;
             }
         }
         let end = Key::of(ObjectId::MAX).in_tenant(last);
-        walk.record_step_until(Some(&end), &(copied - recorded))?;
+        walk.record_keys_done_through(Some(&end), &(copied - recorded))?;
         Ok(copied)
     }
 }

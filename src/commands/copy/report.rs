@@ -45,7 +45,7 @@ impl CollectionCopy<'_> {
             summary.verdict = summary.verdict.max(Verdict::Different);
         }
         let tally = summary.tally;
-        let digests = facts.shared.verified_digests();
+        let digests = facts.shared.source_and_target_digests();
         let left_blocked = left_blocked::total_blocked_time(&self.target.folder)?;
         let mut report = json!({
             "source": self.request.collection.as_str(),
@@ -83,7 +83,7 @@ impl CollectionCopy<'_> {
         facts: &MemberFacts,
     ) -> Result<(Summary, Vec<Reject>)> {
         let mut tally = job.tally_of(self.number);
-        tally.accepted += facts.remaining_differences()?.copied_late;
+        tally.accepted += facts.compare_stage_result()?.copied_late;
         let rejects = match facts.catch_up_result() {
             Some(done) => {
                 let read = tally.accepted + tally.rejected;
@@ -156,9 +156,9 @@ impl CollectionCopy<'_> {
     fn verdict_on_replicas_and_indexes(&self, notes: &mut Vec<String>) -> Result<Verdict> {
         let verdict = replicas::verdict_on_missing_replicas(&self.target.folder, notes)?
             .max(self.target.search_verdict_with_notes(notes)?);
-        notes.extend(self.source_assurance_record().unproven_read_message()?);
+        notes.extend(self.source_assurance_recorder().unproven_read_message()?);
         Ok(verdict.max(
-            self.source_assurance_record()
+            self.source_assurance_recorder()
                 .verdict_on_read_completeness()?,
         ))
     }
@@ -171,9 +171,9 @@ impl CollectionCopy<'_> {
     ) -> Result<Summary> {
         let mut notes = Vec::from_iter(dangling_references_note(facts.dangling.len() as u64));
         let mut verdict =
-            verdict_on_rejects(rejects, facts.remaining_differences()?.gone, &mut notes);
+            verdict_on_rejects(rejects, facts.compare_stage_result()?.gone, &mut notes);
         verdict = verdict.max(verdict_on_differences(
-            facts.remaining_differences()?,
+            facts.compare_stage_result()?,
             self.is_live_migration()?,
             &mut notes,
         ));
@@ -203,7 +203,7 @@ impl CollectionCopy<'_> {
         verdict = verdict.max(
             facts
                 .shared
-                .content_verdict_with_notes(self.is_to_be_verified()?, &mut notes)?,
+                .judge_deleted_tenants_and_verification(self.is_to_be_verified()?, &mut notes)?,
         );
         if facts.is_alias_switched() == Some(true) {
             notes.extend(self.target.recorded_new_alias_warning()?);
@@ -257,7 +257,7 @@ impl CollectionCopy<'_> {
             ));
         }
         if facts.is_alias_switched() == Some(false) {
-            let remedy = match facts.remaining_differences()?.removed {
+            let remedy = match facts.compare_stage_result()?.removed {
                 _ if !self.target.has_passed_search_check()? => "copy to a new collection",
                 _ if !self.describe_uncopyable_parts(job, facts)?.is_empty() => {
                     "check what was left out, then copy again or switch the alias yourself"

@@ -58,9 +58,9 @@ impl CopiedObjects<'_> {
     /// Collects the keys of the objects that the job has written, without the rejected ones. If the recorded keys are
     /// too few, as after a power failure or on another machine, the source is listed too.
     async fn collect_written_keys(&self) -> Result<Versions> {
-        let (member, versions) = (self.member, self.member.open_source_versions()?);
-        let keys = member.target.open_emptied_key_file("written")?;
-        keys.add_all(&versions)?;
+        let (member, versions) = (self.member, self.member.open_source_versions_file()?);
+        let keys = member.target.open_emptied_object_keys_file("written")?;
+        keys.add_versions_from_file(&versions)?;
         if keys.count().await? < self.accepted {
             let now = member
                 .compare_and_activate_tenants(self.facts, &self.facts.tenant_changes_of_catch_up())
@@ -172,7 +172,7 @@ impl IndexStageJob for CopiedObjects<'_> {
                 return Ok(());
             };
             self.member
-                .open_source_versions()?
+                .open_source_versions_file()?
                 .set_version_of_keys(keys, Version::Uncertain)?;
             let message = format!("cannot write object {key} again: {reason}");
             Err(Error::new(Kind::Difference, message).with_restart_hint(Restart::start_over()))

@@ -34,9 +34,9 @@ impl<'a> CollectionCopy<'a> {
         let is_recorded = self.request.merge
             && self.has_references()
             && (path.exists() || !target.may_have_received_batches(job));
-        let sinks = self.sink_factory(
+        let sinks = self.build_sink_factory(
             &self.source_definition,
-            &facts.create_stage_result()?.definition,
+            &facts.result_of_create_stage()?.definition,
         )?;
         let sink = sinks.first_pass_sink(job, self.source_object_count(), is_recorded)?;
         if !is_recorded {
@@ -59,7 +59,7 @@ impl<'a> CollectionCopy<'a> {
 
     /// Opens what the references pass needs for this collection: its source, the factory of its sinks, and a function
     /// that tells what the objects pass has done with each object.
-    pub(super) fn prepare_references_pass(
+    pub(super) fn open_references_pass(
         &'a self,
         facts: &'a MemberFacts,
     ) -> Result<SecondPassMember<'a, PassSource>> {
@@ -68,9 +68,9 @@ impl<'a> CollectionCopy<'a> {
             self.rejected_keys(facts)?,
             self.target.rules,
         );
-        let sinks = self.sink_factory(
+        let sinks = self.build_sink_factory(
             &self.source_definition,
-            &facts.create_stage_result()?.definition,
+            &facts.result_of_create_stage()?.definition,
         )?;
         let left = path.exists().then(|| Versions::open(&path).map(Arc::new));
         let left = left.transpose()?;
@@ -91,7 +91,7 @@ impl<'a> CollectionCopy<'a> {
         Ok(SecondPassMember {
             overwrites: left.is_some() && rules.may_overwrite_existing(),
             source: PassSource {
-                matched: self.deletable_pattern_source()?,
+                matched: self.build_source_deletion_detector()?,
                 source: self
                     .open_source(&self.copied_tenants(facts)?, fields)
                     .without_count_checks(),

@@ -17,9 +17,9 @@ use crate::weaviate::Collection;
 
 /// Detects that a source which a pattern has selected was deleted, which applications may do without stopping the job.
 /// It holds the handle of that source, or `None` for a source whose deletion is an error.
-pub(super) struct PatternSource(pub Option<CollectionHandle>);
+pub(super) struct SourceDeletionDetector(pub Option<CollectionHandle>);
 
-impl PatternSource {
+impl SourceDeletionDetector {
     /// True if `error` came from the deletion of a source that a pattern has selected. It asks the server whether the
     /// collection still exists.
     pub async fn is_error_from_deleted_source(&self, error: &Error) -> bool {
@@ -38,7 +38,11 @@ impl PatternSource {
 
     /// Passes the result of a read on, but turns an error into an empty last page if the source was deleted. The stage
     /// that compares source and target reports the deletion.
-    async fn end_lane_if_deleted(&self, read: Result<Page>, cursor: &Cursor) -> Result<Page> {
+    async fn end_lane_if_source_deleted(
+        &self,
+        read: Result<Page>,
+        cursor: &Cursor,
+    ) -> Result<Page> {
         match read {
             Err(error) if Box::pin(self.is_error_from_deleted_source(&error)).await => Ok(Page {
                 keys: Vec::new(),
@@ -87,14 +91,14 @@ pub(super) enum OnRead {
 /// The source collection of a copy's pass, with what is done to each page that is read.
 pub(super) struct PassSource {
     pub source: ActivatingSource,
-    pub matched: PatternSource,
+    pub matched: SourceDeletionDetector,
     pub on_read: OnRead,
 }
 
 impl PassSource {
     /// Does with a page what `on_read` asks for: records its objects' versions, or masks properties of the existing
     /// objects that the target keeps. Returns the page to write.
-    async fn apply_on_read_action(&self, mut page: Page) -> Result<Page> {
+    async fn record_or_mask_page(&self, mut page: Page) -> Result<Page> {
         match &self.on_read {
             OnRead::Record(versions, sent) => {
                 versions.record_update_times(&page)?;
@@ -109,9 +113,9 @@ impl PassSource {
                 let tenants = Vec::from_iter(page.keys.iter().map(|key| key.tenant.clone()));
                 let _in_use = Box::pin(inactive.activate_and_hold_tenants(&tenants))
                     .await
-                    .map_err(plain_error_if_transient)?;
+                    .map_err(strip_details_from_transient_error)?;
                 let lacking = Box::pin(existing.keys_lacking_references(&page)).await;
-                let lacking = lacking.map_err(plain_error_if_transient)?;
+                let lacking = lacking.map_err(strip_details_from_transient_error)?;
                 let shown = page.keys.iter().map(|key| lacking.contains(key));
                 page.objects = Arc::new(Masked(page.objects, PropertiesOf(shown.collect())));
             }
@@ -123,7 +127,7 @@ impl PassSource {
 
 /// Replaces a transient error of the target by one that has only its message, so that the engine does not skip an
 /// object of the source as unreadable. Other errors are returned unchanged.
-fn plain_error_if_transient(error: Error) -> Error {
+fn strip_details_from_transient_error(error: Error) -> Error {
     match error.is_transient() {
         true => Error::transient(error.message()),
         false => error,
@@ -139,13 +143,16 @@ impl Source for PassSource {
 
     async fn fetch(&self, lane: &Lane, cursor: &Cursor, budget: Budget) -> Result<Page> {
         let read = self.source.fetch(lane, cursor, budget).await;
-        let page = self.matched.end_lane_if_deleted(read, cursor).await?;
-        self.apply_on_read_action(page).await
+        let page = self
+            .matched
+            .end_lane_if_source_deleted(read, cursor)
+            .await?;
+        self.record_or_mask_page(page).await
     }
 
     async fn again(&self, lane: &Lane, intent: &Intent, keys: &[Key]) -> Result<Page> {
         let page = self.source.again(lane, intent, keys).await?;
-        self.apply_on_read_action(page).await
+        self.record_or_mask_page(page).await
     }
 
     async fn split_point(&self, lane: &Lane, page: &Page) -> Result<Option<Cursor>> {

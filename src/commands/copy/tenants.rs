@@ -26,7 +26,7 @@ pub(super) struct SourceTenants {
 
 impl SourceTenants {
     /// Sets in `changes` the numbers of new, deactivated and deleted tenants, whose objects cannot be compared.
-    pub fn set_tenant_counts_in_changes(&self, changes: &mut Changes) {
+    pub fn store_changed_tenant_counts(&self, changes: &mut Changes) {
         changes.new_tenants = self.new.len() as u64;
         changes.closed_tenants = self.closed.len() as u64;
         changes.deleted_tenants = self.deleted.len() as u64;
@@ -94,7 +94,7 @@ impl CollectionCopy<'_> {
         if let Some(tenant) = self.request.moved_source_tenant() {
             return self.fetch_moved_tenant_state(tenant).await;
         }
-        let created = facts.recorded_copy_setup()?;
+        let created = facts.full_create_stage_result()?;
         // Each copied tenant, with whether it was active when it was copied.
         let mut copied: BTreeMap<&str, bool> = BTreeMap::new();
         for tenant in &created.tenants {

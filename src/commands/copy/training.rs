@@ -36,7 +36,7 @@ impl CollectionCopy<'_> {
         Ok(Box::new(move || {
             let states = quantizers::recorded_training_states(&folder, &name, &tenants)?;
             let states = in_target.iter().cloned().zip(states.into_values());
-            Ok(meaning.applicable_training(Training::of(states.collect())))
+            Ok(meaning.training_state_applicable_to_target(Training::of(states.collect())))
         }))
     }
 
@@ -58,11 +58,11 @@ impl CollectionCopy<'_> {
             |(tenant, count): &(Tenant, u64)| (self.request.tenant_in_target(tenant), *count);
         let totals = Vec::from_iter(self.seen.counts.iter().map(in_target));
         let (made, source) = (
-            &facts.recorded_copy_setup()?.made.definition,
+            &facts.full_create_stage_result()?.made.definition,
             self.source_training_state_reader(facts)?,
         );
         self.target
-            .wrap_with_activation_and_training(sink, job, made, source, &totals)
+            .build_activating_and_training_sink(sink, job, made, source, &totals)
     }
 
     /// Trains the vector compression in those of these tenants of a standby in which the source has trained it. They
@@ -85,8 +85,9 @@ impl CollectionCopy<'_> {
         let states: BTreeMap<Tenant, Option<bool>> = states.await?;
         let source = self
             .compare_target_quantizers_with_source()?
-            .applicable_training(Training::of(states));
-        let outcome = trainer.train_due_tenants(&source, Some(&tenants), FillProgress::Earlier);
+            .training_state_applicable_to_target(Training::of(states));
+        let outcome =
+            trainer.train_compression_where_due(&source, Some(&tenants), FillProgress::Earlier);
         for note in Box::pin(outcome).await?.notes {
             self.session.reporter.event(&Event::Note(&note));
         }

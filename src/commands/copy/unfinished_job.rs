@@ -5,9 +5,10 @@ use crate::commands::copy::migration::{left_blocked, target_in_use};
 use crate::commands::copy::{CopyOperation, CopyOptions};
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::identity::{
-    IdentityMarks, IsSameCollection, Resumption, cannot_continue_error, decide_resumption,
-    holds_only_unfinished_batches, identify_collection, identify_collection_activating_tenants,
-    moved_flag_vouches_for_collection, record_source_address_if_moved, state_with_source_as_target,
+    IdentityMarks, IsSameCollection, Resumption, cannot_continue_error, decide_whether_job_resumes,
+    identify_collection, identify_collection_activating_tenants, moved_flag_vouches_for_collection,
+    record_source_address_if_moved, state_with_source_as_target,
+    target_holds_only_unfinished_batches,
 };
 use crate::commands::live::obligations::{self, blocked_writes};
 use crate::commands::live::source::Inactive;
@@ -58,7 +59,7 @@ impl CopyOperation<'_> {
         if !is_continued {
             blocked_writes::mark_blocks_as_temporary(folder)?;
         }
-        left_blocked::release_earlier_block(session, folder, client).await?;
+        left_blocked::lift_leftover_write_block(session, folder, client).await?;
         let policy = session.context().policy;
         let marks = IdentityMarks::read_for_copy_source(folder, name)?;
         let same = match request.inactive {
@@ -76,7 +77,7 @@ impl CopyOperation<'_> {
                 }
                 _ => true,
             };
-            match decide_resumption(session, (&at_source, client), &same, has_committed)? {
+            match decide_whether_job_resumes(session, (&at_source, client), &same, has_committed)? {
                 Resumption::AsItIs => {
                     let end = (&**client, self.source.reached.as_ref());
                     record_source_address_if_moved(session, folder, end, name, &same).await?;
@@ -162,7 +163,7 @@ pub(super) async fn check_resumability_in_dry_run(
 
 /// Checks that each target is still the collection of the unfinished job, and returns whether that job continues or is
 /// replaced.
-pub(super) async fn decide_job_fate_from_targets(
+pub(super) async fn decide_to_continue_or_replace(
     session: &Session,
     group: &[CollectionPlan],
     earlier: &Earlier,
@@ -171,15 +172,14 @@ pub(super) async fn decide_job_fate_from_targets(
     // Standbys are not checked here, because their records identify them.
     for planned in group.iter().filter(|it| !it.is_standby) {
         let holds_nothing_of_others = async |found: &Definition| {
-            let live = planned
-                .target
-                .handle_for_existing_collection(session, found);
-            holds_only_unfinished_batches(&live, &earlier.folder, planned.target.member).await
+            let live = planned.target.existing_collection_handle(session, found);
+            target_holds_only_unfinished_batches(&live, &earlier.folder, planned.target.member)
+                .await
         };
 
         if let replaced @ Fate::Replaced(_) = planned
             .target
-            .decide_earlier_job_fate(session, earlier, holds_nothing_of_others)
+            .decide_whether_earlier_job_continues(session, earlier, holds_nothing_of_others)
             .await?
         {
             fate = replaced;

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::commands::copy::{CopyOptions, copy_reporting_if_subset_allowed};
+use crate::commands::copy::{CopyOptions, copy_and_tell_if_retryable};
 use crate::commands::driver::Driver;
 use crate::commands::live::lookup;
 use crate::commands::request::{LeftOut, Work};
@@ -32,7 +32,7 @@ pub(in crate::commands) async fn copy_loaded_collections(
             request: &request,
             ..driver.clone()
         };
-        let error = match copy_reporting_if_subset_allowed(&driver, source, target, &all).await {
+        let error = match copy_and_tell_if_retryable(&driver, source, target, &all).await {
             (Err(error), true) if is_divisible && all.len() > 1 && error.unloaded().is_some() => {
                 error
             }
@@ -74,10 +74,10 @@ async fn find_collections_to_leave_out(
                 .unloaded()
                 .is_some_and(|it| it.server == client.address() && it.collection == name.as_str());
             if is_first {
-                found = Some(left_out_entry_for_collection(request, first));
+                found = Some(describe_left_out_collection(request, first));
             } else if found.is_none() {
-                let error = fetch_error_if_unloaded(client, name, request).await;
-                found = error.map(|it| left_out_entry_for_collection(request, &it));
+                let error = probe_for_unloaded_error(client, name, request).await;
+                found = error.map(|it| describe_left_out_collection(request, &it));
             }
         }
         match found {
@@ -116,7 +116,7 @@ async fn find_collections_to_leave_out(
 
 /// Returns the error if the server has not loaded the selected part of a collection. Any other error gives `None`,
 /// because the job will report it.
-async fn fetch_error_if_unloaded(
+async fn probe_for_unloaded_error(
     client: &Client,
     name: &CollectionName,
     request: &CopyOptions,
@@ -132,7 +132,7 @@ async fn fetch_error_if_unloaded(
 }
 
 /// Builds the entry that reports a collection as left out because of `error`, with a hint on what to do next.
-fn left_out_entry_for_collection(request: &CopyOptions, error: &Error) -> LeftOut {
+fn describe_left_out_collection(request: &CopyOptions, error: &Error) -> LeftOut {
     let name = request.collection.as_str();
     let next = match request.sync {
         Some(_) => format!("until it is back, --exclude {name} spares each sync the wait"),

@@ -19,7 +19,7 @@ use crate::commands::receiver::{
 use crate::commands::session::notes::CATCH_UP;
 use crate::commands::session::rejects::{self, RejectGroup};
 use crate::commands::session::{OperationFuture, add_to_report};
-use crate::engine::{Ends, FarSource, Stage as _, Verb};
+use crate::engine::{Ends, SourceMemoryNeeds, Stage as _, Verb};
 use crate::error::Result;
 use crate::job::{self, Job, Pass, Summary, Tally};
 use crate::model::Tenant;
@@ -52,7 +52,7 @@ impl Copy<'_> {
             .await?;
         group.retain(|(_, facts)| !facts.is_source_deleted);
         match stage {
-            Stage::Create => create_targets(group).await?,
+            Stage::Create => create_or_check_target_collections(group).await?,
             Stage::CheckStandbys => sync::check_standbys_may_be_synced(&group).await?,
             Stage::Sync => {
                 sync::sync_standbys(&mut group).await?;
@@ -131,7 +131,7 @@ impl Copy<'_> {
         let catches_up = CATCH_UP.is_in(&state) && !is_blocking && !is_switched;
         Ok(self.receiver.stages_before_and_after_passes(&[
             (Stage::CheckStandbys, is_growing),
-            (Stage::FindIds, any(|it| it.selects_ids_across_tenants())),
+            (Stage::FindIds, any(|it| it.has_id_selection_and_tenants())),
             (Stage::CheckReplicas, any(|it| it.target.has_replicas())),
             (Stage::CatchUp, catches_up),
             (Stage::CutOver, is_blocking),
@@ -191,7 +191,7 @@ impl Verb for Copy<'_> {
         if self.moves_together {
             return (0..self.members()).filter(|it| *it != member).collect();
         }
-        self.receiver.collections_that_refer_to_member(member)
+        self.receiver.transitively_referring_collections(member)
     }
 
     async fn run(&self, stage: Stage, job: &Job, mut facts: CopyFacts) -> Result<CopyFacts> {
@@ -203,11 +203,11 @@ impl Verb for Copy<'_> {
             for (member, facts) in self.receiver.members.iter().zip(&mut facts.members) {
                 if !facts.is_source_deleted
                     && member
-                        .deletable_pattern_source()?
+                        .build_source_deletion_detector()?
                         .is_error_from_deleted_source(&error)
                         .await
                 {
-                    member.abandon_deleted_source(facts).await?;
+                    member.give_up_after_source_deletion(facts).await?;
                     has_lost = true;
                 }
             }
@@ -243,12 +243,12 @@ impl Verb for Copy<'_> {
             let is_far = open.iter().any(|(member, _)| member.target.client.is_far());
             return Ok(Ends::new(sources, sinks)
                 .expecting(expected)
-                .with_distant_sink(is_far, FarSource::PAGES));
+                .with_distant_sink(is_far, SourceMemoryNeeds::PAGES));
         }
         sync::sync_referenced_standbys(&self.receiver.members).await?;
         let mut all = Vec::new();
         for (member, facts) in open {
-            all.push(member.prepare_references_pass(facts)?);
+            all.push(member.open_references_pass(facts)?);
         }
         second_pass_source_and_sink(all).await
     }
@@ -268,11 +268,13 @@ impl Verb for Copy<'_> {
 
 /// Runs [`Stage::Create`]: creates the target collections or checks those to merge into, and stores each result in
 /// the facts. Existing standbys and targets that already have a result are skipped.
-async fn create_targets(mut group: Vec<Participant<'_>>) -> Result<()> {
+async fn create_or_check_target_collections(mut group: Vec<Participant<'_>>) -> Result<()> {
     for (member, facts) in &mut group {
         facts.shared.is_released = member.is_standby;
     }
-    group.retain(|(_, facts)| !facts.shared.is_released && facts.recorded_copy_setup().is_err());
+    group.retain(|(_, facts)| {
+        !facts.shared.is_released && facts.full_create_stage_result().is_err()
+    });
     let mut targets = Vec::new();
     for (member, _) in &group {
         let recorded = Box::pin(member.record_source_training_states()).await;
@@ -284,7 +286,7 @@ async fn create_targets(mut group: Vec<Participant<'_>>) -> Result<()> {
     }
     let all = create_or_check_targets(targets).await?;
     for ((member, facts), made) in group.into_iter().zip(all) {
-        facts.created = Some(member.creation_stage_result(made)?);
+        facts.created = Some(member.build_create_stage_result(made)?);
     }
     Ok(())
 }
@@ -302,7 +304,7 @@ impl Supplier for CollectionCopy<'_> {
 
     fn tenants_to_create(&self, facts: &MemberFacts) -> Result<Vec<TenantState>> {
         let (mut tenants, followed) = (
-            facts.recorded_copy_setup()?.tenants.clone(),
+            facts.full_create_stage_result()?.tenants.clone(),
             facts.tenant_changes_of_catch_up(),
         );
         tenants.retain(|tenant| followed.target_has_tenant(&tenant.name, true));
@@ -313,7 +315,7 @@ impl Supplier for CollectionCopy<'_> {
         Ok(self.request.tenants_in_target(&self.copied_tenants(facts)?))
     }
 
-    fn merge_command(&self, tenant: &Tenant) -> PrintedCommand {
+    fn merge_command_for_hint(&self, tenant: &Tenant) -> PrintedCommand {
         let request = &self.request;
         let (from, to) = (self.source.address(), self.target.client.address());
         let in_source = request.tenant_in_source(tenant);
@@ -332,7 +334,7 @@ impl Supplier for CollectionCopy<'_> {
             .with([Flag::Merge])
     }
 
-    fn run_source_stage<'s>(
+    fn run_stage_work_needing_source<'s>(
         &'s self,
         stage: Stage,
         job: &'s Job,
@@ -347,7 +349,7 @@ impl Supplier for CollectionCopy<'_> {
                 .any(|it| it == Stage::RecordStandby.name());
             match stage {
                 Stage::CheckConflicts => self.refuse_conflicts(facts).await?,
-                Stage::FindIds if self.selects_ids_across_tenants() => {
+                Stage::FindIds if self.has_id_selection_and_tenants() => {
                     facts.distinct_ids = Some(self.count_existing_selected_ids(facts).await?);
                 }
                 Stage::CheckReplicas if self.target.has_replicas() => {

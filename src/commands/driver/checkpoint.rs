@@ -17,7 +17,7 @@ use crate::commands::session::shares::{PLANNED, SHARES};
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::{Identity, JobKind};
-use crate::journal::checkpoint::{Cipher, Hold, KeyName, Keys, affects_only_one_log};
+use crate::journal::checkpoint::{Cipher, KeyName, Keys, LogOwnership, is_single_log_error};
 use crate::journal::{Checkpoint, Holder};
 
 /// Encrypts and decrypts the files of a checkpoint with age, using the key that `--index-key` names.
@@ -78,7 +78,7 @@ pub(crate) fn set_checkpoint_encryption_key(
 /// Gives the checkpoint the protection that the request asks for its archives, as far as possible. The checkpoint
 /// becomes append-only if it lies at an append-only destination, and the user is warned if the archives are encrypted
 /// but the checkpoint is not.
-pub(crate) fn match_protection_of_archives(session: &Session, request: &Request) -> Result<()> {
+pub(crate) fn protect_checkpoint_like_archives(session: &Session, request: &Request) -> Result<()> {
     let Some(checkpoint) = session.state.checkpoint() else {
         return Ok(());
     };
@@ -104,13 +104,13 @@ pub(crate) fn match_protection_of_archives(session: &Session, request: &Request)
         _ => (false, None),
     };
     if let Some(destination) = append_only {
-        checkpoint.inherit_append_only(lookup::absolute_path(destination)?.as_ref());
+        checkpoint.set_append_only_if_within(lookup::absolute_path(destination)?.as_ref());
     }
     if is_encrypted && !checkpoint.has_encryption_key() {
         session.warn(&format!(
             "the checkpoint `{}` is not encrypted, and shows schemas, tenants and ids; \
              pass --index-key FILE to encrypt it",
-            checkpoint.place().display()
+            checkpoint.path_or_url().display()
         ));
     }
     Ok(())
@@ -126,7 +126,7 @@ pub(crate) fn fetch_checkpoint_logs(
     let mut unreadable = Vec::new();
     for log in logs {
         match checkpoint.fetch_log(log) {
-            Err(error) if affects_only_one_log(&error) => unreadable.push(error),
+            Err(error) if is_single_log_error(&error) => unreadable.push(error),
             fetched => fetched?,
         }
     }
@@ -136,10 +136,7 @@ pub(crate) fn fetch_checkpoint_logs(
 /// Returns `server` with a check before each write that this process still holds its leases at the checkpoint. Also
 /// gives the checkpoint this process's retry policy, its write timeout and a way to stop it. Without a checkpoint, the
 /// server is returned unchanged.
-pub(crate) fn server_checking_lease_before_writes(
-    session: &Session,
-    server: &Server,
-) -> Result<Server> {
+pub(crate) fn add_lease_check_to_server(session: &Session, server: &Server) -> Result<Server> {
     let Some(checkpoint) = session.state.checkpoint().cloned() else {
         return Ok(server.clone());
     };
@@ -150,8 +147,14 @@ pub(crate) fn server_checking_lease_before_writes(
         .into_iter()
         .filter_map(|it| it.state.ok())
     {
-        if !job.is_done && job.spec.identity.setting(Identity::APPEND_ONLY).is_some() {
-            checkpoint.inherit_append_only(job.spec.identity.target.as_ref());
+        if !job.is_done
+            && job
+                .spec
+                .identity
+                .setting_value(Identity::APPEND_ONLY)
+                .is_some()
+        {
+            checkpoint.set_append_only_if_within(job.spec.identity.target.as_ref());
         }
     }
     let stop = session.stop.clone();
@@ -171,7 +174,7 @@ pub(crate) async fn take_over_log(
     session: &Session,
     checkpoint: &Checkpoint,
     log: &str,
-) -> Result<Option<Hold>> {
+) -> Result<Option<LogOwnership>> {
     if checkpoint.holds_log(log) {
         return Ok(None);
     }
@@ -186,7 +189,7 @@ pub(crate) async fn take_over_log(
 /// After a takeover, waits until the previous owner of the jobs can no longer write to a server, because a server has
 /// no conditional write that would stop that process. There is no wait if the previous owner had nothing to write. An
 /// unfinished restore that may have written objects is also marked to be verified.
-pub(crate) async fn wait_for_previous_owner(session: &Session, hold: &Hold) -> Result<()> {
+pub(crate) async fn wait_for_previous_owner(session: &Session, hold: &LogOwnership) -> Result<()> {
     let Some(time) = hold.previous_owner_grace_period() else {
         return Ok(());
     };
@@ -230,7 +233,7 @@ pub(crate) fn job_in_use_error(what: &str, holder: &Holder) -> Error {
 
 /// Replaces `error` by its real cause, if another process has taken the job over or the checkpoint's store is lost.
 /// Both show up as other errors, such as an interruption. Any other error is returned unchanged.
-pub(crate) fn explain_lost_ownership(session: &Session, error: Error) -> Error {
+pub(crate) fn prefer_lost_ownership_error(session: &Session, error: Error) -> Error {
     // A process that was suspended may fail on its successor's changes before it notices the takeover, so the store is
     // asked.
     let is_stop = matches!(error.kind(), Kind::Interrupted | Kind::Exhausted);

@@ -12,16 +12,20 @@ use crate::job::JobKind;
 use crate::journal::{InheritedFile, StageProgress};
 
 /// Reads the files that a new job inherits from the unfinished job that it replaces.
-pub(super) fn read_inherited_files(earlier: &Earlier) -> Result<Vec<InheritedFile>> {
+pub(super) fn files_inherited_from_earlier_job(earlier: &Earlier) -> Result<Vec<InheritedFile>> {
     let folder = &earlier.folder;
-    let mut files = Vec::from_iter(INACTIVE_TENANTS.in_folder(folder).inherited_copy()?);
+    let mut files = Vec::from_iter(
+        INACTIVE_TENANTS
+            .in_folder(folder)
+            .read_for_replacing_job()?,
+    );
     let identity = &earlier.state.spec.identity;
     if matches!(identity.kind, JobKind::Restore | JobKind::Copy) {
         for target in identity.targets() {
-            files.extend(DOUBTS.in_folder(folder, target).inherited_copy()?);
+            files.extend(DOUBTS.in_folder(folder, target).read_for_replacing_job()?);
             // A merge that is interrupted during the check of its archive knows no target yet, so it is replaced.
             if earlier.fate == Fate::Replaced(None) {
-                files.extend(StageProgress::archive_progress_files(folder, target)?);
+                files.extend(StageProgress::read_archive_progress_files(folder, target)?);
             }
         }
     }

@@ -30,7 +30,7 @@ use crate::commands::session::{
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Notice};
 use crate::job::{Identity, JobId, JobKind, Spec};
-use crate::journal::checkpoint::Hold;
+use crate::journal::checkpoint::LogOwnership;
 use crate::journal::{InheritedFile, JobFolder, Obligation, State};
 
 /// The steps of the life cycle that differ between backup, restore, copy and clear. [`Driver`] calls the methods in
@@ -41,7 +41,7 @@ pub(super) trait Operation {
 
     /// The kind of job, its source and its target, by which an unfinished job of the same command is found. Only one
     /// unfinished job may have the same key.
-    fn job_key(&self) -> &Identity;
+    fn unfinished_job_lookup_key(&self) -> &Identity;
 
     /// Fails if the unfinished `job` was started against other servers than those that this command connects to.
     fn check_same_servers(&self, job: &State) -> Result<()>;
@@ -60,7 +60,7 @@ pub(super) trait Operation {
 
     /// Why a repeated command replaces the stopped `job` although its settings differ; `None` if it must resume or
     /// refuse that job.
-    fn reason_to_replace(&self, _job: &State) -> Option<String> {
+    fn reason_to_replace_job(&self, _job: &State) -> Option<String> {
         None
     }
 
@@ -81,8 +81,8 @@ pub(super) trait Operation {
 
     /// The full identity of the planned job: its key and the settings that a later command must match to resume the
     /// job.
-    fn job_identity(&self, _: &Self::Plan) -> Identity {
-        self.job_key().clone()
+    fn identity_of_planned_job(&self, _: &Self::Plan) -> Identity {
+        self.unfinished_job_lookup_key().clone()
     }
 
     /// Returns the outcome of the `finished` job with the same identity, if a repeated command has nothing left to do.
@@ -110,7 +110,7 @@ pub(super) trait Operation {
     }
 
     /// Tells the operation that the user has confirmed a risk of the plan, so that the operation can adjust the plan.
-    fn accept_risk(&mut self, _: &mut Self::Plan, _: &Risk) {}
+    fn adjust_plan_to_accepted_risk(&mut self, _: &mut Self::Plan, _: &Risk) {}
 
     /// Shows the plan to the user, and fails if the servers, the keys or the destination do not allow the job.
     async fn show_and_check_plan(
@@ -192,7 +192,9 @@ impl<'a> Driver<'a> {
 
     /// Locks and plans the operation, and then runs it as a new job or resumes its unfinished job.
     pub async fn plan_and_run<O: Operation>(&self, operation: &mut O) -> Result<Outcome> {
-        let _claim = self.session.lock_source_and_target(operation.job_key())?;
+        let _claim = self
+            .session
+            .lock_source_and_target(operation.unfinished_job_lookup_key())?;
         let _hold = self.take_ownership_of_checkpoint_log(operation).await?;
         let earlier = self.find_and_lock_unfinished_job(operation);
         let unfinished = earlier
@@ -216,7 +218,7 @@ impl<'a> Driver<'a> {
                 }
                 _ => error,
             };
-            checkpoint::explain_lost_ownership(self.session, error)
+            checkpoint::prefer_lost_ownership_error(self.session, error)
         })
     }
 
@@ -227,9 +229,9 @@ impl<'a> Driver<'a> {
     async fn take_ownership_of_checkpoint_log<O: Operation>(
         &self,
         operation: &mut O,
-    ) -> Result<Option<Hold>> {
+    ) -> Result<Option<LogOwnership>> {
         let session = self.session;
-        let key = operation.job_key();
+        let key = operation.unfinished_job_lookup_key();
         let Some(checkpoint) = session.state.checkpoint().filter(|_| !session.is_dry_run) else {
             return Ok(None);
         };
@@ -274,7 +276,7 @@ impl<'a> Driver<'a> {
         if let Some(earlier) = earlier.as_mut().filter(|it| !it.blocks_new_command()) {
             operation.check_same_servers(&earlier.state)?;
             if earlier.will_be_resumed()
-                && let Some(why) = operation.reason_to_replace(&earlier.state)
+                && let Some(why) = operation.reason_to_replace_job(&earlier.state)
             {
                 earlier.fate = Fate::Replaced(Some(why));
             }
@@ -308,7 +310,7 @@ impl<'a> Driver<'a> {
         }
 
         let mut plan = Box::pin(operation.plan(earlier.as_ref())).await?;
-        let identity = operation.job_identity(&plan);
+        let identity = operation.identity_of_planned_job(&plan);
         // A finished backup is never reused: a repeated command makes a new archive.
         if earlier.is_none()
             && self.unfinished == Unfinished::Resume
@@ -317,7 +319,7 @@ impl<'a> Driver<'a> {
             && let Some(outcome) =
                 Box::pin(operation.outcome_if_already_done(&plan, &finished)).await?
         {
-            return self.add_roles_and_users().await.map(|()| outcome);
+            return self.add_missing_roles_and_users().await.map(|()| outcome);
         }
         if session.is_dry_run {
             Box::pin(operation.dry_run(&plan, earlier.as_ref())).await?;
@@ -349,7 +351,7 @@ impl<'a> Driver<'a> {
             (Err(error), Some(access)) => Err(access.mention_additions_in_error(error)),
             (Err(error), None) => Err(error),
             // Most jobs have already added the roles and users before their first object.
-            (Ok(outcome), _) => self.add_roles_and_users().await.map(|()| outcome),
+            (Ok(outcome), _) => self.add_missing_roles_and_users().await.map(|()| outcome),
         }
     }
 
@@ -357,7 +359,7 @@ impl<'a> Driver<'a> {
     /// had created its new job, two such jobs exist, and the replaced one is deleted first.
     fn find_and_lock_unfinished_job(&self, operation: &impl Operation) -> Result<Option<Earlier>> {
         let session = self.session;
-        let key = operation.job_key();
+        let key = operation.unfinished_job_lookup_key();
         let found = Earlier::find_and_lock(session, key, self.unfinished)?;
         if found.is_none() || session.is_dry_run {
             return Ok(found);
@@ -381,9 +383,9 @@ impl<'a> Driver<'a> {
     }
 
     /// Adds the requested roles and users to the target server. Does nothing in a dry run.
-    async fn add_roles_and_users(&self) -> Result<()> {
+    async fn add_missing_roles_and_users(&self) -> Result<()> {
         match self.access.filter(|_| !self.session.is_dry_run) {
-            Some(access) => access.add_missing_once().await,
+            Some(access) => access.add_missing_items_once().await,
             None => Ok(()),
         }
     }
@@ -422,7 +424,7 @@ impl<'a> Driver<'a> {
         }
         self.ask_for_confirmation(&questions).await?;
         for question in &questions {
-            operation.accept_risk(plan, &question.risk);
+            operation.adjust_plan_to_accepted_risk(plan, &question.risk);
         }
         Ok(())
     }
@@ -467,7 +469,7 @@ impl<'a> Driver<'a> {
         let runs = RESUME_COUNT.of(&folder.state()?)?.unwrap_or(0) + 1;
         let state = folder.update_state(|state| {
             RESUME_COUNT.set(state, &runs);
-            self.record_run_and_index_wait(state);
+            self.note_run_and_wait_flag(state);
         })?;
         Ok(ClaimedJob {
             folder,
@@ -497,7 +499,7 @@ impl<'a> Driver<'a> {
             .await?;
         let inherited = earlier
             .as_ref()
-            .map(inheritance::read_inherited_files)
+            .map(inheritance::files_inherited_from_earlier_job)
             .transpose()?;
         let discard = |earlier: Earlier| {
             for owed in earlier.folder.obligations()? {
@@ -509,7 +511,10 @@ impl<'a> Driver<'a> {
         };
         // What the new job inherits must be recorded in one of the two jobs at all times, so a job with such records is
         // deleted only after the new one exists. Any other job is deleted first, because its files may fill the disk.
-        let writes = matches!(operation.job_key().kind, JobKind::Restore | JobKind::Copy);
+        let writes = matches!(
+            operation.unfinished_job_lookup_key().kind,
+            JobKind::Restore | JobKind::Copy
+        );
         let is_undone = |it: &Earlier| {
             it.fate == Fate::Restarts
                 || it
@@ -550,12 +555,12 @@ impl<'a> Driver<'a> {
     fn save_request_in_job_folder(&self, work: Work, folder: &JobFolder) -> Result<()> {
         let work = self.enclosing_work.clone().unwrap_or(work);
         self.request
-            .save(work, |name, bytes| folder.save(name, bytes))
+            .save(work, |name, bytes| folder.save_file(name, bytes))
     }
 
     /// Records in a job's state which run the job belongs to, and whether the current command has
     /// `--no-wait-for-index`.
-    fn record_run_and_index_wait(&self, state: &mut State) {
+    fn note_run_and_wait_flag(&self, state: &mut State) {
         SKIPS_INDEX_WAIT.remove(state);
         if self.request.limits.skips_index_wait && self.request.work.may_skip_index_wait() {
             SKIPS_INDEX_WAIT.set(state, &true);
@@ -597,7 +602,7 @@ impl NewJob<'_> {
         let note = |state: &mut State| {
             state.reached.clone_from(&session.reached);
             LOCAL_START_TIME.set(state, &jiff::Timestamp::now().as_millisecond());
-            self.driver.record_run_and_index_wait(state);
+            self.driver.note_run_and_wait_flag(state);
             if let Some(partition) = &self.driver.request.partition {
                 RUN_ID.set(state, &partition.run_id);
                 SHARES.set(state, &partition.count);

@@ -54,7 +54,7 @@ pub(crate) fn delete_checkpoint_logs_without_jobs(checkpoint: &Checkpoint) -> Re
         let folder = log.strip_suffix("/whole").unwrap_or(log);
         checkpoint.storage().remove(folder)
     };
-    checkpoint.empty_log_names().iter().try_for_each(delete)
+    checkpoint.names_of_empty_logs().iter().try_for_each(delete)
 }
 
 /// The shares of one partitioned job, as they are stored at its checkpoint. A share is the part of the job that one
@@ -81,19 +81,19 @@ impl<'a> PartitionedJobShares<'a> {
     }
 
     /// The storage key of `name` in the checkpoint folder that holds the shares of this job.
-    fn key_in_shares_folder(&self, name: &str) -> String {
+    fn storage_key_in_shares_folder(&self, name: &str) -> String {
         format!("{PARTITIONED_FOLDER}/{}/{}/{name}", self.run_id, self.job)
     }
 
     /// The name of the checkpoint log of the share with the number `index`.
     pub fn checkpoint_log_name_of_share(&self, index: u32) -> String {
-        self.key_in_shares_folder(&format!("share-{index}"))
+        self.storage_key_in_shares_folder(&format!("share-{index}"))
     }
 
     /// Lists a subfolder of the job's folder at the checkpoint, and returns the share numbers in the names that consist
     /// of `prefix` and a number. An empty `folder` means the job's folder itself.
     fn list_share_numbers_in_folder(&self, folder: &str, prefix: &str) -> Result<BTreeSet<u32>> {
-        let key = self.key_in_shares_folder(folder);
+        let key = self.storage_key_in_shares_folder(folder);
         let listed = self.checkpoint.storage().list(key.trim_end_matches('/'))?;
         let number = |(name, _): &(String, u64)| name.strip_prefix(prefix)?.parse().ok();
         Ok(listed.iter().filter_map(number).collect())
@@ -109,8 +109,8 @@ impl<'a> PartitionedJobShares<'a> {
     /// the share's own log has the proof.
     pub fn mark_share_done_at_checkpoint(&self, index: u32) -> Result<()> {
         let storage = self.checkpoint.storage();
-        storage.make_folder(&self.key_in_shares_folder("done"))?;
-        let key = self.key_in_shares_folder(&format!("done/{index}"));
+        storage.make_folder(&self.storage_key_in_shares_folder("done"))?;
+        let key = self.storage_key_in_shares_folder(&format!("done/{index}"));
         storage.create(&key, b"").map(drop)
     }
 
@@ -123,17 +123,18 @@ impl<'a> PartitionedJobShares<'a> {
 
     /// Takes a snapshot of the whole job, from which each share starts. It omits the archive's working files that only
     /// the end of the job reads. The log of the whole job must be in focus.
-    pub fn snapshot_for_shares(&self) -> JobSnapshot {
+    pub fn take_snapshot_of_whole_job(&self) -> JobSnapshot {
         let skipped = Workspace::lists_for_the_end().map(|name| format!("archive/{name}"));
         self.checkpoint.snapshot_job_for_shares(&skipped)
     }
 
     /// Starts the share with the number `index` as a copy of `seed`, the snapshot of the whole job. The share's log
     /// must be in focus, and held by this process.
-    pub fn begin_share(&self, index: u32, seed: &JobSnapshot) -> Result<()> {
+    pub fn start_share_from_snapshot(&self, index: u32, seed: &JobSnapshot) -> Result<()> {
         self.checkpoint
             .start_share(&self.checkpoint_log_name_of_share(index), seed, || {
-                let folder = &StateDir::look(self.checkpoint.path()).open_job(&self.job)?;
+                let folder =
+                    &StateDir::look(self.checkpoint.scratch_dir_path()).open_job(&self.job)?;
                 // The obligations stay with the whole job, so the share drops its copies of them.
                 for owed in folder.obligations()? {
                     folder.discharge(&owed)?;
@@ -221,7 +222,7 @@ impl<'a> PartitionedJobShares<'a> {
             "share {index} is marked as done, but `{}` does not hold it",
             storage.path(&log).display()
         );
-        let mark = storage.path(&self.key_in_shares_folder(&format!("done/{index}")));
+        let mark = storage.path(&self.storage_key_in_shares_folder(&format!("done/{index}")));
         Error::new(Kind::JournalDamaged, message).with_hint(format!(
             "delete that folder and `{}`, then run the task of that share again",
             mark.display()
@@ -252,7 +253,7 @@ impl<'a> PartitionedJobShares<'a> {
             .filter(|it| begun.contains(it))
         {
             let log = self.checkpoint_log_name_of_share(index);
-            checkpoint.restrict_to_log(&log)?;
+            checkpoint.switch_to_single_log(&log)?;
             let _hold = take_over_log(session, checkpoint, &log).await?;
             // A share that was killed as it began has no folder.
             if session.state.folder(&self.job).exists() {
@@ -270,7 +271,7 @@ impl<'a> PartitionedJobShares<'a> {
                 .await?;
             }
         }
-        checkpoint.restrict_to_log(&whole_job_log_name(&self.run_id))
+        checkpoint.switch_to_single_log(&whole_job_log_name(&self.run_id))
     }
 }
 
@@ -291,14 +292,14 @@ pub(crate) fn sum_up_share_progress(
     only: Option<&JobId>,
     gap: Duration,
 ) -> Result<()> {
-    let local = StateDir::look(checkpoint.path());
+    let local = StateDir::look(checkpoint.scratch_dir_path());
     let states = local.jobs()?.into_iter().filter_map(|it| it.state.ok());
     for whole in states.filter(|it| only.is_none_or(|id| *id == it.job)) {
         let is_in_shares = PLANNED.is_in(&whole) && !JOINED.is_in(&whole);
         let Some(shares) =
             PartitionedJobShares::of_job(checkpoint, &whole)?.filter(|_| is_in_shares)
         else {
-            checkpoint.set_share_worker(&whole.job, None);
+            checkpoint.note_process_running_share(&whole.job, None);
             continue;
         };
         let mut tally = Tally::default();
@@ -318,7 +319,7 @@ pub(crate) fn sum_up_share_progress(
             retries += share.state.retries;
             done += u32::from(SHARE_DONE.is_in(&share.state));
             running += u32::from(share.active_holder().is_some());
-            let lately = share.recent_writer(gap).filter(|_| !gap.is_zero());
+            let lately = share.last_writer_if_recent(gap).filter(|_| !gap.is_zero());
             holder = share.active_holder().or(holder).or(lately);
         }
         let stage = format!("{done} of {} shares done, {running} running", shares.count);
@@ -333,7 +334,7 @@ pub(crate) fn sum_up_share_progress(
         local.open_job(&whole.job)?.note_state(|state| {
             (state.tally, state.retries, state.stage) = (tally, retries, stage);
         })?;
-        checkpoint.set_share_worker(&whole.job, holder);
+        checkpoint.note_process_running_share(&whole.job, holder);
     }
     Ok(())
 }

@@ -22,7 +22,7 @@ pub(in crate::commands) fn convert_first_release_job(folder: &JobFolder) -> Resu
     if state.is_done || state.reached.is_some() || !folder.has_journal_of_first_release() {
         return Ok(state);
     }
-    let mut marks = IdentityMarks::from_shard_names(recorded_shards(folder, &state)?);
+    let mut marks = IdentityMarks::from_shard_names(read_recorded_shard_names(folder, &state)?);
     marks.add_witnesses(recorded_witnesses(folder, &state)?);
     marks.save(folder)?;
     let began = job_start_millis(&state)?;
@@ -45,7 +45,7 @@ pub(in crate::commands) fn convert_first_release_job(folder: &JobFolder) -> Resu
 
 /// Reads the shard names that a job of the first release has recorded for its collection. A restore kept the names in
 /// its obligations at first, and in a note of its state later.
-fn recorded_shards(folder: &JobFolder, state: &State) -> Result<Vec<String>> {
+fn read_recorded_shard_names(folder: &JobFolder, state: &State) -> Result<Vec<String>> {
     if let Some(noted) = Note::<String>::named("incarnation").of(state)? {
         return Ok(Incarnation::from_text(&noted).shards);
     }

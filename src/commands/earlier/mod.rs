@@ -173,7 +173,7 @@ impl Earlier {
     /// The error for a job that is resumed by its id although its plan must be confirmed again.
     pub fn needs_confirmation_error(&self) -> Error {
         let command = match self.state.spec.identity.kind {
-            JobKind::Restore if self.state.spec.identity.setting("replace").is_some() => {
+            JobKind::Restore if self.state.spec.identity.setting_value("replace").is_some() => {
                 "restore --replace"
             }
             JobKind::Restore => "restore --merge",

@@ -52,7 +52,10 @@ impl Status {
 
 impl Archived {
     /// The catalogue entry of the archive `name`; `None` for files of other programs and for unfinished archives.
-    pub(super) fn read_entry(storage: &Arc<dyn Storage>, name: &str) -> Result<Option<Entry>> {
+    pub(super) fn read_catalog_entry_by_name(
+        storage: &Arc<dyn Storage>,
+        name: &str,
+    ) -> Result<Option<Entry>> {
         let found = Archive::find_ours(storage, name)?;
         Ok(found.map(|archive| entry_from_archive(&archive)))
     }
@@ -75,9 +78,12 @@ impl Archived {
 }
 
 /// Opens the archive at `path`, which lies in the root of `storage`, and returns its catalogue entry.
-pub(in crate::commands) fn read_entry_at(storage: &Arc<dyn Storage>, path: &Path) -> Result<Entry> {
+pub(in crate::commands) fn read_catalog_entry_by_path(
+    storage: &Arc<dyn Storage>,
+    path: &Path,
+) -> Result<Entry> {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let found = match Archived::read_entry(storage, &name) {
+    let found = match Archived::read_catalog_entry_by_name(storage, &name) {
         Err(error) if error.kind() == Kind::NotFound => None,
         found => found?,
     };
@@ -99,7 +105,7 @@ pub(super) fn timestamp_in_archive_name<'a>(file: &'a str, collection: &str) -> 
 }
 
 /// The time `start` as the name of an archive spells it, such as `20260201_103000`.
-pub(super) fn archive_name_timestamp(start: jiff::Timestamp) -> String {
+pub(super) fn format_time_for_archive_name(start: jiff::Timestamp) -> String {
     start.strftime("%Y%m%d_%H%M%S").to_string()
 }
 
@@ -129,7 +135,7 @@ pub(super) fn entry_from_archive(archive: &Archive) -> Entry {
         format: options.format.clone(),
         compression: options.compression.clone(),
         contents: header.contents.name().to_owned(),
-        selection: archive_selection_text(archive),
+        selection: describe_filters_and_omitted_tenants(archive),
         cluster: options.cluster.clone(),
         is_complete: archive.is_complete() && !is_half_filled,
         tags: options
@@ -159,7 +165,7 @@ pub(super) fn aliases_and_references(archive: &Archive) -> Option<AliasesAndRefe
 
 /// Returns one phrase for each limit that the user has put on a backup with these `options`, such as its tenants or its
 /// filter.
-fn user_selection_phrases(options: &Options) -> Vec<String> {
+fn phrases_for_backup_filters(options: &Options) -> Vec<String> {
     let mut parts = Vec::new();
     if !options.tenants.is_empty() {
         parts.push(format!("tenants {}", options.tenants.join(", ")));
@@ -181,14 +187,14 @@ fn user_selection_phrases(options: &Options) -> Vec<String> {
 
 /// Returns the user's limits on a backup with these `options` as one text. Archives belong to the same group only if
 /// that text is equal.
-pub(in crate::commands) fn user_selection_text(options: &Options) -> String {
-    user_selection_phrases(options).join("; ")
+pub(in crate::commands) fn describe_backup_filters(options: &Options) -> String {
+    phrases_for_backup_filters(options).join("; ")
 }
 
 /// A text that says what the archive is limited to. Two archives with the same text can replace each other.
-fn archive_selection_text(archive: &Archive) -> String {
+fn describe_filters_and_omitted_tenants(archive: &Archive) -> String {
     let (mut parts, left_out) = (
-        user_selection_phrases(&archive.header().options),
+        phrases_for_backup_filters(&archive.header().options),
         left_out_tenant_names(archive),
     );
     if !left_out.is_empty() {

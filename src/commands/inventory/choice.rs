@@ -82,11 +82,11 @@ pub(crate) fn choose_archives(
         replacements: Replacement::read_all_at_destination(session, &stock, &wanted.replacements)?,
     };
     chooser.warn_of_unmatched_excludes();
-    chooser.warn_of_just_missed_backup();
+    chooser.warn_of_narrowly_excluded_backup();
     let mut chosen = ChosenArchives::default();
     let paths = match &wanted.point {
         WantedState::Everything(_) => chooser.choose_archives_of_server(&mut chosen)?,
-        point => match chooser.run_for_wanted_state(point)? {
+        point => match chooser.choose_run_to_restore(point)? {
             Some(run) => chooser.choose_archives_of_run(run, &mut chosen)?,
             None => chooser.choose_latest_archives()?,
         },
@@ -103,7 +103,7 @@ pub(crate) fn choose_archives(
             .filter_map(|it| it.file_name()?.to_str()),
     );
     for group in GroupHistory::for_all_groups(&stock.listing, &*stock.storage, Timestamp::now()) {
-        if group.has_matching_archive(|it| files.contains(it.file.as_str())) {
+        if group.any_archive_satisfies(|it| files.contains(it.file.as_str())) {
             group.warn_of_shared_cluster_name(session);
         }
     }
@@ -144,7 +144,7 @@ impl Chooser<'_> {
 
     /// Warns if a backup that started in the minute of `--at` is not used. Lists show only that minute, which as the
     /// value of `--at` is a time before the backup.
-    fn warn_of_just_missed_backup(&self) {
+    fn warn_of_narrowly_excluded_backup(&self) {
         let Some(until) = self.until else { return };
         let holdings = &self.stock.holdings;
         let is_meant = |cluster: &str, started| {
@@ -197,7 +197,7 @@ impl Chooser<'_> {
             return Err(error);
         }
         self.stock
-            .check_names_match_archives(&self.choices, &self.selector.names)?;
+            .require_archives_for_each_pattern(&self.choices, &self.selector.names)?;
         if names.is_empty() {
             return Err(match self.selector.exclude.is_empty() {
                 true => no_archives_error(&*self.stock.storage),
@@ -247,13 +247,13 @@ impl Chooser<'_> {
         self.stock
             .check_no_unreadable_newer_archive(choice, chosen, place)?;
         if self.until.is_none() {
-            self.note_if_older_than_run(choice, chosen, place);
+            self.note_archive_predating_last_run(choice, chosen, place);
         }
         Ok(place)
     }
 
     /// Tells the user if the archive at index `place` is older than the last run.
-    fn note_if_older_than_run(
+    fn note_archive_predating_last_run(
         &self,
         choice: &Choice<'_>,
         chosen: &CollectionChoice<'_>,

@@ -18,7 +18,7 @@ use crate::catalog::{
 use crate::commands::inventory::archived::{aliases_and_references, entry_from_archive};
 use crate::commands::inventory::record::storage_with_archive_permissions;
 use crate::commands::inventory::tenants::{
-    lacks_offloaded_tenants, restore_point_summary, tenants_of_archive,
+    lacks_wanted_offloaded_tenants, restore_point_summary, tenants_of_archive,
 };
 use crate::error::{Kind, Result};
 use crate::storage::small_file::{read_bytes, to_bytes};
@@ -85,7 +85,7 @@ impl Description {
             .max(header.options.skipped_tenants.len());
         let is_large = summary.as_ref().map_or(listed as u64, |it| it.tenants) > MANY_TENANTS;
         let tenants = match summary {
-            Some(_) => tenants_without_lists(lacks_offloaded_tenants(archive)),
+            Some(_) => empty_tenant_lists(lacks_wanted_offloaded_tenants(archive)),
             None => tenants_of_archive(archive),
         };
         Description {
@@ -108,7 +108,7 @@ impl Description {
 }
 
 /// A description of an archive's tenants that names none, and says only whether offloaded tenants are missing.
-fn tenants_without_lists(lacks_offloaded: bool) -> TenantsOfArchive {
+fn empty_tenant_lists(lacks_offloaded: bool) -> TenantsOfArchive {
     TenantsOfArchive {
         lacks_offloaded,
         ..TenantsOfArchive::default()
@@ -213,7 +213,7 @@ impl SummaryFile {
                 traits: self.traits,
                 largest_part: self.largest_part,
                 finished: self.finished.and_then(|it| Timestamp::from_second(it).ok()),
-                tenants: Arc::new(tenants_without_lists(self.lacks_offloaded)),
+                tenants: Arc::new(empty_tenant_lists(self.lacks_offloaded)),
                 summary: Some(Arc::new(self.summary)),
                 is_large: true,
                 is_of_run: self.is_of_run,

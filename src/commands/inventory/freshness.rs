@@ -118,7 +118,7 @@ pub(crate) fn check_freshness_of_collections(
         .check_cluster_has_archives(scope.cluster.as_deref())
         .map_err(as_stale)?;
     stock
-        .check_names_match_archives(&choices, &scope.collections)
+        .require_archives_for_each_pattern(&choices, &scope.collections)
         .map_err(as_stale)?;
     let (mut all, mut files) = (BTreeMap::new(), BTreeSet::new());
     for choice in &choices {
@@ -147,7 +147,7 @@ pub(crate) fn check_freshness_of_collections(
     let named = BTreeSet::from_iter(named.map(|it| it.0.clone()));
     all.retain(|(collection, cluster), _| !cluster.is_empty() || !named.contains(collection));
     for group in GroupHistory::for_all_groups(&stock.listing, &*stock.storage, now) {
-        if group.has_matching_archive(|it| files.contains(&it.file)) {
+        if group.any_archive_satisfies(|it| files.contains(&it.file)) {
             group.warn_of_shared_cluster_name(session);
         }
     }
@@ -184,7 +184,11 @@ fn warn_of_unaccepted_losses(
     }
 }
 
-pub(in crate::commands) fn is_recent(start: Timestamp, max_age: Duration, now: Timestamp) -> bool {
+pub(in crate::commands) fn is_within_max_age(
+    start: Timestamp,
+    max_age: Duration,
+    now: Timestamp,
+) -> bool {
     let age = now.duration_since(start);
     !is_far_in_future(start, now) && (age.is_negative() || age.unsigned_abs() <= max_age)
 }
@@ -200,7 +204,7 @@ pub(super) fn judge_collection_freshness(
     now: Timestamp,
 ) -> Result<Vec<CheckedCollection>> {
     let (holdings, runs) = (&stock.holdings, &stock.holdings.runs);
-    let is_recent = |start| is_recent(start, max_age, now);
+    let is_recent = |start| is_within_max_age(start, max_age, now);
     let over = ended_or_abandoned_runs(session, choice, is_recent);
     let mut damage = BTreeMap::new();
     for run in runs_not_superseded(over.iter().rev().map(|at| &runs[*at]), |_| true) {

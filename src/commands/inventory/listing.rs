@@ -49,7 +49,7 @@ pub(super) type Outlines = BTreeMap<String, Outline>;
 impl Listing {
     /// Opens every archive at the destination.
     pub(super) fn read(storage: &Arc<dyn Storage>) -> Result<Self> {
-        Listing::read_matching(storage, &[], |_| true)
+        Listing::read_archives_with_matching_names(storage, &[], |_| true)
     }
 
     /// Lists the archives of one collection, which are recognised by the names that backups give them. Opens all except
@@ -66,7 +66,7 @@ impl Listing {
         };
         let mut names = BTreeMap::from_iter(storage.list_starting(&format!("{start}_"))?);
         names.extend(storage.list_starting(&format!(".{start}_"))?);
-        let mut listing = Listing::read_among_names(storage, names, known, is_wanted)?;
+        let mut listing = Listing::read_from_listed_names(storage, names, known, is_wanted)?;
         listing
             .archives
             .retain(|it| it.entry.collection == collection);
@@ -74,12 +74,12 @@ impl Listing {
     }
 
     /// Lists the archives whose names satisfy `is_wanted`. Opens all except those with a `known` catalogue entry.
-    pub(super) fn read_matching(
+    pub(super) fn read_archives_with_matching_names(
         storage: &Arc<dyn Storage>,
         known: &[Entry],
         is_wanted: impl Fn(&str) -> bool,
     ) -> Result<Self> {
-        Listing::read_among_names(
+        Listing::read_from_listed_names(
             storage,
             storage.list("")?.into_iter().collect(),
             known,
@@ -87,8 +87,9 @@ impl Listing {
         )
     }
 
-    /// Like [`Listing::read_matching`], but takes the `names` and lengths of the files instead of listing them.
-    pub(super) fn read_among_names(
+    /// Like [`Listing::read_archives_with_matching_names`], but takes the `names` and lengths of the files instead of
+    /// listing them.
+    pub(super) fn read_from_listed_names(
         storage: &Arc<dyn Storage>,
         names: BTreeMap<String, u64>,
         known: &[Entry],
@@ -142,7 +143,7 @@ impl Listing {
     }
 
     /// The features and files that a listed archive shows without a key; empty if the listing has no outline of it.
-    pub(crate) fn outline(&self, archived: &Archived) -> Outline {
+    pub(crate) fn outline_of_archive(&self, archived: &Archived) -> Outline {
         let outline = self.outlines.get(&archived.entry.file);
         outline.cloned().unwrap_or_default()
     }
@@ -155,7 +156,7 @@ impl Listing {
     /// Renames the collection in the entries of the archives of `col backup ALIAS` to that alias, so that those
     /// archives form one group, whichever collections the alias has pointed to. An entry stays unchanged if the user's
     /// `names` mean only the collection itself. The changed entries must not be stored.
-    pub(super) fn group_entries_by_alias(&mut self, names: &[String]) {
+    pub(super) fn relabel_entries_with_backup_alias(&mut self, names: &[String]) {
         let is_named = |name: &str| names.iter().any(|it| is_meant(it, name));
         for entry in self.archives.iter_mut().map(|it| &mut it.entry) {
             let alias = entry.alias_used_for_backup();
@@ -318,7 +319,7 @@ impl ArchiveReader<'_> {
         let known = self
             .known
             .get(name)
-            .filter(|it| matches_cached_length(it, length) && !is_deleted);
+            .filter(|it| entry_fits_file_length(it, length) && !is_deleted);
         let found = match known {
             Some(entry) => Some(((*entry).clone(), Outline::default(), None)),
             None => Description::read(storage, name, self.has_summary_file(name))?.map(|mut it| {
@@ -379,7 +380,7 @@ fn missing_header_error(path: &Path) -> Error {
 
 /// True if the cached `entry` may still describe an archive of this `length`. A single file that was written again has
 /// another length; the length of a folder says nothing.
-fn matches_cached_length(entry: &Entry, length: u64) -> bool {
+fn entry_fits_file_length(entry: &Entry, length: u64) -> bool {
     entry.format != "json" || entry.size == length
 }
 
@@ -431,7 +432,7 @@ pub fn list_archives(session: &Session, from: &Path, scope: &Scope) -> Result<Li
     let mut known = catalog::cached(&*storage)?;
     // Folder archives are always opened, because only that shows whether one has lost a file.
     known.retain(|entry| entry.format == "json");
-    let mut listing = Listing::read_matching(&storage, &known, |_| true)?;
+    let mut listing = Listing::read_archives_with_matching_names(&storage, &known, |_| true)?;
     let mut entries: Vec<Entry> = listing.archives.iter().map(|it| it.entry.clone()).collect();
     // Archives of version 2.0 are not cached, because an entry cannot express their features.
     entries.retain(|entry| !listing.outlines.contains_key(&entry.file));
@@ -447,7 +448,7 @@ pub fn list_archives(session: &Session, from: &Path, scope: &Scope) -> Result<Li
     )?;
     listing.warn_if_empty(session, &*storage);
     if !scope.collections.is_empty() {
-        listing.group_entries_by_alias(&scope.collections);
+        listing.relabel_entries_with_backup_alias(&scope.collections);
     }
     listing.retain_archives_in_scope(scope)?;
     Ok(listing)

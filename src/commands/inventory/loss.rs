@@ -48,7 +48,7 @@ impl Shrinkage {
 
     /// Describes the `loss` by comparing the archive before it with the archive at index `taken`. If the collection has
     /// grown again by then, the archive that first showed the loss is compared instead.
-    pub(super) fn as_shown_by_archive(
+    pub(super) fn from_loss_up_to_archive(
         holdings: &Holdings,
         mut loss: OpenLoss,
         taken: usize,
@@ -88,7 +88,7 @@ pub(super) fn warn_of_unaccepted_losses(
     taken: usize,
 ) {
     for loss in holdings.losses.main_losses_until(taken) {
-        let shrinkage = Shrinkage::as_shown_by_archive(holdings, loss, taken);
+        let shrinkage = Shrinkage::from_loss_up_to_archive(holdings, loss, taken);
         let flag = Flag::use_archive(&storage.path(&shrinkage.earlier.file));
         session.warn(&format!(
             "{shrinkage}; to restore that one, give `col restore` the flag{flag}"
@@ -98,7 +98,7 @@ pub(super) fn warn_of_unaccepted_losses(
 
 /// Warns of the losses that nobody has accepted and that come before the `archives` with these paths. A destination
 /// that cannot be read is skipped without a warning.
-pub(crate) fn warn_of_losses_before_archives(session: &Session, archives: &[PathBuf]) {
+pub(crate) fn warn_of_earlier_unaccepted_losses(session: &Session, archives: &[PathBuf]) {
     let mut folders: BTreeMap<&Path, BTreeSet<&str>> = BTreeMap::new();
     for path in archives {
         let name = path.file_name().and_then(|it| it.to_str());
@@ -125,7 +125,7 @@ pub(crate) fn warn_of_losses_before_archives(session: &Session, archives: &[Path
         {
             continue;
         }
-        let Ok(listing) = Listing::read_among_names(&storage, names, &[], is_related) else {
+        let Ok(listing) = Listing::read_from_listed_names(&storage, names, &[], is_related) else {
             continue;
         };
         let Ok(DestinationContents { holdings, .. }) =
@@ -185,7 +185,7 @@ pub(crate) fn accept_losses(
     if session.is_dry_run {
         return Ok(files);
     }
-    stock.listing.group_entries_by_alias(&[]);
+    stock.listing.relabel_entries_with_backup_alias(&[]);
     let (
         DestinationContents {
             storage,
@@ -217,7 +217,7 @@ pub(crate) fn accept_losses(
         );
         let of_source = groups
             .iter()
-            .flat_map(|it| it.archives_of_ended_source(file));
+            .flat_map(|it| it.source_history_ending_with_archive(file));
         others.extend(of_source.map(|at| &listing.archives[at].entry.file));
         others.remove(file);
         // The archive that the user has named is marked last, so that an interrupted command can be repeated.

@@ -43,30 +43,30 @@ use crate::printed::{self, Flag, PrintedCommand, Verb};
 use crate::retry::Policy;
 use crate::storage::{self, Storage};
 
-pub(super) use archived::user_selection_text;
+pub(super) use archived::describe_backup_filters;
 pub use archived::{Archived, Status};
 pub(crate) use choice::choose_archives;
 pub use choice::latest_archives;
 pub(crate) use chooser::{ArchiveChoice, ChosenArchives, WantedState};
 pub(crate) use details::{read_archive_details, read_archive_outline};
-pub(super) use freshness::is_recent;
+pub(super) use freshness::is_within_max_age;
 pub(crate) use freshness::{CheckedCollection, CheckedScope, check_freshness_of_collections};
 pub use freshness::{Freshness, check_fresh};
 pub(crate) use listing::list_drills;
 pub use listing::{Listing, list_archives};
-pub(crate) use loss::{Shrinkage, accept_losses, warn_of_losses_before_archives};
+pub(crate) use loss::{Shrinkage, accept_losses, warn_of_earlier_unaccepted_losses};
 pub(super) use older_archives::{next_older_archive, warn_if_shrunk_or_unencrypted};
 pub(super) use overview::Overview;
 pub use prune::{Fate, PrunePlan, PruneRequest, PrunedArchives, Verdict, plan_prune, prune};
-pub(crate) use prune::{plan_prune_of_retired, plan_removal};
+pub(crate) use prune::{plan_prune_of_deleted_collections, plan_removal_of_one_archive};
 pub(crate) use rekey::rekey;
-pub(crate) use replacement::replace_archives;
+pub(crate) use replacement::substitute_user_chosen_archives;
 pub(crate) use runs::{ArchiveFate, ListedRun, list_runs};
 pub(super) use stock::DestinationContents;
 pub use stock::{find_archives, find_exactly, show_archive};
 pub(super) use tenants::{
     encode_left_out_tenants_note, encode_restore_point_notes, has_readable_tenant_names,
-    left_out_tenant_names, restore_point_summary, unread_tenants,
+    left_out_tenant_names, restore_point_summary, tenants_not_read_by_backup,
 };
 
 /// Selects archives at a destination by their collections and their cluster.

@@ -14,7 +14,7 @@ use crate::catalog::{
     summary_file_name,
 };
 use crate::commands::inventory::archived::{
-    Archived, archive_name_timestamp, timestamp_in_archive_name,
+    Archived, format_time_for_archive_name, timestamp_in_archive_name,
 };
 use crate::commands::inventory::description::Description;
 use crate::commands::inventory::loss::Shrinkage;
@@ -63,7 +63,7 @@ impl ArchiveFolder {
 
     /// True if older archives must be opened to decide on a warning about `later`. False if the catalogue file has all
     /// other archives of the collection, so that none is encrypted, and none of them is much larger.
-    fn must_open_older_archives(&self, later: &Entry) -> bool {
+    fn must_open_archives_for_warning(&self, later: &Entry) -> bool {
         let read = || -> BTreeMap<String, u64> {
             let entries = catalog::cached(&*self.storage)
                 .unwrap_or_default()
@@ -133,7 +133,7 @@ impl ArchiveFolder {
         later: &Entry,
         most: usize,
     ) -> impl Iterator<Item = Description> + use<'_> {
-        let (start, later) = (archive_name_timestamp(later.timestamp), later.clone());
+        let (start, later) = (format_time_for_archive_name(later.timestamp), later.clone());
         let own = timestamp_in_archive_name(&later.file, &later.collection).unwrap_or(&start);
         let earlier = self.good_archives_before(&later.collection, own, most);
         earlier.filter(move |Description { entry, .. }| {
@@ -158,14 +158,14 @@ pub(in crate::commands) fn warn_if_shrunk_or_unencrypted(
             folder.or_insert_with_key(|path| ArchiveFolder::read(session, path).ok())
             && new
                 .cached_entry(path)
-                .is_none_or(|later| folder.must_open_older_archives(&later))
+                .is_none_or(|later| folder.must_open_archives_for_warning(&later))
             && let Some(later) = path
                 .file_name()
                 .and_then(|it| folder.read_description(it.to_str()?))
             && let Some(earlier) = (folder.earlier_archives_of_group(&later.entry, MOST_OPENED))
-                .find(|it| comparable_sizes(it, &later).is_some())
+                .find(|it| object_counts_to_compare(it, &later).is_some())
         {
-            let sizes = comparable_sizes(&earlier, &later);
+            let sizes = object_counts_to_compare(&earlier, &later);
             let (earlier, later) = (earlier.entry, later.entry);
             if folder.has_encrypted_report(&earlier) && !folder.has_encrypted_report(&later) {
                 session.warn(&format!(
@@ -189,7 +189,7 @@ pub(in crate::commands) fn warn_if_shrunk_or_unencrypted(
 
 /// The sizes by which two archives of one history are compared: those of their restore points, or else their own if
 /// both have left out the same tenants. Returns `None` if they cannot be compared.
-fn comparable_sizes(earlier: &Description, later: &Description) -> Option<[PointSize; 2]> {
+fn object_counts_to_compare(earlier: &Description, later: &Description) -> Option<[PointSize; 2]> {
     let of_point = |it: &Description| {
         Some(PointSize::of_summary(
             &it.entry,

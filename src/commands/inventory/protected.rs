@@ -50,7 +50,7 @@ pub(super) fn archives_kept_against_key_loss(
 
 /// Returns the base of every differential except the `deleted` ones, each with the last differential that needs it. A
 /// differential that cannot be opened is assumed to need the last base before it.
-pub(super) fn needed_bases<'a>(
+pub(super) fn bases_needed_by_differentials<'a>(
     outlines: &'a Outlines,
     unreadable: &'a [(String, Error)],
     deleted: &BTreeSet<&str>,

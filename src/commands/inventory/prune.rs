@@ -91,7 +91,7 @@ pub fn plan_prune(session: &Session, request: &PruneRequest, now: Timestamp) -> 
 
 /// Plans a prune like [`plan_prune`], for collections that no longer exist. No policy applies, so only archives that
 /// are renamed or in use are kept.
-pub(crate) fn plan_prune_of_retired(
+pub(crate) fn plan_prune_of_deleted_collections(
     session: &Session,
     request: &PruneRequest,
     now: Timestamp,
@@ -100,7 +100,7 @@ pub(crate) fn plan_prune_of_retired(
 }
 
 /// Plans to delete only the archive that a user names. Refuses one that a prune with the policy of `request` must keep.
-pub(crate) fn plan_removal(
+pub(crate) fn plan_removal_of_one_archive(
     session: &Session,
     request: &PruneRequest,
     wanted: &str,
@@ -132,7 +132,7 @@ pub(crate) fn plan_removal(
         .clone();
     let needed = archives_needed_for_restore(session, &stock)?;
     let (storage, mut listing) = (stock.storage.clone(), stock.take_listing());
-    listing.group_entries_by_alias(&[]);
+    listing.relabel_entries_with_backup_alias(&[]);
     let named = listing
         .archives
         .iter()
@@ -200,7 +200,7 @@ fn plan_prune_with_policy(
     let (storage, mut listing) = (stock.storage.clone(), stock.take_listing());
     listing.warn_of_unusable_archives(session);
     listing.warn_if_empty(session, &*storage);
-    listing.group_entries_by_alias(&request.scope.collections);
+    listing.relabel_entries_with_backup_alias(&request.scope.collections);
     listing.retain_archives_in_scope(&request.scope)?;
     if !request.groups_of.is_empty() {
         let is_named = |it: &&Archived| request.groups_of.contains(&it.entry.file);
@@ -299,7 +299,7 @@ fn fates_by_policy(
             group.warn_of_shared_cluster_name(session);
             let mut held = group.protected_archives(session);
             for places in group.interchangeable_archive_lists() {
-                keep_by_policy(listing, &places, policy, &mut fates);
+                mark_archives_kept_by_policy(listing, &places, policy, &mut fates);
                 held.extend(protected::archives_kept_against_key_loss(
                     &listing.archives,
                     &places,
@@ -381,7 +381,7 @@ fn decide_final_fates(
         .iter()
         .zip(&fates)
         .filter(|it| *it.1 == Fate::Deleted);
-    let bases = protected::needed_bases(
+    let bases = protected::bases_needed_by_differentials(
         &outlines,
         &unreadable,
         &deleted.map(|it| it.0.entry.file.as_str()).collect(),
@@ -401,7 +401,12 @@ fn decide_final_fates(
 
 /// Marks in `fates` those of the archives at the indexes `places` that the retention policy keeps. These archives must
 /// be able to replace each other.
-fn keep_by_policy(listing: &Listing, places: &[usize], policy: &Policy, fates: &mut [Fate]) {
+fn mark_archives_kept_by_policy(
+    listing: &Listing,
+    places: &[usize],
+    policy: &Policy,
+    fates: &mut [Fate],
+) {
     let is_repeat = |it: &Archived| {
         let mark = format!(".{}.{}", it.entry.file, catalog::REPEATED_SUFFIX);
         listing.names.contains_key(&mark)
@@ -419,7 +424,7 @@ fn keep_by_policy(listing: &Listing, places: &[usize], policy: &Policy, fates: &
         last: count_archives_of_last_runs(policy.last, newest_first.iter().copied().map(is_repeat)),
         ..policy.clone()
     };
-    let reasons = policy.reasons(&archives.map(retention_candidate).collect::<Vec<_>>());
+    let reasons = policy.reasons(&archives.map(to_retention_candidate).collect::<Vec<_>>());
     for (at, mut why) in places.iter().zip(reasons) {
         why.retain(|it| {
             *it != Reason::Last || !in_between.contains(&listing.archives[*at].entry.file)
@@ -465,7 +470,7 @@ fn count_archives_of_last_runs(runs: u32, are_repeats: impl Iterator<Item = bool
 }
 
 /// The facts about an archive by which the retention policy judges it.
-fn retention_candidate(archived: &Archived) -> Candidate {
+fn to_retention_candidate(archived: &Archived) -> Candidate {
     let status = archived.status();
     Candidate {
         started: archived.entry.timestamp,
@@ -566,11 +571,19 @@ pub fn prune(
     let mut outcome = remove_all(&differentials, BTreeMap::new());
     if !others.is_empty() {
         // A differential may have stayed, or may have been made since the plan.
-        let left = Listing::read_matching(&storage, &[], catalog::is_differential_archive_name);
+        let left = Listing::read_archives_with_matching_names(
+            &storage,
+            &[],
+            catalog::is_differential_archive_name,
+        );
         let removed = left.and_then(|it| {
             remove_all(
                 &others,
-                protected::needed_bases(&it.outlines, &it.unreadable, &BTreeSet::new()),
+                protected::bases_needed_by_differentials(
+                    &it.outlines,
+                    &it.unreadable,
+                    &BTreeSet::new(),
+                ),
             )
         });
         outcome = outcome.and(removed);

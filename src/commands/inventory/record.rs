@@ -15,7 +15,7 @@ use crate::storage::{self, Storage, hurried};
 
 /// Records the result of a verification beside one of our archives.
 pub(in crate::commands) fn save_verification(archive: &Archive, is_good: bool) -> Result<()> {
-    save_verification_result(
+    save_verification_with_decrypted_flag(
         archive,
         is_good,
         archive.is_encrypted() && archive.is_readable(),
@@ -24,7 +24,7 @@ pub(in crate::commands) fn save_verification(archive: &Archive, is_good: bool) -
 
 /// Records the result of a verification like [`save_verification`], but is told whether the archive `is_decrypted`.
 /// That is needed for an archive that was opened again without its key.
-pub(in crate::commands) fn save_verification_result(
+pub(in crate::commands) fn save_verification_with_decrypted_flag(
     archive: &Archive,
     is_good: bool,
     is_decrypted: bool,
@@ -56,7 +56,7 @@ pub(in crate::commands) fn mark_failed_verification(archive: &Archive) -> Result
 
 /// Clears the recorded difference of an intact archive that once differed from its collection, and is now found equal
 /// to it.
-pub(in crate::commands) fn clear_difference_mark(archive: &Archive) -> Result<()> {
+pub(in crate::commands) fn clear_differs_from_source_flag(archive: &Archive) -> Result<()> {
     match last_verification(archive)?.filter(|it| it.is_intact) {
         Some(earlier) => write_verification_file(
             archive,

@@ -52,7 +52,7 @@ pub(crate) fn rekey(
     };
     let mut rekeyed = Vec::new();
     for archived in &listing.archives {
-        let (file, outline) = (&archived.entry.file, listing.outline(archived));
+        let (file, outline) = (&archived.entry.file, listing.outline_of_archive(archived));
         if let Some(encryption) = outline.features.encryption {
             let has_key = encryption.recipients == *recipients;
             rekeyed.push((

@@ -18,21 +18,21 @@ use crate::storage::{Storage, is_remote};
 use crate::sync::Mutex;
 
 /// The archives whose restore points are wanted. They lie at one destination.
-struct WantedPoints<'a> {
+struct WantedRestorePoints<'a> {
     storage: Arc<dyn Storage>,
     files: BTreeSet<&'a str>,
     /// The collections of the archives, as the names of archives spell them.
     collections: BTreeSet<String>,
 }
 
-impl<'a> WantedPoints<'a> {
+impl<'a> WantedRestorePoints<'a> {
     /// Collects the names and collections of the `archives`. Fails if there is no archive.
-    fn of(archives: impl Iterator<Item = &'a Archive> + Clone) -> Result<Self> {
+    fn from_archives(archives: impl Iterator<Item = &'a Archive> + Clone) -> Result<Self> {
         let Some(storage) = archives.clone().next().map(|it| it.place().0.clone()) else {
             return Err(Error::new(Kind::Usage, "no archive was named"));
         };
         let collection = |it: &Archive| short_name(it.header().collection.as_str());
-        Ok(WantedPoints {
+        Ok(WantedRestorePoints {
             storage,
             files: archives.clone().map(|it| it.place().1).collect(),
             collections: archives.map(collection).collect(),
@@ -40,7 +40,7 @@ impl<'a> WantedPoints<'a> {
     }
 
     /// True if the archive with this name may belong to the restore points, or if its name shows no collection.
-    fn may_include(&self, name: &str) -> bool {
+    fn may_include_archive(&self, name: &str) -> bool {
         self.files.contains(name)
             || split_collection_from_archive_name(name)
                 .is_none_or(|it| self.collections.contains(it.0))
@@ -58,13 +58,15 @@ impl<'a> WantedPoints<'a> {
 
 impl DestinationContents {
     /// Reads only the archives that may belong to the restore points of `archives`, which lie at one destination.
-    pub fn read_related<'a>(
+    pub fn read_for_restore_points<'a>(
         session: &Session,
         archives: impl Iterator<Item = &'a Archive> + Clone,
     ) -> Result<Self> {
-        let wanted = WantedPoints::of(archives)?;
+        let wanted = WantedRestorePoints::from_archives(archives)?;
         let Runs(runs) = Runs::read(session, &*wanted.storage, None)?;
-        let listing = Listing::read_matching(&wanted.storage, &[], |it| wanted.may_include(it))?;
+        let listing = Listing::read_archives_with_matching_names(&wanted.storage, &[], |it| {
+            wanted.may_include_archive(it)
+        })?;
         DestinationContents::from_listing(wanted.storage, listing, runs)
     }
 }
@@ -84,29 +86,30 @@ struct CommonContents {
 }
 
 impl SharedDestinations {
-    /// Like [`DestinationContents::read_related`], but only the first call reads the runs and lists all names.
-    pub(in crate::commands) fn read_related<'a>(
+    /// Like [`DestinationContents::read_for_restore_points`], but only the first call reads the runs and lists all
+    /// names.
+    pub(in crate::commands) fn read_for_restore_points<'a>(
         &self,
         session: &Session,
         archives: impl Iterator<Item = &'a Archive> + Clone,
     ) -> Result<DestinationContents> {
-        let wanted = WantedPoints::of(archives)?;
-        let common = self.read_common_contents(session, &wanted.storage)?;
+        let wanted = WantedRestorePoints::from_archives(archives)?;
+        let common = self.cached_runs_and_unassigned_names(session, &wanted.storage)?;
         let listed = common.folder.as_ref().unwrap_or(&wanted.storage);
         let mut names = common.unassigned.clone();
         for collection in wanted.collections_in_names() {
             names.extend(listed.list_starting(&format!("{collection}_"))?);
             names.extend(listed.list_starting(&format!(".{collection}_"))?);
         }
-        let is_related = |name: &str| wanted.may_include(name);
-        let listing = Listing::read_among_names(&wanted.storage, names, &[], is_related)?;
+        let is_related = |name: &str| wanted.may_include_archive(name);
+        let listing = Listing::read_from_listed_names(&wanted.storage, names, &[], is_related)?;
         let runs = common.runs.iter();
         let runs = Vec::from_iter(runs.map(|it| it.reduced_to_archives(is_related)));
         DestinationContents::from_listing(wanted.storage, listing, runs)
     }
 
     /// Returns the runs at a destination and the file names that show no collection. Only the first call reads them.
-    fn read_common_contents(
+    fn cached_runs_and_unassigned_names(
         &self,
         session: &Session,
         storage: &Arc<dyn Storage>,
@@ -119,7 +122,7 @@ impl SharedDestinations {
         let common = Arc::new(CommonContents {
             folder: (!is_remote(&place)).then(|| storage.clone()),
             runs: Runs::read(session, &**storage, None)?.0,
-            unassigned: names_without_collection(&storage.list("")?.into_iter().collect()),
+            unassigned: file_names_showing_no_collection(&storage.list("")?.into_iter().collect()),
         });
         all.insert(place, common.clone());
         Ok(common)
@@ -127,7 +130,7 @@ impl SharedDestinations {
 }
 
 /// The file names in `all` that show no collection, such as those of renamed archives, with their hidden files.
-fn names_without_collection(all: &BTreeMap<String, u64>) -> BTreeMap<String, u64> {
+fn file_names_showing_no_collection(all: &BTreeMap<String, u64>) -> BTreeMap<String, u64> {
     let mut found = BTreeMap::new();
     for (name, length) in all {
         if !name.starts_with('.') && split_collection_from_archive_name(name).is_none() {
@@ -154,7 +157,7 @@ mod tests {
             "A_full_20260201_103000.json",
         ];
         let all = renamed.iter().chain(&others).map(|it| (it.to_string(), 1));
-        let found = names_without_collection(&all.collect());
+        let found = file_names_showing_no_collection(&all.collect());
         assert_eq!(Vec::from_iter(found.keys()), renamed);
     }
 }

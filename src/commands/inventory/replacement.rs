@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use crate::catalog::Entry;
-use crate::commands::inventory::archived::{read_entry_at, timestamp_in_archive_name};
+use crate::commands::inventory::archived::{read_catalog_entry_by_path, timestamp_in_archive_name};
 use crate::commands::inventory::parent_folder;
 use crate::commands::inventory::stock::DestinationContents;
 use crate::commands::live::lookup::absolute_path;
@@ -19,7 +19,7 @@ pub(super) struct Replacement {
 impl Replacement {
     /// Opens the archives of `--use-archive` at these `paths`. Of two archives of a collection, only the later path is
     /// kept.
-    pub fn read_all(session: &Session, paths: &[PathBuf]) -> Result<Vec<Self>> {
+    pub fn read_from_paths(session: &Session, paths: &[PathBuf]) -> Result<Vec<Self>> {
         let mut all: Vec<Self> = Vec::new();
         for path in paths {
             let entry = read_catalog_entry(session, path)?;
@@ -30,14 +30,14 @@ impl Replacement {
         Ok(all)
     }
 
-    /// Opens the archives of `--use-archive` like [`Replacement::read_all`]. An archive that lies at this destination
-    /// gets the destination's spelling of its path, however the user has typed it.
+    /// Opens the archives of `--use-archive` like [`Replacement::read_from_paths`]. An archive that lies at this
+    /// destination gets the destination's spelling of its path, however the user has typed it.
     pub fn read_all_at_destination(
         session: &Session,
         stock: &DestinationContents,
         paths: &[PathBuf],
     ) -> Result<Vec<Self>> {
-        let mut all = Replacement::read_all(session, paths)?;
+        let mut all = Replacement::read_from_paths(session, paths)?;
         for it in &mut all {
             let there = stock.storage.path(&it.entry.file);
             if absolute_path(&there)? == absolute_path(&it.path)? {
@@ -61,17 +61,17 @@ impl Replacement {
 
 fn read_catalog_entry(session: &Session, path: &Path) -> Result<Entry> {
     let storage = storage::open(parent_folder(path), &session.context().policy)?;
-    read_entry_at(&storage, path)
+    read_catalog_entry_by_path(&storage, path)
 }
 
 /// Replaces each of the `archives` by the archive of the same collection among the `replacements` of `--use-archive`.
 /// Fails for a replacement whose collection has no archive in the list.
-pub(crate) fn replace_archives(
+pub(crate) fn substitute_user_chosen_archives(
     session: &Session,
     mut archives: Vec<&mut PathBuf>,
     replacements: &[PathBuf],
 ) -> Result<()> {
-    for replacement in Replacement::read_all(session, replacements)? {
+    for replacement in Replacement::read_from_paths(session, replacements)? {
         let collection = &replacement.entry.collection;
         let holds_it = |path: &Path| match read_catalog_entry(session, path) {
             Ok(found) => found.collection == *collection,

@@ -171,7 +171,7 @@ impl<'a> GroupHistory<'a> {
     }
 
     /// True if `is_meant` is true for the catalogue entry of any dated archive of the group.
-    pub fn has_matching_archive(&self, is_meant: impl Fn(&Entry) -> bool) -> bool {
+    pub fn any_archive_satisfies(&self, is_meant: impl Fn(&Entry) -> bool) -> bool {
         self.dated
             .iter()
             .any(|at| is_meant(self.archive_entry(*at)))
@@ -199,7 +199,7 @@ impl<'a> GroupHistory<'a> {
 
     /// If the group has source collections that existed side by side, and `file` is the last archive of one of them,
     /// returns the indexes of all archives of that source. Otherwise returns an empty list.
-    pub fn archives_of_ended_source(&self, file: &str) -> Vec<usize> {
+    pub fn source_history_ending_with_archive(&self, file: &str) -> Vec<usize> {
         let mut histories = self.interchangeable_archive_lists();
         if histories.len() < 2 {
             return Vec::new();

@@ -18,7 +18,7 @@ use crate::commands::inventory::archived::{
 use crate::commands::inventory::listing::{
     Listing, map_on_threads, no_archives_error, unknown_collection_error,
 };
-use crate::commands::inventory::runs::{Runs, with_clusters_from_runs};
+use crate::commands::inventory::runs::{Runs, fill_in_clusters_from_runs};
 use crate::commands::inventory::tenants::tenants_of_archive;
 use crate::commands::inventory::{accept_loss_command, open_existing_destination, quoted};
 use crate::commands::session::Session;
@@ -91,7 +91,7 @@ impl DestinationContents {
                 };
             }
         }
-        archives.extend(with_clusters_from_runs(
+        archives.extend(fill_in_clusters_from_runs(
             unreadable_archives(&listing),
             &runs,
         ));
@@ -243,7 +243,7 @@ impl DestinationContents {
     fn later_missing_archive_name(&self, entry: &Entry) -> Option<&str> {
         let own = timestamp_in_archive_name(&entry.file, &entry.collection)?;
         let (stamp, file) = self
-            .missing_archives_with_report(&entry.collection)
+            .archives_known_only_from_reports(&entry.collection)
             .filter_map(|it| Some((timestamp_in_archive_name(it, &entry.collection)?, it)))
             .max()?;
         // A report does not show its server, so it counts only if the destination has archives of a single one.
@@ -252,7 +252,7 @@ impl DestinationContents {
 
     /// The names of the archives with objects of which only the report is left, among those that begin with the name of
     /// this `collection`.
-    pub(super) fn missing_archives_with_report(
+    pub(super) fn archives_known_only_from_reports(
         &self,
         collection: &str,
     ) -> impl Iterator<Item = &str> + use<'_> {
@@ -370,7 +370,7 @@ impl DestinationContents {
         );
         let refused = newer.find(|at| holdings.archives[*at].condition == Condition::Refused);
         let Some(error) =
-            refused.and_then(|at| self.open_error_of_archive(holdings.entry_of_archive(at)))
+            refused.and_then(|at| self.error_from_opening_archive(holdings.entry_of_archive(at)))
         else {
             return Ok(());
         };
@@ -383,7 +383,7 @@ impl DestinationContents {
     }
 
     /// Refuses a name or a pattern that matches no archive.
-    pub(super) fn check_names_match_archives(
+    pub(super) fn require_archives_for_each_pattern(
         &self,
         choices: &[Choice<'_>],
         names: &[String],
@@ -408,7 +408,7 @@ impl DestinationContents {
     }
 
     /// The error with which the archive of this `entry` could not be opened, if there is one.
-    pub fn open_error_of_archive(&self, entry: &Entry) -> Option<&Error> {
+    pub fn error_from_opening_archive(&self, entry: &Entry) -> Option<&Error> {
         let mut all = self.listing.unreadable.iter();
         all.find(|it| it.0 == entry.file).map(|it| &it.1)
     }
@@ -426,7 +426,7 @@ impl DestinationContents {
         }
         let Some(error) = all
             .next_back()
-            .and_then(|it| self.open_error_of_archive(&it.entry))
+            .and_then(|it| self.error_from_opening_archive(&it.entry))
         else {
             return Ok(());
         };

@@ -8,7 +8,7 @@ use crate::error::Result;
 use crate::storage::small_file::to_bytes;
 
 /// True if the tenant was active or inactive during the backup, and so neither offloaded nor skipped.
-fn had_readable_status(tenant: &TenantState) -> bool {
+fn is_active_or_inactive(tenant: &TenantState) -> bool {
     matches!(
         tenant.status.as_str(),
         "HOT" | "COLD" | "ACTIVE" | "INACTIVE"
@@ -17,11 +17,11 @@ fn had_readable_status(tenant: &TenantState) -> bool {
 
 /// The names of the tenants whose objects a backup has not read. `skipped` is the list in the header of its archive,
 /// and `states` that in the table of contents.
-pub(in crate::commands) fn unread_tenants<'a>(
+pub(in crate::commands) fn tenants_not_read_by_backup<'a>(
     skipped: &'a [String],
     states: &'a [TenantState],
 ) -> Vec<&'a str> {
-    let others = states.iter().filter(|it| !had_readable_status(it));
+    let others = states.iter().filter(|it| !is_active_or_inactive(it));
     let all = skipped.iter().chain(others.map(|it| &it.name));
     all.map(String::as_str).collect()
 }
@@ -32,7 +32,9 @@ pub(in crate::commands) fn left_out_tenant_names(archive: &Archive) -> Vec<&str>
     let header = archive.header();
     match header.contents {
         Contents::SchemaOnly => Vec::new(),
-        Contents::Full => unread_tenants(&header.options.skipped_tenants, archive.tenants()),
+        Contents::Full => {
+            tenants_not_read_by_backup(&header.options.skipped_tenants, archive.tenants())
+        }
     }
 }
 
@@ -43,7 +45,7 @@ pub(in crate::commands) fn encode_left_out_tenants_note(
     states: &[TenantState],
 ) -> Option<String> {
     let hashes = BTreeSet::from_iter(
-        unread_tenants(skipped, states)
+        tenants_not_read_by_backup(skipped, states)
             .into_iter()
             .map(TenantHash::from_name),
     );
@@ -80,10 +82,10 @@ pub(super) fn restore_point_record(archive: &Archive) -> Option<PointRecord> {
 }
 
 /// True if the archive lacks offloaded tenants that its backup was not told to skip.
-pub(super) fn lacks_offloaded_tenants(archive: &Archive) -> bool {
+pub(super) fn lacks_wanted_offloaded_tenants(archive: &Archive) -> bool {
     let mut states = archive.tenants().iter();
     archive.header().contents == Contents::Full
-        && states.any(|it| it.status != SKIPPED && !had_readable_status(it))
+        && states.any(|it| it.status != SKIPPED && !is_active_or_inactive(it))
 }
 
 pub(in crate::commands) fn has_readable_tenant_names(archive: &Archive) -> bool {
@@ -101,7 +103,7 @@ pub(super) fn tenants_of_archive(archive: &Archive) -> TenantsOfArchive {
         },
     };
     TenantsOfArchive {
-        lacks_offloaded: lacks_offloaded_tenants(archive),
+        lacks_offloaded: lacks_wanted_offloaded_tenants(archive),
         ..shown
     }
 }

@@ -15,7 +15,7 @@ use crate::printed::{self, Flag, PrintedCommand};
 
 impl<'a> Chooser<'a> {
     pub(super) fn choose_archives_of_server(&self, result: &mut ChosenArchives) -> Result<Paths> {
-        let choice = self.choice_for_only_server()?;
+        let choice = self.require_single_server_choice()?;
         let selected = Vec::from_iter(
             choice
                 .selected_collections(&self.selector)
@@ -47,7 +47,7 @@ impl<'a> Chooser<'a> {
                 }
                 result.held.push((
                     name.to_owned(),
-                    self.collection_held_back_error(choice, chosen, obstacle),
+                    self.obstacle_to_restore_error(choice, chosen, obstacle),
                 ));
             } else if let Some(place) = chosen.archive.filter(|_| chosen.is_included_in_restore()) {
                 if let Some(other) = chosen.needed_by {
@@ -112,7 +112,7 @@ impl<'a> Chooser<'a> {
     /// Returns the catalogue's choice of archives for the only server that may be meant, and fails if there are
     /// several. Neither the latest backup nor the address of the target can decide between servers: a staging server or
     /// the empty new one may have been backed up last.
-    fn choice_for_only_server(&self) -> Result<&Choice<'a>> {
+    fn require_single_server_choice(&self) -> Result<&Choice<'a>> {
         if let [only] = &self.choices[..] {
             return Ok(only);
         }
@@ -169,7 +169,11 @@ impl<'a> Chooser<'a> {
     /// Returns the indexes of the archives from before and after a loss, for the collection whose two archives are
     /// `own` and for each shrunk collection that references tie to it. The user decides about all these collections
     /// with one command.
-    fn archives_of_linked_losses(&self, choice: &Choice<'_>, own: [usize; 2]) -> Vec<[usize; 2]> {
+    fn archive_pairs_around_linked_losses(
+        &self,
+        choice: &Choice<'_>,
+        own: [usize; 2],
+    ) -> Vec<[usize; 2]> {
         let selected = choice.selected_collections(&self.selector).into_iter();
         let mut others = Vec::from_iter(selected.filter_map(|(_, it)| {
             let obstacle = choice.obstacle_to_restore(it);
@@ -197,7 +201,7 @@ impl<'a> Chooser<'a> {
     }
 
     /// The error for a collection that an `obstacle`, such as a loss of objects, keeps from being restored.
-    fn collection_held_back_error(
+    fn obstacle_to_restore_error(
         &self,
         choice: &Choice<'_>,
         chosen: &CollectionChoice<'_>,
@@ -214,7 +218,7 @@ impl<'a> Chooser<'a> {
         }
         let error = match obstacle {
             Obstacle::Shrunk { intact, chosen } => {
-                let linked = self.archives_of_linked_losses(choice, [intact, chosen]);
+                let linked = self.archive_pairs_around_linked_losses(choice, [intact, chosen]);
                 let take = |side: usize| {
                     let flags = linked
                         .iter()
@@ -226,8 +230,9 @@ impl<'a> Chooser<'a> {
                     .iter()
                     .find(|it| it.before == intact)
                     .or(losses.last());
-                let shrinkage = loss
-                    .map(|it| Shrinkage::as_shown_by_archive(holdings, *it, chosen).to_string());
+                let shrinkage = loss.map(|it| {
+                    Shrinkage::from_loss_up_to_archive(holdings, *it, chosen).to_string()
+                });
                 let [before, after] = [intact, chosen].map(|at| {
                     let entry = holdings.entry_of_archive(at);
                     format!(

@@ -86,7 +86,9 @@ impl<'a> ArchiveScan<'a> {
     /// Records a step that is due, with what the caller has `found` since the previous one.
     pub fn record_step(&mut self, found: &impl Serialize) -> Result<()> {
         match self.boundary.take() {
-            Some(next) => self.walk.record_step_until(next, &(self.passed, found)),
+            Some(next) => self
+                .walk
+                .record_units_done_before(next, &(self.passed, found)),
             None => Ok(()),
         }
     }

@@ -30,14 +30,14 @@ pub(crate) enum Pair<A, B> {
 
 impl<A, B> Pair<A, B> {
     /// True if the second stream has the key.
-    pub fn has_second(&self) -> bool {
+    pub fn is_in_second_stream(&self) -> bool {
         !matches!(self, Pair::First(_))
     }
 }
 
 impl<T> Pair<T, T> {
     /// Returns the values of the first and of the second stream, with `None` for a stream that lacks the key.
-    pub fn as_options(&self) -> [Option<&T>; 2] {
+    pub fn values_of_both_streams(&self) -> [Option<&T>; 2] {
         match self {
             Pair::First(first) => [Some(first), None],
             Pair::Second(second) => [None, Some(second)],
@@ -57,19 +57,19 @@ impl<T> Pair<T, T> {
 }
 
 /// A stream adapter that skips the items up to and including a given key. Without a key it passes all items on.
-pub(crate) struct Following<S> {
+pub(crate) struct KeysAfter<S> {
     stream: S,
     key: Option<Key>,
 }
 
-impl<S> Following<S> {
+impl<S> KeysAfter<S> {
     pub fn after_key(key: Option<&Key>, stream: S) -> Self {
         let key = key.cloned();
-        Following { stream, key }
+        KeysAfter { stream, key }
     }
 }
 
-impl<S: KeyStream> KeyStream for Following<S> {
+impl<S: KeyStream> KeyStream for KeysAfter<S> {
     type Value = S::Value;
     type Error = S::Error;
 
@@ -86,20 +86,20 @@ impl<S: KeyStream> KeyStream for Following<S> {
 
 /// Merges two sorted streams, and hands out each key with the values that the streams have for it.
 pub(crate) struct KeyMerge<A: KeyStream, B: KeyStream> {
-    first: Peeked<A>,
-    second: Peeked<B>,
+    first: PeekableKeyStream<A>,
+    second: PeekableKeyStream<B>,
 }
 
 /// A stream of keys that can read one item ahead, and keeps that item until it is handed out.
-struct Peeked<S: KeyStream> {
+struct PeekableKeyStream<S: KeyStream> {
     stream: S,
     item: Option<(Key, S::Value)>,
     is_over: bool,
 }
 
-impl<S: KeyStream> Peeked<S> {
+impl<S: KeyStream> PeekableKeyStream<S> {
     fn new(stream: S) -> Self {
-        Peeked {
+        PeekableKeyStream {
             stream,
             item: None,
             is_over: false,
@@ -118,8 +118,8 @@ impl<S: KeyStream> Peeked<S> {
 impl<A: KeyStream, B: KeyStream<Error = A::Error>> KeyMerge<A, B> {
     pub fn new(first: A, second: B) -> Self {
         KeyMerge {
-            first: Peeked::new(first),
-            second: Peeked::new(second),
+            first: PeekableKeyStream::new(first),
+            second: PeekableKeyStream::new(second),
         }
     }
 

@@ -37,7 +37,7 @@ impl<V> Default for PageItems<V> {
 
 impl<V> PageItems<V> {
     /// Replaces the items by those of the next page. Call this after the last item of the current page was handed out.
-    pub fn refill(&mut self, items: Vec<(Key, V)>, unselected: Vec<Key>) {
+    pub fn replace_with_next_page(&mut self, items: Vec<(Key, V)>, unselected: Vec<Key>) {
         (self.items, self.unselected) = (items.into_iter(), unselected.into_iter().peekable());
     }
 
@@ -111,7 +111,7 @@ impl<S: Source> KeyStream for Keys<'_, S> {
                 return Ok(None);
             };
             self.page
-                .refill(sorted_keys_with_times(&page)?, page.unselected);
+                .replace_with_next_page(sorted_keys_with_times(&page)?, page.unselected);
         }
     }
 }
@@ -174,7 +174,8 @@ impl<'a, S: Source> KeyScan<'a, S> {
     /// Records a step that is due, with what the caller has `found` since the previous one.
     pub fn record_step(&mut self, found: &impl Serialize) -> Result<()> {
         if std::mem::take(&mut self.is_step_due) {
-            self.walk.record_step_until(self.end.as_ref(), found)?;
+            self.walk
+                .record_keys_done_through(self.end.as_ref(), found)?;
         }
         Ok(())
     }

@@ -149,7 +149,7 @@ pub(crate) async fn retry_deletes_and_count_remaining(
             let is_spared = updated_until.is_some_and(|until| times.updated > until);
             if live.has_filters() && times == Times::default() {
                 found.unread += 1;
-            } else if is_spared || !may_predate_server_time(times.created, began) {
+            } else if is_spared || !may_be_created_before(times.created, began) {
                 found.newer += 1;
             } else {
                 found.stuck +=
@@ -165,7 +165,7 @@ pub(crate) async fn retry_deletes_and_count_remaining(
 
 /// True if an object that was `created` at this time may be older than the server's time `began`. A second is added,
 /// because the server returns its time in whole seconds, rounded down.
-pub(crate) fn may_predate_server_time(created: i64, began: i64) -> bool {
+pub(crate) fn may_be_created_before(created: i64, began: i64) -> bool {
     created < began + 1_000
 }
 
@@ -198,7 +198,7 @@ async fn still_exists_after_delete(
 
 /// Counts the readable objects of a collection, and returns that number with the keys and times of the first `most` of
 /// them.
-pub(crate) async fn count_objects_with_examples(
+pub(crate) async fn count_objects_and_list_first(
     policy: &Policy,
     live: &CollectionSource,
     most: usize,
@@ -215,7 +215,7 @@ pub(crate) async fn count_objects_with_examples(
 }
 
 /// The first objects of a collection, at most `most`. An unreadable object has the time zero.
-pub(crate) async fn first_keys_with_times(
+pub(crate) async fn list_first_keys_with_times(
     policy: &Policy,
     live: &CollectionSource,
     most: usize,

@@ -114,14 +114,14 @@ impl Versions {
     /// Writes the same versions to a new file. Its content is durable on return.
     pub fn copy_to(&self, path: &Path) -> Result<()> {
         let copy = Versions::open(path)?;
-        copy.add_all(self)?;
+        copy.add_versions_from_file(self)?;
         copy.make_durable()
     }
 
     /// Records all versions of the `other` file. They replace earlier versions of the same objects.
-    pub fn add_all(&self, other: &Versions) -> Result<()> {
+    pub fn add_versions_from_file(&self, other: &Versions) -> Result<()> {
         let (mut reader, mut run) = (other.reader_for_range(None, None), Vec::new());
-        while let Some(entry) = reader.next_entry()? {
+        while let Some(entry) = reader.next_key_and_version()? {
             run.push(entry);
             if run.len() == MAX_RUN {
                 self.add(run.drain(..))?;
@@ -183,12 +183,12 @@ impl Versions {
 
     /// Returns a reader of the versions that are recorded now, for the keys greater than `after` and up to `until`.
     pub fn reader_for_range(&self, after: Option<Key>, until: Option<Key>) -> VersionReader<'_> {
-        self.filtered_reader(after, until, |_| true)
+        self.reader_for_selected_runs(after, until, |_| true)
     }
 
     /// Returns a reader for the keys greater than `after` and up to `until`, which opens only the sorted runs of the
     /// file for which `is_wanted` is true.
-    fn filtered_reader(
+    fn reader_for_selected_runs(
         &self,
         after: Option<Key>,
         until: Option<Key>,
@@ -214,7 +214,7 @@ impl Versions {
     /// Returns a reader with which the versions of these `keys` can be looked up. The keys must be sorted.
     pub fn reader_for_keys(&self, keys: &[Key]) -> VersionReader<'_> {
         let is_wanted = |run: &SortedRun| keys.first().is_some_and(|first| run.last >= *first);
-        self.filtered_reader(None, keys.last().cloned(), is_wanted)
+        self.reader_for_selected_runs(None, keys.last().cloned(), is_wanted)
     }
 
     /// Returns those of the `keys` that have a recorded version. The keys may be given in any order.
@@ -303,7 +303,7 @@ impl VersionReader<'_> {
     /// Returns the recorded version of the object with this `key`, if it has one. Keys must be asked for in ascending
     /// order.
     pub fn version_of_key(&mut self, key: &Key) -> Result<Option<Version>> {
-        while let Some((next, version)) = self.next_entry()? {
+        while let Some((next, version)) = self.next_key_and_version()? {
             if next >= *key {
                 let found = (next == *key).then_some(version);
                 self.peeked = Some((next, version));
@@ -314,11 +314,11 @@ impl VersionReader<'_> {
     }
 
     /// Returns the next key in the reader's range with its last recorded version. Deleted objects are skipped.
-    fn next_entry(&mut self) -> Next<Version, Error> {
+    fn next_key_and_version(&mut self) -> Next<Version, Error> {
         if self.peeked.is_some() {
             return Ok(self.peeked.take());
         }
-        while let Some(key) = self.next_smallest_key()? {
+        while let Some(key) = self.peek_smallest_unread_key()? {
             if self.until.as_ref().is_some_and(|until| key > *until) {
                 break;
             }
@@ -340,7 +340,7 @@ impl VersionReader<'_> {
     }
 
     /// Returns the smallest unread key, after opening every sorted run of the file that may contain it.
-    fn next_smallest_key(&mut self) -> Result<Option<Key>> {
+    fn peek_smallest_unread_key(&mut self) -> Result<Option<Key>> {
         loop {
             let heads = self.open.iter().filter_map(|(_, entries)| entries.front());
             let smallest = heads.map(|(key, _)| key).min();
@@ -365,7 +365,7 @@ impl KeyStream for VersionReader<'_> {
     type Error = Error;
 
     async fn next(&mut self) -> Next<Version, Error> {
-        self.next_entry()
+        self.next_key_and_version()
     }
 }
 
@@ -377,7 +377,7 @@ mod tests {
     use crate::model::{ObjectId, Tenant};
 
     fn all(mut reader: VersionReader<'_>) -> Vec<(Key, Version)> {
-        std::iter::from_fn(|| reader.next_entry().unwrap()).collect()
+        std::iter::from_fn(|| reader.next_key_and_version().unwrap()).collect()
     }
 
     fn key(tenant: &str, id: u128) -> Key {

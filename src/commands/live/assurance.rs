@@ -115,7 +115,7 @@ impl<'a> ReadCompletenessCheck<'a> {
             ReadFinding::Stale(error) => error,
         };
         Err(if self.client.is_blocked(self.name) {
-            stale_while_blocked_error(&error)
+            unrepairable_stale_replica_error(&error)
         } else {
             error
         })
@@ -315,7 +315,7 @@ impl<'a> StaleReplicaCheck<'a> {
 
     /// Prepares the check for one read, by taking the server's time and the object counts where they are needed. Call
     /// this before each read of all tenants.
-    pub async fn prepare_for_read(&mut self) -> Result<()> {
+    pub async fn record_counts_before_read(&mut self) -> Result<()> {
         let ReadCompletenessCheck {
             policy,
             client,
@@ -364,7 +364,7 @@ impl<'a> StaleReplicaCheck<'a> {
 
     /// Judges the read that has just ended. Returns `Break` with how certain it is that the read saw every object, or
     /// `Continue` if the caller must read again, after any wait for a stale replica.
-    pub async fn accept_or_repeat_read(&mut self) -> Result<ControlFlow<Option<Assurance>>> {
+    pub async fn decide_whether_to_read_again(&mut self) -> Result<ControlFlow<Option<Assurance>>> {
         let client = self.counts.client;
         let name = self.counts.name;
         match self.counts.judge_read_completeness().await? {
@@ -394,7 +394,7 @@ impl<'a> StaleReplicaCheck<'a> {
                 Ok(ControlFlow::Break(assurance))
             }
             ReadFinding::Stale(error) if client.is_blocked(name) => {
-                Err(stale_while_blocked_error(&error))
+                Err(unrepairable_stale_replica_error(&error))
             }
             ReadFinding::Stale(error) => {
                 if !std::mem::replace(&mut self.has_warned, true) {
@@ -458,7 +458,7 @@ enum CountComparison {
 
 /// The final error for a stale replica that was found while writes to the collection are blocked, when the replica
 /// cannot be repaired.
-fn stale_while_blocked_error(stale: &Error) -> Error {
+fn unrepairable_stale_replica_error(stale: &Error) -> Error {
     Error::new(
         Kind::Exhausted,
         format!("{stale}; it cannot be repaired while writes are blocked"),
@@ -580,9 +580,9 @@ pub(crate) async fn list_ids_until_replicas_agree(
     let waiting = session.context().policy.apart();
     let mut check = StaleReplicaCheck::new(session, &waiting, client, name, tenants);
     loop {
-        check.prepare_for_read().await?;
-        reconcile::count_objects_with_examples(&policy, source, 0).await?;
-        if check.accept_or_repeat_read().await?.is_break() {
+        check.record_counts_before_read().await?;
+        reconcile::count_objects_and_list_first(&policy, source, 0).await?;
+        if check.decide_whether_to_read_again().await?.is_break() {
             return Ok(());
         }
     }

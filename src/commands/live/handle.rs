@@ -36,7 +36,7 @@ pub(crate) enum Fields {
 
 impl Fields {
     /// The fields for a read of whole objects, with or without their vectors.
-    pub fn whole_objects(with_vectors: bool) -> Self {
+    pub fn properties_and_optional_vectors(with_vectors: bool) -> Self {
         if with_vectors {
             Fields::All
         } else {
@@ -90,7 +90,7 @@ impl CollectionHandle {
 
     /// A handle of the same collection with another schema, for use after the schema has changed. Both handles share
     /// the rate limit.
-    pub fn with_definition(&self, definition: &Definition) -> Self {
+    pub fn clone_with_schema(&self, definition: &Definition) -> Self {
         let definition = Arc::new(definition.clone());
         CollectionHandle {
             definition,

@@ -51,7 +51,7 @@ pub(crate) async fn connect_and_check_version(
 /// until the server is ready.
 async fn connect_and_fetch_metadata(session: &Session, client: &Client) -> Result<Meta> {
     let is_awaited = session.policy.wait_for_server.is_some();
-    let policy = session.first_contact_policy();
+    let policy = session.first_contact_retry_policy();
     let meeting = policy.run("reach the server", async || {
         let meta = client.meta().await?;
         if is_awaited {
@@ -100,13 +100,14 @@ async fn with_first_contact_timeout<T>(
 /// Checks and returns the server's version like [`connect_and_check_version`], and also connects to gRPC, for commands
 /// that move objects. If gRPC fails, warns and uses REST, unless `--transport` demands gRPC.
 pub(crate) async fn connect_rest_and_grpc(session: &Session, client: &Client) -> Result<String> {
-    let (version, ()) = connect_grpc_while_running(session, client, async { Ok(()) }).await?;
+    let (version, ()) =
+        connect_grpc_concurrently_with_work(session, client, async { Ok(()) }).await?;
     Ok(version)
 }
 
 /// Checks the server's version, then connects to gRPC while `work` runs over REST. Returns the version and the result
 /// of `work`.
-pub(crate) async fn connect_grpc_while_running<T>(
+pub(crate) async fn connect_grpc_concurrently_with_work<T>(
     session: &Session,
     client: &Client,
     work: impl Future<Output = Result<T>>,
@@ -120,7 +121,7 @@ pub(crate) async fn connect_grpc_while_running<T>(
 /// Connects the client to the server's gRPC port. If that fails or the server is too old, the client uses REST, unless
 /// `--transport` demands gRPC.
 async fn connect_grpc_or_use_rest(session: &Session, client: &Client, meta: &Meta) -> Result<()> {
-    let policy = session.first_contact_policy();
+    let policy = session.first_contact_retry_policy();
     if !Capability::CurrentApi.is_in(meta.version_numbers()) {
         return use_rest_for_old_server(client, meta);
     }
@@ -177,12 +178,12 @@ pub(crate) async fn check_grpc_is_same_server(
     name: &CollectionName,
     tenant: &Tenant,
 ) -> Result<()> {
-    check_grpc_using_active_tenant(session, client, name, std::slice::from_ref(tenant)).await
+    check_grpc_server_via_tenants(session, client, name, std::slice::from_ref(tenant)).await
 }
 
 /// Checks that gRPC leads to the same server as REST, by reading over both from the first of `tenants` that is still
 /// active. If the check fails, warns and uses REST, unless `--transport` demands gRPC.
-pub(crate) async fn check_grpc_using_active_tenant(
+pub(crate) async fn check_grpc_server_via_tenants(
     session: &Session,
     client: &Client,
     name: &CollectionName,
@@ -209,7 +210,7 @@ pub(crate) async fn check_grpc_using_active_tenant(
 
 /// Warns once if the server offers no way to count objects, so that the client counts them by listing them, which is
 /// slow.
-pub(crate) fn warn_of_slow_counts(session: &Session, client: &Client) {
+pub(crate) fn warn_if_counting_by_listing(session: &Session, client: &Client) {
     if client.has_news_of_listing() {
         session.warn(&format!(
             "{} offers neither GraphQL nor gRPC for counting; objects are counted by listing \

@@ -22,7 +22,11 @@ const FEW_OBJECTS: u64 = 4_000;
 
 /// True if a stage with about this many objects and tenants, and without a rate limit, is too short for recording its
 /// progress to be worthwhile. The caller must record the progress anyway if the job was interrupted before.
-pub(crate) fn is_too_short_to_record(tuning: &Tuning, objects: u64, tenants: usize) -> bool {
+pub(crate) fn is_progress_not_worth_recording(
+    tuning: &Tuning,
+    objects: u64,
+    tenants: usize,
+) -> bool {
     let rate = tuning.objects_per_second.or(tuning.bytes_per_second);
     rate.is_none() && objects <= FEW_OBJECTS && tenants <= TENANTS_PER_WINDOW
 }
@@ -30,7 +34,7 @@ pub(crate) fn is_too_short_to_record(tuning: &Tuning, objects: u64, tenants: usi
 /// Returns `progress` tied to the server's current uptime, so that recorded steps become invalid when the server
 /// restarts: a restart may undo the job's last changes. If a restart could go unnoticed, the returned progress records
 /// nothing.
-pub(crate) async fn limit_progress_to_server_uptime(
+pub(crate) async fn progress_valid_until_server_restart(
     session: &Session,
     client: &Client,
     progress: StageProgress,
@@ -56,14 +60,14 @@ pub(crate) struct ListedObjects {
 impl ListedObjects {
     /// Builds the value from the numbers of listed objects per tenant, and from what the client's pages of the
     /// collection have shown about its replicas so far. The numbers of a tenant that appears several times are summed.
-    pub fn from_counts_and_evidence(
+    pub fn from_counts_and_replica_evidence(
         counts: Vec<(Tenant, u64)>,
         client: &Client,
         name: &CollectionName,
     ) -> Self {
         let mut listed = ListedObjects::default();
         listed.add_counts(counts);
-        listed.update_replica_evidence(client, name);
+        listed.copy_replica_evidence_from_client(client, name);
         listed
     }
 
@@ -87,19 +91,19 @@ impl ListedObjects {
     }
 
     /// Replaces the stored evidence about the replicas by what the client's pages of the collection have shown so far.
-    pub fn update_replica_evidence(&mut self, client: &Client, name: &CollectionName) {
+    pub fn copy_replica_evidence_from_client(&mut self, client: &Client, name: &CollectionName) {
         self.evidence = client.evidence_without_counts(name);
     }
 
     /// Adds the object counts of a later part of the same read, and takes over that part's evidence about the replicas.
-    pub fn add_later_part(&mut self, later: ListedObjects) {
+    pub fn merge_later_listing(&mut self, later: ListedObjects) {
         self.add_counts(later.counts);
         self.evidence = later.evidence;
     }
 
     /// Gives the client these object counts and this evidence about the replicas, so that its next pages of the
     /// collection count as a continuation of the same read.
-    pub fn pass_evidence_to_client(&self, client: &Client, name: &CollectionName) {
+    pub fn set_replica_evidence_in_client(&self, client: &Client, name: &CollectionName) {
         if self.counts.is_empty() && self.evidence.is_none() {
             return;
         }

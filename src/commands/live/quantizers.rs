@@ -105,7 +105,7 @@ pub(crate) async fn record_training_states(
     if all.is_empty() && !record.0.is_empty() {
         return Ok(());
     }
-    let part = record_part_name(&live.name, record.first_unfilled_part_number());
+    let part = training_file_name_suffix(&live.name, record.first_unfilled_file_number());
     TRAINED_QUANTIZERS
         .in_folder(folder, &part)
         .update(|before| {
@@ -154,9 +154,10 @@ impl TrainingRecord {
     fn read(folder: &JobFolder, name: &CollectionName) -> Result<Self> {
         let mut parts = Vec::new();
         loop {
-            let part = record_part_name(name, parts.len());
+            let part = training_file_name_suffix(name, parts.len());
             let read = || TRAINED_QUANTIZERS.in_folder(folder, &part).read();
-            let part = folder.read_cached(&JobFolder::collection_file_name(TOPIC, &part), read)?;
+            let part = folder
+                .parse_file_with_cache(&JobFolder::file_name_for_collection(TOPIC, &part), read)?;
             if part.is_none() {
                 return Ok(TrainingRecord(parts));
             }
@@ -165,7 +166,7 @@ impl TrainingRecord {
     }
 
     /// The contents of each existing file of the record: whether the vector compression of its tenants is trained.
-    fn parts(&self) -> impl Iterator<Item = &TrainedByTenant> {
+    fn training_states_per_file(&self) -> impl Iterator<Item = &TrainedByTenant> {
         self.0.iter().filter_map(|it| Option::as_ref(it))
     }
 
@@ -173,20 +174,23 @@ impl TrainingRecord {
     /// no answer is recorded.
     fn is_tenant_trained(&self, tenant: &Tenant) -> Option<bool> {
         let key = short_hash_of_tenant_name(tenant);
-        self.parts().find_map(|it| it.get(&key).copied())
+        self.training_states_per_file()
+            .find_map(|it| it.get(&key).copied())
     }
 
     /// The number of the first file of the record that is not full, to which further tenants are added. That file may
     /// not exist yet.
-    fn first_unfilled_part_number(&self) -> usize {
-        let full = self.parts().take_while(|it| it.len() >= TENANTS_PER_PART);
+    fn first_unfilled_file_number(&self) -> usize {
+        let full = self
+            .training_states_per_file()
+            .take_while(|it| it.len() >= TENANTS_PER_PART);
         full.count()
     }
 }
 
 /// The end of the name of the record's file with this `number`: the collection's name, followed by a dot and the number
 /// for every file but the first. The names cannot collide, because no collection has a dot in its name.
-fn record_part_name(name: &CollectionName, number: usize) -> String {
+fn training_file_name_suffix(name: &CollectionName, number: usize) -> String {
     match number {
         0 => name.to_string(),
         _ => format!("{name}.{number}"),

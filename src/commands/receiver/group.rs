@@ -44,10 +44,10 @@ pub(in crate::commands) trait Supplier: Send + Sync + Sized {
 
     /// The command line that merges the same source into the target again, for one tenant or for all. Hints show it to
     /// the user.
-    fn merge_command(&self, tenant: &Tenant) -> PrintedCommand;
+    fn merge_command_for_hint(&self, tenant: &Tenant) -> PrintedCommand;
 
     /// Does the part of a stage that needs the source, for this collection. `group` has all collections of the job.
-    fn run_source_stage<'s>(
+    fn run_stage_work_needing_source<'s>(
         &'s self,
         stage: Stage,
         job: &'s Job,
@@ -126,7 +126,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
     }
 
     /// The collections of the job that refer to the collection `member`, directly or through others.
-    pub fn collections_that_refer_to_member(&self, member: Member) -> Vec<Member> {
+    pub fn transitively_referring_collections(&self, member: Member) -> Vec<Member> {
         let mut found = Vec::from_iter(self.targets().filter(|it| it.member == member));
         let mut at = 0;
         while let Some(target) = found.get(at).copied() {
@@ -160,7 +160,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         let mut known = BTreeSet::from_iter(self.targets().map(|it| &it.name));
         for (member, facts) in self.members.iter().zip(facts) {
             let target = member.target();
-            if facts.create_stage_result().is_ok()
+            if facts.result_of_create_stage().is_ok()
                 && !target.is_set_aside_after_failure(job)
                 && target.may_need_to_borrow_tenants()?
             {
@@ -264,19 +264,19 @@ impl<'a, M: Supplier> Receiver<'a, M> {
             Stage::CreateTenants => {
                 let tenants = member.tenants_to_create(facts)?;
                 target
-                    .create_or_defer_tenants(facts.create_stage_result()?, tenants)
+                    .create_or_defer_tenants(facts.result_of_create_stage()?, tenants)
                     .await?;
             }
             Stage::Verify => {
                 member
-                    .run_source_stage(Stage::MakeSearchable, job, facts, group)
+                    .run_stage_work_needing_source(Stage::MakeSearchable, job, facts, group)
                     .await?
             }
             Stage::Settle if facts.common_facts().is_released => {
                 target.guard.require_same_collection().await?;
                 target
                     .set_final_tenant_states(
-                        facts.create_stage_result()?,
+                        facts.result_of_create_stage()?,
                         member.tenants_to_create(facts)?,
                     )
                     .await?;
@@ -284,13 +284,13 @@ impl<'a, M: Supplier> Receiver<'a, M> {
                 return target.hand_over_to_user().await;
             }
             Stage::Settle => {
-                let command = |tenant: &Tenant| member.merge_command(tenant);
+                let command = |tenant: &Tenant| member.merge_command_for_hint(tenant);
                 target
-                    .warn_of_missing_references(facts.create_stage_result()?, &command)
+                    .warn_of_missing_references(facts.result_of_create_stage()?, &command)
                     .await?;
                 target
                     .set_final_tenant_states(
-                        facts.create_stage_result()?,
+                        facts.result_of_create_stage()?,
                         member.tenants_to_create(facts)?,
                     )
                     .await?;
@@ -315,7 +315,9 @@ impl<'a, M: Supplier> Receiver<'a, M> {
             | Stage::Switch
             | Stage::Sync => {}
         }
-        member.run_source_stage(stage, job, facts, group).await
+        member
+            .run_stage_work_needing_source(stage, job, facts, group)
+            .await
     }
 
     /// Deactivates the existing tenants that were inactive, and that the job has activated for a while.
@@ -366,7 +368,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
             && self.finished.lock().is_empty()
         {
             for member in &self.members {
-                if let Err(failed) = member.target().clean_up_after_refusal(error).await {
+                if let Err(failed) = member.target().undo_setup_of_refused_job(error).await {
                     let why = format!("the new collection could not be deleted: {failed}");
                     self.session.warn(&why);
                 }

@@ -37,7 +37,7 @@ pub(super) use conflicts::lookup::TargetObjectReader;
 pub(super) use conflicts::policy::{LACKS_REFERENCES, STAYS_DELETED};
 pub(super) use conflicts::{
     ConflictSink, MergeOutcomeCounts, OTHER_WRITERS_PLAN_LINE, compared_update_times_path,
-    conflict_error, seen_keys_path,
+    conflict_error, seen_target_keys_file_path,
 };
 pub(super) use group::{
     FinishedTarget, Receiver, Supplier, create_or_check_targets, join_collection_names_for_display,
@@ -46,7 +46,7 @@ pub(super) use indexes::searchable::IndexStageJob;
 pub(super) use indexes::state::IndexingState;
 pub(super) use indexes::training::QuantizerLikenessToSource;
 pub(super) use plan::checks::{
-    check_reference_properties_of_targets, find_node_shortage,
+    check_reference_properties_of_targets, find_node_shortage_for_replication,
     find_reference_property_server_refuses, plan_all_tenant_activations,
     refuse_unconfirmed_vectorization, vectorization_cost_question,
 };
@@ -76,8 +76,8 @@ pub(super) use target_setup::finished_target::{
     are_finished_targets_unchanged, report_job_already_done,
 };
 pub(super) use target_setup::life_cycle::{
-    are_all_written_targets_gone, cancel_restore_or_copy, check_targets_new_or_mergeable,
-    checked_client_for_cancel, delete_created_targets_on_restart,
+    are_all_written_targets_gone, cancel_restore_or_copy, check_cancellable_and_create_client,
+    check_targets_new_or_mergeable, delete_created_targets_on_restart,
     refuse_targets_used_through_alias, restart_confirmation_questions,
     state_initializer_for_new_job, undo_earlier_nudges_and_activations,
 };
@@ -165,13 +165,13 @@ impl Caution {
 
     /// True if the caution describes an effect that the user has asked for: converted or dropped data, or vectors that
     /// are computed.
-    fn is_requested_effect(&self) -> bool {
+    fn is_effect_requested_by_user(&self) -> bool {
         [Caution::CONVERTED, Caution::DROPPED, Caution::COMPUTED].contains(&self.topic)
     }
 
     /// Adds the caution as a line to the plan that the user sees.
     pub fn add_to_plan(&self, plan: &mut Plan) {
-        if self.is_requested_effect() {
+        if self.is_effect_requested_by_user() {
             plan.field(self.topic, &self.text);
         } else {
             plan.words(self.topic, &self.text);
@@ -181,7 +181,7 @@ impl Caution {
     /// Reports the caution as a warning. An effect that the user has asked for is only a note, which a dry run leaves
     /// out.
     pub fn emit_warning_or_note(&self, session: &Session) {
-        if !self.is_requested_effect() {
+        if !self.is_effect_requested_by_user() {
             session.warn(&self.text);
         } else if !session.is_dry_run {
             session.reporter.event(&Event::Note(&self.text));

@@ -3,7 +3,9 @@
 //! What a stage has found in a target holds only until the server restarts, or until the job writes there again. A job
 //! that switches an alias checks everything in each attempt, because applications may have written meanwhile.
 
-use crate::commands::live::progress::{is_too_short_to_record, limit_progress_to_server_uptime};
+use crate::commands::live::progress::{
+    is_progress_not_worth_recording, progress_valid_until_server_restart,
+};
 use crate::commands::receiver::Target;
 use crate::commands::receiver::aliases::switch::AliasSwitch;
 use crate::commands::session::notes::REPLACES_A_JOB;
@@ -22,13 +24,13 @@ impl Target<'_> {
         tenants: usize,
     ) -> Result<StageProgress> {
         // The checks of all targets together permit the switch of any alias.
-        if self.is_too_short_to_record(objects, tenants)
+        if self.is_progress_not_worth_recording(objects, tenants)
             || AliasSwitch::job_switches_any_alias(&*self.folder.cached_state()?)
         {
             return Ok(StageProgress::unrecorded());
         }
         let progress = StageProgress::for_collection(&self.folder, self.name.as_str(), stage);
-        limit_progress_to_server_uptime(self.session, &self.client, progress).await
+        progress_valid_until_server_restart(self.session, &self.client, progress).await
     }
 
     /// Opens the record of how far the named stage has come, for a stage that reads only the archive. Unlike with
@@ -40,7 +42,7 @@ impl Target<'_> {
         objects: u64,
         tenants: usize,
     ) -> Result<StageProgress> {
-        if self.is_too_short_to_record(objects, tenants)
+        if self.is_progress_not_worth_recording(objects, tenants)
             && !REPLACES_A_JOB.is_in(&*self.folder.cached_state()?)
         {
             return Ok(StageProgress::unrecorded());
@@ -52,8 +54,8 @@ impl Target<'_> {
         ))
     }
 
-    fn is_too_short_to_record(&self, objects: u64, tenants: usize) -> bool {
-        !self.is_resumed && is_too_short_to_record(&self.session.tuning, objects, tenants)
+    fn is_progress_not_worth_recording(&self, objects: u64, tenants: usize) -> bool {
+        !self.is_resumed && is_progress_not_worth_recording(&self.session.tuning, objects, tenants)
     }
 
     /// Deletes the recorded progress of all stages in this target, so that each stage starts from its beginning. Call

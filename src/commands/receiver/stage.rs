@@ -145,7 +145,7 @@ impl CommonTargetFacts {
 
     /// Returns the target's verdict as far as deleted tenants and, if `is_verified`, the result of `--verify` decide
     /// it. Adds a sentence for each finding to `notes`.
-    pub fn content_verdict_with_notes(
+    pub fn judge_deleted_tenants_and_verification(
         &self,
         is_verified: bool,
         notes: &mut Vec<String>,
@@ -166,7 +166,7 @@ impl CommonTargetFacts {
     }
 
     /// The digests that `--verify` has computed of the source and the target; `None` if there are none.
-    pub fn verified_digests(&self) -> Option<&[String; 2]> {
+    pub fn source_and_target_digests(&self) -> Option<&[String; 2]> {
         self.verification.as_ref()?.digests.as_ref()
     }
 }
@@ -176,7 +176,7 @@ impl CommonTargetFacts {
 pub(in crate::commands) trait TargetFacts: Send + Sync {
     /// The result of [`Stage::Create`]: the target's schema, and what the target held before the job. Fails if that
     /// stage has not recorded a result.
-    fn create_stage_result(&self) -> Result<&PreparedCollection>;
+    fn result_of_create_stage(&self) -> Result<&PreparedCollection>;
     /// The results that restore and copy record in the same form.
     fn common_facts(&self) -> &CommonTargetFacts;
     fn common_facts_mut(&mut self) -> &mut CommonTargetFacts;

@@ -242,7 +242,7 @@ impl Work {
         for (verb, members) in by_verb.as_object_mut().into_iter().flatten() {
             for options in members.as_array_mut().into_iter().flatten() {
                 options["collection"].take();
-                later_options::remove_later_defaults(verb, options)?;
+                later_options::remove_newer_options_at_default(verb, options)?;
                 all.insert(options.to_string());
             }
         }
@@ -319,7 +319,7 @@ impl Request {
 
     /// True if the jobs of this request form a run: there are several jobs, a pattern may match several collections, or
     /// roles and users are included.
-    pub(super) fn forms_run(&self) -> bool {
+    pub(super) fn is_executed_as_run(&self) -> bool {
         let is_piped =
             matches!(&self.work, Work::Backup(all) if all.iter().any(|it| it.delivery.is_some()));
         let has_pattern = self.selector.as_ref().is_some_and(Selector::has_pattern);

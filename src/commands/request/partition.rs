@@ -57,7 +57,7 @@ impl Request {
                 "--partition excludes --with-access",
                 "leave --with-access out, and move roles and users with a command of their own",
             ),
-            _ if self.forms_run() => refused(
+            _ if self.is_executed_as_run() => refused(
                 "--partition shares the backup of one collection",
                 "name one collection, without a pattern; give each further one a --run-id of its own",
             ),

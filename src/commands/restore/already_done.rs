@@ -19,7 +19,7 @@ use crate::weaviate::Collection;
 /// The outcome of the finished job with this `state`, or `None` if the restore must run again because a target has
 /// changed. Unlike a live source, an archive never changes, so the driver does not simply repeat a merge over what
 /// applications have written since.
-pub(super) async fn outcome_if_unchanged(
+pub(super) async fn earlier_outcome_if_targets_unchanged(
     session: &Session,
 
     group: &[ArchivePlan],
@@ -41,7 +41,7 @@ pub(super) async fn outcome_if_unchanged(
                 planned.target.rules.may_keep_existing(),
             );
             let found = compare_finished_target(session, planned, state, allowed).await?;
-            if is_merge && found.verdict_of_job() == Verdict::Different {
+            if is_merge && found.verdict_for_verify_flag() == Verdict::Different {
                 return Ok(None);
             }
             verified.extend(is_wanted.then_some(found));
@@ -107,7 +107,7 @@ pub(super) async fn compare_finished_target(
         if stage::WANTED.is_in(state) && found.has_tenants()? {
             // The job itself has compared the tenants that are inactive now.
             let active = target
-                .handle_for_existing_collection(session, found)
+                .existing_collection_handle(session, found)
                 .fetch_active_tenants()
                 .await?;
             selection.narrow(&active.iter().map(Tenant::to_string).collect());
@@ -117,7 +117,7 @@ pub(super) async fn compare_finished_target(
         rejected,
         merged,
         keeps,
-        ..planned.part_to_compare(selection)
+        ..planned.archive_part_for_comparison(selection)
     };
     let comparison = diff::verify_restore(session, part);
     session.stop.cuts_short(comparison).await
@@ -131,7 +131,9 @@ fn add_comparison_to_outcome(
     state: &State,
     outcome: &mut Outcome,
 ) -> Result<()> {
-    outcome.exit_code = outcome.exit_code.max(found.verdict_of_job().exit_code());
+    outcome.exit_code = outcome
+        .exit_code
+        .max(found.verdict_for_verify_flag().exit_code());
     let sentences = found.describe_findings();
     sentences.iter().for_each(|sentence| session.warn(sentence));
     outcome.notes.extend(sentences);

@@ -24,7 +24,7 @@ use crate::model::{CollectionName, Tenant};
 use crate::weaviate::TenantStatus;
 
 /// The hash of each of these tenant names.
-fn tenant_hashes<'a>(names: impl IntoIterator<Item = &'a str>) -> BTreeSet<TenantHash> {
+fn hash_tenant_names<'a>(names: impl IntoIterator<Item = &'a str>) -> BTreeSet<TenantHash> {
     names.into_iter().map(TenantHash::from_name).collect()
 }
 
@@ -73,11 +73,12 @@ impl ArchivePlan {
         // A tenant that is named for a merge may exist already, so it is not marked as awaited.
         let named = request.tenants.iter().filter(|_| request.merge);
         let existing = named.chain(&sources.merged).map(String::as_str);
-        let mut awaited = &tenant_hashes(sources.tenants_from_holders()) - &tenant_hashes(existing);
+        let mut awaited =
+            &hash_tenant_names(sources.tenants_from_holders()) - &hash_tenant_names(existing);
         if !request.merge || request.fills {
             let all =
                 selected_backed_up_tenants(&self.archive, &self.selection).unwrap_or_default();
-            awaited.extend(tenant_hashes(all.iter().map(Tenant::as_str)));
+            awaited.extend(hash_tenant_names(all.iter().map(Tenant::as_str)));
         }
         // Many restores have no write access to the destination, so a failure is ignored here. Such a job warns if it
         // ends with missing tenants.
@@ -103,10 +104,10 @@ impl CollectionRestore<'_> {
             missing = self.find_tenants_server_lacks().await?;
             dwindled.extend(Box::pin(self.find_shrunken_tenants(job)).await?);
         }
-        let missing = tenant_hashes(missing.union(&dwindled).map(String::as_str));
+        let missing = hash_tenant_names(missing.union(&dwindled).map(String::as_str));
         let restored = selected_backed_up_tenants(archive, &self.selection)?;
         let unfinished = self.incompletely_restored_tenants(facts)?;
-        let restored = tenant_hashes(restored.difference(&unfinished).map(Tenant::as_str));
+        let restored = hash_tenant_names(restored.difference(&unfinished).map(Tenant::as_str));
         if let Err(error) = update_awaited_tenant_marks(archive, address, &restored, &missing)
             && !missing.is_empty()
         {
@@ -152,7 +153,7 @@ impl CollectionRestore<'_> {
     /// server lacked half of the merged objects.
     async fn find_shrunken_tenants(&self, job: &Job) -> Result<Vec<String>> {
         let is_recovery = self.request.tenant_sources.iter().any(|it| it.is_recovery)
-            || MergeOutcomeCounts::from_receipts(job, self.number).is_half_or_more_added();
+            || MergeOutcomeCounts::from_receipts(job, self.number).are_at_least_half_new();
         let sources = self.request.tenant_sources.iter();
         let held = BTreeMap::from_iter(sources.flat_map(|it| &it.left_alone));
         let names = BTreeSet::from_iter(held.keys().map(|it| (*it).clone()));

@@ -64,7 +64,7 @@ impl ArchivePlan {
             )?);
         }
         if precheck.vectors_archive_may_lack(there)?.is_empty()
-            && !TimeToLiveRule::counts_from_date_property(target)?
+            && !TimeToLiveRule::lifetime_starts_at_date_property(target)?
         {
             return Ok(all);
         }

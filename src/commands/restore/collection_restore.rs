@@ -59,7 +59,7 @@ impl CollectionRestore<'_> {
         let progress = if self.request.replace {
             StageProgress::unrecorded()
         } else {
-            self.open_archive_progress("check the archive")?
+            self.open_archive_scan_progress("check the archive")?
         };
         let precheck = Precheck {
             progress,
@@ -77,7 +77,7 @@ impl CollectionRestore<'_> {
     /// Opens the recorded progress of the named stage, which reads only the archive. That progress stays valid as long
     /// as the archive and its holders have the same units, and their objects are selected and converted in the same
     /// way.
-    pub fn open_archive_progress(&self, stage: &str) -> Result<StageProgress> {
+    pub fn open_archive_scan_progress(&self, stage: &str) -> Result<StageProgress> {
         let (archive, request) = (&self.archive, &self.request);
         let (objects, tenants) = (archive.object_count(), archive.tenants().len());
         let units = archive.trailer().map(|it| &it.integrity);
@@ -113,7 +113,7 @@ impl CollectionRestore<'_> {
 
     /// Opens the list of the keys that the first pass has written. The list may lack some keys after a power failure,
     /// or if the job has moved to another machine.
-    pub fn open_written_keys(&self) -> Result<Versions> {
+    pub fn open_written_keys_file(&self) -> Result<Versions> {
         Versions::open(&self.target.folder.prepare_versions_file_path(self.number)?)
     }
 
@@ -129,7 +129,7 @@ impl CollectionRestore<'_> {
         Ok(SinkFactory {
             target,
             known_equal: knows_equal.then_some(equal),
-            made: &facts.create_stage_result()?.definition,
+            made: &facts.result_of_create_stage()?.definition,
             references: target.definition.reference_names()?,
             requirements: Requirements::default(),
             hasher: ContentHasher {
@@ -149,7 +149,7 @@ impl CollectionRestore<'_> {
 
     /// The tenants that the restore of the part `taken` changes. With `--replace`, these include the tenants without
     /// archived objects, which it empties.
-    pub fn tenants_changed_by(&self, taken: &SelectedPart) -> Result<BTreeSet<Tenant>> {
+    pub fn tenants_to_write_or_empty(&self, taken: &SelectedPart) -> Result<BTreeSet<Tenant>> {
         if self.request.replace {
             return selected_backed_up_tenants(&self.archive, &taken.selection);
         }
@@ -209,7 +209,7 @@ impl CollectionRestore<'_> {
             None => target.count_objects_and_record().await?,
         });
         counts.extend(target.count_objects_per_inactive_tenant(&inactive).await?);
-        lookup::warn_of_slow_counts(self.session, &target.client);
+        lookup::warn_if_counting_by_listing(self.session, &target.client);
         let restored =
             selected_backed_up_tenants(&self.archive, &facts.selected_archive_part()?.selection)?;
         let mut uncounted = facts.uncounted_tenants(&counts)?;
@@ -235,7 +235,7 @@ impl CollectionRestore<'_> {
 
     pub async fn verify_against_archive(&self, facts: &MemberFacts) -> Result<Verification> {
         let comparison = async {
-            match self.target.take_early_comparison().await? {
+            match self.target.take_comparison_from_search_stage().await? {
                 Some(early) => Ok(early),
                 None => Box::pin(self.compare_with_archive(facts, VERIFY_STAGE, None)).await,
             }
@@ -246,7 +246,7 @@ impl CollectionRestore<'_> {
 
     /// Compares the target with the archive for `--verify`, before the stage `Verify`, and hands each window of tenants
     /// to the `visitor`.
-    pub async fn compare_before_verify_stage(
+    pub async fn run_verify_comparison_early(
         &self,
         facts: &MemberFacts,
         visitor: WindowVisitor,
@@ -271,7 +271,7 @@ impl CollectionRestore<'_> {
         let target = &self.target;
         let to_activate = Some(TenantsToActivate {
             visitor,
-            ..target.deactivate_tenants_for_reader().await?
+            ..target.deactivate_and_plan_reactivation().await?
         });
         let mut rejected = reconcile::read_rejected_keys(&self.target.folder, self.number)?;
         let missing = self.target.objects_recorded_as_missing()?.count;
@@ -286,10 +286,10 @@ impl CollectionRestore<'_> {
         if !self.request.replace {
             selection
                 .left_out_properties
-                .extend(target.target_only_properties(facts.create_stage_result()?)?);
+                .extend(target.target_only_properties(facts.result_of_create_stage()?)?);
         }
-        let unread =
-            &target.inactive.existing_tenants_without_writes() | &facts.shared.deleted_tenants;
+        let unread = &target.inactive.inactive_tenants_receiving_no_objects()
+            | &facts.shared.deleted_tenants;
         if !unread.is_empty() {
             selection.tenants = Some(&self.tenants_with_objects(facts)? - &unread);
         }

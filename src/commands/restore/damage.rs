@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use crate::catalog::Entry;
 use crate::commands::driver::Driver;
 use crate::commands::inventory::{
-    format_to_minute, next_older_archive, read_marks, record, replace_archives,
+    format_to_minute, next_older_archive, read_marks, record, substitute_user_chosen_archives,
 };
 use crate::commands::request::{Request, RestoreOptions, Work};
 use crate::commands::restore::RestoreOperation;
@@ -83,7 +83,7 @@ pub(crate) fn apply_use_archive_flag(
         }
     };
     let archives = all.iter_mut().map(|it| &mut it.archive).collect();
-    replace_archives(session, archives, replacements)?;
+    substitute_user_chosen_archives(session, archives, replacements)?;
     for request in all.iter_mut() {
         request.is_restore_point |= replacements.contains(&request.archive);
     }
@@ -105,12 +105,14 @@ pub(crate) fn apply_use_archive_flag(
     }
     let archives: Vec<&Path> = all.iter().map(|it| it.archive.as_path()).collect();
     replace_job_archives(&folder, identity, &archives)?;
-    request.save(request.work.clone(), |name, bytes| folder.save(name, bytes))
+    request.save(request.work.clone(), |name, bytes| {
+        folder.save_file(name, bytes)
+    })
 }
 
 impl RestoreOperation<'_> {
     /// The identity of the job that restores the archives of `all` these requests.
-    pub(in crate::commands) fn identity_for_archives(
+    pub(in crate::commands) fn job_identity_for_archives(
         session: &Session,
         all: &[RestoreOptions],
     ) -> Result<Identity> {

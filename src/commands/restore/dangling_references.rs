@@ -63,13 +63,13 @@ pub(super) async fn count_dangling_rejects(
             read.contains(tenant) || !may_exist()
         })
     };
-    count_dangling_in_whole_tenants(member, facts, &is_whole).await
+    count_provably_dangling_rejects(member, facts, &is_whole).await
 }
 
 /// The number of rejected objects of `member` that lack only references to missing objects. `is_whole` says whether a
 /// tenant of a collection has all objects of its source; only there does a missing object prove that a reference
 /// dangles.
-pub(super) async fn count_dangling_in_whole_tenants(
+pub(super) async fn count_provably_dangling_rejects(
     member: &CollectionRestore<'_>,
     facts: &MemberFacts,
     is_whole: &(dyn Fn(&CollectionName, &Tenant) -> bool + Sync),

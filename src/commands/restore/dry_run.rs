@@ -52,7 +52,9 @@ async fn check_and_count_conflicts(
     planned: &ArchivePlan,
     earlier: Option<&Earlier>,
 ) -> Result<Option<ConflictCounts>> {
-    planned.check_server_and_cost(session, earlier).await?;
+    planned
+        .check_permissions_and_vector_cost(session, earlier)
+        .await?;
     SafetyBackup::check_destination_permissions(
         session,
         planned.request.backup_to.as_deref(),
@@ -110,7 +112,7 @@ async fn count_conflicts(
     };
     let part = RestoredPart {
         merged: true,
-        ..planned.part_to_compare(taken.selection)
+        ..planned.archive_part_for_comparison(taken.selection)
     };
     let comparison = diff::verify_restore(&quiet, part);
     let found = session.stop.cuts_short(comparison).await;

@@ -28,7 +28,7 @@ impl EarlierRestore {
     /// been backed up since it began.
     pub fn find_unfinished(session: &Session, wanted: &RestoreAllRequest) -> Result<Option<Self>> {
         let identity = Identity {
-            settings: wanted.identity_settings().to_vec(),
+            settings: wanted.job_identity_settings().to_vec(),
             ..Identity::of(JobKind::Restore, "", "")
         };
         if let Some(checkpoint) = session.state.checkpoint() {
@@ -79,7 +79,7 @@ impl EarlierRestore {
 
     /// The options with which the earlier job restored the collection of `planned`. `None` if the job had another
     /// archive for that collection, or has failed to restore that archive.
-    pub(super) fn options_for_same_archive(
+    pub(super) fn recorded_options_if_same_archive(
         &self,
         planned: &ArchivePlan,
     ) -> Option<&RestoreOptions> {

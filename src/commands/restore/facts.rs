@@ -96,7 +96,7 @@ impl MemberFacts {
             .filter(|(_, count)| *count > 0);
         let expected = filled
             .map(|(tenant, _)| tenant)
-            .chain(&self.create_stage_result()?.active);
+            .chain(&self.result_of_create_stage()?.active);
         Ok(expected
             .filter(|it| !counts.contains_key(it))
             .cloned()
@@ -171,7 +171,7 @@ impl MemberFacts {
 }
 
 impl TargetFacts for MemberFacts {
-    fn create_stage_result(&self) -> Result<&PreparedCollection> {
+    fn result_of_create_stage(&self) -> Result<&PreparedCollection> {
         require_stage_result(Stage::Create, self.created.as_ref()).map(|(_, made)| made)
     }
 
@@ -194,11 +194,11 @@ mod tests {
         let facts = MemberFacts::default();
         let missing = [
             facts.selected_archive_part().err(),
-            facts.create_stage_result().err(),
+            facts.result_of_create_stage().err(),
             facts.final_object_count().err(),
             facts
                 .shared
-                .content_verdict_with_notes(true, &mut Vec::new())
+                .judge_deleted_tenants_and_verification(true, &mut Vec::new())
                 .err(),
             facts.skipped_aliases().err(),
         ];

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use crate::archive::Archive;
 use crate::commands::receiver::check_reference_properties_of_targets;
-use crate::commands::restore::job_identity::{ArchiveToRestore, restore_identity};
+use crate::commands::restore::job_identity::{ArchiveToRestore, build_restore_job_identity};
 use crate::commands::restore::replacement_checks::require_whole_archive;
-use crate::commands::restore::tenant_move::archive_with_moved_tenant;
+use crate::commands::restore::tenant_move::archive_view_of_renamed_tenant;
 use crate::commands::restore::{ArchivePlan, RestoreOperation, RestoreOptions};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
@@ -63,7 +63,7 @@ impl Group {
         let mut parts = Vec::new();
         for (request, (archive, name)) in requests.iter().zip(archives) {
             let mut definition = with_names(archive.last_definition(), &renames)?;
-            let archive = archive_with_moved_tenant(request, archive)?;
+            let archive = archive_view_of_renamed_tenant(request, archive)?;
             if request.reading.tenant_for_all.is_some() {
                 definition = with_tenants(definition)?;
             }
@@ -95,7 +95,7 @@ impl Group {
                 wanted,
             });
         }
-        let mut identity = restore_identity(requests, &parts)?;
+        let mut identity = build_restore_job_identity(requests, &parts)?;
         // Each request has only those values of `--tenant` that fit its collection, and the identity needs all of them.
         let mut known = BTreeSet::from_iter(identity.tenants.clone());
         let words = requests.iter().flat_map(|it| it.tenants.clone());

@@ -35,7 +35,7 @@ use crate::weaviate::Collection;
 type Holders = (TenantSources, Vec<HeldTenants>);
 
 /// The search for the holders of one archive of a job.
-struct PendingSearch {
+struct PendingHolderSearch {
     /// The number of the archive in the job.
     member: usize,
     archive: Archive,
@@ -98,7 +98,10 @@ impl RestoreOperation<'_> {
                 let parts = reopen_holders(archive, &sources)?;
                 found.push((member, Some((sources, parts))));
             } else if self.may_search_holders(member, continued)? {
-                searches.push(self.prepare_holder_search(member, earlier).await?);
+                searches.push(
+                    self.determine_tenants_needing_holders(member, earlier)
+                        .await?,
+                );
             } else {
                 found.push((member, None));
             }
@@ -168,11 +171,11 @@ impl RestoreOperation<'_> {
 
     /// Asks the server which of the tenants that the archive of `member` has left out exist already, and returns the
     /// search for holders that is still to be run. Reads no older archive yet.
-    async fn prepare_holder_search(
+    async fn determine_tenants_needing_holders(
         &self,
         member: usize,
         earlier: Option<&Earlier>,
-    ) -> Result<PendingSearch> {
+    ) -> Result<PendingHolderSearch> {
         let request = &self.requests[member];
         let name = &self.group.parts[member].name;
         let archive = self.group.stored[member].clone();
@@ -213,7 +216,7 @@ impl RestoreOperation<'_> {
             Some(earlier) => earlier.blocks_new_command(),
             None => !request.merge && !matches!(there, Collection::Missing),
         };
-        Ok(PendingSearch {
+        Ok(PendingHolderSearch {
             member,
             archive,
             wanted,
@@ -242,9 +245,9 @@ fn reopen_holders(archive: &Archive, sources: &TenantSources) -> Result<Vec<Held
 fn search_all_holders(
     session: &Session,
     shared: Option<&SharedDestinations>,
-    searches: Vec<PendingSearch>,
+    searches: Vec<PendingHolderSearch>,
 ) -> Result<Vec<(usize, Holders)>> {
-    let mut by_folder: BTreeMap<_, Vec<PendingSearch>> = BTreeMap::new();
+    let mut by_folder: BTreeMap<_, Vec<PendingHolderSearch>> = BTreeMap::new();
     for search in searches {
         let folder = search.archive.place().0.path("");
         by_folder.entry(folder).or_default().push(search);
@@ -253,8 +256,8 @@ fn search_all_holders(
     for searches in by_folder.into_values() {
         let archives = searches.iter().map(|it| &it.archive);
         let stock = match shared {
-            Some(shared) => shared.read_related(session, archives)?,
-            None => DestinationContents::read_related(session, archives)?,
+            Some(shared) => shared.read_for_restore_points(session, archives)?,
+            None => DestinationContents::read_for_restore_points(session, archives)?,
         };
         for search in searches {
             if !session.is_dry_run && !search.wanted.is_empty() {
@@ -268,7 +271,7 @@ fn search_all_holders(
     Ok(found)
 }
 
-impl PendingSearch {
+impl PendingHolderSearch {
     /// Finds the holders of the wanted tenants, and the archived counts of the existing tenants that a merge leaves
     /// unchanged. Does blocking I/O.
     fn find_holders(mut self, session: &Session, stock: &DestinationContents) -> Result<Holders> {
@@ -281,8 +284,9 @@ impl PendingSearch {
         let (mut sources, parts) =
             new_holder_search(session, stock, &self.archive, self.check).find_holders(&wanted)?;
         sources.merged = merged;
-        sources.is_recovery = self.existing.may_be_loss_recovery();
-        let counted = BTreeMap::from_iter(self.existing.tenants_to_count().map(by_hash));
+        sources.is_recovery = self.existing.may_be_recovering_from_loss();
+        let counted =
+            BTreeMap::from_iter(self.existing.tenants_to_check_for_shrinkage().map(by_hash));
         if !counted.is_empty() {
             let search = new_holder_search(session, stock, &self.archive, HolderCheck::Outline);
             let (_, held) = search.find_holders(&counted)?;

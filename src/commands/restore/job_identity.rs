@@ -38,7 +38,7 @@ impl ArchiveToRestore {
     /// Returns a copy that has the final schema of the target, and whose archive converts its objects to that schema. A
     /// file without a schema takes that of the collection `there`, into which it is merged, and is refused if there is
     /// no such collection.
-    pub fn with_final_schema(
+    pub fn converted_to_target_schema(
         &self,
         request: &RestoreOptions,
         there: &Collection,
@@ -56,7 +56,7 @@ impl ArchiveToRestore {
         // The columns of another program's file are read by the definition that the user gives.
         let source = match &reshape.schema {
             Some(schema) if !self.archive.is_ours() => {
-                &schema_with_properties_of(archived, schema)?
+                &schema_with_replaced_properties(archived, schema)?
             }
             _ => archived,
         };
@@ -99,7 +99,7 @@ impl ArchiveToRestore {
         part.archive = self.archive.defined_by(&told)?;
         let mut definition = definition.clone();
         if request.force_schema
-            && let Some(wider) = schema_with_missing_columns(&definition, &part.archive)?
+            && let Some(wider) = add_undeclared_columns_to_schema(&definition, &part.archive)?
         {
             told.reading.definitions = vec![wider.clone()];
             (part.archive, definition) = (self.archive.defined_by(&told)?, wider);
@@ -118,7 +118,7 @@ impl ArchiveToRestore {
 }
 
 /// The `definition` with a new property for each column of `file` that it lacks; `None` if there is nothing to add.
-fn schema_with_missing_columns(
+fn add_undeclared_columns_to_schema(
     definition: &Definition,
     file: &Archive,
 ) -> Result<Option<Definition>> {
@@ -141,7 +141,10 @@ fn schema_with_missing_columns(
 }
 
 /// A copy of `definition` whose properties are replaced by those of `other`.
-fn schema_with_properties_of(definition: &Definition, other: &Definition) -> Result<Definition> {
+fn schema_with_replaced_properties(
+    definition: &Definition,
+    other: &Definition,
+) -> Result<Definition> {
     let mut class = definition.value()?;
     set_member(
         &mut class,
@@ -153,7 +156,7 @@ fn schema_with_properties_of(definition: &Definition, other: &Definition) -> Res
 
 impl RestoreAllRequest {
     /// The settings for the job's identity that hold the source and the selection of `col restore --all`.
-    pub(super) fn identity_settings(&self) -> [(String, String); 2] {
+    pub(super) fn job_identity_settings(&self) -> [(String, String); 2] {
         [
             (Identity::EVERYTHING, &self.source),
             ("selection", &self.selection),
@@ -163,7 +166,7 @@ impl RestoreAllRequest {
 }
 
 /// The identity of the job that restores these `parts`. A later attempt continues the job only if its identity matches.
-pub(super) fn restore_identity(
+pub(super) fn build_restore_job_identity(
     requests: &[RestoreOptions],
     parts: &[ArchiveToRestore],
 ) -> Result<Identity> {
@@ -217,8 +220,8 @@ pub(super) fn restore_identity(
     }
     let names: Vec<&str> = parts.iter().map(|part| part.name.as_str()).collect();
     let archived = parts.iter().map(|part| &part.archive.header().collection);
-    let mut settings = Vec::from_iter(changed_schema_setting(requests, parts));
-    settings.extend(foreign_reading_settings(reading, columns)?);
+    let mut settings = Vec::from_iter(identity_setting_for_changed_schemas(requests, parts));
+    settings.extend(identity_settings_for_foreign_files(reading, columns)?);
     if *skip_references {
         settings.push((REFERENCES.to_owned(), "no".to_owned()));
     }
@@ -230,14 +233,14 @@ pub(super) fn restore_identity(
     let yes = |name: &str| (name.to_owned(), "yes".to_owned());
     settings.extend(replace.then(|| yes("replace")));
     settings.extend(backup_to.as_ref().map(|_| yes("backup first")));
-    settings.extend(alias_settings(requests, &names));
-    settings.extend(retry.iter().map(Retry::identity_setting));
+    settings.extend(identity_settings_for_switched_aliases(requests, &names));
+    settings.extend(retry.iter().map(Retry::job_identity_setting));
     let retry = retry.as_ref();
     settings.extend(
         everything
             .iter()
             .filter(|_| retry.is_none())
-            .flat_map(RestoreAllRequest::identity_settings),
+            .flat_map(RestoreAllRequest::job_identity_settings),
     );
     // The program decides whether an empty collection is filled or a new one is created, so the identity is the same
     // for both.
@@ -259,7 +262,10 @@ pub(super) fn restore_identity(
 }
 
 /// The settings for the job's identity that name the alias which is switched to each of the `targets`.
-fn alias_settings(requests: &[RestoreOptions], targets: &[&str]) -> Vec<(String, String)> {
+fn identity_settings_for_switched_aliases(
+    requests: &[RestoreOptions],
+    targets: &[&str],
+) -> Vec<(String, String)> {
     let settings = requests.iter().zip(targets).filter_map(|(request, name)| {
         Some((format!("alias of {name}"), request.switch_alias.clone()?))
     });
@@ -268,7 +274,7 @@ fn alias_settings(requests: &[RestoreOptions], targets: &[&str]) -> Vec<(String,
 
 /// The setting for the job's identity that holds a hash of the schemas of all targets. `None` if the user has changed
 /// none of the schemas.
-fn changed_schema_setting(
+fn identity_setting_for_changed_schemas(
     requests: &[RestoreOptions],
     parts: &[ArchiveToRestore],
 ) -> Option<(String, String)> {
@@ -282,7 +288,7 @@ fn changed_schema_setting(
 
 /// The settings for the job's identity that say how files of other programs are read. Options at their defaults add no
 /// setting.
-fn foreign_reading_settings(
+fn identity_settings_for_foreign_files(
     reading: &Reading,
     columns: &ColumnOptions,
 ) -> Result<Vec<(String, String)>> {

@@ -106,13 +106,13 @@ impl ExistingTenants {
 
     /// True if the merge may be a recovery from a loss: the server lacks half of the tenants, all collections are
     /// restored, or no backup has read some inactive tenants since a loss.
-    pub fn may_be_loss_recovery(&self) -> bool {
+    pub fn may_be_recovering_from_loss(&self) -> bool {
         self.lacks_half || self.is_of_everything || !self.unread.is_empty()
     }
 
     /// The existing tenants whose objects the job may count at its end, to see whether they have lost so many objects
     /// that they count as missing.
-    pub fn tenants_to_count(&self) -> impl Iterator<Item = &String> {
+    pub fn tenants_to_check_for_shrinkage(&self) -> impl Iterator<Item = &String> {
         let with_inactive =
             self.lacks_half || self.states.len() + self.unread.len() <= MOST_COUNTED;
         let counted = self.states.iter().filter(move |(_, status)| match status {

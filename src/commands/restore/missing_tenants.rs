@@ -44,7 +44,7 @@ impl RestoreOptions {
     }
 
     /// The part of a printed command that restores these `tenants` of `archive` into `target`.
-    fn tenant_restore_arguments(
+    fn printed_arguments_to_restore_tenants(
         &self,
         archive: &Archive,
         target: &CollectionName,
@@ -139,7 +139,7 @@ impl CollectionRestore<'_> {
             let adding = self.tenant_restore_command(
                 group,
                 CollectionRestore::tenants_restorable_later,
-                &TenantRestore::merge_flags(),
+                &TenantRestore::flags_for_merging_restore(),
             )?;
             notes.extend(adding.map(|command| format!("{when}, run {command}")));
             let mode = match self.request.replace {
@@ -191,7 +191,8 @@ impl CollectionRestore<'_> {
             true => unreported.clone(),
             false => BTreeSet::new(),
         };
-        let adding = self.tenant_restore_command(group, own, &TenantRestore::merge_flags())?;
+        let adding =
+            self.tenant_restore_command(group, own, &TenantRestore::flags_for_merging_restore())?;
         notes.extend(adding.map(|command| format!("to add their archived objects, run {command}")));
         Ok(Verdict::Incomplete)
     }
@@ -210,10 +211,11 @@ impl CollectionRestore<'_> {
             let own = tenants(it);
             let mut listed = it.archive.tenants().iter();
             if !own.is_empty() || listed.any(|tenant| wanted.contains(&tenant.name)) {
-                all.push(
-                    it.request
-                        .tenant_restore_arguments(&it.archive, &it.target.name, own)?,
-                );
+                all.push(it.request.printed_arguments_to_restore_tenants(
+                    &it.archive,
+                    &it.target.name,
+                    own,
+                )?);
             }
         }
         let mut flags = [mode, &self.request.object_changing_flags()].concat();
@@ -267,7 +269,7 @@ pub(super) async fn warn_of_missing_tenants(
     };
     let address = first.target.client.address().to_owned();
     let flags = [
-        TenantRestore::merge_flags(),
+        TenantRestore::flags_for_merging_restore(),
         first.request.object_changing_flags(),
     ]
     .concat();
@@ -297,7 +299,8 @@ fn missing_tenant_warnings(
     all: &[LackingCollection],
     flags: &[Flag],
 ) -> Result<Vec<String>> {
-    let mut stock = DestinationContents::read_related(session, all.iter().map(|it| &it.archive))?;
+    let mut stock =
+        DestinationContents::read_for_restore_points(session, all.iter().map(|it| &it.archive))?;
     stock.load_aliases_and_references(None, |_| true);
     let target_of = |collection: &str| {
         let found = all
@@ -353,7 +356,7 @@ fn missing_tenant_warnings(
             tenants,
         }));
     }
-    let mut restores = stock.restores_of_awaited_tenants(&awaited);
+    let mut restores = stock.plan_restores_of_awaited_tenants(&awaited);
     for it in &mut restores {
         let renamed = target_of(&it.collection).filter(|name| *name != it.collection);
         it.new_name = renamed.map(str::to_owned);

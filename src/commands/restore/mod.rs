@@ -78,7 +78,7 @@ use group::Group;
 pub(super) use job_identity::inherit_verify_flag;
 use plan::plan;
 use precheck::{Precheck, contents, selection};
-pub(super) use questions::{merge_questions, vector_cost_questions};
+pub(super) use questions::{overwrite_confirmation_questions, vector_cost_questions};
 use replace::start::ReplaceStart;
 use replace::survey::Survey;
 use retry::InheritedRejects;
@@ -110,7 +110,7 @@ impl RestoreOptions {
 
     /// The rules for writing this archive to the target collection, such as whether to merge and whether only some
     /// objects or properties are written.
-    fn target_rules(&self, archive: &Archive) -> TargetRules {
+    fn rules_for_writing_target(&self, archive: &Archive) -> TargetRules {
         TargetRules {
             words: if self.switch_alias.is_some() {
                 RestoreOrCopyWording::SWITCH
@@ -200,7 +200,7 @@ impl ArchivePlan {
 
     /// Fails if the server or the API key does not allow this restore, or if the user has not confirmed the cost of
     /// computing vectors. Also warns of data that the restore would leave out or erase.
-    async fn check_server_and_cost(
+    async fn check_permissions_and_vector_cost(
         &self,
         session: &Session,
         earlier: Option<&Earlier>,
@@ -243,7 +243,7 @@ impl ArchivePlan {
     }
 
     /// Describes the part of the archive in `selection` for a comparison with the target collection.
-    fn part_to_compare(&self, selection: Selection) -> RestoredPart<'_> {
+    fn archive_part_for_comparison(&self, selection: Selection) -> RestoredPart<'_> {
         let target = &self.target;
         RestoredPart {
             archive: self.archive.clone(),
@@ -311,7 +311,7 @@ impl ArchivePlan {
 
 /// The plans of the archives that the job reads. With `--retry-rejects`, an archive without rejected objects is
 /// skipped; it is only needed for the new names in references.
-fn plans_to_carry_out(group: &[ArchivePlan]) -> impl Iterator<Item = &ArchivePlan> {
+fn plans_with_anything_to_restore(group: &[ArchivePlan]) -> impl Iterator<Item = &ArchivePlan> {
     group
         .iter()
         .filter(|planned| planned.request.has_anything_to_restore())
@@ -333,7 +333,7 @@ pub(super) async fn cancel_restore(
     let holders = holders::noted_holder_paths(&state);
     let identity = state.spec.identity;
     receiver::cancel_restore_or_copy(session, server, folder, remove_target).await?;
-    if !remove_target && identity.setting("replace").is_some() {
+    if !remove_target && identity.setting_value("replace").is_some() {
         session.warn(
             "what the job has replaced stays, so the collection may differ from the archive and \
              from its earlier state; to make it equal to the archive, repeat the restore",
@@ -362,7 +362,7 @@ pub(super) fn restore<'a>(
         // The answer to this question changes how the files are read, and so the identity of the job. Therefore it is
         // asked first.
         if driver.confirm.is_some_and(|it| it.can_ask()) && !session.is_dry_run {
-            let questions = operation.flat_object_questions().await?;
+            let questions = operation.questions_about_missing_properties_key().await?;
             driver.ask_for_confirmation(&questions).await?;
             if !questions.is_empty() {
                 let mut requests = operation.requests;
@@ -375,7 +375,7 @@ pub(super) fn restore<'a>(
         operation.driver = Some(driver);
         operation.swap_damaged_job_archives()?;
         if !driver.is_resumed_by_id {
-            operation.refuse_unfinished_other_archive()?;
+            operation.refuse_replace_during_other_merge()?;
         }
         let outcome = driver.plan_and_run(&mut operation).await;
         let outcome = outcome.map_err(|error| {
@@ -466,7 +466,7 @@ impl<'a> RestoreOperation<'a> {
             Ok(found)
         });
         let (version, found) =
-            lookup::connect_grpc_while_running(self.session, client, find_all).await?;
+            lookup::connect_grpc_concurrently_with_work(self.session, client, find_all).await?;
         group.plan_each_archive(&self.requests, client, &version, found)
     }
 }
@@ -483,15 +483,16 @@ impl Group {
     ) -> Result<Vec<ArchivePlan>> {
         let (mut all, parts) = (Vec::new(), requests.iter().zip(&self.parts));
         for (member, ((request, part), (there, readable))) in (0..).zip(parts.zip(found)) {
-            let part = part.with_final_schema(request, &there)?;
-            let request = &request.with_moved_tenant_name(&part.archive);
+            let part = part.converted_to_target_schema(request, &there)?;
+            let request = &request.with_new_tenant_name_selected(&part.archive);
             let mut fitted = adapt_schema_to_server_version(&part.wanted.definition, version)?;
             if let (Collection::Found(found), true) = (&there, request.replace) {
                 // An import may have added properties, and the server cannot remove one.
                 let later = MissingProperties::between_schemas(found, &fitted.definition)?;
                 fitted.definition = later.schema_with_these_properties_added(&fitted.definition)?;
             }
-            let selection = selection::selection(request, &part.archive, &fitted.definition)?;
+            let selection =
+                selection::build_archive_selection(request, &part.archive, &fitted.definition)?;
             if let Some(tenants) = &selection.tenants {
                 client.focus_on_tenants(&part.name, tenants);
             }
@@ -505,7 +506,7 @@ impl Group {
                     version: version.to_owned(),
                     name: part.name,
                     renames: self.renames.clone(),
-                    rules: request.target_rules(&part.archive),
+                    rules: request.rules_for_writing_target(&part.archive),
                     wanted: part.wanted,
                     compares_schema: self.identity.is_group() || request.replace,
                     filled: BTreeSet::new(),
@@ -528,7 +529,7 @@ impl Group {
 impl RestoreOperation<'_> {
     /// Compares each collection that `--replace` changes with its archive, unless the `earlier` job has done so and the
     /// user has confirmed the result.
-    async fn compare_replaced_targets(
+    async fn compare_replace_targets_with_archives(
         &self,
         group: &mut [ArchivePlan],
         earlier: Option<&Earlier>,
@@ -547,12 +548,13 @@ impl RestoreOperation<'_> {
         let new_job = || {
             Some((
                 self.driver?.new_job_spec(self.options_to_record()),
-                self.job_key().clone(),
+                self.unfinished_job_lookup_key().clone(),
             ))
         };
         for planned in group.iter_mut().filter(|it| it.request.replace) {
             let taken =
-                Box::pin(planned.compare_for_replace(self.session, earlier, new_job())).await;
+                Box::pin(planned.compare_target_before_replace(self.session, earlier, new_job()))
+                    .await;
             taken.map_err(|error| error.of_member(planned.target.member))?;
         }
         Ok(())
@@ -562,7 +564,7 @@ impl RestoreOperation<'_> {
 impl Operation for RestoreOperation<'_> {
     type Plan = Vec<ArchivePlan>;
 
-    fn job_key(&self) -> &Identity {
+    fn unfinished_job_lookup_key(&self) -> &Identity {
         &self.group.identity
     }
 
@@ -591,7 +593,9 @@ impl Operation for RestoreOperation<'_> {
         for warning in group.iter().flat_map(|planned| planned.archive.warnings()) {
             self.session.warn(&warning);
         }
-        group.iter().try_for_each(questions::refuse_flat_objects)?;
+        group
+            .iter()
+            .try_for_each(questions::refuse_objects_without_properties_key)?;
         if !earlier.is_some_and(|it| it.will_be_resumed() || it.blocks_new_command()) {
             for planned in &mut group {
                 Box::pin(planned.add_cautions(self.session)).await?;
@@ -601,7 +605,8 @@ impl Operation for RestoreOperation<'_> {
             let targets = group.iter_mut().map(|it| &mut it.target).collect();
             Box::pin(receiver::plan_all_tenant_activations(self.session, targets)).await?;
         }
-        self.compare_replaced_targets(&mut group, earlier).await?;
+        self.compare_replace_targets_with_archives(&mut group, earlier)
+            .await?;
         Ok(group)
     }
 
@@ -620,13 +625,19 @@ impl Operation for RestoreOperation<'_> {
         {
             return Ok(None);
         }
-        already_done::outcome_if_unchanged(self.session, group, finished).await
+        already_done::earlier_outcome_if_targets_unchanged(self.session, group, finished).await
     }
 
     async fn dry_run(&self, group: &Vec<ArchivePlan>, earlier: Option<&Earlier>) -> Result<()> {
         receiver::refuse_targets_used_through_alias(self.session, &self.client, earlier).await?;
-        for planned in plans_to_carry_out(group) {
-            let shown = dry_run::dry_run(self.session, self.job_key(), planned, earlier).await;
+        for planned in plans_with_anything_to_restore(group) {
+            let shown = dry_run::dry_run(
+                self.session,
+                self.unfinished_job_lookup_key(),
+                planned,
+                earlier,
+            )
+            .await;
             shown.map_err(|error| error.of_member(planned.target.member))?;
         }
         check_reference_properties_of_targets(self.session, &target_plans(group)).await
@@ -642,13 +653,15 @@ impl Operation for RestoreOperation<'_> {
             return Ok(Vec::new());
         }
         let mut all = Vec::from_iter(questions::empty_archives_question(group, earlier));
-        all.extend(questions::merge_questions(self.session, group, earlier).await?);
+        all.extend(
+            questions::overwrite_confirmation_questions(self.session, group, earlier).await?,
+        );
         all.extend(questions::alias_switch_questions(group, earlier));
         all.extend(questions::vector_cost_questions(self.session, group, earlier).await?);
         Ok(all)
     }
 
-    fn accept_risk(&mut self, group: &mut Vec<ArchivePlan>, risk: &Risk) {
+    fn adjust_plan_to_accepted_risk(&mut self, group: &mut Vec<ArchivePlan>, risk: &Risk) {
         let planned = group.iter_mut().map(|planned| &mut planned.request);
         for request in planned.chain(&mut self.requests) {
             request.revectorize |= matches!(risk, Risk::Cost(_));
@@ -675,9 +688,11 @@ impl Operation for RestoreOperation<'_> {
         )?);
         in_use.warnings.iter().for_each(|why| session.warn(why));
         receiver::refuse_targets_used_through_alias(session, &self.client, earlier).await?;
-        for planned in plans_to_carry_out(group) {
+        for planned in plans_with_anything_to_restore(group) {
             session.show_plan(&plan(planned));
-            planned.check_server_and_cost(session, earlier).await?;
+            planned
+                .check_permissions_and_vector_cost(session, earlier)
+                .await?;
         }
         check_reference_properties_of_targets(session, &target_plans(group)).await
     }
@@ -688,7 +703,7 @@ impl Operation for RestoreOperation<'_> {
         earlier: &Earlier,
     ) -> Result<Fate> {
         let mut fate = Fate::Continues;
-        for planned in plans_to_carry_out(group) {
+        for planned in plans_with_anything_to_restore(group) {
             if let replaced @ Fate::Replaced(_) =
                 unfinished_job::decide_whether_job_continues(self.session, planned, earlier).await?
             {
@@ -750,8 +765,12 @@ impl Operation for RestoreOperation<'_> {
         new: NewJob<'_>,
     ) -> Result<ClaimedJob> {
         let requests = &self.requests;
-        let copied =
-            InheritedRejects::read_from_earlier_job(self.session, self.job_key(), group).await?;
+        let copied = InheritedRejects::read_from_earlier_job(
+            self.session,
+            self.unfinished_job_lookup_key(),
+            group,
+        )
+        .await?;
         // The backup of `--backup-to` is a job of its own. It records the restore as its request, so that its resume
         // continues with the restore.
         let driver = Driver {
@@ -765,7 +784,7 @@ impl Operation for RestoreOperation<'_> {
                 Box::pin(ReplaceStart::back_up_and_identify_target(
                     &driver,
                     &self.server,
-                    self.job_key(),
+                    self.unfinished_job_lookup_key(),
                     planned,
                 ))
                 .await?,
@@ -781,7 +800,7 @@ impl Operation for RestoreOperation<'_> {
             group.iter().try_for_each(|it| it.save_holders(folder))?;
             copied.iter().try_for_each(|copied| copied.save(folder))
         };
-        let claimed = new.create(self.job_key().clone(), fill, |state| {
+        let claimed = new.create(self.unfinished_job_lookup_key().clone(), fill, |state| {
             if requests.iter().any(|request| request.verify) {
                 stage::WANTED.set(state);
             }
@@ -796,21 +815,23 @@ impl Operation for RestoreOperation<'_> {
             state.archives = archives.map(|archive| archive.to_string()).collect();
             starts
                 .iter()
-                .for_each(|start| start.note_overwrite_time_limit(state));
+                .for_each(|start| start.record_latest_overwritable_update_time(state));
 
             if let Some(copied) = &copied {
                 copied.note_server_start_time(state);
             }
         })?;
         match copied {
-            Some(copied) => Box::pin(copied.confirm_targets(self.session, group, claimed)).await,
+            Some(copied) => {
+                Box::pin(copied.identify_targets_or_delete_job(self.session, group, claimed)).await
+            }
             None => Ok(claimed),
         }
     }
 
     async fn run_job(&mut self, group: Vec<ArchivePlan>, claimed: ClaimedJob) -> Result<Outcome> {
         let session = self.session;
-        let names: Vec<&str> = plans_to_carry_out(&group)
+        let names: Vec<&str> = plans_with_anything_to_restore(&group)
             .map(|planned| planned.target.name.as_str())
             .collect();
         let subject = join_collection_names_for_display(&names);

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use super::RestoreOperation;
 use super::damage::unreadable_archive_hint;
 use crate::archive::{Archive, Reading};
-use crate::commands::inventory::{ChosenArchives, warn_of_losses_before_archives};
+use crate::commands::inventory::{ChosenArchives, warn_of_earlier_unaccepted_losses};
 use crate::commands::receiver::Reshape;
 use crate::commands::request::{LeftOut, RestoreOptions};
 use crate::commands::session::server::Server;
@@ -54,7 +54,10 @@ impl CommonRestoreOptions<'_> {
         }
         self.refuse_one_name_for_many(&files)?;
         let open = |file: &PathBuf| {
-            let (found, file) = (self.open_collections_in(session, file), file.clone());
+            let (found, file) = (
+                self.open_each_collection_in_file(session, file),
+                file.clone(),
+            );
             found.into_iter().map(move |found| (file.clone(), found))
         };
         let opened = Vec::from_iter(files.iter().flat_map(open));
@@ -71,12 +74,12 @@ impl CommonRestoreOptions<'_> {
                 }
                 Err(error) => all
                     .left_out
-                    .push(self.leave_out_or_fail(session, &file, error, count)?),
+                    .push(self.skip_unreadable_archive_or_fail(session, &file, error, count)?),
             }
         }
         if all.left_out.is_empty() {
             self.refuse_unknown_old_names(&archived)?;
-            assign_switch_aliases(self.switch_aliases, &archived, &mut all.requests)?;
+            assign_switch_aliases_to_requests(self.switch_aliases, &archived, &mut all.requests)?;
             rename_references_in_schemas(&archived, &mut all.requests)?;
         }
         divide_schema_patch(&mut all.requests)?;
@@ -85,7 +88,7 @@ impl CommonRestoreOptions<'_> {
 
     /// Builds the record which says that `file` is left out of the restore because of `error`. Fails instead if the
     /// restore, which has `count` collections in all, cannot go on without that file.
-    fn leave_out_or_fail(
+    fn skip_unreadable_archive_or_fail(
         &self,
         session: &Session,
         file: &Path,
@@ -117,7 +120,7 @@ impl CommonRestoreOptions<'_> {
     }
 
     /// Opens `file`, and returns one result for it, or one for each collection if it is a document with several.
-    fn open_collections_in(&self, session: &Session, file: &Path) -> Vec<OpenedArchive> {
+    fn open_each_collection_in_file(&self, session: &Session, file: &Path) -> Vec<OpenedArchive> {
         let request = RestoreOptions {
             archive: file.to_owned(),
             ..self.options.clone()
@@ -126,7 +129,7 @@ impl CommonRestoreOptions<'_> {
         let is_incompatible = whole
             .as_ref()
             .is_err_and(|it| it.kind() == Kind::Incompatible);
-        if self.has_bare_name_flag() || !is_incompatible {
+        if self.has_new_name_without_old() || !is_incompatible {
             return vec![whole];
         }
         let all = match Archive::collections_at(
@@ -190,7 +193,7 @@ impl CommonRestoreOptions<'_> {
     }
 
     /// True if the user has passed `--name NEW` without an old name, which fits only a single collection.
-    fn has_bare_name_flag(&self) -> bool {
+    fn has_new_name_without_old(&self) -> bool {
         self.names.iter().any(|(old, _)| old.is_none())
     }
 
@@ -201,7 +204,7 @@ impl CommonRestoreOptions<'_> {
         let mut names = self.names.iter();
         let new = names.find(|(old, _)| {
             old.as_deref()
-                .is_none_or(|old| is_name_of_collection(old, archived))
+                .is_none_or(|old| typed_name_matches_collection(old, archived))
         });
         new.map(|(_, new)| CollectionName::parse(new)).transpose()
     }
@@ -209,7 +212,7 @@ impl CommonRestoreOptions<'_> {
     /// Refuses `--name NEW` for an export of the server with several collections.
     fn refuse_one_name_for_many(&self, files: &[PathBuf]) -> Result<()> {
         match files {
-            [first, _, ..] if self.has_bare_name_flag() => Err(Error::new(
+            [first, _, ..] if self.has_new_name_without_old() => Err(Error::new(
                 Kind::Usage,
                 "one new name cannot be given to several collections",
             )
@@ -225,9 +228,11 @@ impl CommonRestoreOptions<'_> {
     /// name.
     fn refuse_unknown_old_names(&self, archived: &[CollectionName]) -> Result<()> {
         let mut old = self.names.iter().filter_map(|(old, _)| old.as_deref());
-        let Some(old) =
-            old.find(|old| !archived.iter().any(|name| is_name_of_collection(old, name)))
-        else {
+        let Some(old) = old.find(|old| {
+            !archived
+                .iter()
+                .any(|name| typed_name_matches_collection(old, name))
+        }) else {
             return Ok(());
         };
         let names: Vec<String> = archived.iter().map(|name| format!("`{name}`")).collect();
@@ -270,9 +275,11 @@ impl OpenedArchives {
         let mut places = BTreeSet::new();
         for place in operation.collections_needing_no_write().await? {
             let archived = archived_collection_name(&self.requests[place]);
-            if let Some(name) =
-                archived.filter(|it| !named.iter().any(|word| is_name_of_collection(word, it)))
-            {
+            if let Some(name) = archived.filter(|it| {
+                !named
+                    .iter()
+                    .any(|word| typed_name_matches_collection(word, it))
+            }) {
                 let note = format!("`{name}` has no tenants, and stays as it is");
                 session.reporter.event(&Event::Note(&note));
                 places.insert(place);
@@ -310,7 +317,7 @@ impl OpenedArchives {
             session.clone(),
         );
         run_on_blocking_thread(move || {
-            warn_of_losses_before_archives(&session, &paths);
+            warn_of_earlier_unaccepted_losses(&session, &paths);
             Ok(())
         })
         .await
@@ -323,7 +330,7 @@ fn archived_collection_name(request: &RestoreOptions) -> Option<&CollectionName>
 
 /// Gives each alias of `--switch-alias` to the request of its collection, which the user names by its archived name or
 /// its new one.
-fn assign_switch_aliases(
+fn assign_switch_aliases_to_requests(
     typed: &[String],
     archived: &[CollectionName],
     requests: &mut [RestoreOptions],
@@ -339,7 +346,7 @@ fn assign_switch_aliases(
                 .name
                 .iter()
                 .chain([*old])
-                .any(|it| is_name_of_collection(named, it)),
+                .any(|it| typed_name_matches_collection(named, it)),
             None => archived.len() == 1,
         });
         match found {
@@ -390,6 +397,6 @@ fn rename_references_in_schemas(
 
 /// True if the `typed` text means the collection `name`. The server capitalises the first letter of a name, so the two
 /// may differ in that.
-fn is_name_of_collection(typed: &str, name: &CollectionName) -> bool {
+fn typed_name_matches_collection(typed: &str, name: &CollectionName) -> bool {
     CollectionName::parse(typed).is_ok_and(|typed| typed == *name)
 }

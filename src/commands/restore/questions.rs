@@ -20,7 +20,7 @@ use crate::event::Plan;
 use crate::weaviate::Collection;
 
 /// One question for each collection in which a merge may overwrite data.
-pub(in crate::commands) async fn merge_questions(
+pub(in crate::commands) async fn overwrite_confirmation_questions(
     session: &Session,
     group: &[ArchivePlan],
     earlier: Option<&Earlier>,
@@ -156,7 +156,7 @@ pub(super) async fn describe_unconfirmed_vector_cost(
 
 /// A text with the number of objects without `properties` in a file of another program. `None` if there are none, or if
 /// the user has passed `--flat`.
-fn describe_flat_objects(planned: &ArchivePlan) -> Option<String> {
+fn describe_objects_without_properties_key(planned: &ArchivePlan) -> Option<String> {
     let (request, count) = (&planned.request, planned.archive.foreign()?.flat);
     let is_open = count > 0 && !request.reading.flat && request.restores_objects(&planned.archive);
     is_open.then(|| format!("{} without `properties`", counted(count, "object")))
@@ -164,8 +164,8 @@ fn describe_flat_objects(planned: &ArchivePlan) -> Option<String> {
 
 /// Refuses objects without `properties` unless the user has confirmed that their other members are their properties,
 /// because they might be anything.
-pub(super) fn refuse_flat_objects(planned: &ArchivePlan) -> Result<()> {
-    let Some(objects) = describe_flat_objects(planned) else {
+pub(super) fn refuse_objects_without_properties_key(planned: &ArchivePlan) -> Result<()> {
+    let Some(objects) = describe_objects_without_properties_key(planned) else {
         return Ok(());
     };
     let flat = "pass --flat if their other members are their properties";
@@ -188,7 +188,7 @@ pub(super) fn refuse_flat_objects(planned: &ArchivePlan) -> Result<()> {
 
 impl RestoreOperation<'_> {
     /// One question for each file with objects without `properties`.
-    pub async fn flat_object_questions(&self) -> Result<Vec<Question>> {
+    pub async fn questions_about_missing_properties_key(&self) -> Result<Vec<Question>> {
         let mut files = self
             .group
             .parts
@@ -200,7 +200,7 @@ impl RestoreOperation<'_> {
         let question = |planned: &ArchivePlan| {
             let text = format!(
                 "{}: their other members are restored as properties",
-                describe_flat_objects(planned)?
+                describe_objects_without_properties_key(planned)?
             );
             Some(Risk::FlatObjects(text).into_question(plan(planned)))
         };

@@ -20,7 +20,7 @@ pub(super) struct ReferenceSource {
 }
 
 impl CollectionRestore<'_> {
-    pub(super) fn prepare_second_pass<'s>(
+    pub(super) fn build_second_pass_inputs<'s>(
         &'s self,
         job: &Job,
         facts: &'s MemberFacts,

@@ -8,7 +8,7 @@ use crate::commands::receiver::{
 };
 use crate::commands::restore::collection_restore::CollectionRestore;
 use crate::commands::restore::facts::MemberFacts;
-use crate::commands::restore::precheck::selection::selection;
+use crate::commands::restore::precheck::selection::build_archive_selection;
 use crate::commands::session::notes::HAS_ITS_ARCHIVE;
 use crate::commands::session::rejects;
 use crate::commands::session::report::{self, ArchiveDetails};
@@ -56,7 +56,7 @@ impl CollectionRestore<'_> {
             verdict = verdict.max(Verdict::Incomplete);
         }
         notes.extend(self.informational_notes()?);
-        notes.extend(self.untrained_compression_note(facts)?);
+        notes.extend(self.describe_untrained_compression(facts)?);
         let expired = self
             .target
             .rules
@@ -65,7 +65,7 @@ impl CollectionRestore<'_> {
         notes.extend(conflicts.describe_for_report());
         verdict = verdict.max(self.verdict_on_extra_objects(tally, conflicts, facts, notes));
         let has_vectorizer = !facts
-            .create_stage_result()?
+            .result_of_create_stage()?
             .definition
             .vectorizers()?
             .is_empty();
@@ -92,19 +92,23 @@ impl CollectionRestore<'_> {
         verdict = verdict.max(
             facts
                 .shared
-                .content_verdict_with_notes(self.is_to_be_verified()?, notes)?,
+                .judge_deleted_tenants_and_verification(self.is_to_be_verified()?, notes)?,
         );
         verdict = verdict.max(self.verdict_on_alias_switch(facts, notes)?);
         let with_tenants = verdict
             .max(self.verdict_on_inactive_tenants(group, notes)?)
             .max(self.verdict_on_shrunken_tenants(&facts.dwindled, group, notes)?);
-        self.record_if_objects_complete(verdict, with_tenants)?;
+        self.record_whether_objects_are_complete(verdict, with_tenants)?;
         Ok(with_tenants)
     }
 
     /// Notes in the state of an incomplete `--all` job whether the objects of this collection are complete. A repeated
     /// command learns from that whether the collection lacks more than inactive tenants.
-    fn record_if_objects_complete(&self, of_objects: Verdict, with_tenants: Verdict) -> Result<()> {
+    fn record_whether_objects_are_complete(
+        &self,
+        of_objects: Verdict,
+        with_tenants: Verdict,
+    ) -> Result<()> {
         let request = &self.request;
         if request.everything.is_none()
             || request.retry.is_some()
@@ -132,7 +136,7 @@ impl CollectionRestore<'_> {
             "missing, probably because another program has deleted them: {}, such as {}; to bring them back, run `{}`{}",
             counted(absent.count, "object"),
             absent.first.join(", "),
-            self.merge_command(&Tenant::NONE).with([Flag::on_conflict("skip")]),
+            self.merge_command_for_hint(&Tenant::NONE).with([Flag::on_conflict("skip")]),
             if is_part { " with the same selection" } else { "" }
         ));
         Ok(Verdict::Incomplete)
@@ -191,7 +195,7 @@ impl CollectionRestore<'_> {
         let (accepted, rejected) = (tally.accepted, tally.rejected);
         let (taken, made, after) = (
             facts.selected_archive_part()?,
-            facts.create_stage_result()?,
+            facts.result_of_create_stage()?,
             facts.final_object_count()?,
         );
         let was_empty = made.before == 0 && made.inactive.is_empty();
@@ -290,7 +294,8 @@ impl CollectionRestore<'_> {
     pub(super) fn add_details_to_report(&self, notes: &[String]) -> Result<()> {
         let folder = &self.target.folder;
         stage::add_verification_to_report(folder)?;
-        let selection = selection(&self.request, &self.archive, &self.target.definition)?;
+        let selection =
+            build_archive_selection(&self.request, &self.archive, &self.target.definition)?;
         let account = ArchiveDetails::from_archive(&self.archive, &selection, notes.to_vec());
         report::add_archive_details_to_report(folder, &account)
     }

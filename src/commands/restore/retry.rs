@@ -19,7 +19,9 @@ use crate::commands::live::tenants::writes::OwnWritesFile;
 use crate::commands::live::tenants::{TENANTS_PER_WINDOW, undo};
 use crate::commands::request::Retry;
 use crate::commands::restore::provisional::PROVISIONAL;
-use crate::commands::restore::{ArchivePlan, RestoreOperation, RestoreOptions, plans_to_carry_out};
+use crate::commands::restore::{
+    ArchivePlan, RestoreOperation, RestoreOptions, plans_with_anything_to_restore,
+};
 use crate::commands::session::notes::SERVER_START_TIME;
 use crate::commands::session::{ClaimedJob, Session};
 use crate::count::{counted, grouped};
@@ -34,7 +36,7 @@ const RETRIED: &str = "rejects of job";
 
 impl Retry {
     /// The setting that names the earlier job in the identity of the new job.
-    pub(super) fn identity_setting(&self) -> (String, String) {
+    pub(super) fn job_identity_setting(&self) -> (String, String) {
         (RETRIED.to_owned(), self.job.to_string())
     }
 }
@@ -47,7 +49,9 @@ impl RestoreOperation<'_> {
     /// Fails if `--retry-rejects` would restart an unfinished ordinary restore. Sending rejects again deletes nothing,
     /// so nobody has confirmed the removal of what that job has created.
     pub(super) fn refuse_restart_by_retry(&self, earlier: &Earlier) -> Result<()> {
-        if !self.is_retrying_rejects() || earlier.state.spec.identity.setting(RETRIED).is_some() {
+        if !self.is_retrying_rejects()
+            || earlier.state.spec.identity.setting_value(RETRIED).is_some()
+        {
             return Ok(());
         }
         let id = &earlier.state.job;
@@ -93,7 +97,7 @@ pub(in crate::commands) fn restrict_to_stored_rejects(
     state: &State,
     requests: &mut [RestoreOptions],
 ) -> Result<()> {
-    let Some(job) = state.spec.identity.setting(RETRIED) else {
+    let Some(job) = state.spec.identity.setting_value(RETRIED) else {
         return Ok(());
     };
     let rejects = jobs
@@ -188,10 +192,10 @@ pub(super) async fn check_retry_target_identity(
             .with_kept("nothing was changed")
             .with_hint("put the earlier one back, or restore the new one with --merge"));
     }
-    let (marks, refusal) = identify_by_active_tenants(session, folder, planned).await?;
+    let (marks, refusal) = identify_target_by_active_tenants(session, folder, planned).await?;
     let mut tenants_to_activate = Vec::new();
     if let Some(refusal) = refusal {
-        tenants_to_activate = inactive_tenants_with_proof(session, planned, &marks).await?;
+        tenants_to_activate = inactive_tenants_for_identity_check(session, planned, &marks).await?;
         if tenants_to_activate.is_empty() {
             return Err(refusal);
         }
@@ -204,7 +208,7 @@ pub(super) async fn check_retry_target_identity(
 
 /// Returns the marks of the target for the new job, and the refusal of the target if its identity is unknown. Fails for
 /// a different collection. `folder` is that of the earlier job.
-async fn identify_by_active_tenants(
+async fn identify_target_by_active_tenants(
     session: &Session,
     folder: &JobFolder,
     planned: &ArchivePlan,
@@ -245,7 +249,7 @@ async fn identify_by_active_tenants(
 }
 
 /// A few inactive tenants of the target that may identify it: those with witnesses, and then those with rejects.
-async fn inactive_tenants_with_proof(
+async fn inactive_tenants_for_identity_check(
     session: &Session,
     planned: &ArchivePlan,
     marks: &IdentityMarks,
@@ -306,7 +310,7 @@ impl InheritedRejects {
         let folder = session.state.open_job(&retry.job)?;
         let state = folder.state()?;
         let mut targets = Vec::new();
-        for planned in plans_to_carry_out(group) {
+        for planned in plans_with_anything_to_restore(group) {
             targets.push(check_retry_target_identity(session, identity, &folder, planned).await?);
         }
         Ok(Some(InheritedRejects {
@@ -337,7 +341,7 @@ impl InheritedRejects {
 
     /// Identifies the targets that only inactive tenants can identify, and then lets the new job write. If one of them
     /// is not proven to be that of the earlier job, deletes the new job and fails.
-    pub async fn confirm_targets(
+    pub async fn identify_targets_or_delete_job(
         &self,
         session: &Session,
         group: &[ArchivePlan],
@@ -347,7 +351,8 @@ impl InheritedRejects {
             return Ok(claimed);
         };
         let checked =
-            Box::pin(self.identify_with_activation(session, group, &claimed.folder)).await;
+            Box::pin(self.activate_tenants_to_identify_targets(session, group, &claimed.folder))
+                .await;
         undo::deactivate_borrowed_tenants(session, &first.target.client, &claimed.folder).await?;
         if let Err(error) = checked {
             let ClaimedJob { folder, opened, .. } = claimed;
@@ -364,7 +369,7 @@ impl InheritedRejects {
 
     /// Identifies the targets that only inactive tenants can identify, by activating those tenants for a while. Saves
     /// the identity marks in the new job's `folder`.
-    async fn identify_with_activation(
+    async fn activate_tenants_to_identify_targets(
         &self,
         session: &Session,
         group: &[ArchivePlan],
@@ -372,7 +377,7 @@ impl InheritedRejects {
     ) -> Result<()> {
         let earlier = session.state.open_job(&self.earlier_job)?;
         let policy = session.context().policy;
-        let plans = Vec::from_iter(plans_to_carry_out(group));
+        let plans = Vec::from_iter(plans_with_anything_to_restore(group));
         for (planned, target) in plans.into_iter().zip(&self.targets) {
             if target.tenants_to_activate.is_empty() {
                 continue;
@@ -380,7 +385,9 @@ impl InheritedRejects {
             let (client, name) = (&planned.target.client, &planned.target.name);
             // With this file, a tenant stays active if an application writes to it meanwhile.
             OwnWritesFile::open(folder, name)?;
-            let check = Box::pin(identify_by_active_tenants(session, &earlier, planned));
+            let check = Box::pin(identify_target_by_active_tenants(
+                session, &earlier, planned,
+            ));
             let scope = TenantScope::new(&policy, folder, client, name);
             match scope
                 .with_tenants_active(&target.tenants_to_activate, check)

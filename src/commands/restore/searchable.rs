@@ -28,7 +28,7 @@ const LAST_COUNT: &str = "count";
 
 impl CollectionRestore<'_> {
     /// Whether the vector compression of the archived collection was trained, as far as that applies to the target.
-    fn archived_training_state(&self) -> Result<Training> {
+    fn archived_compression_training(&self) -> Result<Training> {
         let (archive, is_selection) = (&self.archive, self.target.rules.is_selection);
         let likeness = self
             .target
@@ -39,17 +39,20 @@ impl CollectionRestore<'_> {
             let state = recorded.is_trained(&moved.from);
             recorded = Training::of([(moved.to.clone(), state)].into());
         }
-        Ok(likeness.applicable_training(recorded))
+        Ok(likeness.training_state_applicable_to_target(recorded))
     }
 
     /// A note which says that the target's vectors are not compressed like those of the archived collection. It applies
     /// only to a target that an application has created, because a restore trains only the collections that it creates.
-    pub(super) fn untrained_compression_note(&self, facts: &MemberFacts) -> Result<Option<String>> {
+    pub(super) fn describe_untrained_compression(
+        &self,
+        facts: &MemberFacts,
+    ) -> Result<Option<String>> {
         if !self.request.fills || Quantizers::of(&self.target.definition)?.is_none() {
             return Ok(None);
         }
         let (source, mut tenants) = (
-            self.archived_training_state()?,
+            self.archived_compression_training()?,
             self.tenants_with_objects(facts)?,
         );
         tenants.insert(Tenant::NONE);
@@ -79,13 +82,13 @@ impl CollectionRestore<'_> {
             self.has_references(),
         )?;
         let (sink, source) = (
-            sink.recording_accepted_keys_in(self.open_written_keys()?),
-            self.archived_training_state()?,
+            sink.recording_accepted_keys_in(self.open_written_keys_file()?),
+            self.archived_compression_training()?,
         );
         let source = Box::new(move || Ok(source.clone()));
         Ok(self
             .target
-            .wrap_with_activation_and_training(sink, job, sinks.made, source, totals)?
+            .build_activating_and_training_sink(sink, job, sinks.made, source, totals)?
             .with_expected_objects_per_tenant(totals))
     }
 
@@ -155,7 +158,7 @@ impl CollectionRestore<'_> {
             keys: OnceCell::new(),
         };
         let (made, written) = (
-            &facts.create_stage_result()?.definition,
+            &facts.result_of_create_stage()?.definition,
             restored.written_keys().await?,
         );
         let tenants = facts.selected_archive_part()?.tenants.len();
@@ -188,7 +191,7 @@ impl RestoredObjects<'_> {
         let (member, policy) = (self.member, self.member.session.context().policy);
         let rejected = reconcile::read_rejected_keys(&member.target.folder, member.number)?;
         let (keys, taken) = (
-            member.open_written_keys()?,
+            member.open_written_keys_file()?,
             self.facts.selected_archive_part()?,
         );
         if keys.count().await? + taken.repeated >= self.accepted {
@@ -217,14 +220,14 @@ impl IndexStageJob for RestoredObjects<'_> {
     }
 
     fn source_training_state(&self) -> Result<Option<Training>> {
-        self.member.archived_training_state().map(Some)
+        self.member.archived_compression_training().map(Some)
     }
 
     fn also_checks_replicas_and_counts(&self) -> bool {
         true
     }
 
-    fn comparison_with_window_visitor(
+    fn source_comparison_to_run_alongside(
         &self,
         visitor: WindowVisitor,
     ) -> Result<Option<OperationFuture<'_, Comparison>>> {
@@ -240,7 +243,7 @@ impl IndexStageJob for RestoredObjects<'_> {
             return Ok(None);
         }
         Ok(Some(Box::pin(
-            member.compare_before_verify_stage(self.facts, visitor),
+            member.run_verify_comparison_early(self.facts, visitor),
         )))
     }
 

@@ -94,7 +94,7 @@ impl CollectionRestore<'_> {
 
     /// Activates the restored tenants that are active in the collection which the alias leaves. Applications expect the
     /// tenants that they use now to be active, whatever their states were during the backup.
-    pub(super) async fn activate_like_old_collection(&self) -> Result<()> {
+    pub(super) async fn activate_tenants_like_old_collection(&self) -> Result<()> {
         let (Some(old), target) = (self.previous_alias_target()?, &self.target) else {
             return Ok(());
         };

@@ -98,7 +98,7 @@ impl CollectionRestore<'_> {
 
     /// Returns the restored `tenants` that a merge has written to, and that may also hold objects or versions which the
     /// archive lacks.
-    fn tenants_with_mixed_objects(
+    fn tenants_mixed_by_merge(
         &self,
         tenants: &BTreeSet<Tenant>,
         job: &Job,
@@ -130,12 +130,12 @@ impl CollectionRestore<'_> {
         asks_server: bool,
         ended: Option<(&Job, &MemberFacts)>,
     ) -> Result<()> {
-        let Some(mut changes) = self.tenant_changes()? else {
+        let Some(mut changes) = self.planned_tenant_changes()? else {
             return Ok(());
         };
         let is_whole = ended.is_some_and(|(job, _)| self.wrote_all_objects_unaltered(job));
         if let Some((job, facts)) = ended {
-            changes.mixed = self.tenants_with_mixed_objects(&changes.tenants, job, facts);
+            changes.mixed = self.tenants_mixed_by_merge(&changes.tenants, job, facts);
         }
         let own = changes.clone();
         for found in run_on_blocking_thread(move || own.find_tenants_to_mark()).await? {
@@ -171,7 +171,7 @@ impl CollectionRestore<'_> {
     }
 
     /// What this restore writes into tenants; `None` if it writes to none, or is a drill.
-    fn tenant_changes(&self) -> Result<Option<TenantChanges>> {
+    fn planned_tenant_changes(&self) -> Result<Option<TenantChanges>> {
         if self.request.skip_data
             || is_scratch_collection(&self.target.name)
             || !self.target.definition.has_tenants()?
@@ -213,17 +213,20 @@ impl TenantChanges {
         }
         let each = places
             .into_iter()
-            .map(|it| self.find_tenants_to_mark_at(it));
+            .map(|it| self.tenants_to_mark_at_destination(it));
         each.filter_map(Result::transpose).collect()
     }
 
     /// The tenants that may differ from their holders at the destination `storage`, or `None` if no tenant needs a mark
     /// there.
-    fn find_tenants_to_mark_at(&self, storage: Arc<dyn Storage>) -> Result<Option<Differences>> {
+    fn tenants_to_mark_at_destination(
+        &self,
+        storage: Arc<dyn Storage>,
+    ) -> Result<Option<Differences>> {
         let short_name = short_name(&self.target);
         let all = RestoreMark::read_all(&*storage, &short_name)?.into_iter();
         let (replaced, others): (Vec<_>, Vec<_>) = all.partition(|it| it.job() == self.job);
-        let is_plain = self.returns_to_archived_collection() && !self.request.alters_objects();
+        let is_plain = self.keeps_collection_and_tenant_names() && !self.request.alters_objects();
         if is_plain
             && !self.request.restores_only_some_objects()
             && replaced.len() + others.len() + self.mixed.len() == 0
@@ -248,7 +251,7 @@ impl TenantChanges {
             let unseen = Vec::from_iter(others.iter().filter(|it| !archive.has_seen_mark(&it.id)));
             let mut equal = BTreeSet::new();
             if is_plain {
-                equal = self.tenants_equal_to_holders(&stock, place, &sources)?;
+                equal = self.tenants_matching_newest_holders(&stock, place, &sources)?;
                 equal.retain(|tenant| {
                     let hash = TenantHash::from_name(tenant.as_str());
                     !unseen
@@ -267,7 +270,7 @@ impl TenantChanges {
     }
 
     /// True if the tenants return under their own names to the collection that the archive was made of.
-    fn returns_to_archived_collection(&self) -> bool {
+    fn keeps_collection_and_tenant_names(&self) -> bool {
         let archive = &self.archive;
         archive.is_ours()
             && archive.tenant_move().is_none()
@@ -282,7 +285,7 @@ impl TenantChanges {
         let with_seal = |seal: &str| {
             let mut all = stock.holdings.archives.iter();
             let found =
-                all.find(|it| it.entry.seal == seal && self.returns_to_archived_collection())?;
+                all.find(|it| it.entry.seal == seal && self.keeps_collection_and_tenant_names())?;
             let read = found.summary.as_ref().map(|it| it.read);
             Some(Arc::new(ArchiveRef::to(&found.entry, read)))
         };
@@ -311,7 +314,7 @@ impl TenantChanges {
 
     /// The tenants that are restored from their newest holder, or from an archive with the same objects. The holders are
     /// looked up in the history of the archive `newest`.
-    fn tenants_equal_to_holders(
+    fn tenants_matching_newest_holders(
         &self,
         stock: &DestinationContents,
         newest: usize,

@@ -45,7 +45,7 @@ impl OpenedArchives {
     /// Gives each request the values of `--tenant` that match tenants in its archive, and refuses a value that matches
     /// none. `is_continued` is true if these are the archives of an unfinished job, whose first attempt has checked the
     /// values.
-    pub async fn assign_matching_tenant_patterns(
+    pub async fn match_tenant_patterns_to_archives(
         &mut self,
         session: &Session,
         is_continued: bool,
@@ -93,7 +93,7 @@ impl OpenedArchives {
                 };
                 return Err(error.with_nothing_written());
             }
-            let part = |it: &InOlderArchive| {
+            let part = |it: &MatchInOlderArchive| {
                 let subject = format!("{}/{}", it.restore.collection, it.word);
                 LeftOut::from_error(&subject, &it.tenant_not_found_error(&older))
             };
@@ -102,7 +102,7 @@ impl OpenedArchives {
                 let name = misfit.archive.header().collection.as_str();
                 if older.iter().all(|it| it.restore.collection != name) {
                     self.left_out
-                        .extend(self.failure_if_archive_too_old(misfit)?);
+                        .extend(self.failure_if_archive_predates_tenant(misfit)?);
                 }
             }
         }
@@ -113,7 +113,10 @@ impl OpenedArchives {
     /// The failure for a collection whose archive lacks a tenant that a much newer archive of a linked collection has.
     /// The tenant was probably created in both, and the archive that had it for this collection is gone. `None` if
     /// there is no such tenant.
-    fn failure_if_archive_too_old(&self, misfit: &UnmatchedPatterns) -> Result<Option<LeftOut>> {
+    fn failure_if_archive_predates_tenant(
+        &self,
+        misfit: &UnmatchedPatterns,
+    ) -> Result<Option<LeftOut>> {
         let own = misfit.archive.header();
         let refers = |from: &Archive, to: &Archive| {
             let targets = from.last_definition().referred_collections()?;
@@ -204,7 +207,7 @@ async fn tenants_of_archive(
 }
 
 /// A value of `--tenant` that matches tenants only in an older archive of a collection.
-struct InOlderArchive {
+struct MatchInOlderArchive {
     word: String,
     message: String,
     /// The restore that brings the matching tenants back from the older archive.
@@ -213,10 +216,10 @@ struct InOlderArchive {
     flags: Vec<Flag>,
 }
 
-impl InOlderArchive {
+impl MatchInOlderArchive {
     /// The error for this value of `--tenant`. The commands in its hint restore the matching tenants in `all`
     /// collections that had them, because these may refer to each other.
-    fn tenant_not_found_error(&self, all: &[InOlderArchive]) -> Error {
+    fn tenant_not_found_error(&self, all: &[MatchInOlderArchive]) -> Error {
         let same = all.iter().filter(|it| it.word == self.word);
         let restores = Vec::from_iter(same.map(|it| it.restore.clone()));
         let commands = TenantRestore::printed_commands(&restores, &self.flags).into_iter();
@@ -234,7 +237,7 @@ impl InOlderArchive {
 fn find_tenants_in_older_archives(
     session: &Session,
     misfits: &[UnmatchedPatterns],
-) -> Result<Vec<InOlderArchive>> {
+) -> Result<Vec<MatchInOlderArchive>> {
     let chosen = misfits
         .iter()
         .filter(|it| it.request.is_restore_point && it.archive.is_ours());
@@ -242,7 +245,10 @@ fn find_tenants_in_older_archives(
     if chosen.clone().next().is_none() {
         return Ok(found);
     }
-    let stock = DestinationContents::read_related(session, chosen.clone().map(|it| &it.archive))?;
+    let stock = DestinationContents::read_for_restore_points(
+        session,
+        chosen.clone().map(|it| &it.archive),
+    )?;
     for misfit in chosen {
         let earlier = stock
             .index_of_archive(&misfit.archive)
@@ -275,7 +281,7 @@ fn find_tenants_in_older_archives(
             found.extend(
                 words
                     .extract_if(.., has_it)
-                    .map(|word| misfit.match_in_older_archive(holding, word)),
+                    .map(|word| misfit.suggest_restore_from_older_archive(holding, word)),
             );
         }
     }
@@ -298,7 +304,11 @@ fn backed_up_tenant_names(archive: &Archive) -> Vec<String> {
 impl UnmatchedPatterns {
     /// Builds the message and the suggested restore for `word`, a value of `--tenant` that matches a tenant only in the
     /// `older` archive.
-    fn match_in_older_archive(&self, older: &CatalogArchive, word: String) -> InOlderArchive {
+    fn suggest_restore_from_older_archive(
+        &self,
+        older: &CatalogArchive,
+        word: String,
+    ) -> MatchInOlderArchive {
         let (name, file) = (self.archive.header().collection.as_str(), &older.entry.file);
         let message = format!(
             "the archive `{}` has no tenant `{word}`, but the older `{file}` of {} has it",
@@ -313,17 +323,17 @@ impl UnmatchedPatterns {
             // Collections that lack the same tenants share a command, whatever they refer to.
             references: Vec::new(),
         };
-        InOlderArchive {
+        MatchInOlderArchive {
             word,
             message,
             restore,
-            flags: flags_for_older_archive(&self.request),
+            flags: flags_for_suggested_restore(&self.request),
         }
     }
 }
 
 /// The flags with which a restore from an older archive does what `request` was to do.
-fn flags_for_older_archive(request: &RestoreOptions) -> Vec<Flag> {
+fn flags_for_suggested_restore(request: &RestoreOptions) -> Vec<Flag> {
     let policy = Flag::on_conflict(request.on_conflict);
     let has_policy = request.merge && request.on_conflict != ConflictPolicy::default();
     let switches = [

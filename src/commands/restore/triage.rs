@@ -53,7 +53,7 @@ impl RestoreOperation<'_> {
         restarted: Option<&EarlierRestore>,
     ) -> Result<Triaged> {
         let (mut group, mut all) = (self.look_up_and_plan_targets().await?, Vec::new());
-        let finished = self.finished_restores_of_all()?;
+        let finished = self.finished_restore_all_jobs()?;
         for planned in &group {
             all.push(
                 match Box::pin(self.triage_collection(planned, &group, restarted, &finished)).await
@@ -77,7 +77,7 @@ impl RestoreOperation<'_> {
             });
             let checked = match group
                 .iter()
-                .try_for_each(|it| refuse_references_to_undecided(it, &held))
+                .try_for_each(|it| refuse_references_to_held_back(it, &held))
             {
                 Ok(()) => {
                     check_reference_properties_of_targets(
@@ -102,7 +102,7 @@ impl RestoreOperation<'_> {
     }
 
     /// The finished jobs of `col restore --all` from this source to this server, newest first.
-    fn finished_restores_of_all(&self) -> Result<Vec<State>> {
+    fn finished_restore_all_jobs(&self) -> Result<Vec<State>> {
         let (identity, address) = (&self.group.identity, self.client.address());
         let jobs = self
             .session
@@ -144,7 +144,7 @@ impl RestoreOperation<'_> {
             {
                 there = &Collection::Missing;
             } else if earlier
-                .options_for_same_archive(planned)
+                .recorded_options_if_same_archive(planned)
                 .is_some_and(|it| it.fills)
                 && matches!(there, Collection::Found(_))
             {
@@ -166,7 +166,7 @@ impl RestoreOperation<'_> {
                     .check_server_supports_schema(session, true)
                     .await?;
                 return self
-                    .refuse_vectorization_cost(planned)
+                    .refuse_unconfirmed_vector_cost(planned)
                     .await
                     .map(|()| Triage::Create);
             }
@@ -193,7 +193,7 @@ impl RestoreOperation<'_> {
         }
         match describe_schema_incompatibility(&planned.target.fitted.definition, found)? {
             None => self
-                .refuse_vectorization_cost(planned)
+                .refuse_unconfirmed_vector_cost(planned)
                 .await
                 .map(|()| Triage::Fill),
             Some(what) => Err(Error::new(
@@ -217,7 +217,7 @@ impl RestoreOperation<'_> {
         for job in finished {
             if let Some(earlier) = EarlierRestore::load_for_job(self.session, job.clone())?
                 && earlier
-                    .options_for_same_archive(planned)
+                    .recorded_options_if_same_archive(planned)
                     .is_some_and(|it| has_same_selection_and_schema(it, &planned.request))
                 && planned
                     .target
@@ -297,7 +297,7 @@ impl RestoreOperation<'_> {
 
     /// Fails if the server would compute vectors and the user has not confirmed the cost. Reads the archive only if its
     /// table of contents leaves that open.
-    async fn refuse_vectorization_cost(&self, planned: &ArchivePlan) -> Result<()> {
+    async fn refuse_unconfirmed_vector_cost(&self, planned: &ArchivePlan) -> Result<()> {
         if describe_possible_vector_cost(planned)?.is_none() {
             return Ok(());
         }
@@ -343,7 +343,7 @@ impl RestoreOperation<'_> {
             return Ok(true);
         }
         let found = compare_finished_target(self.session, planned, job, (true, true)).await?;
-        Ok(found.verdict_of_job() != Verdict::Different)
+        Ok(found.verdict_for_verify_flag() != Verdict::Different)
     }
 
     /// The indexes of the collections without tenants that a restore of some tenants has no reason to write to. A
@@ -463,7 +463,7 @@ fn has_same_selection_and_schema(earlier: &RestoreOptions, wanted: &RestoreOptio
 
 /// Fails if the collection refers to one of the `held` collections, which wait for a decision, because its references
 /// would lead to objects that are not there.
-fn refuse_references_to_undecided(planned: &ArchivePlan, held: &BTreeSet<String>) -> Result<()> {
+fn refuse_references_to_held_back(planned: &ArchivePlan, held: &BTreeSet<String>) -> Result<()> {
     let is_held = |name: &str| !planned.request.skip_references && held.contains(name);
     match first_missing_reference_target(planned.archive.last_definition(), is_held)? {
         None => Ok(()),

@@ -37,12 +37,12 @@ pub(super) async fn decide_whether_job_continues(
     }
 
     let holds_nothing_of_others = async |found: &Definition| match PLANNED.is_in(&earlier.state) {
-        true => Box::pin(target_starts_like_archive(session, planned, found)).await,
+        true => Box::pin(is_target_empty_or_overlapping(session, planned, found)).await,
         false => has_only_archived_objects(session, planned).await,
     };
     planned
         .target
-        .decide_earlier_job_fate(session, earlier, holds_nothing_of_others)
+        .decide_whether_earlier_job_continues(session, earlier, holds_nothing_of_others)
         .await
 }
 
@@ -62,19 +62,18 @@ async fn has_only_archived_objects(session: &Session, planned: &ArchivePlan) -> 
     selection
         .left_out
         .extend(precheck.vector_names_to_recompute(None)?);
-    diff::archive_contains_whole_collection(session, planned.part_to_compare(selection)).await
+    diff::archive_contains_whole_collection(session, planned.archive_part_for_comparison(selection))
+        .await
 }
 
 /// True if the archive has at least one of the first objects of the target collection, or if that collection is empty.
 /// A share cannot compare all objects, because other shares are writing them.
-async fn target_starts_like_archive(
+async fn is_target_empty_or_overlapping(
     session: &Session,
     planned: &ArchivePlan,
     found: &Definition,
 ) -> Result<bool> {
-    let live = planned
-        .target
-        .handle_for_existing_collection(session, found);
+    let live = planned.target.existing_collection_handle(session, found);
     let first = read_witnesses_across_tenants(&live, &live.fetch_active_tenants().await?).await?;
     if first.is_empty() {
         return Ok(true);
@@ -102,7 +101,7 @@ async fn target_starts_like_archive(
 impl RestoreOperation<'_> {
     /// Refuses a new `--replace` while an unfinished job merges another archive into the same collection. A backup
     /// since that job began may have made the half-restored state the latest archive.
-    pub(super) fn refuse_unfinished_other_archive(&self) -> Result<()> {
+    pub(super) fn refuse_replace_during_other_merge(&self) -> Result<()> {
         let (session, wanted) = (self.session, &self.group.identity);
 
         if !self.requests.iter().any(|it| it.replace) {

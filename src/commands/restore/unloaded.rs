@@ -17,7 +17,7 @@ use crate::printed::{PrintedCommand, Verb};
 
 /// True if a restore may do without some of these collections. The collections of `--replace` and `--switch-alias` must
 /// be restored all together or not at all.
-fn may_omit_collections(requests: &[RestoreOptions]) -> bool {
+fn may_skip_unloaded_collections(requests: &[RestoreOptions]) -> bool {
     let is_plain_merge = |it: &RestoreOptions| {
         it.merge && !it.replace && it.switch_alias.is_none() && it.retry.is_none()
     };
@@ -38,7 +38,7 @@ impl RestoreOperation<'_> {
                 request: &request,
                 ..driver.clone()
             };
-            let may_divide = may_omit_collections(&all)
+            let may_divide = may_skip_unloaded_collections(&all)
                 && !driver.is_resumed_by_id
                 && request.partition.is_none();
             let error = match restore(&driver, server, &all).await {
@@ -125,7 +125,7 @@ impl RestoreOperation<'_> {
             .and_then(|unloaded| parts.find(|it| it.name.as_str() == unloaded.collection));
         let is_chosen = self.requests.iter().all(|it| it.is_restore_point);
         let Some(part) = broken.filter(|_| {
-            is_chosen && self.requests.len() > 1 && !may_omit_collections(&self.requests)
+            is_chosen && self.requests.len() > 1 && !may_skip_unloaded_collections(&self.requests)
         }) else {
             return error;
         };
@@ -146,7 +146,7 @@ impl RestoreOperation<'_> {
             return error;
         };
         let (archive, header) = (&part.archive, part.archive.header());
-        let rules = request.target_rules(archive);
+        let rules = request.rules_for_writing_target(archive);
         let is_whole = archive.is_ours()
             && archive.is_complete()
             && header.collection == part.name

@@ -23,9 +23,9 @@ use crate::commands::restore::precheck::tenants::{
 use crate::commands::restore::replace::deletion::delete_objects_archive_lacks;
 use crate::commands::session::notes::{DELETED_OBJECTS, REPLACING_OBJECTS, SERVER_START_TIME};
 use crate::commands::session::report::{self, TIMES_NOT_RESTORED};
-use crate::commands::session::shares::planned_lanes_and_shares;
+use crate::commands::session::shares::choose_lane_and_share_counts;
 use crate::commands::session::{OperationFuture, add_to_report};
-use crate::engine::{Ends, FarSource, Verb};
+use crate::engine::{Ends, SourceMemoryNeeds, Verb};
 use crate::error::{Error, Result};
 use crate::job::{self, Job, Pass, Summary, Verdict};
 use crate::model::Tenant;
@@ -49,7 +49,7 @@ pub(super) struct Restore<'a> {
 
 impl Restore<'_> {
     /// Returns the stages of this restore that run before its passes, and those that run after them.
-    fn stages_around_passes(&self) -> Result<(Vec<Stage>, Vec<Stage>)> {
+    fn stages_before_and_after_passes(&self) -> Result<(Vec<Stage>, Vec<Stage>)> {
         let any = |is: fn(&RestoreOptions) -> bool| {
             self.receiver.members.iter().any(|it| is(&it.request))
         };
@@ -67,14 +67,14 @@ impl Restore<'_> {
         self.record_merge_start_time().await?;
         let (mut all, mut targets, mut expected) = (Vec::new(), Vec::new(), 0);
         for (member, facts) in self.receiver.members.iter().zip(&mut facts.members) {
-            if facts.create_stage_result().is_ok() {
+            if facts.result_of_create_stage().is_ok() {
                 expected += facts.selected_archive_part()?.expected;
             } else if !job.set_aside.contains_key(&member.number) {
                 let taken = member.check_archive_and_select().await;
-                self.record_archive_damage(member, taken.as_ref().err())?;
+                self.record_whether_archive_is_damaged(member, taken.as_ref().err())?;
                 let taken = taken.map_err(|error| attribute_error_to_collection(member, error))?;
                 expected += taken.expected;
-                targets.push((&member.target, member.tenants_changed_by(&taken)?));
+                targets.push((&member.target, member.tenants_to_write_or_empty(&taken)?));
                 all.push((facts, taken));
             }
         }
@@ -89,7 +89,7 @@ impl Restore<'_> {
 
     /// Records in the job's state whether the check of the archive of `member` has found damage. If it has, the job may
     /// continue with another archive.
-    fn record_archive_damage(
+    fn record_whether_archive_is_damaged(
         &self,
         member: &CollectionRestore<'_>,
         error: Option<&Error>,
@@ -166,7 +166,7 @@ impl Restore<'_> {
                 "accepted": tally.accepted,
                 "rejected": tally.rejected,
                 "references_rejected": references.rejected,
-                "digests": facts.shared.verified_digests(),
+                "digests": facts.shared.source_and_target_digests(),
                 "notes": notes,
             }));
             finished.extend(verdict.map(|verdict| FinishedTarget {
@@ -198,7 +198,7 @@ impl Restore<'_> {
         if is_due && !has_begun {
             for member in &self.receiver.members {
                 member.target.guard.require_same_collection().await?;
-                member.activate_like_old_collection().await?;
+                member.activate_tenants_like_old_collection().await?;
             }
         }
         for (member, facts) in self.receiver.members.iter().zip(&mut facts.members) {
@@ -246,11 +246,11 @@ impl Verb for Restore<'_> {
     type Facts = RestoreFacts;
 
     fn before(&self, _: &RestoreFacts) -> Result<Vec<Stage>> {
-        Ok(self.stages_around_passes()?.0)
+        Ok(self.stages_before_and_after_passes()?.0)
     }
 
     fn after(&self, _: &RestoreFacts) -> Result<Vec<Stage>> {
-        Ok(self.stages_around_passes()?.1)
+        Ok(self.stages_before_and_after_passes()?.1)
     }
 
     fn passes(&self) -> Vec<Pass> {
@@ -262,7 +262,7 @@ impl Verb for Restore<'_> {
     }
 
     fn dependents(&self, member: job::Member) -> Vec<job::Member> {
-        self.receiver.collections_that_refer_to_member(member)
+        self.receiver.transitively_referring_collections(member)
     }
 
     async fn run(&self, stage: Stage, job: &Job, mut facts: RestoreFacts) -> Result<RestoreFacts> {
@@ -316,7 +316,7 @@ impl Verb for Restore<'_> {
             let mut all = Vec::new();
             for (member, facts) in open {
                 expected += facts.selected_archive_part()?.expected;
-                all.push(member.prepare_second_pass(job, facts)?);
+                all.push(member.build_second_pass_inputs(job, facts)?);
             }
             return Ok(second_pass_source_and_sink(all)
                 .await?
@@ -330,7 +330,7 @@ impl Verb for Restore<'_> {
                 facts.selected_archive_part()?.expected,
             );
             if let Some((lanes, _)) =
-                planned_lanes_and_shares(&state, &member.session.tuning, objects)?
+                choose_lane_and_share_counts(&state, &member.session.tuning, objects)?
             {
                 let lanes = source.even_lanes(lanes).into_iter();
                 let lanes = lanes.map(|range| (member.number, range));
@@ -353,7 +353,7 @@ impl Verb for Restore<'_> {
             .map(|it| it.archive.bytes_per_lane());
         let ends = ends.with_distant_sink(
             is_far,
-            FarSource {
+            SourceMemoryNeeds {
                 bytes_per_lane: units.max().unwrap_or(0),
                 is_decimal: self
                     .receiver
@@ -373,7 +373,7 @@ impl Verb for Restore<'_> {
                 .collections_still_being_written(job, &facts.members)
             {
                 if member.request.replace {
-                    let made = &facts.create_stage_result()?.definition;
+                    let made = &facts.result_of_create_stage()?.definition;
                     gone += delete_objects_archive_lacks(&member.target, made, member.number)
                         .await?
                         .gone;
@@ -442,10 +442,10 @@ impl Supplier for CollectionRestore<'_> {
     }
 
     fn tenants_with_objects(&self, facts: &MemberFacts) -> Result<BTreeSet<Tenant>> {
-        self.tenants_changed_by(facts.selected_archive_part()?)
+        self.tenants_to_write_or_empty(facts.selected_archive_part()?)
     }
 
-    fn merge_command(&self, tenant: &Tenant) -> PrintedCommand {
+    fn merge_command_for_hint(&self, tenant: &Tenant) -> PrintedCommand {
         let request = &self.request;
         let moved = self
             .archive
@@ -469,7 +469,7 @@ impl Supplier for CollectionRestore<'_> {
             .with([Flag::Url(url), Flag::Merge])
     }
 
-    fn run_source_stage<'s>(
+    fn run_stage_work_needing_source<'s>(
         &'s self,
         stage: Stage,
         job: &'s Job,
@@ -481,7 +481,7 @@ impl Supplier for CollectionRestore<'_> {
             match stage {
                 Stage::CheckConflicts => self.refuse_conflicts(facts).await?,
                 Stage::Delete if request.replace => {
-                    let made = &facts.create_stage_result()?.definition;
+                    let made = &facts.result_of_create_stage()?.definition;
                     facts.deleted =
                         Box::pin(delete_objects_archive_lacks(target, made, self.number)).await?;
                     target.folder.update_state(|state| {

@@ -28,7 +28,7 @@ pub(super) struct ConfirmedCollections(BTreeMap<String, IdentityMarks>);
 impl ConfirmedCollections {
     /// Reads the identity marks of the collections with these `names`. One that is missing, forbidden or not loaded is
     /// no error here, because its job reports that.
-    pub async fn identify_on_server(
+    pub async fn read_identities_from_server(
         session: &Session,
         client: &Arc<Client>,
         names: &[&CollectionName],
@@ -36,7 +36,7 @@ impl ConfirmedCollections {
         let mut all = BTreeMap::new();
         client.stop_waiting_for_shards();
         for name in names {
-            match read_identity_marks(session, client, name).await {
+            match fetch_collection_identity_marks(session, client, name).await {
                 Ok(marks) => all.extend(marks.map(|marks| (name.to_string(), marks))),
                 Err(error) if error.unloaded().is_some() => {}
                 Err(error) if is_resumable_exit_code(error.kind().exit_code()) => {
@@ -109,7 +109,7 @@ impl ConfirmedCollections {
 }
 
 /// The marks that identify the collection `name`; `None` if there is no such collection.
-async fn read_identity_marks(
+async fn fetch_collection_identity_marks(
     session: &Session,
     client: &Arc<Client>,
     name: &CollectionName,

@@ -57,7 +57,7 @@ pub(super) async fn leave_out_deleted_collections(
     for (number, outcome) in vanished {
         let name = all[number].collection.as_str();
         if are_all {
-            outcomes.add(&*session.reporter, name, outcome);
+            outcomes.add_job_result(&*session.reporter, name, outcome);
             continue;
         }
         let note = format!("`{name}` was deleted while the backup ran, and is left out");

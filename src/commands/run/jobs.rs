@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::recorded_request::RecordedCommand;
 use super::{RunState, RunStatus, is_verdict_exit_code};
-use crate::commands::driver::checkpoint::{server_checking_lease_before_writes, take_over_log};
+use crate::commands::driver::checkpoint::{add_lease_check_to_server, take_over_log};
 use crate::commands::driver::partitioned::PartitionedJobShares;
 use crate::commands::earlier::first_release;
 use crate::commands::request::{RestoreOptions, Work};
@@ -23,7 +23,7 @@ use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Plan};
 use crate::job::{JobId, JobKind};
-use crate::journal::checkpoint::Hold;
+use crate::journal::checkpoint::LogOwnership;
 use crate::journal::{Checkpoint, JobFolder, Listed, State, StateDir};
 use crate::printed;
 
@@ -35,7 +35,7 @@ pub fn list_jobs(state: &StateDir) -> Result<Vec<Listed>> {
 /// The job whose id starts with `id`; a few letters are usually enough.
 pub fn find_job(state: &StateDir, id: &str) -> Result<JobId> {
     let all = state.jobs()?;
-    let has_run_id = |job: &State| partition_run_id(job).as_deref() == Some(id);
+    let has_run_id = |job: &State| run_id_of_partitioned_job(job).as_deref() == Some(id);
     if let Some(job) = all
         .iter()
         .find(|it| it.state.as_ref().is_ok_and(has_run_id))
@@ -135,7 +135,7 @@ pub(crate) fn describe_run(jobs: &StateDir, run: &RunState, listed: &[Listed]) -
         members.push(json!({"collection": name, "job": job, "status": status, "exit_code": code}));
     }
     plan.member("members", members)
-        .field("folder", run_location(jobs, run).display());
+        .field("folder", run_folder_or_log_path(jobs, run).display());
     Ok(plan)
 }
 
@@ -223,7 +223,7 @@ pub fn describe_job(jobs: &StateDir, listed: &Listed) -> Result<Plan> {
         plan.field("unfinished change", change);
     }
     plan.member("unfinished_changes", owed);
-    plan.field("folder", job_location(jobs, &state.job).display());
+    plan.field("folder", job_folder_or_log_path(jobs, &state.job).display());
     Ok(plan)
 }
 
@@ -231,7 +231,7 @@ pub fn describe_job(jobs: &StateDir, listed: &Listed) -> Result<Plan> {
 pub fn status(listed: &Listed) -> &'static str {
     match &listed.state {
         Err(_) => "unreadable",
-        Ok(state) if state.is_done && has_failed(state) => "failed",
+        Ok(state) if state.is_done && has_job_failed(state) => "failed",
         Ok(state) if state.is_done => "done",
         Ok(_) if listed.is_running => "running",
         Ok(_) => "unfinished",
@@ -239,7 +239,7 @@ pub fn status(listed: &Listed) -> &'static str {
 }
 
 /// True if the job has ended with an exit code that belongs to no verdict, which means that the job was given up.
-fn has_failed(state: &State) -> bool {
+fn has_job_failed(state: &State) -> bool {
     state
         .exit_code
         .is_some_and(|code| !is_verdict_exit_code(code))
@@ -274,7 +274,7 @@ pub fn state_of_job(state: &StateDir, id: &JobId) -> Result<State> {
 /// Cancels a job: undoes its temporary changes, then deletes its unfinished archive and its folder. Collections are
 /// kept, unless `remove_target` is set and the job created the collection. A collection that cannot be identified as
 /// the job's is not changed; then the job and its obligations are kept.
-pub(crate) fn cancel<'a>(
+pub(crate) fn cancel_and_undo_job<'a>(
     session: &'a Session,
     servers: &'a Servers,
     id: &'a JobId,
@@ -289,7 +289,7 @@ pub(crate) fn cancel<'a>(
             return Err(Error::new(Kind::Usage, message));
         }
         match state.spec.identity.kind {
-            JobKind::Backup => backup::cancel(session, server, folder).await,
+            JobKind::Backup => backup::cancel_unfinished_backup(session, server, folder).await,
             JobKind::Restore if state.spec.identity.is_repair() => {
                 check::cancel_repair(session, server, folder).await
             }
@@ -307,7 +307,7 @@ pub(crate) fn cancel<'a>(
                 }
                 restore::cancel_restore(session, server, folder, &archives, remove_target).await
             }
-            JobKind::Clear => clear::cancel(session, server, folder).await,
+            JobKind::Clear => clear::cancel_unfinished_clear(session, server, folder).await,
             JobKind::Copy => {
                 copy::cancel(
                     session,
@@ -324,14 +324,18 @@ pub(crate) fn cancel<'a>(
 
 /// With `--checkpoint`, takes a job over from the processes that may still work on it or on its shares. Returns `None`
 /// if no takeover is needed.
-async fn take_over_job(session: &Session, server: &Server, id: &JobId) -> Result<Option<Hold>> {
+async fn take_over_job(
+    session: &Session,
+    server: &Server,
+    id: &JobId,
+) -> Result<Option<LogOwnership>> {
     let checkpoint = session.state.checkpoint();
     let Some((checkpoint, log)) = checkpoint.and_then(|it| Some((it, it.log_name_of_job(id)?)))
     else {
         return Ok(None);
     };
     let (server, job) = (
-        server_checking_lease_before_writes(session, server)?,
+        add_lease_check_to_server(session, server)?,
         state_of_job(&session.state, id)?,
     );
     if job.is_done && session.state.obligations_of(id)?.is_empty() {
@@ -439,14 +443,14 @@ fn remove_job(state: &StateDir, id: &JobId) -> Result<()> {
 }
 
 /// The path at which a job is kept: its folder, or its log in the checkpoint.
-fn job_location(jobs: &StateDir, id: &JobId) -> PathBuf {
+fn job_folder_or_log_path(jobs: &StateDir, id: &JobId) -> PathBuf {
     let in_checkpoint = |it: &Arc<Checkpoint>| Some(it.storage().path(&it.log_name_of_job(id)?));
     let log = jobs.checkpoint().and_then(in_checkpoint);
     log.unwrap_or_else(|| jobs.folder(id))
 }
 
 /// The path at which a run is kept: its folder, or its log in the checkpoint.
-fn run_location(jobs: &StateDir, run: &RunState) -> PathBuf {
+fn run_folder_or_log_path(jobs: &StateDir, run: &RunState) -> PathBuf {
     match jobs.checkpoint() {
         Some(checkpoint) => checkpoint.storage().path(&checkpoint.log_name(&run.key)),
         None => jobs.run_folder_path(&run.id),
@@ -454,6 +458,6 @@ fn run_location(jobs: &StateDir, run: &RunState) -> PathBuf {
 }
 
 /// The value of `--run-id`, if the job is partitioned.
-pub(crate) fn partition_run_id(job: &State) -> Option<String> {
+pub(crate) fn run_id_of_partitioned_job(job: &State) -> Option<String> {
     RUN_ID.of(job).ok().flatten()
 }

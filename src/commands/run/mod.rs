@@ -88,7 +88,7 @@ impl Caller {
             let ran = async {
                 if session.state.checkpoint().is_some() {
                     request.refuse_checkpoint_conflicts()?;
-                    checkpoint::match_protection_of_archives(&session, request)?;
+                    checkpoint::protect_checkpoint_like_archives(&session, request)?;
                 }
                 match &request.partition {
                     Some(_) if session.is_dry_run => {
@@ -105,8 +105,8 @@ impl Caller {
             };
             if let Err(error) = ran.await {
                 let subject = request.work.kind().to_string();
-                let error = checkpoint::explain_lost_ownership(&session, error);
-                outcomes.add(&*session.reporter, &subject, Err(error));
+                let error = checkpoint::prefer_lost_ownership_error(&session, error);
+                outcomes.add_job_result(&*session.reporter, &subject, Err(error));
             }
 
             outcomes
@@ -122,13 +122,18 @@ impl Caller {
     ) -> Result<()> {
         let (session, request) = (driver.session, driver.request);
         let limited = |server: &Server| {
-            let mut server = checkpoint::server_checking_lease_before_writes(session, server)?;
+            let mut server = checkpoint::add_lease_check_to_server(session, server)?;
             server.connection.allow_degraded |= request.limits.allow_degraded;
             server.replicas = request.limits.replicas.clone();
             Ok::<_, Error>(server)
         };
         let server = &limited(&self.servers.main)?;
-        let transfer = Box::pin(Transfer::prepare(session, request, &self.servers)).await?;
+        let transfer = Box::pin(Transfer::plan_if_access_requested(
+            session,
+            request,
+            &self.servers,
+        ))
+        .await?;
         let driver = &Driver {
             access: transfer.as_ref(),
             ..driver.clone()
@@ -180,7 +185,7 @@ impl Caller {
         if let Some(transfer) = &transfer {
             transfer.mark_outcome_if_incomplete(&mut outcome);
         }
-        outcomes.add(
+        outcomes.add_job_result(
             &*session.reporter,
             &request.work.kind().to_string(),
             Ok(outcome),
@@ -197,14 +202,14 @@ impl Caller {
         outcomes: &mut Outcomes,
     ) -> Result<()> {
         let (session, request) = (driver.session, driver.request);
-        check_collections_and_keep_last(request)?;
+        refuse_invalid_request(request)?;
         let rules = match request.access {
             Some(_) => Some(Box::pin(access::read_rules_for_backup(session, server)).await?),
             None => None,
         };
         let run = match named {
             NamedBy::Run(run) => Some(Run::resume_or_start(driver, server, Some(run)).await?),
-            _ if request.forms_run() && !session.is_dry_run => {
+            _ if request.is_executed_as_run() && !session.is_dry_run => {
                 Some(Run::resume_or_start(driver, server, None).await?)
             }
             _ => None,
@@ -216,12 +221,12 @@ impl Caller {
         let (mut recorders, new) = (Vec::new(), &NewArchives::default());
         for mut recorder in run
             .iter()
-            .flat_map(|run| RunRecorder::for_each_destination(request, &run.state, new))
+            .flat_map(|run| RunRecorder::one_per_destination(request, &run.state, new))
         {
             match recorder.record_start(session, outcomes) {
                 Ok(()) => recorders.push(recorder),
                 Err(error) => {
-                    outcomes.add(&*session.reporter, "backup", Err(error));
+                    outcomes.add_job_result(&*session.reporter, "backup", Err(error));
                     waiting.clear();
                     break;
                 }
@@ -237,7 +242,7 @@ impl Caller {
         }
         for recorder in recorders {
             if let Err(error) = recorder.record_end(session, outcomes, rules.as_ref()) {
-                outcomes.add(&*session.reporter, "backup", Err(error));
+                outcomes.add_job_result(&*session.reporter, "backup", Err(error));
             }
         }
         if matches!(request.work, Work::Backup(_)) && !is_resumable_exit_code(outcomes.exit_code())
@@ -246,10 +251,12 @@ impl Caller {
             warn_if_shrunk_or_unencrypted(session, &archives.collect::<Vec<_>>(), new);
         }
         let marked = run.as_ref().map_or(Ok(()), |run| {
-            retention::mark_repeated_archives(session, &run.state)
+            retention::mark_extra_archives_of_run(session, &run.state)
         });
         match (marked, &request.work) {
-            (Err(error), _) => outcomes.add(&*session.reporter, "--keep-last", Err(error)),
+            (Err(error), _) => {
+                outcomes.add_job_result(&*session.reporter, "--keep-last", Err(error))
+            }
             (Ok(()), Work::Backup(all)) if !outcomes.is_interrupted() => {
                 retention::apply_retention(session, all, outcomes).await;
             }
@@ -300,7 +307,7 @@ impl Caller {
                 None => false,
             };
             let outcome =
-                outcome.map_err(|error| checkpoint::explain_lost_ownership(session, error));
+                outcome.map_err(|error| checkpoint::prefer_lost_ownership_error(session, error));
             let is_last = is_last || checkpoint::lost_ownership_error(session).is_some();
             let has_vanished = deleted_collections::was_deleted_during_backup(
                 &driver,
@@ -319,7 +326,7 @@ impl Caller {
             if has_vanished {
                 vanished.push((number, outcome));
             } else {
-                outcomes.add(&*session.reporter, names[number].as_str(), outcome);
+                outcomes.add_job_result(&*session.reporter, names[number].as_str(), outcome);
             }
             if is_last
                 || outcomes.is_interrupted()
@@ -356,7 +363,7 @@ impl Caller {
 
 /// Refuses a request without collections, and one with `--keep-last` but without `--verify`, which would delete
 /// archives in favour of an unverified one.
-fn check_collections_and_keep_last(request: &Request) -> Result<()> {
+fn refuse_invalid_request(request: &Request) -> Result<()> {
     let message = match &request.work {
         work if work.collections_with_own_job().is_empty() => "no collection was named",
         Work::Backup(all) if all.iter().any(|it| it.keep_last.is_some() && !it.verify) => {
@@ -400,7 +407,7 @@ async fn run_collection_job(
             } else {
                 FollowUpBackup::IfOld
             };
-            let storage = options.open_shared_storage(driver.session, places)?;
+            let storage = options.open_destination_reusing_connections(driver.session, places)?;
             let error =
                 match backup::back_up(driver, server, &options, storage.clone(), follow).await {
                     Ok(outcome) => return Ok(outcome),

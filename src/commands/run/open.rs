@@ -29,7 +29,7 @@ use crate::commands::session::{Outcome, Session, Unfinished, with_resume_hint};
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::{JobId, JobKind};
-use crate::journal::checkpoint::Hold;
+use crate::journal::checkpoint::LogOwnership;
 use crate::journal::{IndexEntry, Listed, RunFolder, State};
 use crate::model::CollectionName;
 use crate::printed;
@@ -43,7 +43,7 @@ pub(super) struct Run<'a> {
     client: Arc<Client>,
     /// The identities of the confirmed collections, for a clear that is resumed by its id.
     confirmed: Option<ConfirmedCollections>,
-    _hold: Option<Hold>,
+    _hold: Option<LogOwnership>,
 }
 
 impl<'a> Run<'a> {
@@ -63,7 +63,7 @@ impl<'a> Run<'a> {
         );
         let key = match named {
             Some(run) => run.key.clone(),
-            None => key_with_cluster_label(driver, key, &options)?,
+            None => run_key_with_cluster_label(driver, key, &options)?,
         };
         named.map_or(Ok(()), |run| {
             check_server_address_matches(session, run, &address)
@@ -86,12 +86,14 @@ impl<'a> Run<'a> {
         let confirmed = match named {
             _ if !is_clear => None,
             Some(run) => Some(ConfirmedCollections::read(session, &run.id)?),
-            None => Some(ConfirmedCollections::identify_on_server(session, &client, &names).await?),
+            None => Some(
+                ConfirmedCollections::read_identities_from_server(session, &client, &names).await?,
+            ),
         };
         let (repeats_after, started, folder) = match continued {
             Some((folder, run)) => (run.repeats_after, run.started, folder),
             None => (
-                time_since_first_restart(session, &key, &options)?,
+                age_of_restart_loop(session, &key, &options)?,
                 Timestamp::now(),
                 session.state.create_run(&key)?,
             ),
@@ -202,7 +204,7 @@ impl<'a> Run<'a> {
                 backup::complete_killed_backup_records(session, &storage, job);
             }
             let still_holds = match &driver.request.work {
-                Work::Backup(all) => is_backup_still_valid(session, &all[number], job)?,
+                Work::Backup(all) => can_reuse_finished_backup(session, &all[number], job)?,
                 Work::Clear(all) => is_clear_already_done(driver, &all[number], job)?,
                 Work::Drill(_) => job.exit_code == Some(0),
                 // A typed command repairs again, because the indexes may have lost objects since the job ended.
@@ -230,7 +232,7 @@ impl<'a> Run<'a> {
                 },
                 ..Outcome::default()
             };
-            outcomes.add(&*session.reporter, name, Ok(outcome));
+            outcomes.add_job_result(&*session.reporter, name, Ok(outcome));
         }
         due.sort_unstable();
         Ok(due.into_iter().map(|(_, number)| number).collect())
@@ -247,7 +249,7 @@ impl<'a> Run<'a> {
             return self.folder.remove();
         }
         if !is_resumable_exit_code(code) {
-            outcomes.mention_finished_in_error();
+            outcomes.add_finished_collections_to_error();
         }
         let has_job = |name: &str| {
             self.state
@@ -279,7 +281,7 @@ async fn take_over_run_log(
     driver: &Driver<'_>,
     key: &str,
     options: Option<&String>,
-) -> Result<Option<Hold>> {
+) -> Result<Option<LogOwnership>> {
     let session = driver.session;
     let Some(checkpoint) = session.state.checkpoint() else {
         return Ok(None);
@@ -311,7 +313,7 @@ fn recent_runs_with_key(session: &Session, key: &str) -> Result<Vec<RunState>> {
         runs.extend((run.key == key).then_some(run));
         None
     })?;
-    let settled = jobs.run_index.find_ids_by_term(key)?;
+    let settled = jobs.run_index.finished_ids_with_search_term(key)?;
     for run in settled.iter().filter_map(read).filter(|run| run.key == key) {
         let is_last = run.exit_code == Some(0) || time_since(run.started) > session.resume_within;
         runs.push(run);
@@ -354,15 +356,11 @@ fn run_to_continue(
 
 /// The time since the start of the restart loop that a new run belongs to, if any. A restart loop is a series of runs
 /// of one command that a scheduler starts again after each failure. Like a run, it lasts at most `--resume-within`.
-fn time_since_first_restart(
-    session: &Session,
-    key: &str,
-    options: &str,
-) -> Result<Option<Duration>> {
+fn age_of_restart_loop(session: &Session, key: &str, options: &str) -> Result<Option<Duration>> {
     let last = recent_runs_with_key(session, key)?.pop();
     let age = last
         .filter(|run| run.options == options)
-        .and_then(|run| run.time_since_first_restart());
+        .and_then(|run| run.age_of_restart_loop());
     Ok(age.filter(|it| *it <= session.resume_within))
 }
 
@@ -393,7 +391,7 @@ fn hash_of_command(request: &Request, address: &str) -> Result<String> {
 
 /// The `key` of a run with its cluster label mixed in, which keeps the runs of two clusters with one address apart. An
 /// unfinished run of an earlier release keeps its key.
-fn key_with_cluster_label(driver: &Driver<'_>, key: String, options: &str) -> Result<String> {
+fn run_key_with_cluster_label(driver: &Driver<'_>, key: String, options: &str) -> Result<String> {
     let label = match &driver.request.work {
         Work::Backup(all) => all.first().map_or("", |it| it.labels.cluster.as_str()),
         _ => "",
@@ -427,7 +425,11 @@ fn check_server_address_matches(session: &Session, run: &RunState, here: &str) -
 }
 
 /// True if a finished job has made the archive that is asked for, recently, and the archive is still there.
-fn is_backup_still_valid(session: &Session, options: &BackupOptions, job: &State) -> Result<bool> {
+fn can_reuse_finished_backup(
+    session: &Session,
+    options: &BackupOptions,
+    job: &State,
+) -> Result<bool> {
     let exists = |name: &str| options.open_destination_storage(session)?.exists(name);
     Ok(job.exit_code == Some(0)
         && job.spec.identity == backup::backup_job_identity(options)?

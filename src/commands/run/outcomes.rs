@@ -71,7 +71,7 @@ impl Outcomes {
     }
 
     /// Empty outcomes for a process that only plans a partitioned job or runs one of its shares.
-    pub(super) fn for_partition_step() -> Self {
+    pub(super) fn new_for_planning_or_share() -> Self {
         Outcomes {
             is_step: true,
             ..Outcomes::default()
@@ -80,7 +80,12 @@ impl Outcomes {
 
     /// Adds the result or the error of one job. The last error becomes the error of the command, and the error before
     /// it is then reported as a warning.
-    pub(crate) fn add(&mut self, reporter: &dyn Reporter, subject: &str, outcome: Result<Outcome>) {
+    pub(crate) fn add_job_result(
+        &mut self,
+        reporter: &dyn Reporter,
+        subject: &str,
+        outcome: Result<Outcome>,
+    ) {
         match outcome {
             Ok(outcome) => self.finished.push((subject.to_owned(), outcome)),
             Err(error) => {
@@ -101,12 +106,12 @@ impl Outcomes {
     /// the error's hint is always shown.
     pub(super) fn add_early_failure(&mut self, reporter: &dyn Reporter, part: &LeftOut) {
         self.left_out.insert(part.subject.clone());
-        self.add(reporter, &part.subject, Err(part.to_error()));
+        self.add_job_result(reporter, &part.subject, Err(part.to_error()));
     }
 
     /// Adds the names of the finished collections to the last error's text about what is kept. That text would
     /// otherwise speak only of the collection that has failed.
-    pub(super) fn mention_finished_in_error(&mut self) {
+    pub(super) fn add_finished_collections_to_error(&mut self) {
         let names: Vec<&str> = self.finished.iter().map(|(name, _)| &**name).collect();
         if let Some((subject, error)) = self.error.take_if(|_| !names.is_empty()) {
             let own = error.kept().map(|kept| format!("{kept} (`{subject}`); "));

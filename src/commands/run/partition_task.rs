@@ -10,7 +10,7 @@ use super::{Caller, NamedBy, Outcomes};
 use crate::commands::backup;
 use crate::commands::driver::Driver;
 use crate::commands::driver::checkpoint::{
-    server_checking_lease_before_writes, take_over_log, wait_for_previous_owner,
+    add_lease_check_to_server, take_over_log, wait_for_previous_owner,
 };
 use crate::commands::driver::partitioned::{PartitionedJobShares, whole_job_log_name};
 use crate::commands::live::identity::check_server_address_unchanged;
@@ -21,7 +21,7 @@ use crate::commands::session::{Outcome, Session, Unfinished, outcome_of_finished
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
-use crate::journal::checkpoint::{Hold, JobSnapshot};
+use crate::journal::checkpoint::{JobSnapshot, LogOwnership};
 use crate::journal::{Checkpoint, Flag, State};
 use crate::printed::{self, PrintedCommand, Verb};
 use crate::weaviate::Role;
@@ -45,7 +45,7 @@ enum WholeJobState {
     /// The whole job has already reached the point that this task was waiting for.
     Ready(Box<State>),
     /// This process now holds the whole job, and must itself bring the job to the point that it was waiting for.
-    Held(Hold),
+    Held(LogOwnership),
 }
 
 impl<'a> PartitionTask<'a> {
@@ -91,8 +91,8 @@ impl<'a> PartitionTask<'a> {
     pub async fn run(&self, outcomes: &mut Outcomes) -> Result<()> {
         let (session, task) = (self.session(), self.partition.task);
         outcomes.is_step = true;
-        server_checking_lease_before_writes(session, &self.caller.servers.main)?;
-        let whole = self.ensure_planned().await?;
+        add_lease_check_to_server(session, &self.caller.servers.main)?;
+        let whole = self.plan_or_wait_for_plan().await?;
         if whole.is_done {
             return match task {
                 Task::Share(_) => Err(self.already_finished_error(&whole)),
@@ -102,7 +102,7 @@ impl<'a> PartitionTask<'a> {
         let shares = PartitionedJobShares::of_job(self.checkpoint, &whole)?
             .ok_or_else(|| self.cancelled_error())?;
         let (seed, mut missing) = (
-            shares.snapshot_for_shares(),
+            shares.take_snapshot_of_whole_job(),
             shares.numbers_of_unfinished_shares()?,
         );
         let mut own = missing.clone();
@@ -135,7 +135,7 @@ impl<'a> PartitionTask<'a> {
             }
             Task::Rest | Task::Finish => {
                 outcomes.is_step = false;
-                self.explain_missing_shares(&shares, &missing)?;
+                self.print_status_of_missing_shares(&shares, &missing)?;
                 let message = format!("job {} is not finished: ", whole.job);
                 Err(Error::new(
                     Kind::Exhausted,
@@ -152,7 +152,7 @@ impl<'a> PartitionTask<'a> {
     }
 
     /// Says what the first missing shares are doing, or why they have stopped.
-    fn explain_missing_shares(
+    fn print_status_of_missing_shares(
         &self,
         shares: &PartitionedJobShares<'_>,
         missing: &[u32],
@@ -189,7 +189,7 @@ impl<'a> PartitionTask<'a> {
         let (session, log) = (self.session(), whole_job_log_name(&self.partition.run_id));
         let (mut pause, mut has_said) = (Duration::from_millis(100), false);
         loop {
-            self.checkpoint.restrict_to_log(&log)?;
+            self.checkpoint.switch_to_single_log(&log)?;
             match self.read_job_state()? {
                 Some(job) if is_ready(&job) => return Ok(WholeJobState::Ready(job.into())),
                 Some(job) => self.check_settings_match_job(&job)?,
@@ -216,7 +216,7 @@ impl<'a> PartitionTask<'a> {
     }
 
     /// Returns the state of the whole job once the job is planned. This task makes the plan if no other task has.
-    async fn ensure_planned(&self) -> Result<State> {
+    async fn plan_or_wait_for_plan(&self) -> Result<State> {
         let is_planned = |job: &State| PLANNED.is_in(job);
         match self
             .wait_for_whole_job(is_planned, "makes the plan")
@@ -224,7 +224,7 @@ impl<'a> PartitionTask<'a> {
         {
             WholeJobState::Ready(job) if job.is_done => Ok(*job),
             WholeJobState::Ready(job) => self.check_settings_match_job(&job).map(|()| *job),
-            WholeJobState::Held(_hold) => self.run_until_flag_is_set(&self.driver, &PLANNED).await,
+            WholeJobState::Held(_hold) => self.run_planning_or_share(&self.driver, &PLANNED).await,
         }
     }
 
@@ -268,8 +268,8 @@ impl<'a> PartitionTask<'a> {
 
     /// Runs the job of the current checkpoint log through one part of its work (the planning or a share), and returns
     /// the job's state. Fails unless the job then has the `flag` that marks this part as done.
-    async fn run_until_flag_is_set(&self, driver: &Driver<'_>, flag: &Flag) -> Result<State> {
-        let mut own = Outcomes::for_partition_step();
+    async fn run_planning_or_share(&self, driver: &Driver<'_>, flag: &Flag) -> Result<State> {
+        let mut own = Outcomes::new_for_planning_or_share();
         let driven = self.caller.run_jobs(driver, self.named, &mut own).await;
         let error = driven.err().or(own.error.map(|(_, error)| error));
         match self.read_job_state()? {
@@ -290,10 +290,10 @@ impl<'a> PartitionTask<'a> {
         seed: &JobSnapshot,
     ) -> Result<()> {
         let (session, log) = (self.session(), shares.checkpoint_log_name_of_share(index));
-        self.checkpoint.restrict_to_log(&log)?;
+        self.checkpoint.switch_to_single_log(&log)?;
         let hold = take_over_log(session, self.checkpoint, &log).await?;
         if self.read_job_state()?.is_none() {
-            shares.begin_share(index, seed)?;
+            shares.start_share_from_snapshot(index, seed)?;
         }
         self.print_note(&format!("this is share {index} of {}", shares.count));
         // The rate is that of the whole job; the memory is that of this machine.
@@ -304,7 +304,7 @@ impl<'a> PartitionTask<'a> {
             session: &own,
             ..self.driver.clone()
         };
-        let job = self.run_until_flag_is_set(&driver, &SHARE_DONE).await?.job;
+        let job = self.run_planning_or_share(&driver, &SHARE_DONE).await?.job;
         if let Some(owed) = session.state.obligations_of(&job)?.first() {
             let message = format!("share {index} has not undone a temporary change: {owed}");
             return Err(Error::new(Kind::Exhausted, message).with_hint("run this task again"));
@@ -368,7 +368,7 @@ impl<'a> PartitionTask<'a> {
             archive,
             ..outcome_of_finished_job(session, job)?
         };
-        outcomes.add(&*session.reporter, job.collection(), Ok(outcome));
+        outcomes.add_job_result(&*session.reporter, job.collection(), Ok(outcome));
         Ok(())
     }
 

@@ -23,7 +23,7 @@ pub(super) fn update_catalogues(session: &Session, work: &Work, new: &NewArchive
     };
     let session = session.with_short_retries();
     for options in BTreeMap::from_iter(all.iter().map(|it| (&it.destination, it))).values() {
-        let storage = options.open_shared_storage(&session, &new.places);
+        let storage = options.open_destination_reusing_connections(&session, &new.places);
         if let Err(error) = storage.and_then(|it| new.write_to_catalogue(&*it)) {
             session.warn(&format!(
                 "the new archives are not in the catalogue: {error}"
@@ -43,7 +43,7 @@ pub(super) struct RunRecorder<'a> {
 
 impl<'a> RunRecorder<'a> {
     /// One recorder for each destination of a backup; none for other verbs, and for a pipe.
-    pub fn for_each_destination(
+    pub fn one_per_destination(
         request: &'a Request,
         run: &RunState,
         new: &'a NewArchives,
@@ -58,7 +58,7 @@ impl<'a> RunRecorder<'a> {
         let mut by_place: BTreeMap<(&Path, &str), RunRecorder<'a>> = BTreeMap::new();
         for options in all.iter().filter(|it| it.delivery.is_none()) {
             let place = (options.destination.as_path(), &*options.labels.cluster);
-            let cluster = options.labels.label_or_address(&run.address);
+            let cluster = options.labels.cluster_label_or_address(&run.address);
             let record = || RunRecord::new(run.id.as_str(), run.started, cluster, selector.clone());
             let RunRecorder { record, .. } = by_place.entry(place).or_insert_with(|| RunRecorder {
                 options,
@@ -130,7 +130,7 @@ impl<'a> RunRecorder<'a> {
     ) -> Result<()> {
         let storage = self
             .options
-            .open_shared_storage(session, &self.new.places)?;
+            .open_destination_reusing_connections(session, &self.new.places)?;
         let archives = outcomes.finished();
         let archives: BTreeMap<&str, &Path> = archives
             .filter_map(|(name, outcome)| Some((name, outcome.archive.as_deref()?)))
@@ -157,7 +157,7 @@ impl<'a> RunRecorder<'a> {
             }
         }
         if let Some(rules) = rules {
-            losses::mark_and_warn_of_losses(session, &*storage, &self.record, rules)?;
+            losses::mark_and_warn_lost_access(session, &*storage, &self.record, rules)?;
             let encrypt_to = self.options.encrypt_to.as_ref();
             stored::write_rules_of_run(&mut self.record, &*storage, rules, encrypt_to)?;
         }

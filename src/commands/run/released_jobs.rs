@@ -24,7 +24,7 @@ use crate::model::{CollectionName, Definition, IdSet};
 /// The verb and the options of `job`, rebuilt from its state. The caller adds the options that its notes record, as for
 /// every job.
 pub(in crate::commands) fn rebuild_job_options(jobs: &StateDir, job: &State) -> Result<Work> {
-    let (identity, subset) = (&job.spec.identity, rebuild_subset(jobs, job)?);
+    let (identity, subset) = (&job.spec.identity, rebuild_object_selection(jobs, job)?);
     Ok(match identity.kind {
         JobKind::Backup => Work::Backup(vec![rebuild_backup_options(identity, subset)?]),
         JobKind::Restore => Work::Restore(rebuild_restore_options(jobs, job, &subset)?),
@@ -34,9 +34,9 @@ pub(in crate::commands) fn rebuild_job_options(jobs: &StateDir, job: &State) -> 
 }
 
 /// Rebuilds the `--where`, `--ids` and `--property` of `job` from its identity and its stored ids.
-fn rebuild_subset(jobs: &StateDir, job: &State) -> Result<Subset> {
+fn rebuild_object_selection(jobs: &StateDir, job: &State) -> Result<Subset> {
     let identity = &job.spec.identity;
-    let ids = identity.setting(Identity::IDS).map(|_| {
+    let ids = identity.setting_value(Identity::IDS).map(|_| {
         let ids = jobs
             .ids_of(&job.job)?
             .as_deref()
@@ -54,7 +54,7 @@ fn rebuild_subset(jobs: &StateDir, job: &State) -> Result<Subset> {
 }
 
 fn rebuild_inactive_tenant_option(identity: &Identity) -> Inactive {
-    match identity.setting("inactive tenants") {
+    match identity.setting_value("inactive tenants") {
         None => Inactive::Refuse,
         Some("activated" | "woken") => Inactive::Activate,
         Some(_) => Inactive::Skip,
@@ -62,7 +62,7 @@ fn rebuild_inactive_tenant_option(identity: &Identity) -> Inactive {
 }
 
 fn rebuild_backup_options(identity: &Identity, subset: Subset) -> Result<BackupOptions> {
-    let text = |name: &str| identity.setting(name).unwrap_or_default().to_owned();
+    let text = |name: &str| identity.setting_value(name).unwrap_or_default().to_owned();
     Ok(BackupOptions {
         format: Format::parse(&identity.format)?,
         codec: Codec::parse(&identity.compression)?,
@@ -71,8 +71,10 @@ fn rebuild_backup_options(identity: &Identity, subset: Subset) -> Result<BackupO
         tenants: identity.tenants.clone(),
         inactive: rebuild_inactive_tenant_option(identity),
         subset,
-        is_group_readable: identity.setting("readers").is_some(),
-        block_writes: identity.setting("writes").map(|_| BlockedUntil::Read(None)),
+        is_group_readable: identity.setting_value("readers").is_some(),
+        block_writes: identity
+            .setting_value("writes")
+            .map(|_| BlockedUntil::Read(None)),
         labels: Labels {
             tags: text("tags")
                 .split_terminator(',')
@@ -99,7 +101,7 @@ fn rebuild_restore_options(
 ) -> Result<Vec<RestoreOptions>> {
     let identity = &job.spec.identity;
     let archives = match Note::<String>::named("archives").of(job)? {
-        Some(archives) => decode(&archives)?,
+        Some(archives) => parse_recorded_json(&archives)?,
         None => vec![NamedArchive {
             archive: PathBuf::from(&identity.source),
             name: Some(identity.target.clone())
@@ -107,13 +109,13 @@ fn rebuild_restore_options(
         }],
     };
     let reading: Reading = identity
-        .setting("reading")
-        .map(decode)
+        .setting_value("reading")
+        .map(parse_recorded_json)
         .transpose()?
         .unwrap_or_default();
     // The changed definitions are recorded, not the user's changes.
     let changed = jobs.read_about(&job.job, "definition.json")?;
-    let mut definitions = match changed.filter(|_| identity.setting("definition").is_some()) {
+    let mut definitions = match changed.filter(|_| identity.setting_value("definition").is_some()) {
         Some(text) => {
             decode_definitions(String::from_utf8_lossy(&text).into(), identity)?.into_iter()
         }
@@ -129,7 +131,7 @@ fn rebuild_restore_options(
             name: name.as_deref().map(CollectionName::parse).transpose()?,
             skip_data: !identity.with_data,
             skip_vectors: !identity.with_vectors,
-            skip_references: identity.setting("references").is_some(),
+            skip_references: identity.setting_value("references").is_some(),
             tenants: identity.tenants.clone(),
             subset: subset.clone(),
             merge: identity.merge,
@@ -159,10 +161,10 @@ fn rebuild_copy_options(identity: &Identity, subset: &Subset) -> Result<Vec<Copy
             inactive: rebuild_inactive_tenant_option(identity),
             subset: subset.clone(),
             skip_vectors: !identity.with_vectors,
-            skip_references: identity.setting("references").is_some(),
+            skip_references: identity.setting_value("references").is_some(),
             merge: identity.merge,
             on_conflict: identity.conflict,
-            reshape_hash: identity.setting("definition").map(str::to_owned),
+            reshape_hash: identity.setting_value("definition").map(str::to_owned),
             ..CopyOptions::new(
                 CollectionName::parse(source)?,
                 CollectionName::parse(target)?,
@@ -181,26 +183,26 @@ fn rebuild_copy_options(identity: &Identity, subset: &Subset) -> Result<Vec<Copy
 /// was created.
 fn rebuild_clear_options(identity: &Identity, subset: Subset) -> Result<ClearOptions> {
     Ok(ClearOptions {
-        delete_schema: identity.setting("definition").is_some(),
+        delete_schema: identity.setting_value("definition").is_some(),
         method: identity
-            .setting("method")
+            .setting_value("method")
             .map_or(Ok(ClearMethod::Auto), ClearMethod::parse)?,
         tenants: identity.tenants.clone(),
         subset,
-        inactive: match identity.setting("inactive tenants") {
+        inactive: match identity.setting_value("inactive tenants") {
             None => ClearInactive::Refuse,
             Some("activated") => ClearInactive::Activate,
             Some("left as they are") => ClearInactive::Skip,
             Some(_) => ClearInactive::Delete,
         },
-        with_new: identity.setting("new objects").is_some(),
-        block_writes: identity.setting("writes").is_some(),
+        with_new: identity.setting_value("new objects").is_some(),
+        block_writes: identity.setting_value("writes").is_some(),
         ..ClearOptions::new(CollectionName::parse(&identity.source)?)
     })
 }
 
 /// Parses JSON that a job has recorded about its archives. Invalid JSON is reported as a damaged job.
-fn decode<T: DeserializeOwned>(text: &str) -> Result<T> {
+fn parse_recorded_json<T: DeserializeOwned>(text: &str) -> Result<T> {
     serde_json::from_str(text).map_err(|cause| {
         damaged_job_error("the job's record of its archives is damaged").with_cause(cause)
     })

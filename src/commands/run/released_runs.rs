@@ -8,14 +8,14 @@ use crate::job::{Identity, JobKind};
 use crate::journal::StateDir;
 
 /// True if a backup of this server without a label is unfinished.
-pub(crate) fn has_unlabelled_backup(jobs: &StateDir, address: &str) -> Result<bool> {
+pub(crate) fn has_unfinished_unlabelled_backup(jobs: &StateDir, address: &str) -> Result<bool> {
     let listed = jobs.jobs_with_work_left()?;
     let has_job = listed.iter().flat_map(|it| &it.state).any(|job| {
         let identity = &job.spec.identity;
         !job.is_done
             && identity.kind == JobKind::Backup
             && job.address.as_deref() == Some(address)
-            && identity.setting(Identity::CLUSTER_LABEL).is_none()
+            && identity.setting_value(Identity::CLUSTER_LABEL).is_none()
     });
     let is_unlabelled = |run: &RunState| {
         let request = Request::load(&jobs.run_folder_path(&run.id), |name| {

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::{Outcomes, is_verdict_exit_code};
 use crate::catalog::split_collection_from_archive_name;
-use crate::commands::backup::alias::requested_collection_name;
+use crate::commands::backup::alias::requested_alias_or_collection;
 use crate::commands::request::{LeftOut, Request, RestoreOptions, Work};
 use crate::error::Error;
 use crate::job::{JobId, Verdict};
@@ -36,7 +36,7 @@ pub struct CollectionResult {
 
 impl CollectionResult {
     /// The result for a collection that needs no job, because the earlier `job` has restored it from this archive.
-    pub(crate) fn already_restored(request: &RestoreOptions, job: &JobId) -> Self {
+    pub(crate) fn for_already_restored_collection(request: &RestoreOptions, job: &JobId) -> Self {
         CollectionResult {
             collection: restore_target_name(request),
             exit_code: Some(Verdict::Complete.exit_code()),
@@ -72,7 +72,7 @@ impl Outcomes {
         states.retain(|job| job.spec.identity.kind == request.work.kind());
         let mut all = match &request.work {
             Work::Restore(_) | Work::Copy(_) => {
-                self.results_of_targets(&request.work, jobs, states.last())
+                self.results_of_target_collections(&request.work, jobs, states.last())
             }
             work => {
                 let names = work
@@ -83,7 +83,7 @@ impl Outcomes {
                 Vec::from_iter(names.map(|name| {
                     let job = states
                         .iter()
-                        .rfind(|job| requested_collection_name(job) == name);
+                        .rfind(|job| requested_alias_or_collection(job) == name);
                     self.result_of_collection_job(name, jobs, job)
                 }))
             }
@@ -131,7 +131,7 @@ impl Outcomes {
     }
 
     /// The results for the collections that one restore or copy writes.
-    fn results_of_targets(
+    fn results_of_target_collections(
         &self,
         work: &Work,
         jobs: &StateDir,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::commands::backup::alias::requested_collection_name;
+use crate::commands::backup::alias::requested_alias_or_collection;
 use crate::commands::run::outcomes::is_resumable_exit_code;
 use crate::commands::session::notes::{RUN, time_since};
 use crate::error::{Error, Kind, Result};
@@ -88,7 +88,7 @@ impl RunState {
 
     /// True if the job belongs to this run.
     pub fn has(&self, job: &State) -> bool {
-        let own = requested_collection_name(job);
+        let own = requested_alias_or_collection(job);
         self.has_started_job(job) && self.collections.iter().any(|name| name == own)
     }
 
@@ -111,7 +111,7 @@ impl RunState {
         collection: &str,
     ) -> Option<&'a State> {
         let is_for = |job: &&State| {
-            job.spec.identity.kind == self.kind && requested_collection_name(job) == collection
+            job.spec.identity.kind == self.kind && requested_alias_or_collection(job) == collection
         };
         let states = jobs.iter().filter_map(|job| job.state.as_ref().ok());
         states
@@ -133,7 +133,7 @@ impl RunState {
 
     /// The time since the start of the first run of a restart loop, if a command that starts now counts as a restart of
     /// this outdated run. A restart loop is a series of runs that a scheduler starts again after each failure.
-    pub(super) fn time_since_first_restart(&self) -> Option<Duration> {
+    pub(super) fn age_of_restart_loop(&self) -> Option<Duration> {
         let age = time_since(self.started);
         let is_restart =
             self.is_old_failed_backup() && age.saturating_sub(self.lasted?) <= RESTARTS_WITHIN;

@@ -194,7 +194,7 @@ impl ObjectSizeSample {
         };
         let lane = Lane::alone(bounds);
         let page = source.fetch(&lane, &lane.cursor, SAMPLE_LIMITS).await?;
-        let mut lines = spelling.line_writer();
+        let mut lines = spelling.new_line_writer();
         page.objects.walk(&mut lines)?;
         let text = lines.0.text();
         Ok(ObjectSizeSample {
@@ -234,7 +234,7 @@ impl ObjectSizeSample {
 
 impl SampleEncoding {
     /// Creates a writer that turns objects into text of about the size that they have in this format.
-    fn line_writer(self) -> SampleLineWriter {
+    fn new_line_writer(self) -> SampleLineWriter {
         let (vectors, framing) = match self.format {
             Format::Json => (Vectors::Decimal, Framing::Array),
             // Parquet columns take about as much space as compressed lines.

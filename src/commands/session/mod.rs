@@ -175,7 +175,7 @@ impl Session {
 
     /// The retry policy for the first contact with a server. Commands that change nothing wait only briefly, because
     /// the address may be wrong; `--wait-for-server` overrides that.
-    pub(super) fn first_contact_policy(&self) -> Policy {
+    pub(super) fn first_contact_retry_policy(&self) -> Policy {
         let policy = &self.policy;
         let patience = match (policy.wait_for_server, self.first_contact_timeout()) {
             (Some(asked), _) => (!asked.is_zero()).then_some(asked),
@@ -307,7 +307,7 @@ impl Session {
         let context = self.context();
         let is_own = part.map(|part| move |lane| part.owns_lane(lane));
         let own = is_own.as_ref().map(|it| it as _);
-        let outcome = Box::pin(engine::run_job_or_lanes(
+        let outcome = Box::pin(engine::run_whole_job_or_share(
             verb,
             (folder.clone(), opened),
             &context,
@@ -324,7 +324,7 @@ impl Session {
             Ok(Some(summary)) => {
                 self.reporter.notice(Notice::Judged(folder.id(), &summary));
                 let kept = "the work is done, but the report of the job may be missing";
-                report::replace_journal_with_report(&folder, &summary)
+                report::write_report_and_delete_journal(&folder, &summary)
                     .map_err(|error| error.with_kept(kept))?;
                 self.reporter.event(&Event::Finished {
                     job: folder.id(),

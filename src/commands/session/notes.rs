@@ -67,7 +67,7 @@ pub(in crate::commands) const SYNC: &str = "sync";
 
 /// True if the job is a copy with `--sync`, whose targets are standbys.
 pub(in crate::commands) fn is_sync_job(state: &State) -> bool {
-    state.spec.identity.setting(SYNC).is_some()
+    state.spec.identity.setting_value(SYNC).is_some()
 }
 
 /// Set if a merging job has recorded every object that it has written, in all its attempts, so that it can tell its own

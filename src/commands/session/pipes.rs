@@ -22,7 +22,7 @@ const UNUSED_FILE_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 /// Copies an archive from `input` into the state directory. The same archive always gets the same path, so that its job
 /// can be resumed with the same command.
 pub fn receive(session: &Session, input: &mut dyn Read) -> Result<PathBuf> {
-    let folder = prepare_pipes_folder(session)?;
+    let folder = create_and_tidy_pipes_folder(session)?;
     session.state.check_space()?;
     let unfinished = folder.join(format!("copy-{}", JobId::random()));
     let hash = copy_to_file_and_hash(input, &unfinished).inspect_err(|_| {
@@ -89,7 +89,7 @@ impl Delivery {
     }
 
     /// Passes the next bytes of the streamed archive to the receiver, on a thread that may block.
-    pub(crate) async fn send(&self, bytes: Vec<u8>) -> Result<()> {
+    pub(crate) async fn send_archive_bytes(&self, bytes: Vec<u8>) -> Result<()> {
         let deliver = self.0.clone();
         let sent = tokio::task::spawn_blocking(move || deliver(&bytes)).await;
         sent.unwrap_or_else(|cause| Err(io::Error::other(cause)))
@@ -107,7 +107,7 @@ pub fn outgoing(session: &Session) -> Result<PathBuf> {
     if session.is_dry_run {
         return Ok(session.state.pipes().join(name));
     }
-    let folder = prepare_pipes_folder(session)?.join(name);
+    let folder = create_and_tidy_pipes_folder(session)?.join(name);
     disk::make_folders(&folder).doing(|| format!("cannot create `{}`", folder.display()))?;
     Ok(folder)
 }
@@ -127,7 +127,7 @@ pub fn release(session: &Session, folder: &Path) -> Result<()> {
 
 /// Creates the folder of the state directory that holds the archives from standard input and for standard output, and
 /// returns its path. Also deletes the old entries that killed commands have left there and that no job needs.
-fn prepare_pipes_folder(session: &Session) -> Result<PathBuf> {
+fn create_and_tidy_pipes_folder(session: &Session) -> Result<PathBuf> {
     let folder = session.state.pipes();
     let doing = || format!("cannot create `{}`", folder.display());
     disk::make_folders(&folder).doing(doing)?;

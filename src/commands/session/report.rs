@@ -133,7 +133,7 @@ pub(in crate::commands) fn add_archive_details_to_report(
         .collect();
     let told = json!({"count": rejects.count, "first": rejects.first, "by_reason": by_reason});
     add("rejects", told);
-    add("not_restored", not_restored_json(account));
+    add("not_restored", unrestorable_items_json(account));
     let archive = json!({
         "objects": account.objects,
         "unreadable": integrity.map(|integrity| integrity.rejected),
@@ -209,7 +209,7 @@ pub(in crate::commands) const TIMES_NOT_RESTORED: &str =
     "creation and update times: the server sets new ones; the archive keeps the old ones";
 
 /// The `not_restored` member of a job's report: a list of sentences on what a restore does not bring back.
-fn not_restored_json(account: &ArchiveDetails<'_>) -> Value {
+fn unrestorable_items_json(account: &ArchiveDetails<'_>) -> Value {
     let mut lost = vec![json!(TIMES_NOT_RESTORED)];
     lost.extend(account.left_out.iter().map(|left_out| json!(left_out)));
     lost.into()
@@ -228,16 +228,16 @@ pub(in crate::commands) fn write_report_of_unfinished_job(
         tally: state.tally,
         notes: vec![error.message().to_owned()],
     };
-    folder.write_report(&basic_report_text(folder, &state, &summary))?;
+    folder.write_report(&basic_report_json(folder, &state, &summary))?;
     add_to_report(folder, "exit_code", error.kind().exit_code())?;
     add_to_report(folder, "collections", collections)
 }
 
 /// Writes the report of a job that is done, and then deletes the job's journal.
-pub(super) fn replace_journal_with_report(folder: &JobFolder, summary: &Summary) -> Result<()> {
+pub(super) fn write_report_and_delete_journal(folder: &JobFolder, summary: &Summary) -> Result<()> {
     // A clear that re-creates the collection has no batches; only its summary has the counts.
     let state = folder.update_state(|state| state.tally = summary.tally)?;
-    folder.write_report(&basic_report_text(folder, &state, summary))?;
+    folder.write_report(&basic_report_json(folder, &state, summary))?;
     folder.delete_journal()
 }
 
@@ -256,7 +256,7 @@ pub(in crate::commands) fn read_summary_of_finished_job(folder: &JobFolder) -> R
         let Phase::Done(summary) = folder.open_store()?.job.phase else {
             return Err(damaged());
         };
-        return replace_journal_with_report(folder, &summary).map(|()| summary);
+        return write_report_and_delete_journal(folder, &summary).map(|()| summary);
     };
     let report: StoredReport =
         serde_json::from_str(&text).map_err(|cause| damaged().with_cause(cause))?;
@@ -271,7 +271,7 @@ pub(in crate::commands) fn read_summary_of_finished_job(folder: &JobFolder) -> R
 }
 
 /// The JSON text of the basic report that every kind of job writes. Each command adds its own members afterwards.
-fn basic_report_text(folder: &JobFolder, state: &State, summary: &Summary) -> String {
+fn basic_report_json(folder: &JobFolder, state: &State, summary: &Summary) -> String {
     let mut report = json!({
         "version": 1,
         "job": state.job,
@@ -291,7 +291,7 @@ fn basic_report_text(folder: &JobFolder, state: &State, summary: &Summary) -> St
         "notes": summary.notes,
         "archives": state.archives,
     });
-    for (name, value) in History::read(folder.path(), state).report_json_members(false) {
+    for (name, value) in History::read(folder.path(), state).json_members_for_report(false) {
         report[name] = value;
     }
     format!("{report:#}\n")

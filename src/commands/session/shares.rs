@@ -70,7 +70,7 @@ impl PartOfPartitionedJob {
 
 /// For a partitioned job that is being planned, returns the total number of lanes for its `objects`, and the number of
 /// shares. `None` if the job is not partitioned or is already planned.
-pub(in crate::commands) fn planned_lanes_and_shares(
+pub(in crate::commands) fn choose_lane_and_share_counts(
     state: &State,
     tuning: &Tuning,
     objects: u64,

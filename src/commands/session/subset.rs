@@ -40,7 +40,7 @@ impl Subset {
 
     /// Checks the selected properties and the filter against the definition of a collection, and returns the
     /// `Selection` that applies them to pages of objects.
-    pub(crate) fn selection_for_schema(&self, definition: &Definition) -> Result<Selection> {
+    pub(crate) fn to_checked_selection(&self, definition: &Definition) -> Result<Selection> {
         self.check_selected_properties_against_schema(definition)?;
         let filter = self.filter.as_ref().map(|text| {
             let filter = Filter::new(text, definition);
@@ -138,13 +138,13 @@ impl Subset {
     /// Adds the selection and its number of objects to the plan that the user sees. The job reads `all` objects, and
     /// `selected` is the number of those that match, if they were counted.
     pub(crate) fn add_selection_to_plan(&self, plan: &mut Plan, all: u64, selected: Option<u64>) {
-        self.add_partial_count_to_plan(plan, all, selected, 0);
+        self.add_object_count_to_plan(plan, all, selected, 0);
     }
 
     /// Adds the selection and its number of objects to the plan of a job that also handles `uncounted` inactive
     /// tenants, whose objects the server does not count. The job reads `all` other objects, and `selected` is the
     /// number of those that match, if they were counted.
-    pub(crate) fn add_partial_count_to_plan(
+    pub(crate) fn add_object_count_to_plan(
         &self,
         plan: &mut Plan,
         all: u64,

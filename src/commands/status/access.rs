@@ -34,14 +34,14 @@ impl StatusContext<'_> {
             let is_last = last.is_some_and(|it| it.id == run.id) && !run.is_access_settled();
             is_last || run.cluster == self.choice.server && run.has_vanished_access()
         });
-        let saved = watched.map(|run| (run, stored::summarise_access(run, storage)));
+        let saved = watched.map(|run| (run, stored::access_summary_of_run(run, storage)));
         let saved =
             Vec::from_iter(saved.filter(|it| it.1.as_ref().is_none_or(|it| !it.is_empty())));
         if saved.is_empty() {
             return Vec::new();
         }
         let mut findings = Vec::new();
-        let present = access::read_server_rules(session, client).await;
+        let present = access::check_version_and_read_rules(session, client).await;
         if let Err(error) = &present {
             findings.push(Finding::neutral_note(
                 "roles",
@@ -57,7 +57,7 @@ impl StatusContext<'_> {
                 findings.push(Finding::problem(
                     "roles",
                     message,
-                    vanished_access_remedy(run, storage, summary.is_some()),
+                    remedy_for_vanished_roles(run, storage, summary.is_some()),
                 ));
             } else if summary.is_none() && present.is_ok() {
                 findings.push(Finding::neutral_note(
@@ -73,9 +73,9 @@ impl StatusContext<'_> {
 /// The remedy for the vanished roles and users of the backup `run`: one command that restores them, and one that
 /// accepts their loss. If the saved roles and users are not readable, `status` cannot see that they are back, so only
 /// the second command ends the problem.
-fn vanished_access_remedy(run: &RunRecord, storage: &dyn Storage, is_readable: bool) -> String {
+fn remedy_for_vanished_roles(run: &RunRecord, storage: &dyn Storage, is_readable: bool) -> String {
     let restore =
-        losses::access_restore_command(run, storage, losses::access_restore_flags(run, storage));
+        losses::access_restore_command(run, storage, losses::flags_to_restore_access(run, storage));
     let accept = losses::accept_loss_command(run, storage);
     if is_readable {
         return format!("`{restore}`; or, if the loss is intended, `{accept}`");

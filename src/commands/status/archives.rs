@@ -21,18 +21,18 @@ impl StatusContext<'_> {
     /// drills. A loss is listed before any advice to make a backup, because that backup would save the damaged state.
     pub fn destination_findings(&self) -> Vec<Finding> {
         let checked = self.backup_freshness_by_collection();
-        let mut expected = self.names_needing_backup();
+        let mut expected = self.collections_expected_in_backups();
         let (mut all, to_restore) = self.find_losses_since_backup();
         all.extend(self.deleted_collection_problems());
         all.extend(self.loss_between_archives_problems());
-        all.extend(self.held_back_collection_problems(&all));
+        all.extend(self.problems_for_unrestored_collections(&all));
         // Awaited tenants come first: their command adds all tenants at once, which may also undo the other losses.
         all.splice(..0, self.awaited_tenant_problems());
         keep_only_last_backup_advice(&mut all);
         all.extend(self.vanished_tenants_note(&all));
         let obstacles = [
             self.restore_obstacle_findings(&expected),
-            self.unsaved_alias_target_problems(&expected),
+            self.problems_for_unsaved_alias_targets(&expected),
         ]
         .concat();
         expected.retain(|it| !self.is_target_of_unfinished_job(it) && !to_restore.contains(it));

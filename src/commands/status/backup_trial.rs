@@ -100,7 +100,7 @@ impl BackupTrial {
         // The note is only advice, and a failure to list tenants shows in the check of the permissions.
         let inactive = count_inactive_tenants(&client).await.unwrap_or(0);
         self.findings.extend(many_inactive_tenants_note(inactive));
-        let rules = access::read_server_rules(session, &client).await;
+        let rules = access::check_version_and_read_rules(session, &client).await;
         self.reads_access = rules.is_ok();
         let roles = match rules {
             Ok(_) => Finding::good_news("roles", "can be backed up"),

@@ -51,7 +51,7 @@ impl<'a> StatusContext<'a> {
 
     /// The names of the collections and aliases that the next backup should save, and which therefore need a recent
     /// archive. If the server could not be read, the archives say which collections exist.
-    pub fn names_needing_backup(&self) -> BTreeSet<String> {
+    pub fn collections_expected_in_backups(&self) -> BTreeSet<String> {
         let selector = &self.request.selector;
         let mut all = self.explicitly_named_collections();
         match self.server {

@@ -19,7 +19,7 @@ const ONLY_CHANGED: &str = "365d";
 
 impl StatusContext<'_> {
     /// Makes a suggested `backup` read the inactive tenants that are due, whatever the profile says about them.
-    pub fn add_due_tenant_flags(&self, backup: PrintedCommand) -> PrintedCommand {
+    pub fn make_backup_read_due_tenants(&self, backup: PrintedCommand) -> PrintedCommand {
         self.add_activate_every_flag(backup, ONLY_CHANGED)
     }
 
@@ -37,13 +37,13 @@ impl StatusContext<'_> {
     pub fn backup_command_for_due_tenants(&self) -> String {
         format!(
             "`{}`",
-            self.add_due_tenant_flags(self.suggested_backup_command())
+            self.make_backup_read_due_tenants(self.suggested_backup_command())
         )
     }
 
     /// The findings about the tenants that the next backups of the checked collections should read.
     pub fn due_tenant_findings(&self) -> Vec<Finding> {
-        let mut findings = Vec::from_iter(self.abandoned_activating_backup_problem());
+        let mut findings = Vec::from_iter(self.problem_if_activating_backup_dropped());
         for chosen in self.collections_to_check_for_restore() {
             let name = chosen.collection;
             let Some(place) = chosen.newest.filter(|_| chosen.is_included_in_restore()) else {
@@ -195,9 +195,9 @@ impl StatusContext<'_> {
     }
 
     /// The problem, if there is one, that a backup which was to activate tenants was replaced by one that does not.
-    fn abandoned_activating_backup_problem(&self) -> Option<Finding> {
+    fn problem_if_activating_backup_dropped(&self) -> Option<Finding> {
         let dropped = &self.overview?.dropped;
-        let needing = self.names_needing_backup();
+        let needing = self.collections_expected_in_backups();
         let was_dropped = |name: &&str| {
             let behind = self.server.and_then(|it| it.aliases.get(*name));
             let collection = short_name(behind.map_or(name, |it| it));

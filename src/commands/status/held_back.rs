@@ -16,7 +16,7 @@ use crate::storage::Storage;
 impl StatusContext<'_> {
     /// The problems about collections that an earlier `col restore --all` did not restore, and which nobody has
     /// restored or given up since. Collections that already have a problem among `others` are left out.
-    pub fn held_back_collection_problems(&self, others: &[Finding]) -> Vec<Finding> {
+    pub fn problems_for_unrestored_collections(&self, others: &[Finding]) -> Vec<Finding> {
         let Some(storage) = self.overview.map(|it| &*it.stock.storage) else {
             return Vec::new();
         };
@@ -39,7 +39,7 @@ impl StatusContext<'_> {
                 self.server,
             ) {
                 (Some(place), Some(server)) if server.has_collection_or_alias(name) => {
-                    findings.extend(self.recreated_without_its_objects_problem(place, storage))
+                    findings.extend(self.problem_if_recreated_without_objects(place, storage))
                 }
                 (Some(place), Some(_)) if chosen.newest == Some(place) => {
                     gone.push(self.catalog_entry_of_archive_at(place))
@@ -81,7 +81,7 @@ impl StatusContext<'_> {
     /// The problem, if there is one, that a collection which a restore has held back seems to have been created again
     /// without its archived objects. `place` is the index of the archive that was held back. The signs are fewer
     /// objects on the server, or a newer archive whose source has another identity.
-    fn recreated_without_its_objects_problem(
+    fn problem_if_recreated_without_objects(
         &self,
         place: usize,
         storage: &dyn Storage,

@@ -89,7 +89,7 @@ impl StateDirFindings {
                 self.unfinished_targets
                     .extend(identity.targets().map(str::to_owned));
                 let server = server.filter(|_| !it.is_running && !identity.is_drill());
-                lost = server.and_then(|server| find_deleted_target(state, job, server));
+                lost = server.and_then(|server| find_deleted_target_collection(state, job, server));
             }
             let run = run_id_of_job(job).and_then(|id| reported.get(&id).copied());
             if let Some(name) = lost {
@@ -208,7 +208,10 @@ impl StateDirFindings {
         let own = all
             .iter()
             .filter(|it| it.source_address == address || it.address == address);
-        for it in own.filter(|it| !all.iter().any(|other| it.is_reversed_by(other))) {
+        for it in own.filter(|it| {
+            !all.iter()
+                .any(|other| it.is_superseded_by_reverse_sync(other))
+        }) {
             let lag = it.synced.map(time_since);
             let what = format!("`{}` at {}", it.name, it.address);
             let message = match lag {
@@ -241,7 +244,7 @@ impl StateDirFindings {
 
 /// Finds a target collection of the unfinished `job` that has been deleted: the job has recorded its identity, but the
 /// server no longer has it. The objects that the job wrote to that collection are gone.
-fn find_deleted_target<'a>(
+fn find_deleted_target_collection<'a>(
     state: &StateDir,
     job: &'a State,
     server: &ServerState,

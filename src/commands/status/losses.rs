@@ -243,7 +243,7 @@ impl<'a> StatusContext<'a> {
     /// Builds a finding whose remedy advises a backup. `build` is called twice: with the backup command, which gives
     /// the finding, and with a phrase that postpones the backup, which gives its `remedy_without_backup`.
     fn build_finding_that_advises_backup(&self, build: impl Fn(&str) -> Finding) -> Finding {
-        let mut finding = build(&format!("`{}`", self.backup_command_after_merge()));
+        let mut finding = build(&format!("`{}`", self.backup_command_after_loss_repair()));
         let deferred = build("a backup once the other losses are solved");
         if deferred.remedy != finding.remedy {
             finding.remedy_without_backup = deferred.remedy;
@@ -253,11 +253,11 @@ impl<'a> StatusContext<'a> {
 
     /// The `col backup` command that the user should run after repairing a loss. If the profile skips inactive tenants,
     /// the command gets flags to read the inactive tenants that a merge has changed.
-    fn backup_command_after_merge(&self) -> PrintedCommand {
+    fn backup_command_after_loss_repair(&self) -> PrintedCommand {
         let has_tenants = self.server.is_none_or(|it| !it.tenants.is_empty());
         match self.suggested_backup_command() {
             backup if self.request.skips_inactive && has_tenants => {
-                self.add_due_tenant_flags(backup)
+                self.make_backup_read_due_tenants(backup)
             }
             backup => backup,
         }
@@ -292,7 +292,7 @@ impl<'a> StatusContext<'a> {
         let losses = self.unaccepted_losses_between_archives();
         let problem = |loss: &ArchivedLoss| match loss.is_on_server {
             true => self.problem_for_loss_between_archives(storage, loss, &losses),
-            false => self.shrunk_then_deleted_problem(storage, loss),
+            false => self.problem_for_shrunk_deleted_collection(storage, loss),
         };
         losses.iter().map(problem).collect()
     }
@@ -345,7 +345,11 @@ impl<'a> StatusContext<'a> {
     }
 
     /// The problem for a `loss` in a collection that has since disappeared from the server.
-    fn shrunk_then_deleted_problem(&self, storage: &dyn Storage, loss: &ArchivedLoss) -> Finding {
+    fn problem_for_shrunk_deleted_collection(
+        &self,
+        storage: &dyn Storage,
+        loss: &ArchivedLoss,
+    ) -> Finding {
         let (name, shrinkage) = (loss.name.as_str(), &loss.shrinkage);
         let newest = loss.newest.map(|at| self.catalog_entry_of_archive_at(at));
         let accept = accept_loss_command(storage, [&shrinkage.earlier].into_iter().chain(newest));
@@ -385,7 +389,7 @@ impl<'a> StatusContext<'a> {
         };
         let problem = |steps: &str| {
             let (name, objects) = (&loss.name, &loss.objects);
-            self.regrown_collection_problem(name, objects, steps)
+            self.problem_if_regrown_after_loss(name, objects, steps)
                 .unwrap_or_else(|| {
                     self.shrunk_collection_problem(name, objects, loss.shrinkage.to_string(), steps)
                 })
@@ -421,7 +425,7 @@ impl<'a> StatusContext<'a> {
     /// The problem for an unaccepted loss whose collection again has at least as many objects as before it;
     /// otherwise `None`. Only the number of objects is known, not whether they are the lost ones. So the remedy still
     /// offers the merge, after the commands in `accept` that end the alarm.
-    fn regrown_collection_problem(
+    fn problem_if_regrown_after_loss(
         &self,
         name: &str,
         loss: &LossBreakdown,
@@ -540,7 +544,7 @@ impl<'a> StatusContext<'a> {
                 before.collection
             )
         } else {
-            loss.merge_or_accept_remedy(
+            loss.remedy_offering_merge_or_accept(
                 &self.suggested_merge_command_for_archive(loss.before),
                 accept,
             )
@@ -600,7 +604,7 @@ impl LossBreakdown {
     /// The remedy for a loss, which offers two choices and says what each does: the `merge` command that brings the
     /// objects back, and the `accept` command that gives them up. The merge comes first, unless it would mostly undo a
     /// `--replace`.
-    fn merge_or_accept_remedy(&self, merge: &str, accept: &str) -> String {
+    fn remedy_offering_merge_or_accept(&self, merge: &str, accept: &str) -> String {
         let afterwards = format!(
             "after it has exited with 0, or if the loss is intended, clear this problem with {accept}"
         );

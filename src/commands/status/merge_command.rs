@@ -4,7 +4,7 @@
 //! have all lost something, return with one command.
 
 use super::context::StatusContext;
-use super::recovery::format_with_key_reminder;
+use super::recovery::format_command_with_decryption_hint;
 use crate::catalog::{Absence, Entry, is_half_or_more_lost};
 use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::weaviate::definitions_match;
@@ -41,7 +41,7 @@ impl StatusContext<'_> {
             .with((!has_same_schemas).then_some(Flag::ForceSchema))
             .with(self.recovery.revectorize_flag_if_needed(names))
             .with(self.request.remedy_flags.from.clone());
-        format_with_key_reminder(&merge, self.choice, places)
+        format_command_with_decryption_hint(&merge, self.choice, places)
     }
 
     /// The commands, between backticks, that bring back the collections with these `names`, which the server lacks. A
@@ -50,7 +50,7 @@ impl StatusContext<'_> {
     pub fn restore_commands_for_missing_collections(&self, names: &[&str]) -> String {
         let (mut alone, mut commands) = (names.to_vec(), Vec::new());
         let present = self.server.iter().flat_map(|it| &it.collections);
-        for place in present.filter_map(|it| self.last_archive_before_halving(it)) {
+        for place in present.filter_map(|it| self.last_archive_before_object_loss(it)) {
             let merged = self.archives_to_merge_together(place);
             let is_merged = |name: &mut &str| {
                 let mut entries = merged
@@ -103,7 +103,7 @@ impl StatusContext<'_> {
 
     /// The index of the last archive from before the collection `name` lost half of its objects or more. The loss may
     /// show on the server, or in a later archive if nobody has accepted it. `None` if there is no such loss.
-    fn last_archive_before_halving(&self, name: &str) -> Option<usize> {
+    fn last_archive_before_object_loss(&self, name: &str) -> Option<usize> {
         let chosen = self.choice.collections.get(name)?;
         let is_halved = self.server?.halvings.contains_key(name);
         let before = self.choice.last_archive_before_loss(chosen);
@@ -115,7 +115,7 @@ impl StatusContext<'_> {
     /// the archive at index `beside`.
     fn archive_holding_lost_objects(&self, name: &str, beside: usize) -> Option<usize> {
         let (chosen, holdings) = (self.choice.collections.get(name)?, self.choice.holdings);
-        if let Some(before) = self.last_archive_before_halving(name) {
+        if let Some(before) = self.last_archive_before_object_loss(name) {
             return Some(before);
         }
         if !self.server?.has_collection_or_alias(name) {

@@ -36,7 +36,7 @@ use jiff::Timestamp;
 
 use crate::catalog::{self, Choice, Holdings};
 use crate::commands::backup::check_destination_not_vanished;
-use crate::commands::inventory::{Overview, is_recent};
+use crate::commands::inventory::{Overview, is_within_max_age};
 use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::error::Result;
 use crate::model::Selector;
@@ -84,7 +84,7 @@ pub(crate) struct StatusRequest {
 impl StatusRequest {
     /// True if a backup that started at `start` is at most `max_age` old, and is not dated in the future.
     fn is_backup_within_max_age(&self, start: Timestamp) -> bool {
-        is_recent(start, self.max_age, Timestamp::now())
+        is_within_max_age(start, self.max_age, Timestamp::now())
     }
 }
 
@@ -277,7 +277,7 @@ impl BackupCheck<'_> {
             .run_restore_checks(session, stock, server, target()?)
             .await;
         let mut problems = Vec::new();
-        let others = archive_choices_of_other_servers(recovery.choice, &request.selector);
+        let others = other_servers_with_restorable_archives(recovery.choice, &request.selector);
         if !others.is_empty()
             && self.unfinished_targets.is_empty()
             && server.has_no_objects_or_tenants(self.client).await
@@ -303,7 +303,10 @@ impl BackupCheck<'_> {
 
 /// Finds the other servers whose archives a new server could be restored from: those with a restorable archive of a
 /// selected collection, the one with the most objects first. Empty if the checked server, `own`, has an archive itself.
-fn archive_choices_of_other_servers<'a>(own: &Choice<'a>, selector: &Selector) -> Vec<Choice<'a>> {
+fn other_servers_with_restorable_archives<'a>(
+    own: &Choice<'a>,
+    selector: &Selector,
+) -> Vec<Choice<'a>> {
     if own.newest_chosen_archive().is_some() {
         return Vec::new();
     }

@@ -11,7 +11,7 @@ use super::server::ServerState;
 use super::{RemedyFlags, StatusRequest};
 use crate::archive::Archive;
 use crate::catalog::{Choice, CollectionChoice, RunRecord, TenantHash};
-use crate::commands::access::losses::access_restore_flags;
+use crate::commands::access::losses::flags_to_restore_access;
 use crate::commands::inventory::listing::map_on_threads;
 use crate::commands::inventory::points::{HolderCheck, TenantSources};
 use crate::commands::inventory::{
@@ -121,7 +121,7 @@ impl<'a> RestoreAllForecast<'a> {
         let choice = self.choice;
         let holdings = self.choice.holdings;
         if let Some(run) = last_run_with_saved_roles(choice) {
-            self.access_flags = access_restore_flags(run, &*stock.storage);
+            self.access_flags = flags_to_restore_access(run, &*stock.storage);
         }
         let places = Vec::from_iter(choice.collections.values().filter_map(|it| it.archive));
         let mut forecaster = Forecaster::new(session, client, &server.version);
@@ -226,7 +226,7 @@ impl<'a> RestoreAllForecast<'a> {
             .with(self.revectorize_flag_if_needed(restored.iter().map(|it| it.collection)))
             .with(from.clone())
             .with(label);
-        format_with_key_reminder(
+        format_command_with_decryption_hint(
             &restore,
             self.choice,
             restored.iter().filter_map(|it| it.archive),
@@ -236,7 +236,7 @@ impl<'a> RestoreAllForecast<'a> {
 
 /// Formats the command `restore` between backticks. A reminder to pass the key follows if one of the archives at the
 /// indexes `places` is encrypted, and no key was passed.
-pub(super) fn format_with_key_reminder(
+pub(super) fn format_command_with_decryption_hint(
     restore: &PrintedCommand,
     choice: &Choice<'_>,
     places: impl IntoIterator<Item = usize>,

@@ -33,7 +33,7 @@ impl StatusContext<'_> {
                 Some(Obstacle::Refused(at)) => {
                     let error = self.overview.and_then(|it| {
                         it.stock
-                            .open_error_of_archive(self.catalog_entry_of_archive_at(at))
+                            .error_from_opening_archive(self.catalog_entry_of_archive_at(at))
                     });
                     let why = error.map_or_else(
                         || format!("`{}`", self.catalog_entry_of_archive_at(at).file),
@@ -111,7 +111,7 @@ impl StatusContext<'_> {
 
     /// The problems about backups that still save an old collection, although its alias now points to another
     /// collection that is not backed up. Applications that use the alias write to the unsaved one.
-    pub fn unsaved_alias_target_problems(&self, expected: &BTreeSet<String>) -> Vec<Finding> {
+    pub fn problems_for_unsaved_alias_targets(&self, expected: &BTreeSet<String>) -> Vec<Finding> {
         let Some(server) = self.server else {
             return Vec::new();
         };

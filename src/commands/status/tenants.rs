@@ -153,9 +153,9 @@ impl StatusContext<'_> {
         );
         let names = BTreeSet::from_iter(entries.values().map(|it| it.collection.as_str()));
         let names = Vec::from_iter(names);
-        let restores = stock.restores_of_awaited_tenants(&awaited);
+        let restores = stock.plan_restores_of_awaited_tenants(&awaited);
         let tenants = BTreeSet::from_iter(restores.iter().flat_map(|it| &it.tenants));
-        let mut flags = TenantRestore::merge_flags();
+        let mut flags = TenantRestore::flags_for_merging_restore();
         flags.extend(
             self.recovery
                 .revectorize_flag_if_needed(names.iter().copied()),

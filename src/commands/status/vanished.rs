@@ -104,7 +104,7 @@ impl StatusContext<'_> {
         vanished
             .iter_mut()
             .for_each(|it| it.tenants.retain(|it| *it <= last_printed));
-        let restores = stock.restores_of_awaited_tenants(&vanished);
+        let restores = stock.plan_restores_of_awaited_tenants(&vanished);
         let names = restores
             .iter()
             .flat_map(|it| it.tenants.iter().map(String::as_str));
@@ -114,7 +114,7 @@ impl StatusContext<'_> {
             counted(all.len() as u64, "tenant"),
             join_first_few_names(&collections)
         );
-        let mut flags = TenantRestore::merge_flags();
+        let mut flags = TenantRestore::flags_for_merging_restore();
         flags.extend(
             self.recovery
                 .revectorize_flag_if_needed(collections.iter().copied()),

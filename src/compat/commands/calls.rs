@@ -43,7 +43,11 @@ fn request_of(session: &Session, server: &Server, work: Work) -> Request {
 
 /// The unfinished job of an operation, as the driver would find it.
 fn earlier_of(session: &Session, operation: &impl Operation) -> Result<Option<Earlier>> {
-    let earlier = Earlier::find_and_lock(session, operation.job_key(), session.unfinished)?;
+    let earlier = Earlier::find_and_lock(
+        session,
+        operation.unfinished_job_lookup_key(),
+        session.unfinished,
+    )?;
     if let Some(earlier) = earlier.as_ref().filter(|it| !it.blocks_new_command()) {
         operation.check_same_servers(&earlier.state)?;
     }
@@ -193,7 +197,11 @@ pub async fn restart_questions(
         return Ok(Vec::new());
     };
     let operation = RestoreOperation::open_archives(session, &server, options)?;
-    let Some(earlier) = Earlier::find_and_lock(session, operation.job_key(), Unfinished::Restart)?
+    let Some(earlier) = Earlier::find_and_lock(
+        session,
+        operation.unfinished_job_lookup_key(),
+        Unfinished::Restart,
+    )?
     else {
         return Ok(Vec::new());
     };
@@ -216,7 +224,7 @@ pub async fn merge_questions(
         operation.look_up_and_plan_targets().await?,
         earlier_of(session, &operation)?,
     );
-    let questions = restoring::merge_questions(session, &group, earlier.as_ref());
+    let questions = restoring::overwrite_confirmation_questions(session, &group, earlier.as_ref());
     questions.await.map(with_names)
 }
 
@@ -243,7 +251,10 @@ pub async fn flat_questions(
 ) -> Result<Vec<(Plan, String)>> {
     let (server, options) = restore_options(requests)?;
     let operation = RestoreOperation::open_archives(session, &server, options)?;
-    operation.flat_object_questions().await.map(with_texts)
+    operation
+        .questions_about_missing_properties_key()
+        .await
+        .map(with_texts)
 }
 
 /// Sends the rejected objects of a finished restore again. Objects that were changed in the collection since are kept.
@@ -409,7 +420,7 @@ pub async fn cancel_job(
     remove_target: bool,
 ) -> Result<()> {
     let servers = one_server(&jobs::state_of_job(&session.state, id)?, connection)?;
-    jobs::cancel(session, &servers, id, remove_target).await
+    jobs::cancel_and_undo_job(session, &servers, id, remove_target).await
 }
 
 /// Cancels an unfinished copy: deactivates tenants of the source and restores settings of the target. The target is kept,
@@ -421,7 +432,7 @@ pub async fn cancel_copy(
     remove_target: bool,
 ) -> Result<()> {
     let servers = two_servers(&jobs::state_of_job(&session.state, id)?, ends);
-    jobs::cancel(session, &servers, id, remove_target).await
+    jobs::cancel_and_undo_job(session, &servers, id, remove_target).await
 }
 
 fn one_server(job: &State, connection: &Connection) -> Result<Servers> {

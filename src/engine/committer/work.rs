@@ -97,7 +97,7 @@ impl CommitterThread {
                     Message::Close { stopped, done } => closing = Some((stopped, done)),
                 }
             }
-            self.take_contiguous_batches(&mut group);
+            self.add_contiguous_batches_to_group(&mut group);
             self.commit_group_and_reply(group);
             if let Some((stopped, done)) = closing {
                 self.write_final_state(stopped);
@@ -141,7 +141,7 @@ impl CommitterThread {
 
     /// Moves the waiting batches that continue a single-file archive without a gap into the `group` that is committed
     /// next. If a lane has failed, the batches that still wait are refused.
-    fn take_contiguous_batches(&mut self, group: &mut Vec<Request>) {
+    fn add_contiguous_batches_to_group(&mut self, group: &mut Vec<Request>) {
         let Some(mut next) = self.place else {
             return;
         };
@@ -168,7 +168,7 @@ impl CommitterThread {
                 self.poison
                     .get_or_insert_with(|| (error.kind(), error.message().to_owned()));
                 for request in group {
-                    let _ = request.reply.send(Err(copy_error(&error)));
+                    let _ = request.reply.send(Err(clone_error_without_cause(&error)));
                 }
             }
         }
@@ -189,7 +189,7 @@ impl CommitterThread {
         self.record_rejects(group)?;
         let (mut entries, mut halves) = (Vec::new(), Vec::new());
         for request in group.iter() {
-            let entry = entry_for_request(&request.ask, &self.job);
+            let entry = journal_entry_for_action(&request.ask, &self.job);
             // Moved, not cloned, because the state grows with the job. After an error it is not used any more.
             let job = Arc::make_mut(&mut self.job);
             *job = std::mem::take(job)
@@ -340,7 +340,7 @@ fn is_batch_receipt(ask: &CommitAction) -> bool {
 }
 
 /// Returns the journal entry that records a commit action. A split gets the job's next lane number for its new lane.
-fn entry_for_request(ask: &CommitAction, job: &Job) -> Entry {
+fn journal_entry_for_action(ask: &CommitAction, job: &Job) -> Entry {
     match ask {
         CommitAction::Entry(entry) => entry.clone(),
         CommitAction::Split { parent, end, .. } => Step::Split {
@@ -373,6 +373,6 @@ fn illegal_step_error(cause: crate::job::IllegalStep) -> Error {
 }
 
 /// Copies the kind, message and hint of an error, so that each request of a failed group can get it.
-fn copy_error(error: &Error) -> Error {
+fn clone_error_without_cause(error: &Error) -> Error {
     Error::new(error.kind(), error.message()).with_hint_of(error)
 }

@@ -140,7 +140,8 @@ impl SparseJob {
             asked: shared.clone(),
         });
         let outcome =
-            engine::run_job_or_lanes(&search, (folder, opened), &context, None, resumes).await;
+            engine::run_whole_job_or_share(&search, (folder, opened), &context, None, resumes)
+                .await;
         let first = asked.lock()[0].clone();
         (outcome.map(|summary| summary.unwrap().tally), first)
     }

@@ -62,7 +62,7 @@ fn take_over(input: &[u8]) -> bool {
         log.check_lease(true),
         checkpoint.read_share_record(LOG),
     );
-    let job = StateDir::open(checkpoint.path()).and_then(|jobs| jobs.open_job(&id()));
+    let job = StateDir::open(checkpoint.scratch_dir_path()).and_then(|jobs| jobs.open_job(&id()));
     let _ = job.and_then(|job| job.open_store());
     log.release().is_ok()
 }

@@ -18,12 +18,12 @@ const EVERY: Duration = Duration::from_secs(4);
 pub(crate) type OnFenced = Arc<dyn Fn() + Send + Sync>;
 
 /// This process's ownership of one log of a checkpoint. Dropping the value releases the log.
-pub(crate) struct Hold {
+pub(crate) struct LogOwnership {
     log: Arc<Log>,
     heart: Option<Heartbeat>,
 }
 
-impl Hold {
+impl LogOwnership {
     /// Starts the thread that writes a record every few seconds into a log that this process has just taken.
     pub(super) fn start_heartbeat(log: Arc<Log>, on_fenced: Option<OnFenced>) -> Result<Self> {
         let own = log.clone();
@@ -41,7 +41,7 @@ impl Hold {
         };
         let heart = Heartbeat::start("checkpoint", EVERY, beat);
         let heart = heart.doing(|| "cannot start the thread of the checkpoint".to_owned())?;
-        Ok(Hold {
+        Ok(LogOwnership {
             log,
             heart: Some(heart),
         })
@@ -68,7 +68,7 @@ impl Hold {
     }
 }
 
-impl Drop for Hold {
+impl Drop for LogOwnership {
     fn drop(&mut self) {
         self.heart = None;
         // If the release fails, this process looks as if it was killed, which every job survives.

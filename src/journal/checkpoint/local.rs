@@ -53,7 +53,7 @@ impl LocalFolder {
     }
 
     /// Returns the prefix of the names of the blobs that hold this folder's history.
-    pub fn history_blob_prefix(&self) -> String {
+    pub fn history_blob_name_prefix(&self) -> String {
         format!("{}-history-", self.id)
     }
 
@@ -189,7 +189,7 @@ impl LocalFolder {
         let Some(History { last, .. }) = &mut folder.history else {
             return Ok(());
         };
-        let of_history = self.history_blob_prefix();
+        let of_history = self.history_blob_name_prefix();
         for subfolder in SUBFOLDERS {
             for (name, now) in list_file_stamps(&self.path.join(subfolder))? {
                 let name = format!("{subfolder}/{name}");

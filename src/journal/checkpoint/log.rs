@@ -127,7 +127,7 @@ impl Log {
     }
 
     /// Returns a copy of the job and run folders in the cached record of the log.
-    pub fn recorded_folders(&self) -> Folders {
+    pub fn folders_in_last_record(&self) -> Folders {
         self.lock_cached_record().folders.clone()
     }
 
@@ -206,7 +206,7 @@ impl Log {
 
     /// Replaces the folders of a log that this process holds. It unpacks the new `folders`, lets `prepare` change the
     /// local copies, and records the result.
-    pub fn replace_folders(
+    pub fn replace_folders_and_upload(
         &self,
         folders: Folders,
         prepare: impl FnOnce() -> Result<()>,
@@ -227,17 +227,17 @@ impl Log {
     /// the clocks of both machines.
     pub fn recently_active_holder(&self) -> Option<Holder> {
         let head = self.last_record_head();
-        let rival = head.other_holding_process(&self.common.writer);
+        let rival = head.other_process_holding_log(&self.common.writer);
         let active = rival.filter(|_| head.age() <= SILENCE);
         active.map(|it| it.holder.clone())
     }
 
     /// Returns the other process that holds the log, unless that process is presumed dead. It is presumed dead after
     /// [`SILENCE`] without a record by this process's own clock, or if its last record is older than [`CLOCK_ERROR`].
-    pub fn holder_presumed_alive(&self) -> Option<Holder> {
+    pub fn other_holder_if_presumed_alive(&self) -> Option<Holder> {
         let known = self.lock_cached_record();
         let is_silent = known.since.elapsed() > SILENCE || known.head.age() > CLOCK_ERROR;
-        let rival = known.head.other_holding_process(&self.common.writer);
+        let rival = known.head.other_process_holding_log(&self.common.writer);
         rival.filter(|_| !is_silent).map(|it| it.holder.clone())
     }
 
@@ -285,7 +285,7 @@ impl Log {
         let (shelf, own) = (&self.common.shelf, &self.common.writer);
         self.common.check_no_takeover_known()?;
         let (began, last) = (Instant::now(), &known.head);
-        let has_rival = last.other_holding_process(own).is_some();
+        let has_rival = last.other_process_holding_log(own).is_some();
         let is_recent = last.age() < last.write_timeout.saturating_add(LEASE + CLOCK_ERROR);
         let is_contested = (has_rival || last.is_contested) && is_recent;
         let mut head = Head {
@@ -465,7 +465,10 @@ impl Log {
                 let mut files = folder.files.values();
                 files.any(|it| matches!(it, Content::Blob(blob) if blob.key.ends_with(name)))
             };
-            let history = folder.history.as_ref().map(|_| local.history_blob_prefix());
+            let history = folder
+                .history
+                .as_ref()
+                .map(|_| local.history_blob_name_prefix());
             let is_history = |name: &str| history.as_ref().is_some_and(|it| name.starts_with(it));
             blobs.retain(|name| !is_file(name) && !is_history(name));
         }

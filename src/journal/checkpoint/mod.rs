@@ -32,7 +32,7 @@ use crate::storage::{self, Storage};
 use crate::sync::Mutex;
 pub(crate) use cipher::{Cipher, KeyName, Keys};
 use fenced::FencedStorage;
-pub(crate) use hold::Hold;
+pub(crate) use hold::LogOwnership;
 use hold::OnFenced;
 use log::{Log, SharedLogState};
 use record::{History, Writer};
@@ -90,12 +90,12 @@ impl Checkpoint {
     }
 
     /// The path or URL of the checkpoint.
-    pub fn place(&self) -> &Path {
+    pub fn path_or_url(&self) -> &Path {
         &self.common.shelf.place
     }
 
     /// The path of the scratch state directory, which has the local copies of the checkpoint's jobs.
-    pub fn path(&self) -> &Path {
+    pub fn scratch_dir_path(&self) -> &Path {
         &self.scratch.path
     }
 
@@ -105,8 +105,8 @@ impl Checkpoint {
 
     /// Keeps the scratch state directory for a week, instead of deleting it at the end, if it contains one of the
     /// `files`.
-    pub fn keep_scratch_if_containing(&self, mut files: impl Iterator<Item = PathBuf>) {
-        if files.any(|file| file.starts_with(self.path())) {
+    pub fn keep_scratch_dir_for_files(&self, mut files: impl Iterator<Item = PathBuf>) {
+        if files.any(|file| file.starts_with(self.scratch_dir_path())) {
             self.scratch.mark_as_kept();
         }
     }
@@ -133,14 +133,14 @@ impl Checkpoint {
 
     /// Makes the checkpoint append-only for this process, if it lies in the append-only folder `destination` or in the
     /// same bucket.
-    pub fn inherit_append_only(&self, destination: &Path) {
+    pub fn set_append_only_if_within(&self, destination: &Path) {
         let parts = if storage::is_remote(destination) {
             2
         } else {
             usize::MAX
         };
         let protected: PathBuf = destination.components().take(parts).collect();
-        if self.place().starts_with(protected) {
+        if self.path_or_url().starts_with(protected) {
             self.common
                 .shelf
                 .is_append_only
@@ -191,7 +191,7 @@ impl Checkpoint {
     }
 
     fn job_folder_path(&self, id: &JobId) -> PathBuf {
-        self.path().join("jobs").join(id.as_str())
+        self.scratch_dir_path().join("jobs").join(id.as_str())
     }
 
     fn get_or_create_log(&self, name: &str) -> Arc<Log> {
@@ -209,11 +209,15 @@ impl Checkpoint {
     }
 
     /// Updates the map from local folders to their logs. Call it after the folders of `log` may have changed.
-    fn map_folders_to_log(&self, log: &Arc<Log>) {
+    fn update_folder_to_log_map(&self, log: &Arc<Log>) {
         let names = log.recorded_folder_paths();
         let mut homes = self.homes.lock();
         homes.retain(|_, other| other.name != log.name);
-        homes.extend(names.iter().map(|it| (self.path().join(it), log.clone())));
+        homes.extend(
+            names
+                .iter()
+                .map(|it| (self.scratch_dir_path().join(it), log.clone())),
+        );
     }
 
     /// Reads a log, and copies its jobs into the scratch state directory. It does nothing if this process holds the
@@ -222,7 +226,7 @@ impl Checkpoint {
         let log = self.get_or_create_log(name);
         if !log.is_held_by_us() {
             log.fetch_and_unpack_files()?;
-            self.map_folders_to_log(&log);
+            self.update_folder_to_log_map(&log);
             let ids = log
                 .recorded_folder_paths()
                 .into_iter()
@@ -239,7 +243,7 @@ impl Checkpoint {
 
     /// Restricts this process to one log: the scratch state directory then has only the jobs of that log, and new jobs
     /// go into it. The process must hold no other log.
-    pub fn restrict_to_log(&self, name: &str) -> Result<()> {
+    pub fn switch_to_single_log(&self, name: &str) -> Result<()> {
         *self.focus.lock() = Some(name.to_owned());
         for log in self.loaded_logs().iter().filter(|log| log.name != name) {
             log.delete_local_folders()?;
@@ -269,26 +273,26 @@ impl Checkpoint {
 
     /// Takes a log over from whoever holds it, and rebuilds the local folders of its jobs. None of those folders may be
     /// open.
-    pub fn take_over_log(&self, name: &str) -> Result<Hold> {
+    pub fn take_over_log(&self, name: &str) -> Result<LogOwnership> {
         let log = self.get_or_create_log(name);
         log.take_over()?;
-        self.start_holding(log)
+        self.start_heartbeat_for_log(log)
     }
 
     /// Takes a log like [`Checkpoint::take_over_log`], but only if the log is unchanged since it was fetched and no
     /// other process seems to work on it. Otherwise returns an inner `Err` with the other process, if that is known.
-    pub fn take_log_if_free(&self, name: &str) -> Result<Result<Hold, Option<Holder>>> {
+    pub fn take_log_if_free(&self, name: &str) -> Result<Result<LogOwnership, Option<Holder>>> {
         let log = self.get_or_create_log(name);
-        match log.holder_presumed_alive() {
-            None if log.try_take_over()? => self.start_holding(log).map(Ok),
+        match log.other_holder_if_presumed_alive() {
+            None if log.try_take_over()? => self.start_heartbeat_for_log(log).map(Ok),
             holder => Ok(Err(holder)),
         }
     }
 
     /// Maps the local folders to a `log` that this process has just taken, and starts the heartbeat of that log.
-    fn start_holding(&self, log: Arc<Log>) -> Result<Hold> {
-        self.map_folders_to_log(&log);
-        Hold::start_heartbeat(log, self.on_fenced.lock().clone())
+    fn start_heartbeat_for_log(&self, log: Arc<Log>) -> Result<LogOwnership> {
+        self.update_folder_to_log_map(&log);
+        LogOwnership::start_heartbeat(log, self.on_fenced.lock().clone())
     }
 
     /// Fails with [`Kind::Locked`] if this process already knows that another process has taken its job over. Fails
@@ -322,14 +326,14 @@ impl Checkpoint {
 
     /// Notes which process works on a share of a partitioned job, so that listings show the job as running. `None`
     /// removes the note.
-    pub fn set_share_worker(&self, id: &JobId, holder: Option<Holder>) {
+    pub fn note_process_running_share(&self, id: &JobId, holder: Option<Holder>) {
         let (mut all, folder) = (self.sharers.lock(), self.job_folder_path(id));
         all.remove(&folder);
         all.extend(holder.map(|holder| (folder, holder)));
     }
 
     /// Returns the names of the fetched logs that have no job and no run any more, and that no process works on.
-    pub fn empty_log_names(&self) -> Vec<String> {
+    pub fn names_of_empty_logs(&self) -> Vec<String> {
         let is_empty = |log: &Arc<Log>| {
             let has_records = log.last_record_head().number > 0;
             has_records
@@ -369,14 +373,14 @@ impl Checkpoint {
         finished.pop();
         let finished: Vec<String> = finished.into_iter().map(|(_, name)| name).collect();
         let added = log.add_folder(&format!("jobs/{id}"), Some(History::default()), &finished);
-        self.map_folders_to_log(&log);
+        self.update_folder_to_log_map(&log);
         added
     }
 
     pub(super) fn add_run(&self, key: &str, id: &JobId) -> Result<()> {
         let log = self.get_or_create_log(&self.log_name(key));
         let added = log.add_folder(&format!("runs/{id}"), None, &[]);
-        self.map_folders_to_log(&log);
+        self.update_folder_to_log_map(&log);
         added
     }
 
@@ -403,7 +407,11 @@ impl Checkpoint {
     }
 
     /// Wraps the journal of the job in `folder`, so that each commit also goes into the job's log.
-    pub(super) fn mirror_journal(&self, folder: &Path, store: Box<dyn Store>) -> Box<dyn Store> {
+    pub(super) fn wrap_journal_with_mirror(
+        &self,
+        folder: &Path,
+        store: Box<dyn Store>,
+    ) -> Box<dyn Store> {
         match self.log_of_folder(folder) {
             Some(log) => Box::new(MirroredStore {
                 folder: self.relative_folder_name(folder),
@@ -421,13 +429,15 @@ impl Checkpoint {
     }
 
     fn relative_folder_name(&self, folder: &Path) -> String {
-        let name = folder.strip_prefix(self.path()).unwrap_or(folder);
+        let name = folder
+            .strip_prefix(self.scratch_dir_path())
+            .unwrap_or(folder);
         name.to_string_lossy().into_owned()
     }
 }
 
 /// True for an error that makes only one log of a checkpoint unusable, so that the others can still be read.
-pub(crate) fn affects_only_one_log(error: &Error) -> bool {
+pub(crate) fn is_single_log_error(error: &Error) -> bool {
     // `Unauthorised` here means a missing encryption key. Wrong credentials would have failed the listing of the logs
     // already.
     matches!(

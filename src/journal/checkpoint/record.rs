@@ -62,7 +62,7 @@ impl Head {
 
     /// Returns the process that holds the log according to this record; `None` if that process is `own` or is known to
     /// have ended.
-    pub fn other_holding_process(&self, own: &Writer) -> Option<&Writer> {
+    pub fn other_process_holding_log(&self, own: &Writer) -> Option<&Writer> {
         let is_rival = |it: &&Writer| self.is_held && *it != own && !it.process.has_ended();
         self.writer.as_ref().filter(is_rival)
     }

@@ -34,7 +34,10 @@ impl Checkpoint {
     /// paths begin with one of the `skipped` prefixes.
     pub fn snapshot_job_for_shares(&self, skipped: &[String]) -> JobSnapshot {
         let logs = self.loaded_logs();
-        let mut folders: Folders = logs.iter().flat_map(|log| log.recorded_folders()).collect();
+        let mut folders: Folders = logs
+            .iter()
+            .flat_map(|log| log.folders_in_last_record())
+            .collect();
         for history in folders.values_mut().flat_map(|it| &mut it.history) {
             history.last.changes.push(Change::Branched);
             history.skipped = skipped.to_vec();
@@ -51,8 +54,8 @@ impl Checkpoint {
         prepare: impl FnOnce() -> Result<()>,
     ) -> Result<()> {
         let log = self.get_or_create_log(name);
-        log.replace_folders(folders.clone(), prepare)?;
-        self.map_folders_to_log(&log);
+        log.replace_folders_and_upload(folders.clone(), prepare)?;
+        self.update_folder_to_log_map(&log);
         log.unpack_files_and_journals()
     }
 
@@ -60,7 +63,7 @@ impl Checkpoint {
     pub fn read_share_record(&self, name: &str) -> Result<Option<ShareRecord<'_>>> {
         let log = Arc::new(Log::new(name, &self.common));
         log.read_last_record()?;
-        let Some((id, folder)) = log.recorded_folders().pop_first() else {
+        let Some((id, folder)) = log.folders_in_last_record().pop_first() else {
             return Ok(None);
         };
         let (shelf, file) = (&self.common.shelf, folder.files.get("state.json"));
@@ -84,7 +87,7 @@ impl ShareRecord<'_> {
     }
 
     /// Returns the process that has written the share's last record, if that record is at most `age` old.
-    pub fn recent_writer(&self, age: Duration) -> Option<Holder> {
+    pub fn last_writer_if_recent(&self, age: Duration) -> Option<Holder> {
         let head = self.log.last_record_head();
         let is_recent = head.age() <= age;
         head.writer.filter(|_| is_recent).map(|it| it.holder)

@@ -90,7 +90,7 @@ impl CheckpointStore {
 
     /// Reads and decrypts one record of a log; `None` if there is no record with this number.
     pub fn read_record(&self, log: &str, number: u64) -> Result<Option<(Head, Folders)>> {
-        self.read_record_from(&*self.storage(), log, number, |it| {
+        self.read_record_from_storage(&*self.storage(), log, number, |it| {
             self.decrypt_folders(log, it)
         })
     }
@@ -106,7 +106,7 @@ impl CheckpointStore {
             Ok(plain) => {
                 self.found_keys
                     .lock()
-                    .insert(log_prefix_of_job(log), folders.key);
+                    .insert(job_prefix_of_log_name(log), folders.key);
                 decode(&plain)
             }
         }
@@ -120,9 +120,12 @@ impl CheckpointStore {
     /// Encrypts bytes for a log, and returns the name of the key with the result; `None` if the log is not encrypted.
     fn encrypt_if_key_known(&self, log: &str, plain: &[u8]) -> Result<Option<(KeyName, Vec<u8>)>> {
         let own = self.keys.lock().as_ref().and_then(|it| it.own.clone());
-        let Some(key) =
-            own.or_else(|| self.found_keys.lock().get(&log_prefix_of_job(log)).cloned())
-        else {
+        let Some(key) = own.or_else(|| {
+            self.found_keys
+                .lock()
+                .get(&job_prefix_of_log_name(log))
+                .cloned()
+        }) else {
             return Ok(None);
         };
         let stored = self.cipher()?.encrypt(&key, plain)?;
@@ -150,13 +153,13 @@ impl CheckpointStore {
             }
         };
         Ok(self
-            .read_record_from(&**hasty, log, number, |_| Ok(Folders::new()))?
+            .read_record_from_storage(&**hasty, log, number, |_| Ok(Folders::new()))?
             .map(|it| it.0))
     }
 
     /// Reads and decodes one record of a log through `storage`; `None` if there is no record with this number.
     /// `decrypt` is called for encrypted folders.
-    fn read_record_from(
+    fn read_record_from_storage(
         &self,
         storage: &dyn Storage,
         log: &str,
@@ -343,6 +346,6 @@ fn record_storage_key(log: &str, number: u64) -> String {
 }
 
 /// Returns the prefix that the names of the logs of a job and of its shares have in common.
-fn log_prefix_of_job(log: &str) -> String {
+fn job_prefix_of_log_name(log: &str) -> String {
     log.split_inclusive('/').take(2).collect()
 }

@@ -24,7 +24,7 @@ impl History {
             }
         }
         if let Some(last) = history.runs.last_mut().filter(|it| it.ending.is_none()) {
-            last.raise_objects_done(state.tally.accepted.saturating_add(state.tally.rejected));
+            last.raise_done_count_to(state.tally.accepted.saturating_add(state.tally.rejected));
             last.ending = AttemptEnd::from_job_state(state, last.started);
         }
         // A backup without its encryption key, and a restore that is verified after its end, report no result of

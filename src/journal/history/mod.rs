@@ -160,7 +160,11 @@ impl AttemptEnd {
 
 impl ShownPlan {
     /// Adds a shortened copy of a plan to the list, unless the list has [`MAX_PLANS`] already.
-    pub fn push_unless_full(plans: &mut Vec<ShownPlan>, title: &str, fields: &[(String, String)]) {
+    pub fn append_to_list_unless_full(
+        plans: &mut Vec<ShownPlan>,
+        title: &str,
+        fields: &[(String, String)],
+    ) {
         if plans.len() < MAX_PLANS {
             let fields = fields
                 .iter()
@@ -310,7 +314,7 @@ impl AttemptRecord {
 
     /// Raises the attempt's number of finished objects to `done`. The number never falls, because events of several
     /// threads may arrive in the wrong order.
-    pub fn raise_objects_done(&mut self, done: u64) {
+    pub fn raise_done_count_to(&mut self, done: u64) {
         self.done = self.done.max(done);
     }
 
@@ -478,7 +482,7 @@ mod tests {
         let mut run = AttemptRecord::starting_at(start);
         run.set_objects_done_earlier(0);
         for second in 0..10 {
-            run.raise_objects_done(second * 100);
+            run.raise_done_count_to(second * 100);
             run.add_sample_if_due(start + second as i64 * 1_000, false, || Some(second));
         }
         for retry in 0..retries {
@@ -512,7 +516,7 @@ mod tests {
     fn a_long_run_keeps_its_first_and_last_sample_and_its_highest_memory() {
         let mut run = AttemptRecord::starting_at(0);
         for at in 0..1_000_000 {
-            run.raise_objects_done(at);
+            run.raise_done_count_to(at);
             let memory = if at == 777 { 9_000 } else { 10 };
             run.add_sample_if_due(at as i64 * 100, at == 999_999, || Some(memory));
         }
@@ -567,7 +571,7 @@ mod tests {
         for number in 0..100 {
             history.add_warning(&format!("{number}{}", "é".repeat(10_000)));
             history.add_warning("again");
-            ShownPlan::push_unless_full(&mut history.plans, "title", &[]);
+            ShownPlan::append_to_list_unless_full(&mut history.plans, "title", &[]);
         }
         assert_eq!(
             (history.warnings.len(), history.plans.len()),

@@ -55,7 +55,7 @@ impl History {
     }
 
     /// Returns the JSON members that the history adds to `report.json` and to `jobs show --json`.
-    pub fn report_json_members(&self, is_running: bool) -> [(&'static str, Value); 5] {
+    pub fn json_members_for_report(&self, is_running: bool) -> [(&'static str, Value); 5] {
         let time = |millis| {
             Timestamp::from_millisecond(millis)
                 .ok()

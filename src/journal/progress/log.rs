@@ -89,7 +89,7 @@ impl ProgressLog {
     pub fn append(&self, text: &str, flushes: bool) -> Result<()> {
         let text = format!(" {text}\n");
         let line = checksum(text.as_bytes()) + &text;
-        let _alone = self.folder.lock_records();
+        let _alone = self.folder.lock_record_updates();
         let mut number = self.last.load(Ordering::Relaxed);
         while self.has_file(number + 1)? {
             number += 1;
@@ -137,7 +137,7 @@ impl ProgressLog {
     fn flush(&self, number: u64) -> Result<()> {
         let name = self.file_name(number);
         let bytes = self.folder.read_bytes(&name)?.unwrap_or_default();
-        self.folder.save(&name, &bytes)
+        self.folder.save_file(&name, &bytes)
     }
 }
 

@@ -128,7 +128,7 @@ impl StageProgress {
 
     /// Reads the files that hold the progress of [`StageProgress::for_archive`], so that a job that replaces the one in
     /// `folder` can inherit them.
-    pub fn archive_progress_files(
+    pub fn read_archive_progress_files(
         folder: &Arc<JobFolder>,
         collection: &str,
     ) -> Result<Vec<InheritedFile>> {
@@ -157,7 +157,7 @@ impl StageProgress {
 
     /// Returns the same progress with steps that [`StageProgress::invalidate_steps_of_tenants`] does not invalidate.
     /// Use it for a stage that writes objects itself.
-    pub fn kept_valid_after_writes(mut self) -> Self {
+    pub fn with_steps_surviving_writes(mut self) -> Self {
         if let Some(recorded) = &mut self.0 {
             recorded.outlasts_writes = true;
         }
@@ -198,7 +198,7 @@ impl StageProgress {
 
     /// Declares the tenants that the stage works on in this attempt. If an earlier attempt left one of them out, the
     /// steps that have passed over it become invalid.
-    pub fn declare_covered_tenants(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
+    pub fn record_tenants_of_attempt(&self, tenants: &BTreeSet<Tenant>) -> Result<()> {
         let Some(recorded) = &self.0 else {
             return Ok(());
         };

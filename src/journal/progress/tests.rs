@@ -30,7 +30,7 @@ fn resumed(progress: &StageProgress) -> (Vec<String>, KeyWalk) {
 fn walk_through(progress: &StageProgress, tenants: &[&str]) {
     let (_, mut walk) = resumed(progress);
     for tenant in tenants {
-        walk.record_step_until(Some(&key(tenant, u128::MAX)), tenant)
+        walk.record_keys_done_through(Some(&key(tenant, u128::MAX)), tenant)
             .unwrap();
     }
 }
@@ -55,7 +55,7 @@ fn an_attempt_continues_after_the_steps_of_its_stage_and_basis() {
     ] {
         assert!(!resumed(&other).1.is_resumed());
     }
-    walk.record_step_until(None, &"end").unwrap();
+    walk.record_keys_done_through(None, &"end").unwrap();
     assert_eq!(resumed(&of("A", "verify", 1)).1.remaining_keys(), None);
 }
 
@@ -63,7 +63,8 @@ fn an_attempt_continues_after_the_steps_of_its_stage_and_basis() {
 fn a_write_makes_the_steps_void_from_its_tenant_on() {
     let (_state, folder) = job();
     let check = StageProgress::for_collection(&folder, "A", "verify");
-    let writer = StageProgress::for_collection(&folder, "A", "spread").kept_valid_after_writes();
+    let writer =
+        StageProgress::for_collection(&folder, "A", "spread").with_steps_surviving_writes();
     for progress in [&check, &writer] {
         walk_through(progress, &["a", "b", "c"]);
     }
@@ -83,7 +84,7 @@ fn a_tenant_that_was_left_out_is_not_done() {
     let progress = StageProgress::for_collection(&folder, "A", "verify");
     let cover = |names: &[&str]| {
         let tenants = names.iter().map(|it| Tenant::named(it)).collect();
-        progress.declare_covered_tenants(&tenants).unwrap();
+        progress.record_tenants_of_attempt(&tenants).unwrap();
     };
     cover(&["a", "c", "d"]);
     walk_through(&progress, &["a", "c", "d"]);
@@ -123,8 +124,8 @@ fn units_continue_without_a_gap_and_start_again_after_damage() {
         (found, walk)
     };
     let (_, mut walk) = resume();
-    walk.record_step_until(2, &20).unwrap();
-    walk.record_step_until(5, &50).unwrap();
+    walk.record_units_done_before(2, &20).unwrap();
+    walk.record_units_done_before(5, &50).unwrap();
     progress
         .record_step(&Bounds::Frames { from: 6, to: 7 }, &70)
         .unwrap();
@@ -143,11 +144,13 @@ fn tenants_continue_in_any_order() {
     let [a, b] = ["a", "b"].map(Tenant::named);
     progress
         .new_tenant_walk(&b)
-        .record_step_until(None, &1)
+        .record_keys_done_through(None, &1)
         .unwrap();
     let mut walk = progress.new_tenant_walk(&a);
-    walk.record_step_until(Some(&key("a", 0)), &2).unwrap();
-    walk.record_step_until(Some(&key("a", 7)), &3).unwrap();
+    walk.record_keys_done_through(Some(&key("a", 0)), &2)
+        .unwrap();
+    walk.record_keys_done_through(Some(&key("a", 7)), &3)
+        .unwrap();
     let mut found = Vec::<u64>::new();
     let walks = progress.resume_tenant_walks(|it| found.push(it)).unwrap();
     assert_eq!(found, [1, 2, 3]);

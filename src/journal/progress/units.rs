@@ -64,7 +64,7 @@ impl UnitWalk {
     }
 
     /// Records a step: all units before `next` are done. `found` is what the stage has found since the previous step.
-    pub fn record_step_until(&mut self, next: u64, found: &impl Serialize) -> Result<()> {
+    pub fn record_units_done_before(&mut self, next: u64, found: &impl Serialize) -> Result<()> {
         let from = std::mem::replace(&mut self.rest.start, next);
         self.recorded_at = Instant::now();
         self.progress

@@ -41,7 +41,10 @@ impl StageProgress {
     ) -> Result<Vec<KeyWalk>> {
         let mut walks = Vec::from_iter(ranges.iter().map(|it| KeyWalk::new(self, it.clone())));
         self.for_each_valid_step(|keys, found| {
-            if let Some(at) = walks.iter_mut().position(|it| it.try_advance_past(&keys)) {
+            if let Some(at) = walks
+                .iter_mut()
+                .position(|it| it.try_skip_leading_range(&keys))
+            {
                 walks[at].is_resumed = true;
                 add(at, found);
             }
@@ -71,7 +74,7 @@ impl StageProgress {
             {
                 let walk = walks.entry(last.tenant.clone());
                 let walk = walk.or_insert_with(|| self.new_tenant_walk(&last.tenant));
-                if walk.try_advance_past(&keys) {
+                if walk.try_skip_leading_range(&keys) {
                     walk.is_resumed = true;
                     add(found);
                 }
@@ -131,7 +134,7 @@ impl KeyWalk {
 
     /// Removes the range `keys` from the start of the walk's remaining keys. Returns false, and changes nothing, if the
     /// remaining keys do not start with that range.
-    fn try_advance_past(&mut self, keys: &Bounds) -> bool {
+    fn try_skip_leading_range(&mut self, keys: &Bounds) -> bool {
         let (
             Some(Bounds::Keys { after, until }),
             Bounds::Keys {
@@ -178,7 +181,11 @@ impl KeyWalk {
 
     /// Records a step: all keys up to `last` are done, or the whole range for `None`. `found` is what the stage has
     /// found since the previous step. `last` must lie within the range.
-    pub fn record_step_until(&mut self, last: Option<&Key>, found: &impl Serialize) -> Result<()> {
+    pub fn record_keys_done_through(
+        &mut self,
+        last: Option<&Key>,
+        found: &impl Serialize,
+    ) -> Result<()> {
         let Some(mut keys) = self.rest.clone() else {
             return Ok(());
         };
@@ -186,7 +193,7 @@ impl KeyWalk {
             *until = Some(last.clone());
         }
         self.recorded = (self.work, Instant::now());
-        if self.try_advance_past(&keys) {
+        if self.try_skip_leading_range(&keys) {
             self.progress.record_step(&keys, found)?;
         }
         Ok(())

@@ -116,7 +116,7 @@ fn run_length_encode_tenants(keys: &[Key]) -> Vec<(Tenant, u32)> {
 }
 
 /// Returns the running hash at the end of a record's `body`. Fails if it does not continue the chain after `before`.
-pub(in crate::journal) fn check_hash_link(
+pub(in crate::journal) fn checked_running_hash(
     before: &RunningHash,
     body: &[u8],
 ) -> Result<RunningHash> {
@@ -174,7 +174,7 @@ mod tests {
         let (mut running, mut found) = (START, Vec::new());
         for (number, body) in bodies.iter().enumerate() {
             assert!(body.len() + 5 <= RECORD_BYTES, "{}", body.len());
-            running = check_hash_link(&running, body).unwrap();
+            running = checked_running_hash(&running, body).unwrap();
             let part = unpack_ids(body).unwrap();
             assert!(part.keys.len() <= RECORD_IDS);
             assert_eq!(
@@ -219,9 +219,9 @@ mod tests {
         let cursor = Cursor::Start;
         let (one, running) = pack_ids((0, 0, &cursor), &keys(3, |_| "a".into()), START).unwrap();
         let (two, _) = pack_ids((0, 1, &cursor), &keys(3, |_| "a".into()), running).unwrap();
-        assert!(check_hash_link(&running, &two[0]).is_ok());
-        assert!(check_hash_link(&START, &two[0]).is_err());
-        assert!(check_hash_link(&running, &one[0]).is_err());
+        assert!(checked_running_hash(&running, &two[0]).is_ok());
+        assert!(checked_running_hash(&START, &two[0]).is_err());
+        assert!(checked_running_hash(&running, &one[0]).is_err());
     }
 
     proptest! {

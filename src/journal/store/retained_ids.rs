@@ -18,11 +18,11 @@ pub(in crate::journal) const RETAINED_BATCHES: usize = 2;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::journal) struct Lanes {
     job: JobId,
-    lanes: BTreeMap<LaneId, Chain>,
+    lanes: BTreeMap<LaneId, LaneHashChain>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Chain {
+struct LaneHashChain {
     /// The sequence number of the next batch.
     next: u64,
     /// The running hash of the lane's ids before its oldest retained batch.
@@ -32,7 +32,7 @@ struct Chain {
     pending: Option<IdsMark>,
 }
 
-impl Chain {
+impl LaneHashChain {
     fn running_hash(&self) -> RunningHash {
         self.kept.back().map_or(self.before, |mark| mark.running)
     }
@@ -67,9 +67,9 @@ impl Lanes {
         }
     }
 
-    fn get_or_create_chain(&mut self, lane: LaneId) -> &mut Chain {
+    fn get_or_create_chain(&mut self, lane: LaneId) -> &mut LaneHashChain {
         let job = &self.job;
-        self.lanes.entry(lane).or_insert_with(|| Chain {
+        self.lanes.entry(lane).or_insert_with(|| LaneHashChain {
             next: 0,
             before: ids::initial_lane_hash(job, lane),
             kept: VecDeque::new(),
@@ -153,18 +153,18 @@ impl Lanes {
 
 fn collect_ids_of_lane(
     lane: LaneId,
-    chain: &Chain,
+    chain: &LaneHashChain,
     found: &mut BTreeMap<Address, Vec<u8>>,
 ) -> Result<LaneIds> {
     let (mut running, mut batches) = (chain.before, VecDeque::new());
     for (seq, mark) in chain.retained_batches() {
-        let bodies = take_records(committed_id_addresses(lane, seq, mark), found)?;
+        let bodies = take_required_id_records(committed_id_addresses(lane, seq, mark), found)?;
         running = check_hash_chain(running, mark, &bodies)?;
         batches.push_back((seq, bodies));
     }
     let mut pending = None;
     if let Some(mark) = chain.pending {
-        let bodies = take_records(pending_id_addresses(lane, Some(mark)), found)?;
+        let bodies = take_required_id_records(pending_id_addresses(lane, Some(mark)), found)?;
         check_hash_chain(running, mark, &bodies)?;
         pending = Some((chain.next, bodies));
     }
@@ -173,7 +173,7 @@ fn collect_ids_of_lane(
 
 /// Removes the records of ids at these `addresses` from `found`, and returns them. A missing record is reported as a
 /// damaged journal.
-fn take_records(
+fn take_required_id_records(
     addresses: impl Iterator<Item = Address>,
     found: &mut BTreeMap<Address, Vec<u8>>,
 ) -> Result<Vec<Vec<u8>>> {
@@ -184,9 +184,9 @@ fn take_records(
 }
 
 fn check_hash_chain(before: RunningHash, mark: IdsMark, bodies: &[Vec<u8>]) -> Result<RunningHash> {
-    let running = bodies
-        .iter()
-        .try_fold(before, |before, body| ids::check_hash_link(&before, body))?;
+    let running = bodies.iter().try_fold(before, |before, body| {
+        ids::checked_running_hash(&before, body)
+    })?;
     match running == mark.running {
         true => Ok(running),
         false => Err(damaged_journal_error(

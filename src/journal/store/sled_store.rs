@@ -124,7 +124,10 @@ impl SledMedium {
     }
 
     /// Runs an operation of sled and turns a panic into an error.
-    fn catching_panics<T>(&self, work: impl FnOnce(&sled::Db) -> sled::Result<T>) -> Result<T> {
+    fn call_sled_catching_panics<T>(
+        &self,
+        work: impl FnOnce(&sled::Db) -> sled::Result<T>,
+    ) -> Result<T> {
         let Some(db) = &self.db else {
             return Err(Error::new(Kind::Failed, "the journal is closed"));
         };
@@ -137,8 +140,10 @@ impl SledMedium {
 
 impl Medium for SledMedium {
     fn load(&mut self, take: &mut RecordReceiver<'_>) -> Result<()> {
-        let mut records = self.catching_panics(|db| Ok(db.iter()))?;
-        while let Some((address, value)) = self.catching_panics(|_| records.next().transpose())? {
+        let mut records = self.call_sled_catching_panics(|db| Ok(db.iter()))?;
+        while let Some((address, value)) =
+            self.call_sled_catching_panics(|_| records.next().transpose())?
+        {
             take(&address, Some(&value))?;
         }
         Ok(())
@@ -152,12 +157,12 @@ impl Medium for SledMedium {
                 None => batch.remove(address.to_bytes()),
             }
         }
-        self.catching_panics(|db| db.apply_batch(batch))
+        self.call_sled_catching_panics(|db| db.apply_batch(batch))
     }
 
     fn flush(&mut self) -> Result<()> {
-        repeat_flush_until_one_returns(FLUSH_PATIENCE, || {
-            self.catching_panics(|db| db.flush()).map(drop)
+        flush_with_retries_on_hang(FLUSH_PATIENCE, || {
+            self.call_sled_catching_panics(|db| db.flush()).map(drop)
         })
     }
 
@@ -171,7 +176,7 @@ impl Medium for SledMedium {
 /// Calls `flush` on a thread, and returns its first result. While no call has returned, it starts another at growing
 /// intervals. That is needed because sled does not always wake a flush when a background write fails; a later flush
 /// sees the error and wakes it.
-fn repeat_flush_until_one_returns(
+fn flush_with_retries_on_hang(
     mut patience: Duration,
     flush: impl Fn() -> Result<()> + Sync,
 ) -> Result<()> {
@@ -233,7 +238,7 @@ fn convert_sled_error(error: sled::Error, dir: &Path) -> Error {
 }
 
 fn system_failure_error(cause: std::io::Error, dir: &Path) -> Error {
-    let outcome: std::io::Result<Error> = Err(recover_os_error(&cause).unwrap_or(cause));
+    let outcome: std::io::Result<Error> = Err(parse_os_error_from_text(&cause).unwrap_or(cause));
     outcome
         .doing(|| format!("cannot use the journal in `{}`", dir.display()))
         .unwrap_or_else(|error| error)
@@ -241,7 +246,7 @@ fn system_failure_error(cause: std::io::Error, dir: &Path) -> Error {
 
 /// Recovers the operating system's error from sled's copy of it, which has only a debug text that is not meant for
 /// people.
-fn recover_os_error(copy: &std::io::Error) -> Option<std::io::Error> {
+fn parse_os_error_from_text(copy: &std::io::Error) -> Option<std::io::Error> {
     let text = copy.to_string();
     let (code, _) = text.split_once("Os { code: ")?.1.split_once(',')?;
     Some(std::io::Error::from_raw_os_error(code.parse().ok()?))
@@ -307,7 +312,7 @@ mod tests {
             }
             Err(Error::new(Kind::Exhausted, "the disk is full"))
         };
-        let error = repeat_flush_until_one_returns(Duration::from_millis(1), flush).unwrap_err();
+        let error = flush_with_retries_on_hang(Duration::from_millis(1), flush).unwrap_err();
         assert_eq!(error.kind(), Kind::Exhausted);
     }
 
@@ -315,7 +320,7 @@ mod tests {
     fn a_panic_in_sled_becomes_an_error() {
         let dir = tempfile::tempdir().unwrap();
         let medium = SledMedium::open(dir.path()).unwrap();
-        let error = medium.catching_panics::<()>(|_| panic!("page 3 is gone"));
+        let error = medium.call_sled_catching_panics::<()>(|_| panic!("page 3 is gone"));
         let error = error.unwrap_err();
         assert_eq!(error.kind(), Kind::JournalDamaged);
         assert!(error.message().contains("page 3 is gone"), "{error}");

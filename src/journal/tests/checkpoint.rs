@@ -3,15 +3,15 @@
 use std::path::Path;
 
 use crate::job::{JobKind, Step};
-use crate::journal::checkpoint::Hold;
+use crate::journal::checkpoint::LogOwnership;
 use crate::journal::tests::fixture::{beginning, committed, intended, jobs, keys, spec};
 use crate::journal::{Checkpoint, StateDir, StoreKind};
 
 /// Takes the log of the sample job, as a process with a new scratch state directory does.
-fn take(folder: &Path) -> (StateDir, Hold) {
+fn take(folder: &Path) -> (StateDir, LogOwnership) {
     let checkpoint = Checkpoint::open(&folder.join("checkpoint"), folder, folder).unwrap();
     let log = checkpoint.log_name(&spec(JobKind::Restore).identity.key());
-    let dir = StateDir::open(checkpoint.path()).unwrap();
+    let dir = StateDir::open(checkpoint.scratch_dir_path()).unwrap();
     let hold = checkpoint.take_over_log(&log).unwrap();
     (dir.with_checkpoint(Some(checkpoint)), hold)
 }

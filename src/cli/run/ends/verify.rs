@@ -30,7 +30,7 @@ async fn verify_all(run: &Run, args: &VerifyArgs, files: &[String]) -> Result<Do
             exit_code: code.0,
             ..Outcome::default()
         });
-        all.add(&*run.screen, file, outcome);
+        all.add_job_result(&*run.screen, file, outcome);
         if all.is_interrupted() {
             break;
         }

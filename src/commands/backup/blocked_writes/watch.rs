@@ -48,7 +48,7 @@ impl BlockWatch {
 
     /// Asks the server for the states of the shards, and notes in the job's state one that accepts writes. Does nothing
     /// within [`CHECK_EVERY`] of the last check.
-    async fn record_writable_shard_if_due(&self) -> Result<()> {
+    async fn poll_and_record_unblocked_shard(&self) -> Result<()> {
         if self
             .checked
             .lock()
@@ -66,7 +66,10 @@ impl BlockWatch {
     }
 
     /// Awaits `work`, and fails if the time limit of the write block passes first.
-    pub async fn within_time_limit<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
+    pub async fn run_within_time_limit<T>(
+        &self,
+        work: impl Future<Output = Result<T>>,
+    ) -> Result<T> {
         let left = self
             .limit
             .checked_sub(self.began.elapsed())
@@ -80,7 +83,7 @@ impl BlockWatch {
         &self,
         page: impl Future<Output = Result<Page>>,
     ) -> Result<Page> {
-        self.record_writable_shard_if_due().await?;
+        self.poll_and_record_unblocked_shard().await?;
         page.await.inspect_err(|_| *self.checked.lock() = None)
     }
 
@@ -113,7 +116,7 @@ impl<S: Source> Source for BlockWatchedSource<S> {
         match &self.watch {
             Some(watch) => {
                 watch
-                    .within_time_limit(watch.check_shards_then_read(page))
+                    .run_within_time_limit(watch.check_shards_then_read(page))
                     .await
             }
             None => page.await,

@@ -8,7 +8,7 @@ use crate::archive::Archive;
 use crate::commands::backup::facts::{BackupFacts, IdDifferences};
 use crate::commands::backup::job::Backup;
 use crate::commands::compare::diff::{Change, DELETED_SINCE, LackingPart, SinceBackup};
-use crate::commands::listing::key_merge::{Following, KeyMerge, KeyStream, Pair};
+use crate::commands::listing::key_merge::{KeyMerge, KeyStream, KeysAfter, Pair};
 use crate::commands::listing::keys::Keys;
 use crate::commands::listing::reconcile;
 use crate::commands::live::progress::ListedObjects;
@@ -31,24 +31,25 @@ pub(super) struct ComparedIds {
 
 impl ComparedIds {
     /// Adds the findings of a `later` range of keys to these findings.
-    fn add(&mut self, later: ComparedIds) {
+    fn merge_later_range(&mut self, later: ComparedIds) {
         self.census.lost += later.census.lost;
         self.census.added += later.census.added;
         self.census.removed += later.census.removed;
-        self.listed.add_later_part(later.listed);
+        self.listed.merge_later_listing(later.listed);
         self.counted.extend(later.counted);
     }
 
     /// Counts an id that only the archive or only the collection has as removed, added or lost. The id of an object
     /// that could not be read does not count as added or lost.
-    fn count_difference<A>(&mut self, key: &Key, pair: &Pair<A, Times>, since: &SinceBackup) {
+    fn tally_id_if_one_sided<A>(&mut self, key: &Key, pair: &Pair<A, Times>, since: &SinceBackup) {
         match pair {
             Pair::First(_) => {
-                let why = since.explain_difference(Change::Missing, key, [None; 2]);
+                let why = since.reason_difference_is_harmless(Change::Missing, key, [None; 2]);
                 self.census.removed += u64::from(why == Some(DELETED_SINCE));
             }
             Pair::Second(times) if !since.rejected.contains(key) => {
-                match since.explain_difference(Change::Extra, key, [None, Some(*times)]) {
+                match since.reason_difference_is_harmless(Change::Extra, key, [None, Some(*times)])
+                {
                     Some(_) => self.census.added += 1,
                     None => self.census.lost += 1,
                 }
@@ -66,16 +67,21 @@ impl Backup<'_> {
         facts: &BackupFacts,
         progress: &StageProgress,
     ) -> Result<ComparedIds> {
-        let (since, mut found, mut archive) =
-            (self.late_change_evidence()?, ComparedIds::default(), None);
+        let (since, mut found, mut archive) = (
+            self.evidence_of_changes_since_start()?,
+            ComparedIds::default(),
+            None,
+        );
         let mut walk =
             progress.resume_key_walk(|(step, lacking): (ComparedIds, LackingPart)| {
-                found.add(step);
+                found.merge_later_range(step);
                 since.lacking.add_earlier_findings(lacking);
             })?;
         found.is_resumed = walk.is_resumed();
         let name = &self.request.collection;
-        found.listed.pass_evidence_to_client(&self.client, name);
+        found
+            .listed
+            .set_replica_evidence_in_client(&self.client, name);
         if self.lineage.needs_archive_version_2() {
             self.compare_remaining_ids(
                 self.archive_index_entries(job)?,
@@ -122,31 +128,31 @@ impl Backup<'_> {
             return Ok(());
         };
         let listing = self.id_listing_source(self.seen.chosen.clone());
-        let listing = listing.with_read_counts(&found.listed.counts);
+        let listing = listing.with_earlier_read_counts(&found.listed.counts);
         let live = Keys::within(&self.seen.live.policy, &listing, vec![rest]);
-        let archived = Following::after_key(walk.cursor(), archived);
+        let archived = KeysAfter::after_key(walk.cursor(), archived);
         let (mut keys, mut step) = (KeyMerge::new(archived, live), ComparedIds::default());
         loop {
             let next = keys.next().await?;
             if let Some((key, pair)) = &next {
-                step.count_difference(key, pair, since);
+                step.tally_id_if_one_sided(key, pair, since);
                 walk.count_key_as_work(key);
-                if !(pair.has_second() && walk.is_step_due()) {
+                if !(pair.is_in_second_stream() && walk.is_step_due()) {
                     continue;
                 }
             }
             let counts = keys.streams_mut().1.take_counts_by_tenant();
-            step.listed = ListedObjects::from_counts_and_evidence(
+            step.listed = ListedObjects::from_counts_and_replica_evidence(
                 counts,
                 &self.client,
                 &self.request.collection,
             );
-            step.counted = listing.take_server_counts();
+            step.counted = listing.take_server_counts_per_tenant();
             let lacking = since
                 .lacking
                 .findings_for_tenants(step.listed.counts.keys());
-            walk.record_step_until(next.as_ref().map(|it| &it.0), &(&step, lacking))?;
-            found.add(std::mem::take(&mut step));
+            walk.record_keys_done_through(next.as_ref().map(|it| &it.0), &(&step, lacking))?;
+            found.merge_later_range(std::mem::take(&mut step));
             if next.is_none() {
                 return Ok(());
             }

@@ -34,13 +34,13 @@ pub(super) struct DifferentialLists<'a> {
 }
 
 impl DifferentialLists<'_> {
-    pub fn add_unchanged(&mut self, old: Indexed) -> Result<()> {
+    pub fn add_unchanged_base_entry(&mut self, old: Indexed) -> Result<()> {
         self.survey.unchanged += 1;
         self.unchanged.add(old)
     }
 
     /// Lists an entry of the base as outdated, and keeps its key for the record of the current step.
-    pub fn add_outdated(&mut self, old: Indexed) -> Result<()> {
+    pub fn add_outdated_base_entry(&mut self, old: Indexed) -> Result<()> {
         self.step.outdated.push(old.key.clone());
         self.outdated.add(old)
     }
@@ -65,13 +65,14 @@ impl DifferentialLists<'_> {
             (base.peekable(), BaseComparisonStep::default(), Ok(()));
         let walk = progress.resume_key_walk(|step: BaseComparisonStep| {
             sums.changes += step.changes;
-            sums.listed.add_later_part(step.listed);
+            sums.listed.merge_later_listing(step.listed);
             let mut wanted = step.wanted.into_iter();
             let add = || {
                 wanted.try_for_each(|key| self.add_key_to_read(key))?;
                 for key in &step.outdated {
                     self.add_unchanged_entries_while(&mut base, |it| it < key, &mut on_unchanged)?;
-                    base.next().map_or(Ok(()), |old| self.add_outdated(old?))?;
+                    base.next()
+                        .map_or(Ok(()), |old| self.add_outdated_base_entry(old?))?;
                 }
                 self.step = BaseComparisonStep::default();
                 Ok(())
@@ -101,7 +102,7 @@ impl DifferentialLists<'_> {
         while let Some(old) = base.next_if(|it| it.as_ref().map_or(true, |it| holds(&it.key))) {
             let old = old?;
             on_unchanged(&old);
-            self.add_unchanged(old)?;
+            self.add_unchanged_base_entry(old)?;
         }
         Ok(())
     }

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::archive::{Base, Indexed, List};
-use crate::commands::backup::base_and_keys::job_workspace;
+use crate::commands::backup::base_and_keys::archive_workspace_of_job;
 use crate::commands::backup::job::Backup;
 use crate::commands::backup::versions::{LiveVersion, hash_objects};
 use crate::commands::listing::key_merge::{KeyMerge, Pair};
@@ -90,13 +90,13 @@ impl Backup<'_> {
     /// `None` without `--differential`, and before the comparison has finished.
     pub(super) fn stored_base_comparison(&self) -> Result<Option<BaseComparison>> {
         match (&self.lineage.base, &self.lineage.why_full) {
-            (Some(_), _) => job_workspace(&self.folder).load(FILE),
+            (Some(_), _) => archive_workspace_of_job(&self.folder).load(FILE),
             (None, why) => Ok(why.clone().map(Err)),
         }
     }
 
     /// The result of the comparison with the base if the archive is a differential; `None` for a full archive.
-    pub(super) fn differential_counts(&self) -> Result<Option<DifferentialCounts>> {
+    pub(super) fn change_counts_if_differential(&self) -> Result<Option<DifferentialCounts>> {
         Ok(self.stored_base_comparison()?.and_then(Result::ok))
     }
 
@@ -110,7 +110,9 @@ impl Backup<'_> {
             }
             _ => return Ok(None),
         };
-        let gone = job_workspace(&self.folder).sealed_changes()?.deleted;
+        let gone = archive_workspace_of_job(&self.folder)
+            .sealed_changes()?
+            .deleted;
         Ok(Some(format!(
             "a differential on `{}`: {} stored, {} deleted, {} unchanged",
             base.name,
@@ -140,7 +142,7 @@ impl Backup<'_> {
             )),
             surveyed => surveyed?,
         };
-        job_workspace(&self.folder).save(FILE, &surveyed)
+        archive_workspace_of_job(&self.folder).save(FILE, &surveyed)
     }
 
     async fn build_differential_lists(&self, base: &Base) -> Result<BaseComparison> {
@@ -161,7 +163,7 @@ impl Backup<'_> {
             // If the base may hold the server's stray time stamps among its properties, the objects that have them are
             // stored again, so that all hashes are those of the collection.
             || !index.omits_stamps && StrayStamps::can_occur(&definition);
-        let workspace = job_workspace(&self.folder);
+        let workspace = archive_workspace_of_job(&self.folder);
         let mut lists = DifferentialLists {
             unchanged: workspace.writer(List::Unchanged)?,
             outdated: workspace.writer(List::Outdated)?,
@@ -172,13 +174,13 @@ impl Backup<'_> {
         let mut sample = Sample::default();
         let mut offer = |old: &Indexed| {
             if !by_content && self.is_tenant_active_without_job(&old.key) {
-                sample.consider_object(old);
+                sample.maybe_add_at_random(old);
             }
         };
         let progress = self.open_base_comparison_progress(base, by_content)?;
         let (mut walk, mut sums) =
             lists.refill_from_earlier_steps(&progress, index.entries.after(None), &mut offer)?;
-        self.reset_replica_evidence(!walk.is_resumed())?;
+        self.reset_stale_replica_tracking(!walk.is_resumed())?;
         let live =
             self.stream_live_versions(by_content.then(|| shape.clone()), &walk, &sums.listed)?;
         let mut pairs = KeyMerge::new(index.entries.after(walk.cursor()), live);
@@ -187,7 +189,7 @@ impl Backup<'_> {
             let mut last = None;
             if let Some((key, pair)) = pairs.next().await? {
                 walk.count_key_as_work(&key);
-                let ends_step = pair.has_second() && walk.is_step_due();
+                let ends_step = pair.is_in_second_stream() && walk.is_step_due();
                 let state = ChangeSinceBase::classify(key.clone(), pair, index.read_after);
                 lists.step.changes += u64::from(state.is_certain_change());
                 if let Some(why) =
@@ -210,15 +212,15 @@ impl Backup<'_> {
                 continue;
             }
             let mut step = std::mem::take(&mut lists.step);
-            step.listed = pairs.streams_mut().1.take_listed_counts();
-            walk.record_step_until(last.as_ref().map(|it| &it.0), &step)?;
+            step.listed = pairs.streams_mut().1.take_object_counts_per_tenant();
+            walk.record_keys_done_through(last.as_ref().map(|it| &it.0), &step)?;
             sums.changes += step.changes;
-            sums.listed.add_later_part(step.listed);
+            sums.listed.merge_later_listing(step.listed);
         }
         // Such a change makes this backup a new base. On the old one, every later differential would have to find the
         // same changes by chance.
         if self
-            .sample_changed_without_update_time(sample, &shape)
+            .has_sample_changed_without_timestamp(sample, &shape)
             .await?
         {
             return Ok(Err(
@@ -247,9 +249,9 @@ impl Backup<'_> {
             return Ok(StageProgress::unrecorded());
         }
         let progress = self
-            .open_progress("survey")
+            .open_stage_progress("survey")
             .with_basis(&(base, by_content))?;
-        progress.declare_covered_tenants(&self.seen.chosen.iter().cloned().collect())?;
+        progress.record_tenants_of_attempt(&self.seen.chosen.iter().cloned().collect())?;
         Ok(progress)
     }
 
@@ -291,7 +293,7 @@ impl Backup<'_> {
     }
 
     /// True if an object of the sample has the same update time as in the base, but other contents.
-    async fn sample_changed_without_update_time(
+    async fn has_sample_changed_without_timestamp(
         &self,
         sample: Sample,
         shape: &Arc<Shape>,
@@ -330,7 +332,7 @@ impl Backup<'_> {
                 }
                 ChangeSinceBase::Doubtful(old) if now.get(&old.key) != Some(&old) => (old, true),
                 ChangeSinceBase::Unchanged(old) | ChangeSinceBase::Doubtful(old) => {
-                    lists.add_unchanged(old)?;
+                    lists.add_unchanged_base_entry(old)?;
                     continue;
                 }
                 ChangeSinceBase::Changed(old) => (old, true),
@@ -342,7 +344,7 @@ impl Backup<'_> {
             if is_wanted {
                 lists.add_key_to_read(old.key.clone())?;
             }
-            lists.add_outdated(old)?;
+            lists.add_outdated_base_entry(old)?;
         }
         Ok(())
     }

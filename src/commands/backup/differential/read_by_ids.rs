@@ -1,7 +1,7 @@
 //! The objects pass of a differential: reads the objects of a list by their ids.
 
 use crate::archive::{Index, List};
-use crate::commands::backup::base_and_keys::job_workspace;
+use crate::commands::backup::base_and_keys::archive_workspace_of_job;
 use crate::commands::backup::job::Backup;
 use crate::commands::live::tenants::activation::{ActivatingSource, CollectionBackedSource};
 use crate::error::{Error, Kind, Result};
@@ -22,7 +22,7 @@ impl Backup<'_> {
     pub(in crate::commands::backup) fn changed_objects_source(
         &self,
     ) -> Result<ActivatingSource<WantedObjects>> {
-        let list = job_workspace(&self.folder).list(List::Wanted)?;
+        let list = archive_workspace_of_job(&self.folder).list(List::Wanted)?;
         let mut tenants: Vec<Tenant> = Vec::new();
         for entry in list.after(None) {
             let tenant = entry?.key.tenant;
@@ -39,7 +39,7 @@ impl Backup<'_> {
 impl WantedObjects {
     /// Returns up to `most` keys of the list that follow `cursor` within the lane, and true if the lane has no further
     /// keys.
-    fn next_lane_keys(
+    fn keys_after_cursor_in_lane(
         &self,
         lane: &Lane,
         cursor: &Cursor,
@@ -73,7 +73,8 @@ impl Source for WantedObjects {
     }
 
     async fn fetch(&self, lane: &Lane, cursor: &Cursor, budget: Budget) -> Result<Page> {
-        let (keys, is_last) = self.next_lane_keys(lane, cursor, budget.objects.max(1) as usize)?;
+        let (keys, is_last) =
+            self.keys_after_cursor_in_lane(lane, cursor, budget.objects.max(1) as usize)?;
         let page = self.source.these(&keys).await?;
         let end = keys.last().cloned().map_or(cursor.clone(), Cursor::After);
         Ok(Page {
@@ -102,7 +103,7 @@ impl Source for WantedObjects {
         cursor: &Cursor,
         reason: &str,
     ) -> Result<Option<Page>> {
-        let (keys, is_last) = self.next_lane_keys(lane, cursor, 1)?;
+        let (keys, is_last) = self.keys_after_cursor_in_lane(lane, cursor, 1)?;
         let Some(key) = keys.into_iter().next() else {
             return Ok(None);
         };

@@ -17,7 +17,7 @@ pub(super) struct Sample {
 
 impl Sample {
     /// Considers `object` for the sample. Every offered object has the same chance to be in it at the end.
-    pub fn consider_object(&mut self, object: &Indexed) {
+    pub fn maybe_add_at_random(&mut self, object: &Indexed) {
         self.offered += 1;
         if self.chosen.len() < SIZE {
             self.chosen.push(object.clone());

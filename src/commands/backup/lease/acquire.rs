@@ -135,7 +135,9 @@ impl LeaseRequest<'_> {
             // The other lease appeared after the first check, so its process has just started.
             Some(own) if note.is_claiming && note.job > own.job => LeaseVerdict::Unsure,
             Some(_) => LeaseVerdict::AtWork,
-            None if note.is_holder_working(now_in_whole_seconds(), silence) => LeaseVerdict::AtWork,
+            None if note.is_holder_running_locally(now_in_whole_seconds(), silence) => {
+                LeaseVerdict::AtWork
+            }
             None => LeaseVerdict::Unsure,
         })
     }
@@ -228,7 +230,7 @@ impl LeaseRequest<'_> {
                 staging.key()
             });
             if note.is_job_resumable(now_in_whole_seconds()) {
-                self.warn_archive_kept(&path, note);
+                self.warn_unfinished_archive_kept(&path, note);
                 return Ok(());
             }
             let fate = if note.is_append_only || storage.is_append_only() {
@@ -259,7 +261,7 @@ impl LeaseRequest<'_> {
     }
 
     /// Warns that the unfinished `archive` of another job is kept, and names the command that resumes that job.
-    fn warn_archive_kept(&self, archive: &Path, note: &LeaseContent) {
+    fn warn_unfinished_archive_kept(&self, archive: &Path, note: &LeaseContent) {
         let jobs = note.folder.as_deref().and_then(Path::parent);
         let state = jobs.and_then(Path::parent).unwrap_or(Path::new(""));
         let place = match &note.checkpoint {

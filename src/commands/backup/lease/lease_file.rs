@@ -111,7 +111,7 @@ impl LeaseContent {
 
     /// True if the process that holds this lease is working on this host. The process must exist and must have renewed
     /// the lease within `silence`, because process ids are reused.
-    pub fn is_holder_working(&self, now: Timestamp, silence: SignedDuration) -> bool {
+    pub fn is_holder_running_locally(&self, now: Timestamp, silence: SignedDuration) -> bool {
         let is_fresh = now.duration_since(self.heartbeat).abs() <= silence;
         self.is_at_work && is_fresh && self.holder_process().is_running_here()
     }
@@ -210,12 +210,12 @@ pub(super) mod tests {
             let note = note(among, pid);
             let judged = (
                 note.is_holder_dead(now),
-                note.is_holder_working(now, SILENCE),
+                note.is_holder_running_locally(now, SILENCE),
             );
             assert_eq!(judged, (is_dead, is_alive), "{note:?}");
         }
         // The process id may have been reused.
-        assert!(!note(here, 1).is_holder_working(later(SILENCE * 2), SILENCE));
+        assert!(!note(here, 1).is_holder_running_locally(later(SILENCE * 2), SILENCE));
     }
 
     #[test]
@@ -235,7 +235,7 @@ pub(super) mod tests {
         };
         let seen = (
             note.is_holder_dead(now_in_whole_seconds()),
-            note.is_holder_working(now_in_whole_seconds(), SILENCE),
+            note.is_holder_running_locally(now_in_whole_seconds(), SILENCE),
             note.describe_holder(),
         );
         !seen.2.is_empty()

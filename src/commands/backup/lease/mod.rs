@@ -94,7 +94,10 @@ impl Lease {
         // The folder of a job with a checkpoint lasts only as long as its process.
         let folder = session.state.checkpoint().is_none().then_some(folder);
         let mut own = LeaseContent::of_this_process(collection, (job, folder), archive.cloned());
-        own.checkpoint = session.state.checkpoint().map(|it| it.place().to_owned());
+        own.checkpoint = session
+            .state
+            .checkpoint()
+            .map(|it| it.path_or_url().to_owned());
         own.cluster = Some(lease_file::cluster_label_hash(label));
         own.is_append_only = storage.is_append_only();
         let stored = Arc::new(StoredLease {
@@ -103,7 +106,7 @@ impl Lease {
             note: Mutex::new(own.clone()),
             writer: OnceLock::new(),
         });
-        stored.write_file(&mut stored.lock_content())?;
+        stored.write_file(&mut stored.lock_content_mutex())?;
         let heart = Some(start_heartbeat(stored.clone(), session.stop.clone())?);
         let mut lease = Lease {
             stored,
@@ -125,7 +128,7 @@ impl Lease {
                 Admission::Beside => lease.first_number = fastrand::u32(1_000..10_000),
                 Admission::Alone => {}
             });
-        match claimed.and_then(|()| lease.stored.clear_claiming_flag()) {
+        match claimed.and_then(|()| lease.stored.mark_simultaneous_start_check_done()) {
             Ok(()) => Ok(lease),
             Err(error) => {
                 lease.release(true)?;
@@ -137,7 +140,7 @@ impl Lease {
     /// Records in the lease the name of the archive that is about to be created.
     pub(super) fn record_archive_name(&self, archive: &str) -> Result<()> {
         self.stored
-            .update_file(|note| note.archive = Some(archive.into()))
+            .change_content_and_write(|note| note.archive = Some(archive.into()))
     }
 
     /// True if another process considered this one dead and deleted its lease.
@@ -157,7 +160,9 @@ impl Lease {
         let ended = match is_done {
             true => self.stored.storage.remove_file(&self.stored.key),
             false if self.is_lost() => Ok(()),
-            false => self.stored.update_file(|note| note.is_at_work = false),
+            false => self
+                .stored
+                .change_content_and_write(|note| note.is_at_work = false),
         };
         let writer = self.stored.writer.get();
         ended.and(writer.map_or(Ok(()), Writer::remove_own_writer_file))
@@ -166,13 +171,13 @@ impl Lease {
 
 impl StoredLease {
     /// Locks the copy of the lease's content in memory. The lease file is not touched.
-    fn lock_content(&self) -> MutexGuard<'_, LeaseContent> {
+    fn lock_content_mutex(&self) -> MutexGuard<'_, LeaseContent> {
         self.note.lock()
     }
 
     /// Changes the lease file. Only one thread may write it at a time, and a deleted lease is not created again.
-    fn update_file(&self, change: impl FnOnce(&mut LeaseContent)) -> Result<()> {
-        let mut note = self.lock_content();
+    fn change_content_and_write(&self, change: impl FnOnce(&mut LeaseContent)) -> Result<()> {
+        let mut note = self.lock_content_mutex();
         if self.is_lost()? {
             return Err(lost_lease_error(&*self.storage));
         }
@@ -183,11 +188,11 @@ impl StoredLease {
     /// Records in the lease that the check for backups that start at the same time is over. If this job is the
     /// collection's named writer, the file is only updated with the next change, because other backups yield to a
     /// writer without reading that flag.
-    fn clear_claiming_flag(&self) -> Result<()> {
+    fn mark_simultaneous_start_check_done(&self) -> Result<()> {
         if self.writer.get().is_none() {
-            return self.update_file(|note| note.is_claiming = false);
+            return self.change_content_and_write(|note| note.is_claiming = false);
         }
-        self.lock_content().is_claiming = false;
+        self.lock_content_mutex().is_claiming = false;
         Ok(())
     }
 
@@ -221,13 +226,15 @@ fn lost_lease_error(storage: &dyn Storage) -> Error {
 }
 
 fn start_heartbeat(stored: Arc<StoredLease>, stop: Stop) -> Result<Heartbeat> {
-    let heart = Heartbeat::start("lease", REFRESH, move || match stored.update_file(|_| ()) {
-        Err(error) if error.kind() == Kind::Locked => {
-            stop.ask();
-            ControlFlow::Break(())
+    let heart = Heartbeat::start("lease", REFRESH, move || {
+        match stored.change_content_and_write(|_| ()) {
+            Err(error) if error.kind() == Kind::Locked => {
+                stop.ask();
+                ControlFlow::Break(())
+            }
+            // A full disk stops the job anyway, and a single missed renewal does no harm.
+            _ => ControlFlow::Continue(()),
         }
-        // A full disk stops the job anyway, and a single missed renewal does no harm.
-        _ => ControlFlow::Continue(()),
     });
     heart.doing(|| "cannot start the thread of the lease".to_owned())
 }

@@ -66,7 +66,7 @@ impl LeaseRequest<'_> {
             {
                 Swapped::Yes => return Ok(WriterClaim::Won(writer)),
                 Swapped::Unsupported => return Ok(WriterClaim::Undecided),
-                Swapped::No(Some(job)) if self.is_writer_running_non_rival(&job)? => {
+                Swapped::No(Some(job)) if self.is_writer_running_without_conflict(&job)? => {
                     return Ok(WriterClaim::Shared);
                 }
                 Swapped::No(job) => known = job,
@@ -76,7 +76,7 @@ impl LeaseRequest<'_> {
 
     /// True if `job`, which the destination names as the collection's writer, is running for another cluster or in this
     /// state directory; false if it has ended. Fails if it is any other running backup, because that is a rival.
-    fn is_writer_running_non_rival(&self, job: &[u8]) -> Result<bool> {
+    fn is_writer_running_without_conflict(&self, job: &[u8]) -> Result<bool> {
         let key =
             lease_file::lease_file_name(self.collection.as_str(), &String::from_utf8_lossy(job));
         let Some(note) =

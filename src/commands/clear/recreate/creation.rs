@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::future::join_all;
 
-use crate::commands::clear::compression::creation_requests;
+use crate::commands::clear::compression::requests_to_recreate_collection;
 use crate::commands::clear::recreate::creator::{Creator, SchemaMatch};
 use crate::commands::clear::recreate::{CREATED, Recreation};
 use crate::commands::live::obligations::definition::SavedSchema;
@@ -47,7 +47,7 @@ impl Recreation {
     /// one is gone. Otherwise an application that writes all the time would create it first, by auto-schema and with
     /// another schema. True if the collection is created.
     async fn delete_and_race_to_create(&self, kept: &SavedSchema) -> Result<bool> {
-        let wanted = creation_requests(&kept.definition)?.create;
+        let wanted = requests_to_recreate_collection(&kept.definition)?.create;
         let (is_deleted, is_created) = (AtomicBool::new(false), AtomicBool::new(false));
         let deletion = async {
             let deleted = self.client.delete(&self.name).await;
@@ -129,7 +129,7 @@ impl Recreation {
         self.folder
             .update_state(|state| CREATED.set(state, &shards))?;
         let finished = self.restore_settings_and_tenants(kept, made).await;
-        finished.map_err(|error| self.add_deleted_state_to_error(error))
+        finished.map_err(|error| self.mention_deletion_in_error(error))
     }
 
     async fn restore_settings_and_tenants(
@@ -137,7 +137,7 @@ impl Recreation {
         kept: &SavedSchema,
         made: Definition,
     ) -> Result<Option<String>> {
-        let creatable = creation_requests(&kept.definition)?;
+        let creatable = requests_to_recreate_collection(&kept.definition)?;
         let made = match (
             &creatable.then_update,
             self.compare_with_saved_schema(kept, &made)?,
@@ -199,7 +199,7 @@ pub(in crate::commands) async fn create_collection_from_schema(
     client: &Client,
     definition: &Definition,
 ) -> Result<Definition> {
-    let creatable = creation_requests(definition)?;
+    let creatable = requests_to_recreate_collection(definition)?;
     client.create(&creatable.create).await?;
     if let Some(update) = &creatable.then_update {
         client.update(&definition.name()?, update).await?;

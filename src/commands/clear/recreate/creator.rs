@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use std::sync::atomic::Ordering;
 
 use crate::commands::clear::ClearInactive;
-use crate::commands::clear::compression::creation_requests;
+use crate::commands::clear::compression::requests_to_recreate_collection;
 use crate::commands::clear::recreate::{CREATED, DELETED, Recreation, must_recreate_collection};
 use crate::commands::live::identity::{
     CollectionAge, IdentityDoubt, IsSameCollection, compare_collection_age_with_job,
@@ -108,7 +108,7 @@ impl Recreation {
                 // A collection with objects is the job's only if applications have filled it since the deletion, and
                 // nothing is left to create.
                 false => {
-                    (is_deleted || self.deletes_new_objects())
+                    (is_deleted || self.deletes_objects_newer_than_plan())
                         && self.was_deleted_on_this_server()?
                         && !self.has_inactive_tenants(found).await?
                         && self.has_saved_schema_and_tenants(kept, found).await?
@@ -124,7 +124,7 @@ impl Recreation {
     async fn is_collection_older_than_job(&self) -> Result<bool> {
         let settings = self.folder.state()?.spec.identity.settings;
         let may_activate = ClearInactive::Activate
-            .identity_setting()
+            .to_job_identity_setting()
             .is_some_and(|it| settings.contains(&it));
         let found = Box::pin(compare_collection_age_with_job(
             &self.client,
@@ -187,7 +187,7 @@ impl Recreation {
         if definitions_match(&kept.definition, found)?.is_empty() {
             return Ok(SchemaMatch::Equal);
         }
-        let creatable = creation_requests(&kept.definition)?;
+        let creatable = requests_to_recreate_collection(&kept.definition)?;
         let half = Definition::parse(creatable.create.to_string())?;
         let is_half =
             creatable.then_update.is_some() && definitions_match(&half, found)?.is_empty();

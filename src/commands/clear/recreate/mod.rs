@@ -85,7 +85,7 @@ impl Recreation {
     }
 
     /// Builds the obligation to re-create the collection, without recording it.
-    fn recreation_obligation(&self, shards: Vec<String>) -> Obligation {
+    fn build_recreation_obligation(&self, shards: Vec<String>) -> Obligation {
         Obligation::DroppedCollection {
             url: self.client.address().to_owned(),
             name: self.name.to_string(),
@@ -110,10 +110,11 @@ impl Recreation {
             planned.is_sent.store(true, Ordering::Relaxed);
         }
         if is_recreated {
-            self.folder
-                .save_obligation(&self.recreation_obligation(self.read_identity_marks()?.shards))?;
+            self.folder.save_obligation(
+                &self.build_recreation_obligation(self.read_identity_marks()?.shards),
+            )?;
         }
-        if is_recreated && self.deletes_new_objects() {
+        if is_recreated && self.deletes_objects_newer_than_plan() {
             if self.recreate_despite_auto_schema(kept).await? {
                 self.record_deletion()?;
                 return self.read_created_schema().await.map(Some);
@@ -138,7 +139,7 @@ impl Recreation {
     }
 
     /// True if objects that were written after the plan are deleted, too, as `--with-new` asks.
-    fn deletes_new_objects(&self) -> bool {
+    fn deletes_objects_newer_than_plan(&self) -> bool {
         self.planned
             .as_ref()
             .is_some_and(|planned| planned.with_new)
@@ -218,7 +219,7 @@ impl Recreation {
 
     /// Adds to an error that the collection is deleted and not yet re-created, and how to resume. A transient error, or
     /// one that already says what was kept, is returned unchanged.
-    fn add_deleted_state_to_error(&self, error: Error) -> Error {
+    fn mention_deletion_in_error(&self, error: Error) -> Error {
         if error.is_transient() || error.kept().is_some() {
             return error;
         }

@@ -64,7 +64,7 @@ pub(crate) async fn verify_copy(session: &Session, mut part: CopiedPart<'_>) -> 
     let mut two =
         InspectedEnd::from_live_collection(session, part.source, part.source_name).await?;
     match part.presence {
-        Some(presence) => two.use_tenant_tracker(presence, &part.to_activate.folder),
+        Some(presence) => two.adapt_to_tenant_changes(presence, &part.to_activate.folder),
         None => two.allow_tenant_activation(part.to_activate),
     }
     two.limit_to_selection(&part.selection);
@@ -124,7 +124,7 @@ struct CopyJudge {
 const SINCE_CUT_OVER: &str = "objects that applications have changed since the cut-over";
 
 impl Judge for CopyJudge {
-    fn computed_vectors(&self) -> Option<&ComputedVectors> {
+    fn vectors_target_may_compute(&self) -> Option<&ComputedVectors> {
         Some(&self.computed)
     }
 

@@ -22,7 +22,7 @@ pub(super) fn compare_schemas_tenants_and_aliases(
     limit: usize,
     found: &mut Comparison,
 ) -> Result<()> {
-    let mut differences = match one.lacks_definition() || two.lacks_definition() {
+    let mut differences = match one.is_archive_without_schema() || two.is_archive_without_schema() {
         true => {
             let note = "schemas were not compared: a file of another program has none";
             found.notes.push(note.to_owned());
@@ -83,8 +83,8 @@ fn setting_differences(
 /// True if the schema of `one` may omit settings that the schema of `two` has: `one` is a file of another program and
 /// `two` is not, or `one` comes from an older or unknown server version.
 fn may_omit_settings_of_other(one: &InspectedEnd, two: &InspectedEnd) -> bool {
-    if one.is_live_or_own_archive() != two.is_live_or_own_archive() {
-        return !one.is_live_or_own_archive();
+    if one.is_live_or_elysiactl_archive() != two.is_live_or_elysiactl_archive() {
+        return !one.is_live_or_elysiactl_archive();
     }
     match (
         parse_major_minor_version(&one.version),
@@ -187,7 +187,7 @@ fn alias_differences(
         return Ok(Vec::new());
     }
     let (Some(ours), Some(theirs)) = (&one.aliases, &two.aliases) else {
-        match one.is_live_or_own_archive() && two.is_live_or_own_archive() {
+        match one.is_live_or_elysiactl_archive() && two.is_live_or_elysiactl_archive() {
             true => found
                 .left_out
                 .push("aliases, because the key has no permission to list them".to_owned()),

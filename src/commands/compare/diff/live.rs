@@ -87,7 +87,7 @@ pub(crate) async fn verify_live_with_replicas(
     if found.exit_code() == 0
         && archive.is_ours()
         && is_source
-        && let Err(error) = record::clear_difference_mark(&archive)
+        && let Err(error) = record::clear_differs_from_source_flag(&archive)
     {
         session.warn(&format!(
             "the comparison is not recorded beside the archive: {error}"
@@ -124,7 +124,7 @@ pub(crate) async fn verify_backup(
     // Undo the block's settings in the schema, because writes may still be blocked for a clear that follows.
     two.definition = blocked_writes::schema_with_settings_before_block(folder, two.definition)?;
     if let Some(presence) = &since.presence {
-        two.use_tenant_tracker(presence, folder);
+        two.adapt_to_tenant_changes(presence, folder);
     }
     let policy = session.context().policy;
     two.limit_to_other_archive_selection(&one, since.ids.as_ref(), &policy)
@@ -291,7 +291,7 @@ impl<'a> ReplaceJudge<'a> {
 
     /// Returns the version to record for an object. In a repeated read, a recent object counts as uncertain, because it
     /// was either missed by a stale replica or created in the meantime.
-    fn version_to_record(&self, times: Times) -> Version {
+    fn certain_or_uncertain_version(&self, times: Times) -> Version {
         match self
             .began
             .filter(|_| self.is_repeated.load(Ordering::Relaxed))
@@ -305,7 +305,7 @@ impl<'a> ReplaceJudge<'a> {
 impl Judge for ReplaceJudge<'_> {
     fn reset_for_new_read(&self) {
         for file in self.key_writers() {
-            file.lock().set_previous_keys_aside();
+            file.lock().stash_keys_of_previous_read();
         }
     }
 
@@ -315,7 +315,9 @@ impl Judge for ReplaceJudge<'_> {
 
     fn note_common_object(&self, key: &Key, times: Times) {
         if let Some(common) = &self.common {
-            common.lock().add_key(key, self.version_to_record(times));
+            common
+                .lock()
+                .add_key(key, self.certain_or_uncertain_version(times));
         }
     }
 
@@ -328,7 +330,9 @@ impl Judge for ReplaceJudge<'_> {
 
     fn classify_difference(&self, change: Change, key: &Key, times: Option<Times>) -> Judgement {
         if let (Change::Extra, Some(times), Some(surplus)) = (change, times, &self.surplus) {
-            surplus.lock().add_key(key, self.version_to_record(times));
+            surplus
+                .lock()
+                .add_key(key, self.certain_or_uncertain_version(times));
         }
         if let (Change::Different, Some(times)) = (change, times) {
             let mut last = self.last_update.lock();
@@ -396,7 +400,7 @@ pub(crate) fn recreated_source_error(why: &str) -> Error {
 impl SinceBackup {
     /// True if a write with this time may have been stored after the backup started: the time is known, and is not
     /// earlier than [`SLOWEST_WRITE`] before that start.
-    fn is_within_slow_write_period(&self, time: i64) -> bool {
+    fn may_postdate_backup_start(&self, time: i64) -> bool {
         time > 0 && time >= self.started - SLOWEST_WRITE
     }
 
@@ -410,7 +414,7 @@ impl SinceBackup {
 
     /// Returns the reason why a difference is not a fault of the backup; `None` if there is no such reason. `times` are
     /// the object's times in the archive and in the collection.
-    pub fn explain_difference(
+    pub fn reason_difference_is_harmless(
         &self,
         change: Change,
         key: &Key,
@@ -424,7 +428,7 @@ impl SinceBackup {
 }
 
 impl Judge for SinceBackup {
-    fn lacking_objects(&self) -> Option<&LackingObjects> {
+    fn objects_missing_from_archive(&self) -> Option<&LackingObjects> {
         Some(&self.lacking)
     }
 
@@ -440,7 +444,7 @@ impl Judge for SinceBackup {
             (Judgement::Differs, [Some(then), Some(now)])
                 if self.has_true_versions
                     && then.updated != now.updated
-                    && self.is_within_slow_write_period(now.updated) =>
+                    && self.may_postdate_backup_start(now.updated) =>
             {
                 Judgement::Explained(LATE)
             }
@@ -451,7 +455,7 @@ impl Judge for SinceBackup {
                     now.created
                 };
                 self.lacking
-                    .note_lacking_object(key, self.is_within_slow_write_period(time));
+                    .note_lacking_object(key, self.may_postdate_backup_start(time));
                 Judgement::Differs
             }
             (judgement, _) => judgement,
@@ -493,7 +497,7 @@ impl Judge for RestoreJudge {
         true
     }
 
-    fn computed_vectors(&self) -> Option<&ComputedVectors> {
+    fn vectors_target_may_compute(&self) -> Option<&ComputedVectors> {
         Some(&self.computed)
     }
 
@@ -513,7 +517,7 @@ impl Comparison {
     /// Returns the verdict of a job's `--verify`. It is `Different` if an object is missing or wrong. It is
     /// `Incomplete` if something was not compared, or if anything else differs, because nobody can tell when that
     /// changed.
-    pub(crate) fn verdict_of_job(&self) -> Verdict {
+    pub(crate) fn verdict_for_verify_flag(&self) -> Verdict {
         let counts = &self.counts;
         let is_whole =
             counts.differences() == 0 && counts.unreadable == 0 && self.left_out.is_empty();

@@ -60,7 +60,7 @@ pub(super) trait Judge: Sync {
 
     /// Returns the judge's record of the objects that the archive lacks, if the judge keeps such a record. A resumed
     /// comparison adds the findings of earlier attempts to that record.
-    fn lacking_objects(&self) -> Option<&LackingObjects> {
+    fn objects_missing_from_archive(&self) -> Option<&LackingObjects> {
         None
     }
 
@@ -71,7 +71,7 @@ pub(super) trait Judge: Sync {
     }
 
     /// Returns the vectors that the target may have computed, which the other end need not have.
-    fn computed_vectors(&self) -> Option<&ComputedVectors> {
+    fn vectors_target_may_compute(&self) -> Option<&ComputedVectors> {
         None
     }
 }
@@ -88,7 +88,7 @@ impl ComputedVectors {
     const WHY: &str = "objects with a vector that the server has computed";
 
     /// True if the difference is a vector that the target may have computed, and that the other end lacks.
-    fn explains_differing_part(&self, part: &Part) -> bool {
+    fn is_vector_added_by_target(&self, part: &Part) -> bool {
         let Part::VectorForm { name, one, two } = part else {
             return false;
         };
@@ -237,8 +237,9 @@ impl<'a> Merge<'a> {
     ) -> Result<(), Stop> {
         let mut reported = [0; 2];
         while let Some((key, pair)) = self.sides.next().await? {
-            let any =
-                |is: fn(&HashedObject) -> bool| pair.as_options().into_iter().flatten().any(is);
+            let any = |is: fn(&HashedObject) -> bool| {
+                pair.values_of_both_streams().into_iter().flatten().any(is)
+            };
             let page_end = any(|it| it.is_last_of_page).then(|| key.clone());
             let is_key_over = !any(|it| it.is_repeated_next);
             if let Some(steps) = &mut steps {
@@ -261,17 +262,23 @@ impl<'a> Merge<'a> {
                     && is_key_over
                     && steps.walk.is_step_due()
                 {
-                    self.record_step(steps, Some(&key))?;
+                    self.move_differences_to_recorder(steps, Some(&key))?;
                 }
                 self.progress.emit_progress_event();
             }
         }
-        Ok(steps.map_or(Ok(()), |steps| self.record_step(steps, None))?)
+        Ok(steps.map_or(Ok(()), |steps| {
+            self.move_differences_to_recorder(steps, None)
+        })?)
     }
 
     /// Moves the differences that were found up to the key `last`, or up to the end of the range, to the recorder
     /// `steps`, which records them as one step.
-    fn record_step(&mut self, steps: &mut StepRecorder<'_>, last: Option<&Key>) -> Result<()> {
+    fn move_differences_to_recorder(
+        &mut self,
+        steps: &mut StepRecorder<'_>,
+        last: Option<&Key>,
+    ) -> Result<()> {
         self.limit -= self.shown.len();
         let shown = std::mem::take(&mut self.shown);
         steps.record_step(last, std::mem::take(&mut self.counts), shown)
@@ -308,7 +315,7 @@ impl<'a> Merge<'a> {
         if change == Change::Different
             && self
                 .judge
-                .computed_vectors()
+                .vectors_target_may_compute()
                 .is_some_and(|it| !it.names.is_empty())
         {
             self.undecided.insert(key, times);
@@ -323,14 +330,17 @@ impl<'a> Merge<'a> {
         let undecided = std::mem::take(&mut self.undecided);
         let Some(computed) = self
             .judge
-            .computed_vectors()
+            .vectors_target_may_compute()
             .filter(|_| !undecided.is_empty())
         else {
             return Ok(());
         };
         let parts = self.differing_properties_and_vectors(&undecided.keys().cloned().collect())?;
         let are_computed = |parts: &Vec<Part>| {
-            !parts.is_empty() && parts.iter().all(|it| computed.explains_differing_part(it))
+            !parts.is_empty()
+                && parts
+                    .iter()
+                    .all(|it| computed.is_vector_added_by_target(it))
         };
         for (key, times) in undecided {
             if parts.get(&key).is_some_and(are_computed) {
@@ -359,7 +369,7 @@ impl<'a> Merge<'a> {
         );
         let compared = ones.into_iter().map(|(key, one)| {
             let mut parts = one.parts_that_differ(&twos.remove(&key).unwrap_or_default());
-            parts.retain(|part| is_part_selected(part, &self.selection));
+            parts.retain(|part| is_difference_within_selection(part, &self.selection));
             (key, parts)
         });
         Ok(compared.collect())
@@ -419,7 +429,7 @@ impl<'a> Merge<'a> {
 }
 
 /// True if a differing property or vector counts: a property always does, and a vector if `selection` has it.
-fn is_part_selected(part: &Part, selection: &Selection) -> bool {
+fn is_difference_within_selection(part: &Part, selection: &Selection) -> bool {
     match part {
         Part::Property { .. } => true,
         Part::VectorForm { name, .. } | Part::VectorNumber { name, .. } => {
@@ -436,7 +446,7 @@ mod tests {
     use super::super::end::{InspectedEnd, Scope};
     use super::super::reading::{Feed, ReadRange};
     use super::super::sort::Sorted;
-    use super::super::steps::resume_range_recorders;
+    use super::super::steps::load_step_recorder_per_range;
     use super::*;
     use crate::archive::tests::make;
     use crate::archive::{Archive, Format};
@@ -548,7 +558,7 @@ mod tests {
         steps: &StageProgress,
     ) -> u64 {
         let (mut all, _) =
-            resume_range_recorders(steps, &[Bounds::ALL_KEYS], [seen, seen], None).unwrap();
+            load_step_recorder_per_range(steps, &[Bounds::ALL_KEYS], [seen, seen], None).unwrap();
         let recorder = &mut all[0];
         let reach = ReadRange {
             range: recorder.walk.remaining_keys().unwrap().clone(),

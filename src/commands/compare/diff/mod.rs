@@ -215,7 +215,7 @@ async fn show_plan_and_compare(
             .left_out
             .extend(end.check_collection_not_replaced(session).await?);
     }
-    check_digests_agree(&found)?;
+    check_digests_confirm_equality(&found)?;
     let selection = &wanted.selection;
     let may_match_nothing =
         selection.selects_objects() || selection.tenants.as_ref().is_some_and(|it| it.is_empty());
@@ -224,7 +224,7 @@ async fn show_plan_and_compare(
         if !(may_match_nothing || wanted.may_be_empty && is_empty) {
             found
                 .left_out
-                .extend(ends.scope.describe_archive_if_unread(seen, read));
+                .extend(ends.scope.describe_wholly_uncompared_archive(seen, read));
         }
     }
     let replicas = [&ends.one, &ends.two]
@@ -268,7 +268,7 @@ fn comparison_plan(one: &InspectedEnd, two: &InspectedEnd, scope: &Scope) -> Pla
 
 /// Fails if all objects were found equal but the digests of the two ends differ. The digests thus check the comparison
 /// independently.
-fn check_digests_agree(found: &Comparison) -> Result<()> {
+fn check_digests_confirm_equality(found: &Comparison) -> Result<()> {
     let counts = &found.counts;
     let is_equal = counts.objects() == 0 && counts.unreadable == 0 && counts.explained.is_empty();
     let (one, two) = (&found.one, &found.two);

@@ -9,7 +9,7 @@ use super::end::{InspectedEnd, Scope};
 use super::merge::{Judge, Merge, Progress, Side};
 use super::reading::{ReadRange, ReadTask, Stop};
 use super::report::{Comparison, EndTally};
-use super::steps::{RangeFindings, StepRecorder, resume_range_recorders};
+use super::steps::{RangeFindings, StepRecorder, load_step_recorder_per_range};
 use crate::archive::{Assurance, Selection};
 use crate::commands::live::progress::ListedObjects;
 use crate::commands::session::Session;
@@ -69,12 +69,12 @@ impl Ends {
         }
         'again: loop {
             for (_, check) in &mut checks {
-                check.prepare_for_read().await?;
+                check.record_counts_before_read().await?;
             }
             let (mut found, mut unproven) = (before.clone(), Vec::new());
             self.compare_sorting_if_needed(&rounds, &mut found).await?;
             for (end, check) in &mut checks {
-                match check.accept_or_repeat_read().await? {
+                match check.decide_whether_to_read_again().await? {
                     ControlFlow::Continue(()) => {
                         judge.note_repeated_read();
                         rounds.iter().try_for_each(|it| it.progress.start_over())?;
@@ -99,8 +99,8 @@ impl Ends {
             ..self.scope.selection.clone()
         };
         of_stage.with_basis(&(
-            self.one.identifying_strings(),
-            self.two.identifying_strings(),
+            self.one.identity_for_resume(),
+            self.two.identity_for_resume(),
             parts,
         ))
     }
@@ -136,18 +136,18 @@ impl Ends {
             true => vec![Bounds::ALL_KEYS],
             false => self
                 .one
-                .parallel_key_ranges(&self.two, &round.session.tuning),
+                .ranges_to_compare_concurrently(&self.two, &round.session.tuning),
         };
         if round.progress.is_recorded() {
             round
                 .progress
-                .declare_covered_tenants(&self.scope.compared_tenants(ends))?;
+                .record_tenants_of_attempt(&self.scope.compared_tenants(ends))?;
         }
-        let (mut recorders, listed) = resume_range_recorders(
+        let (mut recorders, listed) = load_step_recorder_per_range(
             &round.progress,
             &ranges,
             ends,
-            round.judge.lacking_objects(),
+            round.judge.objects_missing_from_archive(),
         )?;
         found.is_resumed = recorders.iter().any(|it| it.walk.is_resumed());
         let mut tallies = <[Tallies; 2]>::default();
@@ -250,7 +250,7 @@ impl Ends {
         );
         let side = |(feed, reach): (_, &ReadRange)| {
             let reach = ReadRange {
-                has_marks: reach.has_marks && end.has_keys_as_page_cursors(),
+                has_marks: reach.has_marks && end.are_cursors_comparable_keys(),
                 ..reach.clone()
             };
             Side::new(

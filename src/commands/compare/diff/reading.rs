@@ -229,7 +229,7 @@ impl Reader {
             entries.sort_by(|one, two| one.key.cmp(&two.key));
         }
         if self.reach.has_marks {
-            self.add_position_entries(&page, &mut entries);
+            self.add_progress_marker_entries(&page, &mut entries);
         }
         self.check_key_order(&entries)?;
         Ok(Some(HashedPage {
@@ -241,7 +241,7 @@ impl Reader {
 
     /// Adds to the sorted `entries` of a page those that only mark a position: one for each unselected object, or one
     /// for the page's cursor if the page has no objects at all.
-    fn add_position_entries(&self, page: &Page, entries: &mut Vec<Entry>) {
+    fn add_progress_marker_entries(&self, page: &Page, entries: &mut Vec<Entry>) {
         let is_ahead =
             |key: &&Key| self.reach.range.contains_key(key) && self.last.as_ref() < Some(*key);
         let objects = entries.len();
@@ -286,7 +286,7 @@ struct DoneKeys {
 impl DoneKeys {
     /// True if an earlier attempt has compared `key`, the feed's next key. It is false for a key in the wrong order, so
     /// that the reader notices the disorder.
-    fn advance_and_should_skip(&mut self, key: &Key) -> bool {
+    fn advance_and_tell_if_compared(&mut self, key: &Key) -> bool {
         let last = self.last.replace(key.clone());
         *key <= self.until && last.is_none_or(|it| it < *key || self.may_repeat && it == *key)
     }
@@ -316,7 +316,8 @@ impl ObjectHasher {
 
 impl Visit for ObjectHasher {
     fn object(&mut self, key: &Key, times: Times) -> Result<()> {
-        self.done.take_if(|done| !done.advance_and_should_skip(key));
+        self.done
+            .take_if(|done| !done.advance_and_tell_if_compared(key));
         let is_wanted = self.done.is_none() && self.scope.includes_tenant(&key.tenant);
         self.at = is_wanted.then(|| (key.clone(), times));
         match self.at {

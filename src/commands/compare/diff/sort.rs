@@ -112,11 +112,11 @@ impl Sorter {
         }
         let file = flush_and_rewind(out)?;
         self.run = SortBuffer::new();
-        self.add_file_and_merge_level(0, file)
+        self.add_file_merging_full_levels(0, file)
     }
 
     /// Adds a sorted file to a level. If that fills the level, merges its files into one file of the next level.
-    fn add_file_and_merge_level(&mut self, level: usize, file: File) -> Result<()> {
+    fn add_file_merging_full_levels(&mut self, level: usize, file: File) -> Result<()> {
         if self.levels.len() == level {
             self.levels.push(Vec::new());
         }
@@ -131,7 +131,7 @@ impl Sorter {
             write_key_and_line(&mut out, &key, line.as_bytes())?;
         }
         let merged = flush_and_rewind(out)?;
-        self.add_file_and_merge_level(level + 1, merged)
+        self.add_file_merging_full_levels(level + 1, merged)
     }
 
     fn create_scratch_file(&self) -> Result<BufWriter<File>> {
@@ -207,7 +207,8 @@ impl Merge {
     fn read_next_key(&mut self, run: usize) -> Result<()> {
         let reader = &mut self.runs[run];
         let mut head = [0; 24];
-        let is_over = fill_buffer_or_eof(reader, &mut head).doing(|| READING.to_owned())?;
+        let is_over =
+            read_exact_returning_is_eof(reader, &mut head).doing(|| READING.to_owned())?;
         if is_over {
             return Ok(());
         }
@@ -239,7 +240,7 @@ impl Merge {
 
 /// Fills `buffer` from `reader`, and returns false. Returns true instead if the reader was already at the end of its
 /// file.
-fn fill_buffer_or_eof(reader: &mut impl Read, buffer: &mut [u8]) -> std::io::Result<bool> {
+fn read_exact_returning_is_eof(reader: &mut impl Read, buffer: &mut [u8]) -> std::io::Result<bool> {
     match reader.read(&mut buffer[..1])? {
         0 => Ok(true),
         _ => reader.read_exact(&mut buffer[1..]).map(|()| false),

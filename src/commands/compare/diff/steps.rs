@@ -76,7 +76,7 @@ pub(super) struct StepRecorder<'a> {
 /// Prepares the comparison of these ranges to continue where earlier attempts have stopped. Returns a recorder for each
 /// range, and what those attempts have listed at each end. Their findings about objects that the archive lacks are
 /// added to `lacking`.
-pub(super) fn resume_range_recorders<'a>(
+pub(super) fn load_step_recorder_per_range<'a>(
     progress: &StageProgress,
     ranges: &[Bounds],
     ends: [&'a InspectedEnd; 2],
@@ -95,7 +95,7 @@ pub(super) fn resume_range_recorders<'a>(
             }
         }
         for (all, part) in listed.iter_mut().zip(step.listed) {
-            all.add_later_part(part);
+            all.merge_later_listing(part);
         }
         if let Some(lacking) = lacking {
             lacking.add_earlier_findings(step.lacking);
@@ -120,7 +120,7 @@ impl StepRecorder<'_> {
             return;
         }
         self.walk.count_key_as_work(key);
-        for (end, object) in pair.as_options().into_iter().enumerate() {
+        for (end, object) in pair.values_of_both_streams().into_iter().enumerate() {
             let Some(object) = object else { continue };
             if object.kind == EntryKind::EndOfEmptyPage {
                 self.walk.count_empty_page_as_work();
@@ -129,7 +129,7 @@ impl StepRecorder<'_> {
             if let Some(hash) = object.hash {
                 self.tallies[end].add(&key.tenant, 1, Digest(hash), None);
             }
-            self.ends[end].count_listed_object(&mut self.listed[end], &key.tenant);
+            self.ends[end].increment_listed_count(&mut self.listed[end], &key.tenant);
         }
     }
 
@@ -158,7 +158,7 @@ impl StepRecorder<'_> {
                 .unwrap_or_default(),
             listed,
         };
-        self.walk.record_step_until(last, &step)?;
+        self.walk.record_keys_done_through(last, &step)?;
         self.found.counts.add_object_counts(counts);
         self.found.shown.extend(step.shown);
         Ok(())
@@ -199,7 +199,7 @@ impl From<ObjectCounts> for Counts {
             repeated: counts.repeated,
             unreadable: counts.unreadable,
             explained: explained
-                .map(|(why, it)| (intern_reason(why), it))
+                .map(|(why, it)| (intern_explanation_text(why), it))
                 .collect(),
             ..Counts::default()
         }
@@ -208,7 +208,7 @@ impl From<ObjectCounts> for Counts {
 
 /// Turns a recorded explanation into the static text that [`Counts`] needs. Each text is leaked once, which is safe
 /// because the program has only about a dozen.
-fn intern_reason(why: String) -> &'static str {
+fn intern_explanation_text(why: String) -> &'static str {
     static REASONS: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
     let mut reasons = REASONS.lock();
     if let Some(known) = reasons.get(why.as_str()) {

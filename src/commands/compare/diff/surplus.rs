@@ -44,11 +44,11 @@ impl<'a> KeyWriter<'a> {
 
     /// Moves the keys that the previous read has written from the file to a temporary one, from which they are added
     /// again at the end. Call this before each read of the collection.
-    pub fn set_previous_keys_aside(&mut self) {
+    pub fn stash_keys_of_previous_read(&mut self) {
         let set_aside = |writer: &mut Self| {
             writer.write_remaining_keys()?;
             writer.earlier.clear()?;
-            writer.earlier.add_all(writer.file)?;
+            writer.earlier.add_versions_from_file(writer.file)?;
             writer.file.clear()
         };
         self.failure = set_aside(self).err();
@@ -77,6 +77,6 @@ impl<'a> KeyWriter<'a> {
         self.ranges
             .drain(..)
             .try_for_each(|range| self.file.add(range))?;
-        self.file.add_all(&self.earlier)
+        self.file.add_versions_from_file(&self.earlier)
     }
 }

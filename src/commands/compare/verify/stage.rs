@@ -58,9 +58,9 @@ pub(crate) async fn run_verification(
     })?)?;
     session
         .reporter
-        .notice(Notice::Verified(found.verdict_of_job()));
+        .notice(Notice::Verified(found.verdict_for_verify_flag()));
     Ok(Verification {
-        verdict: found.verdict_of_job(),
+        verdict: found.verdict_for_verify_flag(),
         findings: found.describe_findings(),
         digests: Some([&found.one, &found.two].map(|end| end.digest.to_string())),
     })

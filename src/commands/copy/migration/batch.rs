@@ -42,7 +42,7 @@ impl Copier {
     ) -> Result<Self> {
         let has_references =
             !member.request.skip_references && !now.target.references()?.is_empty();
-        let sinks = member.sink_factory(&now.source, &now.target)?;
+        let sinks = member.build_sink_factory(&now.source, &now.target)?;
         let references = has_references.then(|| sinks.reference_sink());
         Ok(Copier {
             comparison,
@@ -91,7 +91,7 @@ impl Copier {
             keys.sort();
             let altered = self
                 .comparison
-                .find_altered_objects(&page, &keys, self.has_ttl)
+                .read_back_and_find_mismatches(&page, &keys, self.has_ttl)
                 .await?;
             written.retain(|(key, _)| altered.binary_search(key).is_err());
             refused.extend(altered.into_iter().map(|key| Reject {

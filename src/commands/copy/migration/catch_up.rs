@@ -68,7 +68,7 @@ pub(super) struct CatchUp<'a> {
 
 impl<'a> CatchUp<'a> {
     pub fn new(member: &'a CollectionCopy<'a>, facts: &'a MemberFacts) -> Result<Self> {
-        let copied = member.open_source_versions()?;
+        let copied = member.open_source_versions_file()?;
         if member.is_to_be_verified()?
             && recorded_write_block_settings(&member.target.folder.state()?)?.is_some()
         {
@@ -111,7 +111,7 @@ impl<'a> CatchUp<'a> {
 
     /// Runs one pass: copies the objects that have changed in the source, and deletes those that are gone. If
     /// `writes_blocked` is set, it compares the handled objects once more.
-    pub async fn run_pass(&mut self, writes_blocked: bool) -> Result<()> {
+    pub async fn run_pass_with_retries(&mut self, writes_blocked: bool) -> Result<()> {
         // Somebody may have switched the alias by hand, and a pass would then undo the applications' writes.
         let policy = self.member.session.context().policy;
         if let Some(name) = self.member.alias_to_switch()?
@@ -123,7 +123,7 @@ impl<'a> CatchUp<'a> {
         }
         self.current.writes_blocked = writes_blocked;
         let (began, mut restarts) = (Instant::now(), 0);
-        while let Err(error) = self.run_pass_once().await {
+        while let Err(error) = self.try_pass_once().await {
             if restarts == MAX_RESTARTS || !self.is_any_compared_tenant_unavailable().await? {
                 return Err(error);
             }
@@ -150,7 +150,7 @@ impl<'a> CatchUp<'a> {
             let unreadable = copier
                 .comparison
                 .source
-                .read_objects_listing_unreadable(some)
+                .read_objects_tolerating_unreadable(some)
                 .await?
                 .unreadable;
             let mut readable = some.to_vec();
@@ -191,7 +191,7 @@ impl<'a> CatchUp<'a> {
     }
 
     /// Makes one try at a pass: updates the target's tenants, and applies the source's changes to its objects.
-    async fn run_pass_once(&mut self) -> Result<()> {
+    async fn try_pass_once(&mut self) -> Result<()> {
         let session = self.member.session;
         session.stop.check()?;
         let doing = "copy what was changed in the source";
@@ -208,7 +208,7 @@ impl<'a> CatchUp<'a> {
         let tenants = self.create_and_delete_target_tenants().await?;
         let created = &self.done.tenants.created - &before;
         self.left = Changes::default();
-        tenants.set_tenant_counts_in_changes(&mut self.left);
+        tenants.store_changed_tenant_counts(&mut self.left);
         // A tenant that was inactive during the last pass may have older changes.
         if tenants.active.iter().any(|tenant| {
             self.compared.binary_search(tenant).is_err() && !created.contains(tenant.as_str())
@@ -237,9 +237,9 @@ impl<'a> CatchUp<'a> {
             self.compared.clone(),
         );
         loop {
-            check.prepare_for_read().await?;
+            check.record_counts_before_read().await?;
             self.apply_changes_to_target(&copier).await?;
-            if check.accept_or_repeat_read().await?.is_break() {
+            if check.decide_whether_to_read_again().await?.is_break() {
                 return Ok(());
             }
         }
@@ -252,9 +252,9 @@ impl<'a> CatchUp<'a> {
             && knew_target
             && self.member.is_target_created_by_job(self.facts)?
         {
-            self.apply_changes_listing_source_only(copier).await?;
+            self.catch_up_from_source_listing(copier).await?;
         } else {
-            self.apply_changes_listing_both_ends(copier).await?;
+            self.catch_up_from_both_listings(copier).await?;
         }
         self.knows_target = true;
         Ok(())
@@ -282,7 +282,7 @@ impl<'a> CatchUp<'a> {
     }
 
     /// Finds the changes by listing both source and target, and applies them to the target.
-    async fn apply_changes_listing_both_ends(&mut self, copier: &Copier) -> Result<()> {
+    async fn catch_up_from_both_listings(&mut self, copier: &Copier) -> Result<()> {
         let mut differences = copier.comparison.difference_reader();
         while let Some(found) = differences.next().await? {
             self.record_copied_versions(found.equal)?;
@@ -302,8 +302,8 @@ impl<'a> CatchUp<'a> {
 
     /// Finds the changes by listing only the source and comparing it with the recorded versions, and applies them to
     /// the target. This takes half the time of listing both, which matters while writes are blocked.
-    async fn apply_changes_listing_source_only(&mut self, copier: &Copier) -> Result<()> {
-        let parts = parallel_key_ranges(&self.compared).into_iter();
+    async fn catch_up_from_source_listing(&mut self, copier: &Copier) -> Result<()> {
+        let parts = split_keys_for_parallel_listing(&self.compared).into_iter();
         let lists = parts.map(|part| self.list_changed_and_deleted_keys(&copier.comparison, part));
         let (parts, group) = (
             try_join_all(lists).await?,
@@ -485,7 +485,7 @@ struct ChangedKeys {
 
 /// Divides a collection into ranges that are listed in parallel: by ids without tenants, and otherwise into groups of
 /// whole tenants.
-fn parallel_key_ranges(tenants: &[Tenant]) -> Vec<KeyRange> {
+fn split_keys_for_parallel_listing(tenants: &[Tenant]) -> Vec<KeyRange> {
     let borders: Vec<Key> = if tenants == [Tenant::NONE] {
         let id = |part: u128| ObjectId::from_u128((u128::MAX / PARTS as u128 + 1) * part - 1);
         (1..PARTS as u128).map(|part| Key::of(id(part))).collect()

@@ -57,11 +57,15 @@ pub(in crate::commands::copy) async fn cut_over(
             .is_ok_and(|all| all.iter().all(CutOver::is_complete));
     if !stays {
         // This wait does not count as blocked time, because applications already write to the target.
-        drain::wait_out_drain_time(first.session, &first.target.folder, &first.source).await?;
+        drain::wait_before_unblocking_source(first.session, &first.target.folder, &first.source)
+            .await?;
     }
     let (ending, mut ended) = (Instant::now(), Ok(()));
     for (member, _) in &*group {
-        if let Err(error) = member.record_block_side_effects(outcome.is_ok()).await {
+        if let Err(error) = member
+            .report_damage_during_write_block(outcome.is_ok())
+            .await
+        {
             member
                 .session
                 .warn(&format!("cannot check the schema after the block: {error}"));
@@ -156,11 +160,11 @@ async fn catch_up_and_cut_over(
     let mut drain_time = Duration::ZERO;
     for member in &members {
         member
-            .source_write_block()
+            .source_write_blocker()
             .warn_if_blocked_by_others(&member.session.context().policy)
             .await?;
-        member.prepare_target_for_applications().await?;
-        drain_time = drain_time.max(member.block_time_after_alias_switch().await?);
+        member.check_ends_and_restore_settings().await?;
+        drain_time = drain_time.max(member.drain_time_after_alias_switch().await?);
     }
     let mut attempts = 0;
     let (source_time, target_time, began) = loop {
@@ -200,7 +204,7 @@ async fn catch_up_and_cut_over(
     for member in &members {
         let is_replicated = member.source.checks_replicas(&member.request.collection);
         member
-            .source_assurance_record()
+            .source_assurance_recorder()
             .record_and_warn_if_unproven(is_replicated.then_some(Assurance::Proven))?;
     }
     let mut results = Vec::new();
@@ -217,8 +221,8 @@ async fn catch_up_and_cut_over(
         });
     }
     if results.iter().all(CutOver::is_complete) {
-        prepare_alias_switch(&rounds, at_most).await?;
-        drain::record_pending_drain_time(&first.target.folder, drain_time)?;
+        check_aliases_and_record_tenants(&rounds, at_most).await?;
+        drain::record_wait_before_unblocking_source(&first.target.folder, drain_time)?;
     }
     switch_aliases_if_complete(&members, &mut results, at_most).await?;
     let blocked_ms = whole_millis(began.elapsed());
@@ -254,16 +258,16 @@ async fn catch_up_before_block(
 
 /// Fails if another program has pointed an alias elsewhere, and records the tenants that must be deactivated if the job
 /// is cancelled after the switch.
-async fn prepare_alias_switch(rounds: &Rounds<'_>, at_most: Duration) -> Result<()> {
+async fn check_aliases_and_record_tenants(rounds: &Rounds<'_>, at_most: Duration) -> Result<()> {
     for CatchUp { member, .. } in &rounds.members {
         member
             .target
-            .is_alias_switched(&member.retry_policy_within(at_most))
+            .is_alias_switched(&member.time_limited_retry_policy(at_most))
             .await?;
     }
     for CatchUp { member, facts, .. } in &rounds.members {
         member
-            .record_tenants_to_deactivate(facts, &member.retry_policy_within(at_most))
+            .record_tenants_to_deactivate(facts, &member.time_limited_retry_policy(at_most))
             .await?;
     }
     Ok(())
@@ -320,8 +324,8 @@ async fn block_writes_and_copy_changes(
             // The deadline does not cut this request short, because an abandoned request could still block a shard
             // later.
             member
-                .source_write_block()
-                .block_writes(&member.retry_policy_within(at_most))
+                .source_write_blocker()
+                .block_writes(&member.time_limited_retry_policy(at_most))
                 .await?;
         }
         let Ok(handled) = tokio::time::timeout_at(deadline, rounds.run_one_round(true)).await
@@ -335,7 +339,7 @@ async fn block_writes_and_copy_changes(
         let mut is_exact = true;
         for member in members {
             is_exact &= member
-                .is_source_still_blocked(&member.retry_policy_within(at_most))
+                .is_source_still_blocked(&member.time_limited_retry_policy(at_most))
                 .await?;
         }
         if !is_exact {
@@ -370,7 +374,7 @@ async fn switch_aliases_if_complete(
         for member in members {
             member
                 .target
-                .switch_alias(&member.retry_policy_within(at_most))
+                .switch_alias(&member.time_limited_retry_policy(at_most))
                 .await?;
         }
     }
@@ -389,19 +393,19 @@ pub(in crate::commands::copy) async fn switch_aliases(
             .target
             .is_alias_switched(&member.session.context().policy)
             .await?;
-        let changes = facts.remaining_differences()?;
+        let changes = facts.compare_stage_result()?;
         is_complete &=
             changes.is_empty() && member.rejected_keys(facts)?.len() as u64 <= changes.gone;
         is_complete &= member.describe_uncopyable_parts(job, facts)?.is_empty();
         is_complete &= member.target.has_passed_search_check()?;
         is_complete &= member
-            .source_assurance_record()
+            .source_assurance_recorder()
             .verdict_on_read_completeness()?
             == Verdict::Complete;
         let verifies = member.is_to_be_verified()?;
         is_complete &= facts
             .shared
-            .content_verdict_with_notes(verifies, &mut Vec::new())?
+            .judge_deleted_tenants_and_verification(verifies, &mut Vec::new())?
             == Verdict::Complete;
     }
     for (member, facts) in group {
@@ -420,7 +424,7 @@ pub(in crate::commands::copy) async fn switch_aliases(
 
 impl CollectionCopy<'_> {
     /// Returns a retry policy that gives up after `at_most`.
-    fn retry_policy_within(&self, at_most: Duration) -> Policy {
+    fn time_limited_retry_policy(&self, at_most: Duration) -> Policy {
         Policy {
             patience: Some(at_most),
             ..self.session.context().policy.apart()
@@ -429,7 +433,7 @@ impl CollectionCopy<'_> {
 
     /// Checks the identities and replicas of source and target, and restores the target's settings, because
     /// applications may use it in a moment.
-    async fn prepare_target_for_applications(&self) -> Result<()> {
+    async fn check_ends_and_restore_settings(&self) -> Result<()> {
         let target = &self.target;
         self.source_guard.require_same_collection().await?;
         target.guard.require_same_collection().await?;
@@ -454,7 +458,7 @@ impl CollectionCopy<'_> {
             let inactive = tenants.iter().filter(|it| it.status == TenantStatus::Cold);
             BTreeSet::from_iter(inactive.map(|it| Tenant::named(&it.name)))
         };
-        let mut created = inactive(&facts.recorded_copy_setup()?.tenants);
+        let mut created = inactive(&facts.full_create_stage_result()?.tenants);
         created.retain(|it| !self.target.inactive.manages_tenant(it));
         if created.is_empty() || self.request.merge || self.alias_to_switch()?.is_none() {
             return Ok(());
@@ -468,7 +472,7 @@ impl CollectionCopy<'_> {
     }
 
     /// How long the source must stay blocked after its alias is switched.
-    async fn block_time_after_alias_switch(&self) -> Result<Duration> {
+    async fn drain_time_after_alias_switch(&self) -> Result<Duration> {
         if self.alias_to_switch()?.is_none() {
             return Ok(Duration::ZERO);
         }
@@ -476,19 +480,19 @@ impl CollectionCopy<'_> {
         if let Some(time) = asked.and_then(|asked| asked.drain) {
             return Ok(time);
         }
-        let policy = self.session.first_contact_policy();
+        let policy = self.session.first_contact_retry_policy();
         let is_single = ServerHandle::new(&policy, &self.source)
             .is_single_node()
             .await?;
         let may_wait = !is_single || !self.source_definition.vectorizers()?.is_empty();
-        Ok(drain::default_drain_time(
+        Ok(drain::default_wait_for_inflight_writes(
             may_wait,
             version_numbers(&self.source_version),
         ))
     }
 
     async fn is_source_still_blocked(&self, policy: &Policy) -> Result<bool> {
-        let block = self.source_write_block();
+        let block = self.source_write_blocker();
         let ready = policy
             .run("check the shards", || block.fetch_writable_shard_names())
             .await?;
@@ -504,7 +508,7 @@ impl CollectionCopy<'_> {
     }
 
     /// Returns the handle that blocks writes to the source and checks that block. This call blocks nothing.
-    fn source_write_block(&self) -> WriteBlock<'_> {
+    fn source_write_blocker(&self) -> WriteBlock<'_> {
         WriteBlock {
             session: self.session,
             client: &self.source,
@@ -516,18 +520,18 @@ impl CollectionCopy<'_> {
     /// Warns about, and records, what has gone wrong in the source while writes were blocked: new properties without an
     /// index, and tenants that appeared after the last pass. Tenants are checked only if `is_copied` says that no
     /// further pass follows.
-    async fn record_block_side_effects(&self, is_copied: bool) -> Result<()> {
+    async fn report_damage_during_write_block(&self, is_copied: bool) -> Result<()> {
         if !self.target.folder.obligations()?.iter().any(is_write_block) {
             return Ok(());
         }
         let mut found = Vec::from_iter(
-            self.source_write_block()
+            self.source_write_blocker()
                 .describe_unindexed_new_properties()
                 .await?,
         );
         if is_copied
             && let Some(tenant) = self
-                .source_write_block()
+                .source_write_blocker()
                 .find_tenant_added_since_block()
                 .await?
         {
@@ -556,7 +560,7 @@ impl CollectionCopy<'_> {
     /// Blocks writes to the source and records that they stay blocked after the job, for `--leave-blocked`. It blocks
     /// them again because an earlier attempt may have allowed them.
     async fn keep_source_blocked(&self) -> Result<()> {
-        let block = self.source_write_block();
+        let block = self.source_write_blocker();
         block.block_writes(&self.session.context().policy).await?;
         if !(self.seen.to_activate.is_empty() && self.seen.skipped.is_empty()) {
             self.session.warn(&format!("inactive tenants of `{}` cannot be blocked; they accept writes if somebody activates them", self.request.collection));
@@ -571,7 +575,7 @@ impl CollectionCopy<'_> {
 
         let Some(passed) = PASSED.of_member(self.number).of(&state)? else {
             // An attempt without --block-writes may have switched it after its comparison.
-            return Ok(facts.remaining_differences().ok().map(|changes| CutOver {
+            return Ok(facts.compare_stage_result().ok().map(|changes| CutOver {
                 caught_up: facts.catch_up_result().cloned().unwrap_or_default(),
                 changes: *changes,
                 is_switched: Some(true),

@@ -29,7 +29,7 @@ pub(super) fn record_block_start(folder: &JobFolder) -> Result<()> {
 
 /// Lifts the block on writes that an earlier attempt has left on the source, and adds the duration of that block to the
 /// job's recorded total.
-pub(in crate::commands::copy) async fn release_earlier_block(
+pub(in crate::commands::copy) async fn lift_leftover_write_block(
     session: &Session,
     folder: &JobFolder,
     source: &Client,

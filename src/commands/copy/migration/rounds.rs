@@ -79,7 +79,9 @@ impl Rounds<'_> {
     }
 
     fn take_rate_wait_time(&self) -> Duration {
-        self.rate_limiters().map(RateLimiter::take_wait_time).sum()
+        self.rate_limiters()
+            .map(RateLimiter::take_total_time_waited)
+            .sum()
     }
 
     /// Runs one pass over the changes of each collection, and retries the rejected objects. Returns the number of
@@ -101,7 +103,7 @@ impl Rounds<'_> {
                 .is_ok_and(|it| !it.vectors.is_empty())
         });
         for member in ordered {
-            member.run_pass(writes_blocked).await?;
+            member.run_pass_with_retries(writes_blocked).await?;
         }
         // An object may refer to one that was copied after it, and tenants refuse a reference to a missing object.
         let mut before = usize::MAX;

@@ -11,7 +11,7 @@ use jiff::Timestamp;
 
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::collection_plan::CollectionPlan;
-use crate::commands::copy::job_settings::first_collection;
+use crate::commands::copy::job_settings::first_entry_or_error;
 use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::listing::keys::Keys;
 use crate::commands::live::handle::Fields;
@@ -33,7 +33,7 @@ const MARGIN: i64 = 180_000;
 
 /// Awaits `run`. If the job is a sync or catches up in a collection or tenant of its own, it records the target's time
 /// every [`INTERVAL`] meanwhile.
-pub(in crate::commands::copy) async fn run_recording_target_time<T>(
+pub(in crate::commands::copy) async fn run_while_recording_heartbeat<T>(
     member: &CollectionCopy<'_>,
     run: impl Future<Output = Result<T>>,
 ) -> Result<T> {
@@ -61,13 +61,16 @@ pub(in crate::commands::copy) async fn run_recording_target_time<T>(
     record()?;
     tokio::select! {
         outcome = run => outcome,
-        never = record_periodically(session, record) => match never {},
+        never = record_heartbeat_forever(session, record) => match never {},
     }
 }
 
 /// Calls `record` every [`INTERVAL`] for ever. A failure is only a warning, because ending the job here could leave
 /// writes blocked.
-async fn record_periodically(session: &Session, record: impl Fn() -> Result<()>) -> Infallible {
+async fn record_heartbeat_forever(
+    session: &Session,
+    record: impl Fn() -> Result<()>,
+) -> Infallible {
     loop {
         tokio::time::sleep(INTERVAL).await;
         if let Err(error) = record() {
@@ -98,7 +101,7 @@ pub(in crate::commands::copy) async fn check_targets_unused(
     // Standbys are not checked here, because their records show exactly what others have written.
     let watched = || group.iter().filter(|it| !it.is_standby);
     let since = last.saturating_add(MARGIN);
-    let now = server_time(session, &first_collection(group)?.ends.target).await?;
+    let now = server_time(session, &first_entry_or_error(group)?.ends.target).await?;
     if now.is_some_and(|now| now < since) {
         return Ok(());
     }
@@ -124,9 +127,7 @@ async fn count_target_writes_since(
     };
     let policy = session.context().policy;
     let tenants = planned.active_target_tenants(session, found).await?;
-    let live = planned
-        .target
-        .handle_for_existing_collection(session, found);
+    let live = planned.target.existing_collection_handle(session, found);
     let source = live.new_object_source(Fields::Keys, tenants);
     let (mut keys, mut count) = (Keys::of(&policy, &source), 0);
     while let Some((_, times)) = keys.next().await? {

@@ -30,7 +30,7 @@ impl CollectionPlan {
                 .request
                 .reshape
                 .schema_with_new_property_names(&self.ends.found.definition)?,
-            self.request.target_rules(),
+            self.request.rules_for_writing_target(),
         );
         let there = self.target.schema_to_merge_into();
         let target = there.unwrap_or(&self.target.fitted.definition);
@@ -75,7 +75,7 @@ impl CollectionPlan {
     fn add_revectorize_cautions(&mut self, models: &[VectorModelChange]) -> Result<()> {
         if self.request.revectorize && !self.is_standby {
             let keeps_vectors = !self.request.skip_vectors;
-            let said = self.query_vector_computation(|it, objects| {
+            let said = self.with_vectors_to_compute(|it, objects| {
                 it.revectorize_cautions(models, keeps_vectors, objects)
             })?;
             self.target.cautions.extend(said);
@@ -89,7 +89,7 @@ impl CollectionPlan {
         if self.request.revectorize || self.is_standby && !self.request.skip_vectors {
             return Ok(None);
         }
-        self.query_vector_computation(|it, objects| {
+        self.with_vectors_to_compute(|it, objects| {
             it.describe_vectors_server_will_compute("would compute", objects)
         })
     }
@@ -97,7 +97,7 @@ impl CollectionPlan {
     /// Calls `ask` with the schemas that decide which vectors the target's server computes, and returns its result.
     /// `ask` also gets a function that takes the names of a vector and returns a phrase such as "at least 5 objects"
     /// for the objects that need it computed, or `None` if the vector is copied.
-    pub fn query_vector_computation<T>(
+    pub fn with_vectors_to_compute<T>(
         &self,
         ask: impl FnOnce(&VectorComputation<'_>, &dyn Fn(&[String]) -> Option<String>) -> Result<T>,
     ) -> Result<T> {
@@ -123,7 +123,10 @@ impl CollectionPlan {
     /// Adds a caution to the plan if objects that are alive in the source have expired by the target's time to live. It
     /// counts only active tenants.
     pub async fn add_expired_objects_caution(&mut self, session: &Session) -> Result<()> {
-        let (source, rules) = (&self.ends.found.definition, self.request.target_rules());
+        let (source, rules) = (
+            &self.ends.found.definition,
+            self.request.rules_for_writing_target(),
+        );
         let there = self.target.schema_to_merge_into();
         let target = there.unwrap_or(&self.target.fitted.definition);
         let target = &self

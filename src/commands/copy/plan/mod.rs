@@ -39,7 +39,7 @@ pub(in crate::commands::copy) fn build_displayed_plan_with_counts(
     );
     plan.field("source", source);
     planned.target.add_target_to_plan(&mut plan);
-    request.subset.add_partial_count_to_plan(
+    request.subset.add_object_count_to_plan(
         &mut plan,
         seen.count,
         selected,

@@ -38,7 +38,7 @@ async fn questions_for_collection(
 ) -> Result<Vec<Question>> {
     let (request, mut questions) = (&planned.request, Vec::new());
     if request.merge {
-        planned.refuse_already_aliased_target()?;
+        planned.refuse_if_alias_already_switched()?;
     }
     if let Some(third) = planned
         .target

@@ -51,7 +51,7 @@ pub(super) struct ActivatedNames {
 
 impl Standby<'_> {
     /// Returns the tenants of a window for which the condition `holds` is true.
-    pub fn window_tenants_where(
+    pub fn filter_tenants_of_window(
         &self,
         window: &Window,
         holds: impl Fn(&Tenant, TenantPair) -> bool,

@@ -94,7 +94,7 @@ async fn activate_and_sync_window(group: &[StandbyUpdater<'_>], window: &Window)
         for follower in group {
             follower.make_searchable(window).await?;
             let (standby, changed) = (&follower.standby, &follower.scan.tenants);
-            let woken = standby.window_tenants_where(window, |tenant, it| {
+            let woken = standby.filter_tenants_of_window(window, |tenant, it| {
                 changed.contains(tenant) && it.needs_source_activation()
             });
             Box::pin(
@@ -140,7 +140,7 @@ async fn sync_objects_in_window(group: &[StandbyUpdater<'_>], window: &Window) -
 impl<'a> StandbyUpdater<'a> {
     /// Records that the sync begins to change a standby, and gives the standby the properties and the tenants of its
     /// source. Returns the updater that then copies and deletes its objects.
-    pub async fn begin_with_schema_and_tenants(
+    pub async fn start_syncing_schema_and_tenants(
         member: &'a CollectionCopy<'a>,
         mut standby: Standby<'a>,
         mut scan: Scan,
@@ -209,8 +209,8 @@ impl<'a> StandbyUpdater<'a> {
     /// After an interrupted sync and with `--verify`, it checks all objects of the window.
     async fn make_searchable(&self, window: &Window) -> Result<()> {
         let (target, standby) = (&self.member.target, &self.standby);
-        let tenants =
-            standby.window_tenants_where(window, |tenant, _| self.scan.tenants.contains(tenant));
+        let tenants = standby
+            .filter_tenants_of_window(window, |tenant, _| self.scan.tenants.contains(tenant));
         let has_written = self.done.lock().copied > 0 || !self.rejected.lock().is_empty();
         if tenants.is_empty() || !has_written && !target.must_search_for_earlier_writes()? {
             return Ok(());
@@ -245,10 +245,10 @@ impl<'a> StandbyUpdater<'a> {
         done: &mut ActivatedNames,
     ) -> Result<()> {
         let (standby, changed) = (&self.standby, &self.scan.tenants);
-        let source = standby.window_tenants_where(window, |tenant, it| {
+        let source = standby.filter_tenants_of_window(window, |tenant, it| {
             (has_references || changed.contains(tenant)) && it.needs_source_activation()
         });
-        let inactive = standby.window_tenants_where(window, |tenant, it| {
+        let inactive = standby.filter_tenants_of_window(window, |tenant, it| {
             (has_references || changed.contains(tenant)) && it.is_inactive_in_standby()
         });
         standby
@@ -352,7 +352,7 @@ impl<'a> StandbyUpdater<'a> {
         self.member.session.stop.check()?;
         let page = comparison
             .source
-            .read_objects_listing_unreadable(keys)
+            .read_objects_tolerating_unreadable(keys)
             .await?;
         let mut ours = standby.hash_page(&comparison.source, &page)?;
         let theirs = standby
@@ -535,7 +535,7 @@ impl<'a> StandbyUpdater<'a> {
             &member.target.folder,
         )?;
         member
-            .source_assurance_record()
+            .source_assurance_recorder()
             .record_and_warn_if_unproven(self.scan.assurance)?;
         let mut left_out = self.sync_aliases().await?;
         left_out.extend(empty_blob_hashes_warning(&self.standby.now.target)?);

@@ -61,7 +61,7 @@ impl<'a> CheckedStandbyKeys<'a> {
     }
 
     /// True if the standby has the tenant of this object, but that tenant is not being listed.
-    fn is_tenant_unlisted(&self, key: &Key) -> bool {
+    fn is_tenant_skipped_by_listing(&self, key: &Key) -> bool {
         let pair = self.standby.tenants.get(&key.tenant);
         pair.is_some_and(|it| it.standby.is_some())
             && self.listed.binary_search(&key.tenant).is_err()
@@ -84,7 +84,7 @@ impl KeyStream for CheckedStandbyKeys<'_> {
                     self.suspects.push((key.clone(), version));
                     version
                 }
-                Pair::First(version) if self.is_tenant_unlisted(&key) => version,
+                Pair::First(version) if self.is_tenant_skipped_by_listing(&key) => version,
                 Pair::First(_) => {
                     let counts = self.standby.record.about.has_tenant(&key.tenant);
                     self.suspects
@@ -105,7 +105,8 @@ impl Standby<'_> {
     /// standby with tenants.
     pub async fn refuse_foreign_changes_in_tenants(&self, tenants: &[Tenant]) -> Result<()> {
         for window in divide_into_windows(tenants.iter().cloned().collect(), |_| true) {
-            let inactive = self.window_tenants_where(&window, |_, it| it.is_inactive_in_standby());
+            let inactive =
+                self.filter_tenants_of_window(&window, |_, it| it.is_inactive_in_standby());
             let mut activated = ActivatedNames::default();
             let outcome = async {
                 self.activate_tenants_at_both_ends(&[], &inactive, &mut activated)

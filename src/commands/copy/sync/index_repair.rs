@@ -29,13 +29,16 @@ pub(in crate::commands) struct RepairedStandby<'a> {
 impl<'a> RepairedStandby<'a> {
     /// Opens the record of a standby for a repair of its indexes; `None` if this state directory does not know the
     /// collection as a standby.
-    pub fn open(
+    pub fn open_if_recorded_standby(
         session: &'a Session,
         client: &Arc<Client>,
         definition: &Definition,
     ) -> Result<Option<Self>> {
-        let record =
-            StandbyRecord::open_by_address(session, &definition.name()?, client.address())?;
+        let record = StandbyRecord::open_by_name_and_address(
+            session,
+            &definition.name()?,
+            client.address(),
+        )?;
         Ok(record.map(|record| RepairedStandby {
             session,
             client: client.clone(),
@@ -58,7 +61,10 @@ impl<'a> RepairedStandby<'a> {
             self.session.stop.check()?;
             let page = end.read_objects(keys).await?;
             let found = hasher.hash_objects(&*page.objects)?;
-            for (key, expected) in keys.iter().zip(self.record.expected_versions(keys)?) {
+            for (key, expected) in keys
+                .iter()
+                .zip(self.record.recorded_versions_and_intents(keys)?)
+            {
                 if let Some(content) = found.get(key)
                     && expected.version == Some(Version::Updated(content.times.updated))
                 {

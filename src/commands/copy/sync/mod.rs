@@ -133,9 +133,9 @@ pub(super) async fn create_standby_record(
     member.target.count_objects_and_record().await?;
     let mut record = StandbyRecord::create(
         member,
-        StandbyDescription::for_new_standby(member, facts.recorded_copy_setup()?)?,
+        StandbyDescription::for_new_standby(member, facts.full_create_stage_result()?)?,
     )?;
-    let copied = member.open_source_versions()?;
+    let copied = member.open_source_versions_file()?;
     copied.set_version_of_keys(
         &Vec::from_iter(member.rejected_keys(facts)?),
         Version::Uncertain,
@@ -198,7 +198,7 @@ pub(super) async fn sync_standbys(group: &mut [Participant<'_>]) -> Result<()> {
     };
     for restarts in 0..=MAX_RESTARTS {
         let before = renewals();
-        match Box::pin(sync_once(&members, &mut results)).await {
+        match Box::pin(scan_and_update_standbys(&members, &mut results)).await {
             Ok(SyncOutcome::Settled) if renewals() == before => break,
             // Scan again. That tells an import from a source that was restored, and finds the deleted tenants.
             Ok(_) => {}
@@ -225,7 +225,7 @@ pub(super) async fn sync_referenced_standbys(group: &[CollectionCopy<'_>]) -> Re
         return Ok(());
     }
     let mut results = vec![Synced::default(); standbys.len()];
-    let synced = Box::pin(sync_once(&standbys, &mut results)).await;
+    let synced = Box::pin(scan_and_update_standbys(&standbys, &mut results)).await;
     synced.map_err(add_standby_state_to_error)?;
     for (member, done) in standbys.iter().zip(results) {
         let (name, copied) = (&member.target.name, counted(done.copied, "object"));
@@ -247,7 +247,10 @@ enum SyncOutcome {
 
 /// Scans all standbys, and applies the changes of their sources if all pass their checks. The outcome says whether
 /// a standby still has a tenant that its source has deleted meanwhile.
-async fn sync_once(members: &[&CollectionCopy<'_>], results: &mut [Synced]) -> Result<SyncOutcome> {
+async fn scan_and_update_standbys(
+    members: &[&CollectionCopy<'_>],
+    results: &mut [Synced],
+) -> Result<SyncOutcome> {
     let mut scanned = Vec::new();
     for member in members {
         let mut standby = Standby::open_for_running_job(member).await?;
@@ -258,7 +261,7 @@ async fn sync_once(members: &[&CollectionCopy<'_>], results: &mut [Synced]) -> R
     let mut followers = Vec::new();
     for ((member, standby, scan), done) in scanned.into_iter().zip(results) {
         followers.push(
-            StandbyUpdater::begin_with_schema_and_tenants(member, standby, scan, done).await?,
+            StandbyUpdater::start_syncing_schema_and_tenants(member, standby, scan, done).await?,
         );
     }
     apply::sync_objects(&mut followers).await?;

@@ -166,7 +166,7 @@ fn read_standby_records(
     name: &CollectionName,
 ) -> Result<Vec<(StandbyFolder, StandbyDescription)>> {
     let mut all = Vec::new();
-    for folder in session.state.standbys_named(name)? {
+    for folder in session.state.standby_folders_of_collection(name)? {
         all.extend(StandbyDescription::read(&folder)?.map(|about| (folder, about)));
     }
     Ok(all)
@@ -340,14 +340,14 @@ impl StandbyRecord {
         let (session, request) = (member.session, &member.request);
         for (folder, earlier) in read_standby_records(session, &request.name)? {
             if earlier.standby_address == about.standby_address {
-                let _claim = folder.claim(&session.state)?;
+                let _claim = folder.lock_record(&session.state)?;
                 folder.remove()?;
             }
         }
         let folder = session
             .state
             .folder_for_new_standby(&request.name, member.target.folder.id());
-        let claim = folder.claim(&session.state)?;
+        let claim = folder.lock_record(&session.state)?;
         folder.create_empty()?;
         StandbyRecord::open_version_files(folder, Some(claim), about)
     }
@@ -361,7 +361,7 @@ impl StandbyRecord {
     ) -> Result<Option<Self>> {
         let found = find_standby_record(session, request, ends)?;
         let claim = found
-            .map(|(folder, _)| folder.claim(&session.state))
+            .map(|(folder, _)| folder.lock_record(&session.state))
             .transpose()?;
         // Read the record again, because another process may have changed it before the claim.
         let found = find_standby_record(session, request, ends)?;
@@ -379,7 +379,7 @@ impl StandbyRecord {
     ) -> Result<Self> {
         let folder = session.state.folder_for_adopted_standby(name);
         let claim = (!session.is_dry_run)
-            .then(|| folder.claim(&session.state))
+            .then(|| folder.lock_record(&session.state))
             .transpose()?;
         folder.create_empty()?;
         let mut record = StandbyRecord::open_version_files(folder, claim, about)?;
@@ -389,21 +389,25 @@ impl StandbyRecord {
 
     /// Opens the record of earlier syncs in the opposite direction, from the target of this request to its source;
     /// `None` if there were none.
-    pub fn open_reverse_direction(
+    pub fn open_record_of_reverse_sync(
         session: &Session,
         request: &CopyOptions,
         [source, target]: [&Client; 2],
     ) -> Result<Option<Self>> {
         match find_standby_between_servers(session, &request.collection, [target, source])? {
             Some(about) if about.settings.source == request.name.as_str() => {
-                StandbyRecord::open_by_address(session, &request.collection, source.address())
+                StandbyRecord::open_by_name_and_address(
+                    session,
+                    &request.collection,
+                    source.address(),
+                )
             }
             _ => Ok(None),
         }
     }
 
     /// Opens the record of the standby with this name and address, whatever its source.
-    pub fn open_by_address(
+    pub fn open_by_name_and_address(
         session: &Session,
         name: &CollectionName,
         address: &str,
@@ -412,7 +416,7 @@ impl StandbyRecord {
         let Some((folder, _)) = all.find(|(_, about)| about.standby_address == address) else {
             return Ok(None);
         };
-        let claim = folder.claim(&session.state)?;
+        let claim = folder.lock_record(&session.state)?;
         let about = StandbyDescription::read(&folder)?;
         about
             .map(|about| StandbyRecord::open_version_files(folder, Some(claim), about))
@@ -496,7 +500,7 @@ impl StandbyRecord {
 
     /// Returns the recorded version in the standby and the recorded intent for each of these keys, which must be
     /// sorted.
-    pub fn expected_versions(&self, keys: &[Key]) -> Result<Vec<ExpectedVersion>> {
+    pub fn recorded_versions_and_intents(&self, keys: &[Key]) -> Result<Vec<ExpectedVersion>> {
         let (mut versions, mut intents) = (
             self.standby.reader_for_keys(keys),
             self.intents.reader_for_keys(keys),

@@ -59,7 +59,7 @@ pub(super) struct Counts {
 }
 
 /// The objects of a window whose contents the scan must read, because their update times do not decide.
-struct ToRead {
+struct ObjectsNeedingContentCheck {
     /// A sample of the objects whose update times are unchanged.
     sample: Vec<Key>,
     /// The changed objects of which the standby may have the later version.
@@ -72,10 +72,10 @@ struct ToRead {
     deleted: Versions,
 }
 
-impl ToRead {
+impl ObjectsNeedingContentCheck {
     /// Creates empty lists, whose files lie in the folder of the standby's `record`.
     fn new(record: &StandbyRecord) -> Result<Self> {
-        Ok(ToRead {
+        Ok(ObjectsNeedingContentCheck {
             sample: Vec::new(),
             contested: record.create_temporary_key_file()?,
             rewritten: record.create_temporary_key_file()?,
@@ -140,8 +140,8 @@ impl Standby<'_> {
         for window in divide_into_windows(self.tenants.keys().cloned().collect(), wakes) {
             loop {
                 let source =
-                    self.window_tenants_where(&window, |_, it| it.needs_source_activation());
-                let standby = self.window_tenants_where(&window, |_, it| wakes_standby(it));
+                    self.filter_tenants_of_window(&window, |_, it| it.needs_source_activation());
+                let standby = self.filter_tenants_of_window(&window, |_, it| wakes_standby(it));
                 let mut activated = ActivatedNames::default();
                 let outcome = async {
                     self.activate_tenants_at_both_ends(&source, &standby, &mut activated)
@@ -166,8 +166,9 @@ impl Standby<'_> {
     /// A key from a stale listing does no harm, because the source is asked once more before the object is written or
     /// deleted.
     async fn scan_window(&self, window: &Window, scan: &mut Scan) -> Result<()> {
-        let followed = self.window_tenants_where(window, |_, it| it.treatment == Treatment::Follow);
-        let listed = self.window_tenants_where(window, |_, it| it.lists_standby);
+        let followed =
+            self.filter_tenants_of_window(window, |_, it| it.treatment == Treatment::Follow);
+        let listed = self.filter_tenants_of_window(window, |_, it| it.lists_standby);
         let (source, standby) = (
             self.build_comparison(&followed)?,
             self.build_comparison(&listed)?,
@@ -175,12 +176,12 @@ impl Standby<'_> {
         let (waiting, name) = (source.policy.apart(), &self.request.collection);
         let mut check = StaleReplicaCheck::new(self.session, &waiting, self.source, name, followed);
         loop {
-            check.prepare_for_read().await?;
+            check.record_counts_before_read().await?;
             let own = CheckedStandbyKeys::new(self, window, &standby, &listed);
             let (mut counts, to_read) = self
                 .compare_window_listings(window, &source, own, scan)
                 .await?;
-            if let ControlFlow::Break(assurance) = check.accept_or_repeat_read().await? {
+            if let ControlFlow::Break(assurance) = check.decide_whether_to_read_again().await? {
                 Box::pin(self.count_losses_by_reading_contents(
                     &source,
                     &to_read,
@@ -205,9 +206,9 @@ impl Standby<'_> {
         source: &Comparison,
         own: CheckedStandbyKeys<'_>,
         scan: &mut Scan,
-    ) -> Result<(Counts, ToRead)> {
+    ) -> Result<(Counts, ObjectsNeedingContentCheck)> {
         let (record, mut counts) = (&self.record, scan.counts.clone());
-        let mut to_read = ToRead::new(record)?;
+        let mut to_read = ObjectsNeedingContentCheck::new(record)?;
         let size = source.source.keys.keys_at_once();
         let mut keys = KeyMerge::new(
             Keys::of(&source.policy, &source.source.keys).with_page_size(size),
@@ -241,7 +242,7 @@ impl Standby<'_> {
             losses.all += u64::from(version.is_some());
             let is_unsynced = record.is_adopted && sent_back.version_of_key(&key)? != version;
             let Some(times) = times else {
-                if self.count_loss_of_extra_object(&key, is_unsynced, losses) {
+                if self.count_extra_object_as_deletion(&key, is_unsynced, losses) {
                     scan.tenants.insert(key.tenant.clone());
                     deleted.push(key, Version::Uncertain)?;
                 }
@@ -300,7 +301,7 @@ impl Standby<'_> {
 
     /// Counts an object that only the standby has among the `losses`, unless the sync leaves its tenant alone. Returns
     /// true if the object must be deleted by its id, because its tenant stays.
-    fn count_loss_of_extra_object(
+    fn count_extra_object_as_deletion(
         &self,
         key: &Key,
         is_unsynced: bool,
@@ -323,7 +324,7 @@ impl Standby<'_> {
     async fn count_losses_by_reading_contents(
         &self,
         comparison: &Comparison,
-        to_read: &ToRead,
+        to_read: &ObjectsNeedingContentCheck,
         to_delete: &Versions,
         counts: &mut Counts,
     ) -> Result<()> {
@@ -367,7 +368,7 @@ impl Standby<'_> {
     async fn count_overwrites_in_restored_tenants(
         &self,
         comparison: &Comparison,
-        to_read: &ToRead,
+        to_read: &ObjectsNeedingContentCheck,
     ) -> Result<u64> {
         let mut tenants = BTreeMap::<Tenant, (u64, bool)>::new();
         let mut rewritten = to_read.rewritten.reader_for_range(None, None);
@@ -425,7 +426,7 @@ impl Standby<'_> {
             &comparison.source,
             &comparison
                 .source
-                .read_objects_listing_unreadable(keys)
+                .read_objects_tolerating_unreadable(keys)
                 .await?,
         )?;
         let theirs = self.read_content_hashes(comparison, keys).await?;

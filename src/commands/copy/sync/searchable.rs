@@ -25,7 +25,7 @@ impl IndexStageJob for SyncedObjects<'_> {
 
     /// Records the contents of objects that are about to be indexed again, so that the next scan accepts their new
     /// update times.
-    fn before_reindexing<'s>(&'s self, keys: &'s [Key]) -> OperationFuture<'s, ()> {
+    fn notify_of_upcoming_reindexing<'s>(&'s self, keys: &'s [Key]) -> OperationFuture<'s, ()> {
         Box::pin(async move {
             for some in keys.chunks(self.comparison.objects_per_request()) {
                 let found = self

@@ -109,7 +109,7 @@ impl<'a> Standby<'a> {
         let source_time = source_time.await?.unwrap_or(started.as_millisecond());
         let one = LiveEnd::read_from_server(session, source, &request.collection).await?;
         let two = LiveEnd::read_from_server(session, target, &request.name).await?;
-        let selection = request.subset.selection_for_schema(&one.definition)?;
+        let selection = request.subset.to_checked_selection(&one.definition)?;
         let record = match record {
             Some(record) => record,
             None => {
@@ -117,12 +117,16 @@ impl<'a> Standby<'a> {
                 StandbyRecord::create_for_adopted_collection(
                     session,
                     &request.name,
-                    two.complete_adopted_standby_description(request, renames, about)?,
+                    two.fill_in_adopted_standby_description(request, renames, about)?,
                 )?
             }
         };
         let mut standby = Standby {
-            opposite: StandbyRecord::open_reverse_direction(session, request, [source, target])?,
+            opposite: StandbyRecord::open_record_of_reverse_sync(
+                session,
+                request,
+                [source, target],
+            )?,
             has_silent_changes: false,
             has_stale_tenant: false,
             selection: TimeToLiveRule::narrow_selection_to_unexpired(
@@ -153,7 +157,7 @@ impl<'a> Standby<'a> {
         };
         for tenant in standby.tenants_where(|it| it.treatment == Treatment::Delete) {
             let treatment = standby
-                .treatment_of_unlisted_tenant(&tenant, Treatment::Delete)
+                .treatment_of_vanished_tenant(&tenant, Treatment::Delete)
                 .await?;
             standby
                 .tenants
@@ -165,7 +169,7 @@ impl<'a> Standby<'a> {
 
     /// Decides what to do with a tenant that the source's list lacks, and returns `if_deleted` if the server confirms
     /// its deletion. The server is asked by name, because a list leaves out the tenants that the API key may not see.
-    async fn treatment_of_unlisted_tenant(
+    async fn treatment_of_vanished_tenant(
         &self,
         tenant: &Tenant,
         if_deleted: Treatment,
@@ -198,7 +202,7 @@ impl<'a> Standby<'a> {
                 Some(TenantStatus::Hot) => continue,
                 None => TenantPair {
                     treatment: self
-                        .treatment_of_unlisted_tenant(&tenant, Treatment::Ignore)
+                        .treatment_of_vanished_tenant(&tenant, Treatment::Ignore)
                         .await?,
                     ..then
                 },
@@ -232,13 +236,13 @@ impl<'a> Standby<'a> {
     pub fn check_identity_and_schema(&self) -> Result<()> {
         let about = &self.record.about;
         if have_shards_changed(&about.standby_shards, &self.shards[1]) {
-            return Err(self.foreign_write_error_updating_record("it was deleted and re-created"));
+            return Err(self.record_refusal_and_build_error("it was deleted and re-created"));
         }
         let mut existing = self.tenants.iter().filter(|(_, it)| it.standby.is_some());
         if let Some((tenant, _)) = existing.find(|(tenant, _)| !about.has_tenant(tenant)) {
-            return Err(self.foreign_write_error_updating_record(&format!(
-                "it has the new tenant `{tenant}`"
-            )));
+            return Err(
+                self.record_refusal_and_build_error(&format!("it has the new tenant `{tenant}`"))
+            );
         }
         let (source, name) = (&self.request.collection, &self.request.name);
         if let Some(what) = self.describe_incompatible_schema_change()? {
@@ -388,7 +392,7 @@ impl<'a> Standby<'a> {
         let names = self
             .request
             .reshape
-            .patched_reference_property_names(&self.now.source)?;
+            .reference_names_after_patch(&self.now.source)?;
         let hasher = if self.request.skip_references {
             ContentHasher::ignoring_properties(end.shape.clone(), names)
         } else {
@@ -427,7 +431,10 @@ impl<'a> Standby<'a> {
         let found = self.read_content_hashes(comparison, keys).await?;
         let (expires, mut late) = (self.now.target.has_ttl()?, Vec::new());
         let mut rewritten = Vec::new();
-        for (key, expected) in keys.iter().zip(self.record.expected_versions(keys)?) {
+        for (key, expected) in keys
+            .iter()
+            .zip(self.record.recorded_versions_and_intents(keys)?)
+        {
             let content = found.get(key);
             let version = content.map(|it| Version::Updated(it.times.updated));
             if version == expected.version {
@@ -456,7 +463,7 @@ impl<'a> Standby<'a> {
                     _ => "changed",
                 };
                 return Err(
-                    self.foreign_write_error_updating_record(&format!("object {key} was {what}"))
+                    self.record_refusal_and_build_error(&format!("object {key} was {what}"))
                 );
             }
             late.push((key.clone(), version.unwrap_or(Version::Deleted)));
@@ -469,9 +476,9 @@ impl<'a> Standby<'a> {
             for key in &rewritten {
                 let both = ours.get(key).zip(found.get(key));
                 if !both.is_some_and(|(ours, theirs)| ours.equals_existing_object(theirs)) {
-                    return Err(self.foreign_write_error_updating_record(&format!(
-                        "object {key} was changed"
-                    )));
+                    return Err(
+                        self.record_refusal_and_build_error(&format!("object {key} was changed"))
+                    );
                 }
             }
         }
@@ -482,7 +489,7 @@ impl<'a> Standby<'a> {
     }
 
     /// Builds the error for a standby that another program has written to, and notes that in its record for `status`.
-    fn foreign_write_error_updating_record(&self, why: &str) -> Error {
+    fn record_refusal_and_build_error(&self, why: &str) -> Error {
         if !self.session.is_dry_run
             && let Err(error) = self.record.record_foreign_write()
         {
@@ -534,7 +541,7 @@ async fn list_tenants(
 impl LiveEnd {
     /// Fills in `about` for an existing collection that `--adopt` turns into a standby: its shard names, its tenants,
     /// and how its schema relates to that of the source.
-    fn complete_adopted_standby_description(
+    fn fill_in_adopted_standby_description(
         &self,
         request: &CopyOptions,
         renames: &Renames,

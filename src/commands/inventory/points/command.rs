@@ -57,7 +57,7 @@ pub(in crate::commands) struct TenantRestore {
 
 impl TenantRestore {
     /// The flags of a restore that adds tenants and changes no existing object.
-    pub fn merge_flags() -> Vec<Flag> {
+    pub fn flags_for_merging_restore() -> Vec<Flag> {
         let skip = Flag::on_conflict("skip");
         vec![Flag::Merge, skip, Flag::ForceSchema, Flag::Verify]
     }
@@ -71,7 +71,7 @@ impl TenantRestore {
         let mut groups: Vec<Vec<&TenantRestore>> = Vec::new();
         for next in all {
             let is_joined = |group: &mut Vec<&TenantRestore>| {
-                group.iter().any(|it| it.shares_command_with(next))
+                group.iter().any(|it| it.belongs_in_same_command(next))
             };
             let mut group = Vec::from_iter(groups.extract_if(.., is_joined).flatten());
             if group.iter().any(|it| it.collection == next.collection) {
@@ -90,7 +90,7 @@ impl TenantRestore {
 
     /// True if both restores belong in one printed command: they restore different collections from the same folder,
     /// and either add the same tenants, or one refers to a collection that gets tenants from the other.
-    fn shares_command_with(&self, other: &TenantRestore) -> bool {
+    fn belongs_in_same_command(&self, other: &TenantRestore) -> bool {
         let needs = |one: &Self, two: &Self| {
             !two.tenants.is_empty() && one.references.contains(&two.collection)
         };

@@ -10,7 +10,7 @@ use jiff::Timestamp;
 
 use crate::archive::{Archive, short_name};
 use crate::catalog::{RestoreMark, is_far_in_future, split_collection_from_archive_name};
-use crate::commands::inventory::archived::{timestamp_in_archive_name, user_selection_text};
+use crate::commands::inventory::archived::{describe_backup_filters, timestamp_in_archive_name};
 use crate::commands::inventory::listing::Listing;
 use crate::commands::inventory::stock::DestinationContents;
 use crate::commands::inventory::tenants::restore_point_summary;
@@ -95,7 +95,7 @@ pub(in crate::commands::inventory) fn remove_obsolete_restore_marks(
             .iter()
             .any(|it| Some(it.short_name.as_str()) == collection)
     };
-    let listing = Listing::read_among_names(storage, names, &[], is_marked)?;
+    let listing = Listing::read_from_listed_names(storage, names, &[], is_marked)?;
     DestinationContents::from_listing(storage.clone(), listing, Vec::new())?
         .remove_obsolete_marks(&marks)
 }
@@ -112,7 +112,7 @@ pub(in crate::commands) fn is_newest_backup_of_server(
     let is_own_server = header.options.cluster == address
         || restore_point_summary(archive).is_some_and(|it| it.backup.address == address);
     if !is_own_server
-        || !user_selection_text(&header.options).is_empty()
+        || !describe_backup_filters(&header.options).is_empty()
         || is_far_in_future(header.started, Timestamp::now())
         || storage.path(file) != archive.path()
     {

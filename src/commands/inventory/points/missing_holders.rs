@@ -39,7 +39,7 @@ fn backup_start_in_name(file: &str) -> Option<&str> {
 
 impl LostArchive {
     /// Describes an archive that a record names, and that is not at the destination.
-    pub fn from_missing_reference(archive: &ArchiveRef) -> Self {
+    pub fn for_missing_archive(archive: &ArchiveRef) -> Self {
         LostArchive {
             stamp: backup_start_in_name(&archive.file)
                 .unwrap_or("~")
@@ -121,7 +121,7 @@ impl DestinationContents {
                 Some(it.timestamp) == start && it.collection == collection && !it.has_given_name()
             })
         };
-        let missing = self.missing_archives_with_report(collection);
+        let missing = self.archives_known_only_from_reports(collection);
         let missing =
             missing.filter(|file| pruned.iter().all(|it| it != file) && !is_renamed(file));
         let unreadable = self.listing.unreadable.iter();

@@ -90,7 +90,7 @@ impl HolderSearch<'_> {
             Some(record) => {
                 let candidates = record.candidates.iter();
                 let gone = candidates.filter(|it| self.stock.holdings.find_named(it).is_none());
-                unseen.extend(gone.map(LostArchive::from_missing_reference));
+                unseen.extend(gone.map(LostArchive::for_missing_archive));
                 self.judge_all_recorded_holders(record, &mut found)?;
             }
             None => found.unnamed.extend(wanted.keys()),
@@ -133,7 +133,7 @@ impl HolderSearch<'_> {
         for (named, held) in by_holder.into_iter().rev() {
             self.session.stop.check()?;
             let is_settled = match self.stock.holdings.find_named(&named) {
-                Some(place) => found.record_candidate(
+                Some(place) => found.record_examined_holder(
                     self,
                     place,
                     self.judge_recorded_holder(place, &found.tenant_names(&held))?,
@@ -157,7 +157,7 @@ impl HolderSearch<'_> {
         let mut unreadable = self.stock.listing.unreadable.iter();
         match unreadable.any(|it| it.0 == named.file) {
             true => format!("`{}` cannot be opened", named.file),
-            false => LostArchive::from_missing_reference(named).why,
+            false => LostArchive::for_missing_archive(named).why,
         }
     }
 
@@ -190,7 +190,7 @@ impl HolderSearch<'_> {
             if shown.held.is_none() && matches!(candidate, Candidate::Usable(_)) {
                 found.sources.unconfirmed += held.len() as u64;
             }
-            if found.record_candidate(self, at, candidate, &held) {
+            if found.record_examined_holder(self, at, candidate, &held) {
                 search.stop_searching_for(&held);
             }
         }
@@ -204,7 +204,8 @@ impl HolderSearch<'_> {
         tenants: &BTreeSet<&String>,
     ) -> Result<Candidate> {
         let holding = &self.stock.holdings.archives[place];
-        if self.check == HolderCheck::Summary && self.summary_fits_newest_archive(holding) {
+        if self.check == HolderCheck::Summary && self.holder_matches_schema_and_recipients(holding)
+        {
             return self.judge_holder_usability(holding, Ok(None), tenants);
         }
         let opened = self.open_candidate_archive(holding)?;
@@ -219,7 +220,7 @@ impl HolderSearch<'_> {
     }
 
     /// True if the holder has the recipients of the newest archive, and its summary shows that it fits that schema.
-    fn summary_fits_newest_archive(&self, holding: &CatalogArchive) -> bool {
+    fn holder_matches_schema_and_recipients(&self, holding: &CatalogArchive) -> bool {
         let outline = self.stock.listing.outlines.get(&holding.entry.file);
         let theirs = outline.and_then(|it| it.features.encryption.as_ref());
         let ours = self.newest.outline().features.encryption;
@@ -351,7 +352,7 @@ impl<'a> SearchFindings<'a> {
 
     /// Records the result of examining the archive at index `place` for the tenants that it has `held`. Returns false
     /// if an older archive should take its place.
-    fn record_candidate(
+    fn record_examined_holder(
         &mut self,
         search: &HolderSearch<'_>,
         place: usize,

@@ -19,7 +19,7 @@ const READERS: usize = 4;
 
 /// A reader that fetches several lanes of a source in parallel, and returns their pages in the order of the lanes.
 pub(crate) struct ParallelPages {
-    readers: Vec<Reader>,
+    readers: Vec<PageReaderTask>,
     /// The index of the reader that has the next page.
     at: usize,
     /// The number of lanes that are not yet finished.
@@ -27,7 +27,7 @@ pub(crate) struct ParallelPages {
 }
 
 /// A background task that reads every n-th lane of the source, with the channel that delivers its pages.
-struct Reader {
+struct PageReaderTask {
     pages: mpsc::Receiver<Result<Page>>,
     _task: AbortOnDropHandle<()>,
 }
@@ -45,7 +45,7 @@ impl ParallelPages {
             shares[at % count].push(bounds);
         }
         let readers = (0..).zip(shares).map(|(number, share)| {
-            Reader::spawn(pages(share).as_one_of_several_readers(count, number))
+            PageReaderTask::spawn(pages(share).as_one_of_several_readers(count, number))
         });
         ParallelPages {
             readers: readers.collect(),
@@ -71,11 +71,11 @@ impl ParallelPages {
     }
 }
 
-impl Reader {
+impl PageReaderTask {
     /// Starts a task that reads the `pages` ahead. The task is aborted when the reader is dropped.
     fn spawn<S: Source>(pages: Pages<Arc<S>>) -> Self {
         let (sender, receiver) = mpsc::channel(1);
-        Reader {
+        PageReaderTask {
             pages: receiver,
             _task: AbortOnDropHandle::new(tokio::spawn(send_pages_to_channel(pages, sender))),
         }

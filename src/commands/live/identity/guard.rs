@@ -182,7 +182,7 @@ impl IdentityGuard {
         if matches!(same, IsSameCollection::Unknown(IdentityDoubt::NotFound(..))) {
             return Box::pin(self.identify_with_writes_paused()).await;
         }
-        Ok(self.reclassify_if_witness_tenants_deleted(same))
+        Ok(self.treat_deleted_witnesses_as_missing(same))
     }
 
     /// Asks the server whether the collection is still that of the job, while the job's own writes are paused.
@@ -221,12 +221,12 @@ impl IdentityGuard {
                 return Ok(IsSameCollection::Yes(Proof::Witness));
             }
         }
-        Ok(self.reclassify_if_witness_tenants_deleted(same))
+        Ok(self.treat_deleted_witnesses_as_missing(same))
     }
 
     /// Changes the answer "all witnesses are in inactive tenants" to "no witness was found" if all those tenants are
     /// known to be deleted. In a re-created collection, the tenants of all witnesses may seem merely deleted.
-    fn reclassify_if_witness_tenants_deleted(&self, same: IsSameCollection) -> IsSameCollection {
+    fn treat_deleted_witnesses_as_missing(&self, same: IsSameCollection) -> IsSameCollection {
         let witnesses = &self.lock_state().marks.witnesses;
         match (&same, &self.presence) {
             (IsSameCollection::Unknown(IdentityDoubt::Inactive(name)), Some(presence))

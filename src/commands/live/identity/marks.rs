@@ -175,16 +175,16 @@ impl IdentityMarks {
     /// saved. The other marks of the job are those of its targets.
     pub fn read_for_copy_source(folder: &JobFolder, name: &CollectionName) -> Result<Self> {
         let job = folder.state()?.spec.identity;
-        let unknown = IdentityMarks::default().with_copy_source_key(&job, name);
+        let unknown = IdentityMarks::default().with_source_storage_key(&job, name);
         match folder.identity(unknown.of.as_deref())? {
-            Some(text) => Ok(IdentityMarks::parse(&text)?.with_copy_source_key(&job, name)),
+            Some(text) => Ok(IdentityMarks::parse(&text)?.with_source_storage_key(&job, name)),
             None => Ok(unknown),
         }
     }
 
     /// Returns these marks with the storage key of the source collection `name` of a copy, so that saving them does not
     /// overwrite the marks of a target.
-    pub fn with_copy_source_key(self, job: &Identity, name: &CollectionName) -> Self {
+    pub fn with_source_storage_key(self, job: &Identity, name: &CollectionName) -> Self {
         let of = match IdentityMarks::storage_key_in_job_folder(job, name) {
             Some(name) => format!("{SOURCE_KEY}-{name}"),
             None => SOURCE_KEY.to_owned(),

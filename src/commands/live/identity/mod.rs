@@ -44,7 +44,7 @@ pub use copy_source::state_with_source_as_target;
 pub(crate) use copy_source::{record_source_address, record_source_address_if_moved};
 pub(crate) use guard::IdentityGuard;
 pub(crate) use marks::{FinishedContents, IdentityMarks, LastDeletion, Witness};
-pub(crate) use unfinished_batches::holds_only_unfinished_batches;
+pub(crate) use unfinished_batches::target_holds_only_unfinished_batches;
 pub(crate) use witness::{
     MAX_FIRST_WITNESSES, read_first_objects_as_witnesses, read_witnesses_across_tenants,
 };
@@ -203,7 +203,7 @@ pub(crate) async fn identify_existing_collection(
         &marks.last_deletion,
     ) {
         (IsSameCollection::Unknown(_), Some(last))
-            if is_unchanged_since_last_deletion(client, name, found, last).await? =>
+            if has_recorded_schema_and_tenants(client, name, found, last).await? =>
         {
             Ok(IsSameCollection::Yes(Proof::Emptied))
         }
@@ -212,7 +212,7 @@ pub(crate) async fn identify_existing_collection(
 }
 
 /// True if the collection has the same schema and tenant names as when the job was about to delete its last witnesses.
-async fn is_unchanged_since_last_deletion(
+async fn has_recorded_schema_and_tenants(
     client: &Client,
     name: &CollectionName,
     found: &Definition,
@@ -332,7 +332,7 @@ pub(crate) fn user_vouches_at_job_address(
 
 /// Decides from the identity check `same` whether a resumed job continues, makes a new plan, or is refused with an
 /// error. `has_committed` is true if the journal already records work of the job.
-pub(crate) fn decide_resumption(
+pub(crate) fn decide_whether_job_resumes(
     session: &Session,
     (state, client): (&State, &Client),
     same: &IsSameCollection,

@@ -24,7 +24,7 @@ pub(crate) async fn read_first_objects_as_witnesses(
     policy: &Policy,
     source: &CollectionSource,
 ) -> Result<Vec<Witness>> {
-    let first = reconcile::first_keys_with_times(policy, source, MAX_FIRST_WITNESSES).await?;
+    let first = reconcile::list_first_keys_with_times(policy, source, MAX_FIRST_WITNESSES).await?;
     Ok(objects_as_witnesses(first).collect())
 }
 

@@ -65,10 +65,10 @@ impl IndexCheck<'_> {
         }
         let wide = Query {
             with_distances: true,
-            ..self.unfiltered_query(key, by)
+            ..self.build_unfiltered_search_query(key, by)
         };
         let hits = self
-            .search_node_with_retries(node, wide)
+            .send_search_to_node(node, wide)
             .await?
             .unwrap_or_default();
         let tie = largest_group_with_equal_distance(&hits);

@@ -31,7 +31,7 @@ const OBJECTS_PER_PROGRESS_STEP: usize = 200;
 const MAX_SCANNED_PER_WANTED_OBJECT: usize = 8;
 
 /// True if a single search that is filtered to the ids of a page shows which of those objects the index has.
-fn can_search_whole_page(index: &VectorIndex) -> bool {
+fn one_search_can_check_page(index: &VectorIndex) -> bool {
     index
         .looks_up_below
         .is_some_and(|cutoff| cutoff > IDS_PER_SEARCH as u64)
@@ -106,7 +106,7 @@ impl IndexCheck<'_> {
         self.wait_after_recent_writes().await?;
         let searches_each_object = are_suspects
             || !self.indexes.geo.is_empty()
-            || !self.indexes.vectors.iter().all(can_search_whole_page);
+            || !self.indexes.vectors.iter().all(one_search_can_check_page);
         // The searches for single objects already run several at a time in each tenant.
         let most = if searches_each_object {
             CONCURRENT_REQUESTS
@@ -168,7 +168,11 @@ impl IndexCheck<'_> {
 
     /// The vector with which the check has last searched this index of the tenant; `None` unless the tenant is among
     /// those that were examined most recently.
-    pub(super) fn last_search_vector(&self, tenant: &Tenant, index: &Index) -> Option<Embedding> {
+    pub(super) fn last_vector_searched_in_index(
+        &self,
+        tenant: &Tenant,
+        index: &Index,
+    ) -> Option<Embedding> {
         let key = (tenant.clone(), index.clone());
         self.probes.lock().get(&key).cloned()
     }
@@ -178,7 +182,7 @@ impl IndexCheck<'_> {
     async fn keys_not_found_by_probes(&self, page: &[Key]) -> Result<BTreeSet<Key>> {
         let probe = |it: &VectorIndex| {
             let index = Index::Vector(it.name.clone());
-            let probe = self.last_search_vector(&page[0].tenant, &index)?;
+            let probe = self.last_vector_searched_in_index(&page[0].tenant, &index)?;
             Some((index, probe))
         };
         let probes: Option<Vec<_>> = self.indexes.vectors.iter().map(probe).collect();
@@ -215,7 +219,7 @@ impl IndexCheck<'_> {
             let index = Index::Vector(vector.name.clone());
             let values = objects_with_searchable_values(objects, &index);
             let keys = match values.first() {
-                Some((first, probe)) if can_search_whole_page(vector) => {
+                Some((first, probe)) if one_search_can_check_page(vector) => {
                     let place = (first.key.tenant.clone(), index.clone());
                     self.probes.lock().insert(place, (*probe).clone());
                     let keys: Vec<Key> = values.iter().map(|it| it.0.key.clone()).collect();
@@ -416,7 +420,7 @@ impl StoredObjectReader<'_> {
             && let Some(page) = self.range.next().await?
         {
             self.allowance = self.allowance.saturating_sub(page.objects_read());
-            return self.take_wanted_objects(&page).map(Some);
+            return self.take_wanted_vectors_from_page(&page).map(Some);
         }
         let most = self
             .by_id
@@ -444,14 +448,14 @@ impl StoredObjectReader<'_> {
             .rate
             .throttle_after_read(&page, &self.check.live.policy)
             .await?;
-        let objects = self.take_wanted_objects(&page)?;
+        let objects = self.take_wanted_vectors_from_page(&page)?;
         self.absent
             .extend(keys.iter().filter_map(|key| self.wanted.take(key)));
         Ok(Some(objects))
     }
 
     /// Returns the vectors and coordinates of the wanted objects in a page, and marks those objects as read.
-    fn take_wanted_objects(&mut self, page: &Page) -> Result<Vec<Points>> {
+    fn take_wanted_vectors_from_page(&mut self, page: &Page) -> Result<Vec<Points>> {
         page.unreadable
             .iter()
             .for_each(|it| self.skip_unreadable_object(&it.key));
@@ -463,7 +467,7 @@ impl StoredObjectReader<'_> {
     /// Gives up on an object that the server cannot return, and notes that the check has left out such objects.
     fn skip_unreadable_object(&mut self, key: &Key) {
         if self.wanted.remove(key) {
-            self.check.add_unchecked_note(
+            self.check.note_unchecked_part(
                 "objects that the server cannot return were not searched for".to_owned(),
             );
         }

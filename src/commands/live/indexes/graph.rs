@@ -54,12 +54,15 @@ impl IndexCheck<'_> {
     async fn reachable_ids_per_small_graph(&self, key: &Key) -> Result<Vec<HashSet<ObjectId>>> {
         let mut all = Vec::new();
         for index in self.lossless_graph_indexes() {
-            let Some(probe) = self.last_search_vector(&key.tenant, &index) else {
+            let Some(probe) = self.last_vector_searched_in_index(&key.tenant, &index) else {
                 continue;
             };
             for node in self.live.client.searchers(&self.live.name) {
                 let hits = self
-                    .search_node_with_retries(node, self.unfiltered_query(key, (&index, &probe)))
+                    .send_search_to_node(
+                        node,
+                        self.build_unfiltered_search_query(key, (&index, &probe)),
+                    )
                     .await?;
                 // An answer that reaches the limit may be a little shorter than that, because it lacks the objects that
                 // applications have changed during the search.

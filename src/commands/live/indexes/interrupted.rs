@@ -40,7 +40,7 @@ pub(crate) fn read_recorded_doubts(folder: &JobFolder, collection: &str) -> Resu
 
 /// Creates the `Mender` that has objects of one collection indexed again, and that keeps its doubts in the job's
 /// folder. An attempt must have only one for each collection.
-pub(crate) fn open_mender(
+pub(crate) fn new_mender_with_recorded_doubts(
     client: &Arc<Client>,
     folder: &Arc<JobFolder>,
     definition: &Definition,
@@ -84,7 +84,7 @@ pub(crate) async fn undo_nudges(
     folder: &JobFolder,
 ) -> Result<()> {
     for (name, doubts) in targets_with_nudged_vectors(folder)? {
-        let policy = session.first_contact_policy();
+        let policy = session.first_contact_retry_policy();
         ServerHandle::new(&policy, client).meta().await?;
         let found = ServerHandle::new(&policy, client).collection(&name);
         let Collection::Found(definition) = found.await? else {

@@ -32,8 +32,8 @@ use crate::model::{Definition, Key, ObjectId, Tenant};
 use crate::sync::Mutex;
 use crate::weaviate::{Client, Embedding, Index, Indexes, Mender};
 pub(crate) use interrupted::{
-    DOUBTS, has_nudged_vectors_to_undo, open_mender, read_recorded_doubts, undo_nudges,
-    warn_of_unindexed_objects,
+    DOUBTS, has_nudged_vectors_to_undo, new_mender_with_recorded_doubts, read_recorded_doubts,
+    undo_nudges, warn_of_unindexed_objects,
 };
 pub(crate) use queue::NoQueueAnswerCache;
 pub(crate) use training::{CompressionTrainer, FillProgress};
@@ -263,19 +263,19 @@ impl<'a> IndexCheck<'a> {
     }
 
     /// Adds a sentence for the user about something that the index check could not verify.
-    pub fn add_unchecked_note(&self, sentence: String) {
+    pub fn note_unchecked_part(&self, sentence: String) {
         self.gaps.lock().notes.insert(sentence);
     }
 
     /// Makes the index check announce itself again when it continues. Call this after another stage was announced to
     /// the user.
-    pub fn require_new_stage_announcement(&self) {
+    pub fn mark_stage_as_unannounced(&self) {
         self.is_announced.store(false, Ordering::Relaxed);
     }
 
     /// Announces to the user what is being done now, as a new stage.
     fn announce_stage(&self, doing: &str) {
-        self.require_new_stage_announcement();
+        self.mark_stage_as_unannounced();
         self.session.reporter.event(&Event::Stage { doing });
     }
 
@@ -283,7 +283,7 @@ impl<'a> IndexCheck<'a> {
     /// announces itself again afterwards.
     fn start_progress_counter(&self, doing: &str, total: usize) -> ProgressCounter<'a> {
         if total > 0 {
-            self.require_new_stage_announcement();
+            self.mark_stage_as_unannounced();
         }
         ProgressCounter::start(self.session, doing, total)
     }
@@ -291,7 +291,7 @@ impl<'a> IndexCheck<'a> {
     /// Takes keys from the stream `keys`, in any order, and searches for their objects until enough missed or absent
     /// objects are found to fill one portion, or the stream ends. Returns those findings, or `None` once the stream has
     /// ended and nothing was found.
-    pub async fn next_portion_of_findings(
+    pub async fn find_next_missed_objects(
         &self,
         keys: &mut impl KeyStream<Error = Error>,
         on_found: OnFound<'_>,
@@ -466,8 +466,11 @@ impl<'a> IndexCheck<'a> {
     /// Waits until `--rate` allows these objects to be written again, and returns the permit for the write.
     async fn wait_for_write_permit(&self, keys: &[Key]) -> Result<Permit<'_>> {
         let rate = &self.live.rate;
-        rate.acquire_write_permit(rate.estimate_amount(keys.len()), &self.live.policy.stop)
-            .await
+        rate.acquire_write_permit(
+            rate.estimate_size_of_objects(keys.len()),
+            &self.live.policy.stop,
+        )
+        .await
     }
 
     /// Notes that objects were written, so that the next search waits until the indexes show the lasting effect of the

@@ -27,7 +27,7 @@ impl IndexCheck<'_> {
 
     /// Builds a search of `index` for the value `near` in the tenant of `key`, without a filter and for as many results
     /// as possible.
-    pub(super) fn unfiltered_query<'q>(
+    pub(super) fn build_unfiltered_search_query<'q>(
         &'q self,
         key: &'q Key,
         (index, near): (&'q Index, &'q Embedding),
@@ -58,9 +58,9 @@ impl IndexCheck<'_> {
             let query = Query {
                 among,
                 limit,
-                ..self.unfiltered_query(key, by)
+                ..self.build_unfiltered_search_query(key, by)
             };
-            let Some(hits) = self.search_node_with_retries(node, query).await? else {
+            let Some(hits) = self.send_search_to_node(node, query).await? else {
                 return Ok(Vec::new());
             };
             let found = HashSet::<ObjectId>::from_iter(hits.iter().map(|it| it.id));
@@ -88,24 +88,24 @@ impl IndexCheck<'_> {
             |hits: Option<Vec<Hit>>| hits.filter(|all| all.iter().all(|it| it.id != key.id));
         let few = Query {
             limit: FIRST_SEARCH_LIMIT,
-            ..self.unfiltered_query(key, by)
+            ..self.build_unfiltered_search_query(key, by)
         };
-        if is_vector && without_it(self.search_node_with_retries(node, few).await?).is_none() {
+        if is_vector && without_it(self.send_search_to_node(node, few).await?).is_none() {
             return Ok(true);
         }
         let many = Query {
             limit: IDS_PER_SEARCH as u32,
             with_distances: is_vector,
-            ..self.unfiltered_query(key, by)
+            ..self.build_unfiltered_search_query(key, by)
         };
-        let Some(others) = without_it(self.search_node_with_retries(node, many).await?) else {
+        let Some(others) = without_it(self.send_search_to_node(node, many).await?) else {
             return Ok(true);
         };
         let mut own = 0.0;
         if is_vector {
             let among = &id_strings_for_filter(std::slice::from_ref(key), true);
             match self
-                .search_node_with_retries(
+                .send_search_to_node(
                     node,
                     Query {
                         among,
@@ -128,7 +128,7 @@ impl IndexCheck<'_> {
             || nearer.count() >= self.max_search_results().min(IDS_PER_SEARCH)
             || self.are_results_filled_by_duplicates(by, own, &others);
         if is_hidden {
-            self.add_unchecked_note(format!(
+            self.note_unchecked_part(format!(
                 "some objects could not be checked, because near-duplicates fill the results of \
                  searches by {}",
                 by.0
@@ -139,7 +139,7 @@ impl IndexCheck<'_> {
 
     /// Sends one search to `node`, with retries, and lowers the limit if the server finds it too large. Returns `None`
     /// if this node refuses or keeps failing to search the index, and records that as a gap of the check.
-    pub(super) async fn search_node_with_retries(
+    pub(super) async fn send_search_to_node(
         &self,
         node: &Client,
         query: Query<'_>,

@@ -93,7 +93,7 @@ pub(crate) struct CompressionTrainer {
 impl CompressionTrainer {
     /// Trains the vector compression of the active tenants that are due. With `only`, it considers just those tenants.
     /// `source` says where the source has it trained. The job must not write to the collection meanwhile.
-    pub async fn train_due_tenants(
+    pub async fn train_compression_where_due(
         &self,
         source: &Training,
         only: Option<&BTreeSet<Tenant>>,

@@ -84,7 +84,7 @@ impl TrainingDuringWrites {
 
     /// Adds the objects of a written batch to the numbers of their tenants, and notes the tenants that become due for
     /// training.
-    fn count_written_objects(&self, written: Vec<(Tenant, u64)>) {
+    fn add_written_object_counts(&self, written: Vec<(Tenant, u64)>) {
         let mut fill = self.fill.lock();
         let limit = self.trainer.quantizers.limit();
         for (tenant, more) in written {
@@ -115,7 +115,7 @@ impl TrainingDuringWrites {
 
     /// Trains the vector compression if that is due, and returns once a batch may be written. No training starts until
     /// the returned guard is dropped.
-    async fn train_and_admit_write(&self) -> Result<RwLockReadGuard<'_, ()>> {
+    async fn acquire_write_guard_after_training(&self) -> Result<RwLockReadGuard<'_, ()>> {
         let shared = self.gate.read().await;
         if !self.must_train_before_next_write() {
             return Ok(shared);
@@ -123,13 +123,13 @@ impl TrainingDuringWrites {
         drop(shared);
         let alone = self.gate.write().await;
         if self.must_train_before_next_write() {
-            Box::pin(self.train_due_tenants()).await?;
+            Box::pin(self.train_compression_where_due()).await?;
         }
         Ok(alone.downgrade())
     }
 
     /// Trains the tenants that are due, and updates the numbers of objects from the trainer's counts.
-    async fn train_due_tenants(&self) -> Result<()> {
+    async fn train_compression_where_due(&self) -> Result<()> {
         let session = &self.trainer.session;
         let source = (self.source)()?;
         session.stop.check()?;
@@ -142,7 +142,7 @@ impl TrainingDuringWrites {
         // what is left.
         let outcome = self
             .trainer
-            .train_due_tenants(&source, only.as_ref(), filled)
+            .train_compression_where_due(&source, only.as_ref(), filled)
             .await?;
         let mut fill = self.fill.lock();
         let mut settled = std::mem::take(&mut fill.due);
@@ -182,12 +182,12 @@ impl<K: Sink> Sink for TrainingSink<K> {
 
     async fn apply(&self, (batch, counts): &mut Self::Batch) -> Result<Applied> {
         let _writing = match &self.early {
-            Some(early) => Some(early.train_and_admit_write().await?),
+            Some(early) => Some(early.acquire_write_guard_after_training().await?),
             None => None,
         };
         let applied = self.sink.apply(batch).await?;
         if let Some(early) = &self.early {
-            early.count_written_objects(std::mem::take(counts));
+            early.add_written_object_counts(std::mem::take(counts));
         }
         Ok(applied)
     }

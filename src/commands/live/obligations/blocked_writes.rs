@@ -49,7 +49,7 @@ impl WriteBlock<'_> {
     pub async fn block_writes(&self, policy: &Policy) -> Result<()> {
         let block = || self.make_shards_read_only();
         if policy.run("block writes", block).await? {
-            let mut all = self.property_names_when_blocked()?;
+            let mut all = self.property_names_recorded_at_block()?;
             let names = policy
                 .run("find the collection", || self.fetch_property_names())
                 .await?;
@@ -107,7 +107,7 @@ impl WriteBlock<'_> {
 
     /// The property names that each collection of the job had when its writes were blocked, by the name of the
     /// collection.
-    fn property_names_when_blocked(&self) -> Result<BTreeMap<String, BTreeSet<String>>> {
+    fn property_names_recorded_at_block(&self) -> Result<BTreeMap<String, BTreeSet<String>>> {
         let text = PROPERTIES_AT_BLOCK.of(&self.folder.state()?)?;
         Ok(text
             .and_then(|text| serde_json::from_str(&text).ok())
@@ -119,7 +119,7 @@ impl WriteBlock<'_> {
     /// 1.40). Call this right before the block ends.
     pub async fn describe_unindexed_new_properties(&self) -> Result<Option<String>> {
         let Some(before) = self
-            .property_names_when_blocked()?
+            .property_names_recorded_at_block()?
             .remove(self.name.as_str())
         else {
             return Ok(None);
@@ -235,7 +235,7 @@ impl WriteBlock<'_> {
             );
             self.session.warn(&warning);
         }
-        set_blocks_outlast_job(self.folder, true)
+        record_whether_blocks_outlast_job(self.folder, true)
     }
 }
 
@@ -247,7 +247,7 @@ fn has_quantizer_to_train(definition: &Definition) -> Result<bool> {
 
 /// Marks all blocks of writes of a job as temporary, so that even those that were meant to outlast the job are undone.
 pub(crate) fn mark_blocks_as_temporary(folder: &JobFolder) -> Result<()> {
-    set_blocks_outlast_job(folder, false)
+    record_whether_blocks_outlast_job(folder, false)
 }
 
 /// Opens the folders of the backups that have ended with writes to the collection `name` still blocked, so that a clear
@@ -329,7 +329,7 @@ pub(crate) fn is_write_block(owed: &Obligation) -> bool {
 }
 
 /// Records for every block of writes of a job whether it is meant to outlast the job.
-fn set_blocks_outlast_job(folder: &JobFolder, is_to_stay: bool) -> Result<()> {
+fn record_whether_blocks_outlast_job(folder: &JobFolder, is_to_stay: bool) -> Result<()> {
     for owed in folder.obligations()? {
         let mut marked = owed.clone();
         if let Obligation::BlockedWrites { stays, .. } = &mut marked {

@@ -37,11 +37,11 @@ pub(crate) fn obligations_at_server(
     folder: &JobFolder,
     client: &Client,
 ) -> Result<Vec<Obligation>> {
-    matching_obligations_at_server(folder, client, |_| true)
+    filter_obligations_at_server(folder, client, |_| true)
 }
 
 /// Those of a job's obligations at the server of `client` for which `is_wanted` returns true.
-pub(crate) fn matching_obligations_at_server(
+pub(crate) fn filter_obligations_at_server(
     folder: &JobFolder,
     client: &Client,
     is_wanted: impl Fn(&Obligation) -> bool,
@@ -63,7 +63,7 @@ pub(crate) fn obligations_in_collection(
     name: &CollectionName,
 ) -> Result<Vec<Obligation>> {
     let is_group = folder.cached_state()?.spec.identity.is_group();
-    matching_obligations_at_server(folder, client, |owed| {
+    filter_obligations_at_server(folder, client, |owed| {
         !is_group || owed.place().is_some_and(|(_, of)| of == name.as_str())
     })
 }
@@ -84,11 +84,11 @@ pub(crate) async fn undo_changes_without_identity_check(
     client: &Client,
     name: &CollectionName,
 ) -> Result<()> {
-    let policy = session.first_contact_policy();
+    let policy = session.first_contact_retry_policy();
     let owed = obligations_in_collection(folder, client, name)?.into_iter();
     for owed in owed.filter(|owed| !owed.may_stay()) {
         if blocked_writes::is_write_block(&owed) {
-            drain::wait_out_drain_time(session, folder, client).await?;
+            drain::wait_before_unblocking_source(session, folder, client).await?;
         }
         let is_met = policy
             .run("undo temporary changes", || {
@@ -140,7 +140,7 @@ async fn release_write_blocks(
     client: &Client,
     changes: &[Obligation],
 ) -> Result<()> {
-    let policy = session.first_contact_policy();
+    let policy = session.first_contact_retry_policy();
     let mut released = Vec::new();
     for owed in changes {
         let Obligation::BlockedWrites {
@@ -158,7 +158,7 @@ async fn release_write_blocks(
             continue;
         }
         if released.is_empty() {
-            drain::wait_out_drain_time(session, folder, client).await?;
+            drain::wait_before_unblocking_source(session, folder, client).await?;
         }
         let undone = policy
             .run("allow writes", || undo_one_change(folder, client, owed))
@@ -185,18 +185,18 @@ pub(crate) async fn check_identity_and_undo_changes(
     let name = guard.collection_name();
     if !obligations_in_collection(folder, client, name)?
         .iter()
-        .any(is_change_to_undo)
+        .any(is_temporary_change_to_undo)
     {
         return Ok(());
     }
-    let policy = session.first_contact_policy();
+    let policy = session.first_contact_retry_policy();
     let same = policy.run("check the collection", || guard.ask_if_same_collection());
     match same.await? {
         IsSameCollection::Yes(_) => {}
         // This attempt has just changed the collection, which has no objects to identify it by.
         same if same.has_no_comparable_witness() => {}
         same => {
-            let state = job_state_for_server(&folder.state()?, client)?;
+            let state = job_state_for_identity_check(&folder.state()?, client)?;
             return undo_changes_if_identified(session, (folder, &state), (client, name), &same)
                 .await;
         }
@@ -206,7 +206,7 @@ pub(crate) async fn check_identity_and_undo_changes(
 
 /// Returns a copy of the job's state for checking the address and identity of the server of `client`. If that server is
 /// the source of a copy, the returned state has the source in the place of the target.
-fn job_state_for_server(state: &State, client: &Client) -> Result<State> {
+fn job_state_for_identity_check(state: &State, client: &Client) -> Result<State> {
     match is_source_of_copy(state, client) {
         true => state_with_source_as_target(state),
         false => Ok(state.clone()),
@@ -254,7 +254,7 @@ pub(crate) async fn identity_allows_undoing_changes(
         return Ok(true);
     }
     let is_other_change = |owed: &Obligation| {
-        is_change_to_undo(owed) && !matches!(owed, Obligation::WokenTenants { .. })
+        is_temporary_change_to_undo(owed) && !matches!(owed, Obligation::WokenTenants { .. })
     };
     let has_other_changes = obligations_in_collection(folder, client, name)?
         .iter()
@@ -273,7 +273,7 @@ pub(crate) async fn identity_allows_undoing_changes(
         Box::pin(compare_object_ages_with_job(client, name, &active, state)).await
     };
     Ok(session
-        .first_contact_policy()
+        .first_contact_retry_policy()
         .run("check the collection", look)
         .await?
         != CollectionAge::Unknown)
@@ -319,13 +319,13 @@ pub(crate) async fn undo_changes_of_cancelled_job(
     job: (&JobFolder, &State),
     client: &Client,
 ) -> Result<()> {
-    undo_cancelled_job_except_collections(session, job, client, &[]).await
+    undo_changes_except_in_collections(session, job, client, &[]).await
 }
 
 /// Undoes the temporary changes of a cancelled job like [`undo_changes_of_cancelled_job`], but in the collections
 /// `except` it only releases blocked writes. A collection that cannot be identified causes an error, but does not stop
 /// the work on the others.
-pub(crate) async fn undo_cancelled_job_except_collections(
+pub(crate) async fn undo_changes_except_in_collections(
     session: &Session,
     (folder, state): (&JobFolder, &State),
     client: &Client,
@@ -340,15 +340,15 @@ pub(crate) async fn undo_cancelled_job_except_collections(
     .await?;
     blocked_writes::mark_blocks_as_temporary(folder)?;
     let changed = collections_with_changes_to_undo(&obligations_at_server(folder, client)?)?;
-    let at_end = job_state_for_server(state, client)?;
+    let at_end = job_state_for_identity_check(state, client)?;
     let mut outcome = Ok(());
     for name in changed.iter().filter(|name| !except.contains(name)) {
         let marks = match is_source_of_copy(state, client) {
             true => IdentityMarks::read_for_copy_source(folder, name)?,
             false => IdentityMarks::read(folder, state, name)?,
         };
-        let same =
-            identify_collection(&session.first_contact_policy(), client, name, &marks).await?;
+        let same = identify_collection(&session.first_contact_retry_policy(), client, name, &marks)
+            .await?;
         outcome = outcome.and(
             undo_changes_if_identified(session, (folder, &at_end), (client, name), &same).await,
         );
@@ -360,7 +360,7 @@ pub(crate) async fn undo_cancelled_job_except_collections(
 pub(crate) fn collections_with_changes_to_undo(
     owed: &[Obligation],
 ) -> Result<BTreeSet<CollectionName>> {
-    let changes = owed.iter().filter(|owed| is_change_to_undo(owed));
+    let changes = owed.iter().filter(|owed| is_temporary_change_to_undo(owed));
     let places = changes.filter_map(Obligation::place);
     places
         .map(|(_, name)| CollectionName::parse(name))
@@ -369,7 +369,7 @@ pub(crate) fn collections_with_changes_to_undo(
 
 /// True if the obligation is a temporary change that this module must undo: activated tenants, changed tenant settings,
 /// or blocked writes that are not meant to outlast the job.
-fn is_change_to_undo(owed: &Obligation) -> bool {
+fn is_temporary_change_to_undo(owed: &Obligation) -> bool {
     is_activation_or_write_block(owed) && !owed.may_stay()
         || matches!(owed, Obligation::PinnedFlags { .. })
 }

@@ -37,7 +37,7 @@ const ACTIVATED: &str = "activated";
 impl Inactive {
     /// The name and value under which this treatment of inactive tenants is recorded in a job's identity; `None` for
     /// the default, `Refuse`.
-    pub(crate) fn to_job_setting(self) -> Option<(String, String)> {
+    pub(crate) fn to_setting_name_and_value(self) -> Option<(String, String)> {
         let word = match self {
             Inactive::Refuse => return None,
             Inactive::Skip => "left out",
@@ -50,7 +50,7 @@ impl Inactive {
     /// `--activate-every` must read.
     pub(crate) fn job_activates_tenants(identity: &Identity) -> bool {
         identity
-            .setting(INACTIVE_SETTING)
+            .setting_value(INACTIVE_SETTING)
             .is_some_and(|it| it.starts_with(ACTIVATED))
     }
 }

@@ -146,11 +146,11 @@ impl InspectedSource {
                 presence.count_objects_in_active_tenants(&active)
             })
             .await?;
-        lookup::warn_of_slow_counts(session, client);
+        lookup::warn_if_counting_by_listing(session, client);
         active.retain(|tenant| presence.is_active(tenant));
         let filled = Vec::from_iter(counts.iter().filter(|it| it.1 > 0).map(|it| it.0.clone()));
         // A tenant with objects is preferred: only objects show whether gRPC leads to the same server as REST.
-        lookup::check_grpc_using_active_tenant(
+        lookup::check_grpc_server_via_tenants(
             session,
             client,
             name,
@@ -171,7 +171,7 @@ impl InspectedSource {
             server_time,
             live,
             presence,
-            fields: Fields::whole_objects(reads.with_vectors),
+            fields: Fields::properties_and_optional_vectors(reads.with_vectors),
         })
     }
 
@@ -216,7 +216,7 @@ impl InspectedSource {
         let source = source.counted(self.counts.iter().cloned());
         let policy = session.context().policy;
         let source = source.only(selection.clone());
-        let count = reconcile::count_objects_with_examples(&policy, &source, 0);
+        let count = reconcile::count_objects_and_list_first(&policy, &source, 0);
         let (count, _) = session.stop.cuts_short(count).await?;
         Ok(Some(count))
     }
@@ -240,7 +240,7 @@ impl InspectedSource {
 
     /// The tenants that a backup lists in its archive, which are all or those that `--tenant` selects, and the number
     /// of the collection's other tenants.
-    pub fn selected_tenants_and_other_count(&self) -> (Vec<&TenantState>, u64) {
+    pub fn selected_tenants_and_unselected_count(&self) -> (Vec<&TenantState>, u64) {
         let is_selected = |state: &&TenantState| {
             let selected = self.selected.as_ref();
             selected.is_none_or(|names| names.contains(&state.name))

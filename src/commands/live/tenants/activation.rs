@@ -62,7 +62,7 @@ pub(crate) enum IfUnreadable {
 /// translate those names back.
 pub(crate) trait CollectionBackedSource: Source {
     /// Returns a page of this source with the keys under which the server stores the objects, undoing any renaming.
-    fn page_with_server_keys<'p>(&self, page: &'p Page) -> Cow<'p, Page> {
+    fn page_with_key_renaming_undone<'p>(&self, page: &'p Page) -> Cow<'p, Page> {
         Cow::Borrowed(page)
     }
 
@@ -73,7 +73,7 @@ pub(crate) trait CollectionBackedSource: Source {
 
     /// Reads the next page like [`Source::fetch`], and may use the known numbers of objects in the tenants that were
     /// just activated.
-    fn fetch_given_tenant_counts(
+    fn fetch_page_using_known_counts(
         &self,
         lane: &Lane,
         cursor: &Cursor,
@@ -85,7 +85,7 @@ pub(crate) trait CollectionBackedSource: Source {
 }
 
 impl CollectionBackedSource for CollectionSource {
-    fn page_with_server_keys<'p>(&self, page: &'p Page) -> Cow<'p, Page> {
+    fn page_with_key_renaming_undone<'p>(&self, page: &'p Page) -> Cow<'p, Page> {
         CollectionSource::as_stored(self, page)
     }
 
@@ -93,7 +93,7 @@ impl CollectionBackedSource for CollectionSource {
         CollectionSource::stored_tenant(self, tenant)
     }
 
-    fn fetch_given_tenant_counts(
+    fn fetch_page_using_known_counts(
         &self,
         lane: &Lane,
         cursor: &Cursor,
@@ -210,7 +210,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
 
     /// Makes the source add to `unselected` the number of objects that it reads and the job's filter does not select.
     /// Objects in tenants that the source activates are not added.
-    pub fn with_unselected_counter(self, unselected: Arc<AtomicU64>) -> Self {
+    pub fn with_unselected_object_counter(self, unselected: Arc<AtomicU64>) -> Self {
         ActivatingSource { unselected, ..self }
     }
 
@@ -250,7 +250,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
 
     /// Adds the `counts` of objects that earlier attempts have read in each tenant to the source's numbers of objects
     /// read.
-    pub fn with_read_counts(self, counts: &BTreeMap<Tenant, u64>) -> Self {
+    pub fn with_earlier_read_counts(self, counts: &BTreeMap<Tenant, u64>) -> Self {
         for (tenant, count) in counts {
             self.add_read_count(tenant, *count);
         }
@@ -264,7 +264,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
 
     /// The server's count of the objects in each tenant that this source has activated, taken after the tenant was
     /// read. Each count is returned once.
-    pub fn take_server_counts(&self) -> BTreeMap<Tenant, u64> {
+    pub fn take_server_counts_per_tenant(&self) -> BTreeMap<Tenant, u64> {
         std::mem::take(&mut self.numbers.lock().counted)
     }
 
@@ -335,17 +335,17 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             u64::MAX
         };
         let size = match &self.visitor {
-            Some(visitor) => visitor.size.limited_to_tenants(&tenants),
+            Some(visitor) => visitor.size.clone_for_tenant_subset(&tenants),
             None => self
                 .presence
-                .access_window_size(|it| it.limited_to_tenants(&tenants)),
+                .with_locked_window_size(|it| it.clone_for_tenant_subset(&tenants)),
         };
         TenantWindow::new_growable(tenants, size, enough_objects)
     }
 
     /// Finds the next stretch of a lane that can be read without activating or skipping a further tenant, and activates
     /// the inactive tenants in that stretch. `page` is the number of objects in a page.
-    async fn activate_next_lane_part(
+    async fn activate_next_tenants_in_lane(
         &self,
         lane: &Lane,
         cursor: &Cursor,
@@ -447,7 +447,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             .activate_tenants_and_check_replicas(&self.live, &self.folder, self.visitor.as_ref())
             .await?;
         self.presence
-            .access_window_size(|it| it.learn_small_tenants(&window.counts));
+            .with_locked_window_size(|it| it.mark_small_tenants_from_counts(&window.counts));
         Ok(window.tenants.clone())
     }
 
@@ -601,7 +601,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             }
             outcome
         };
-        self.presence.retry_after_tenant_changes(once).await
+        self.presence.retry_request_if_tenants_changed(once).await
     }
 
     /// Reads the next page of a lane, after activating the tenants that it needs, and shows the page to the identity
@@ -619,12 +619,12 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             self.presence.refresh_deactivations_and_deletions().await?;
         }
         let part = self
-            .activate_next_lane_part(lane, cursor, budget.objects)
+            .activate_next_tenants_in_lane(lane, cursor, budget.objects)
             .await?;
         let counts = (self.windows.lock().await.get(&lane.id)).map(|it| it.counts.clone());
         let counts = counts.unwrap_or_default();
         let page = (self.source)
-            .fetch_given_tenant_counts(&part.lane, &part.cursor, budget, &counts)
+            .fetch_page_using_known_counts(&part.lane, &part.cursor, budget, &counts)
             .await?;
         if let Some(guard) = self.guard.as_ref().filter(|_| !page.keys.is_empty()) {
             let is_first = |window: &mut TenantWindow| std::mem::take(&mut window.is_unseen);
@@ -636,21 +636,22 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
                 .is_some_and(is_first)
             {
                 Box::pin(guard.save_witnesses_from_activated_tenants(
-                    &self.source.page_with_server_keys(&page),
+                    &self.source.page_with_key_renaming_undone(&page),
                 ))
                 .await?;
             } else {
-                guard
-                    .add_candidate_witnesses_from_page(&self.source.page_with_server_keys(&page))?;
+                guard.add_candidate_witnesses_from_page(
+                    &self.source.page_with_key_renaming_undone(&page),
+                )?;
             }
         }
-        self.finish_page_of_lane_part(part, page).await
+        self.convert_to_whole_lane_page(part, page).await
     }
 
     /// Turns a page that was read from a part of a lane into a page of the whole lane, and counts its objects. At the
     /// end of the part, the activated tenants are deactivated first, because after an error the page is requested
     /// again.
-    async fn finish_page_of_lane_part(&self, part: LanePart, mut page: Page) -> Result<Page> {
+    async fn convert_to_whole_lane_page(&self, part: LanePart, mut page: Page) -> Result<Page> {
         if page.is_last {
             self.check_counts_and_deactivate_tenants(&part.lane, Some(&page))
                 .await?;
@@ -712,13 +713,13 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         cursor: &Cursor,
         reason: &str,
     ) -> Result<Option<Page>> {
-        let part = self.activate_next_lane_part(lane, cursor, 1).await?;
+        let part = self.activate_next_tenants_in_lane(lane, cursor, 1).await?;
         match self
             .source
             .skip_unreadable(&part.lane, &part.cursor, reason)
             .await?
         {
-            Some(page) => self.finish_page_of_lane_part(part, page).await.map(Some),
+            Some(page) => self.convert_to_whole_lane_page(part, page).await.map(Some),
             None => Ok(None),
         }
     }

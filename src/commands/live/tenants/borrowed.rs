@@ -54,7 +54,10 @@ pub(super) struct BorrowedTenants {
 
 /// True if the job records its activations at this server as borrowed tenants, as a restore or a copy does at its
 /// target unless it is a repair. All other activations are recorded as obligations.
-pub(super) fn records_activations_as_borrowed(folder: &JobFolder, client: &Client) -> Result<bool> {
+pub(super) fn job_uses_borrowed_tenants_record(
+    folder: &JobFolder,
+    client: &Client,
+) -> Result<bool> {
     let job = &folder.cached_state()?.spec.identity;
     Ok(client.role() == Role::Target
         && matches!(job.kind, JobKind::Restore | JobKind::Copy)

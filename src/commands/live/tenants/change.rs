@@ -27,7 +27,7 @@ pub(crate) async fn set_tenant_states(
 /// Sets the states of tenants like [`set_tenant_states`], when most tenants may have the wanted state already. If the
 /// list is long, only the tenants whose state differs are changed, because a request changes at most 100 tenants and
 /// the whole cluster must agree on each request.
-pub(crate) async fn set_differing_tenant_states(
+pub(crate) async fn set_tenant_states_where_needed(
     client: &Client,
     name: &CollectionName,
     mut states: Vec<TenantState>,

@@ -142,11 +142,11 @@ impl InactiveTenants {
 
     /// True if there are no inactive tenants to manage: the job creates none and borrows none.
     pub fn manages_no_tenants(&self) -> bool {
-        self.creates_no_inactive_tenants() && self.existing.lock().inactive.is_empty()
+        self.job_creates_no_inactive_tenants() && self.existing.lock().inactive.is_empty()
     }
 
     /// True if the record of the inactive tenants that the job creates is empty.
-    fn creates_no_inactive_tenants(&self) -> bool {
+    fn job_creates_no_inactive_tenants(&self) -> bool {
         self.record.lock().tenants.is_empty()
     }
 
@@ -167,7 +167,7 @@ impl InactiveTenants {
     }
 
     /// The existing inactive tenants to which the job writes no objects.
-    pub fn existing_tenants_without_writes(&self) -> BTreeSet<Tenant> {
+    pub fn inactive_tenants_receiving_no_objects(&self) -> BTreeSet<Tenant> {
         let existing = self.existing.lock();
         &existing.inactive - &existing.filled
     }
@@ -199,7 +199,7 @@ impl InactiveTenants {
         mut tenants: BTreeSet<Tenant>,
         is_in_use: bool,
     ) -> Result<()> {
-        if self.creates_no_inactive_tenants()
+        if self.job_creates_no_inactive_tenants()
             && tenants.len() <= if is_in_use { 0 } else { TENANTS_PER_WINDOW }
         {
             return Ok(());
@@ -318,9 +318,9 @@ impl InactiveTenants {
             return;
         }
         let record = self.record.lock();
-        let mut size = WindowSize::for_tenant_count(record.tenants.len());
+        let mut size = WindowSize::from_inactive_tenant_count(record.tenants.len());
         let created = counts.iter().filter(|it| record.tenants.contains(&it.0));
-        size.learn_small_tenants(created.map(|(tenant, count)| (tenant, count)));
+        size.mark_small_tenants_from_counts(created.map(|(tenant, count)| (tenant, count)));
         *self.size.lock() = Arc::new(size);
     }
 
@@ -362,7 +362,7 @@ impl InactiveTenants {
         self.deactivate_idle_tenants_under_lock(activated, &active_tenants_among(&listed))
             .await?;
         let existing = listed.iter().map(|state| Tenant::named(&state.name));
-        let unfilled = self.existing_tenants_without_writes();
+        let unfilled = self.inactive_tenants_receiving_no_objects();
         let inactive = existing.filter(|tenant| {
             self.manages_tenant(tenant)
                 && !activated.contains_key(tenant)
@@ -374,7 +374,7 @@ impl InactiveTenants {
     /// Creates all recorded tenants that are still missing, in the inactive state. After one success in a job, it does
     /// nothing.
     pub async fn create_missing_tenants(&self) -> Result<()> {
-        if self.creates_no_inactive_tenants() || self.are_all_tenants_created() {
+        if self.job_creates_no_inactive_tenants() || self.are_all_tenants_created() {
             return Ok(());
         }
         let all = self.record.lock().tenants.clone();

@@ -221,7 +221,7 @@ impl TenantStateTracker {
 
     /// Calls `visit` with the rule for how many tenants may be activated together, and returns its result. All passes
     /// of the job share that rule, so a later pass knows which tenants an earlier pass has found to be small.
-    pub(super) fn access_window_size<T>(&self, visit: impl FnOnce(&mut WindowSize) -> T) -> T {
+    pub(super) fn with_locked_window_size<T>(&self, visit: impl FnOnce(&mut WindowSize) -> T) -> T {
         let KnownTenants {
             obstacles,
             window_size,
@@ -231,7 +231,7 @@ impl TenantStateTracker {
             let inactive = obstacles
                 .values()
                 .filter(|it| **it == TenantObstacle::Inactive);
-            WindowSize::for_tenant_count(inactive.count())
+            WindowSize::from_inactive_tenant_count(inactive.count())
         }))
     }
 
@@ -257,7 +257,7 @@ impl TenantStateTracker {
         let listed = BTreeMap::from_iter(listed.map(|it| (Tenant::named(&it.name), it.status)));
         unlisted.retain(|it| !listed.contains_key(it) && !self.is_deleted(it));
         for tenant in find_deleted_tenants(client, name, &unlisted).await? {
-            self.set_obstacle(&tenant, Some(TenantObstacle::Deleted));
+            self.set_obstacle_to_reading_tenant(&tenant, Some(TenantObstacle::Deleted));
         }
         let mut active = Vec::new();
         for (tenant, status) in listed
@@ -267,9 +267,12 @@ impl TenantStateTracker {
             match status {
                 TenantStatus::Hot => active.push(tenant),
                 TenantStatus::Cold if self.may_activate => {
-                    self.set_obstacle(&tenant, Some(TenantObstacle::Inactive))
+                    self.set_obstacle_to_reading_tenant(&tenant, Some(TenantObstacle::Inactive))
                 }
-                status => self.set_obstacle(&tenant, Some(TenantObstacle::Unreadable(status))),
+                status => self.set_obstacle_to_reading_tenant(
+                    &tenant,
+                    Some(TenantObstacle::Unreadable(status)),
+                ),
             }
         }
         Ok(active)
@@ -280,7 +283,7 @@ impl TenantStateTracker {
     pub async fn refresh_states_including_activations(&self, own: &[String]) -> Result<()> {
         for tenant in self.refresh_deactivations_and_deletions().await? {
             if own.iter().all(|it| it != tenant.as_str()) {
-                self.set_obstacle(&tenant, None);
+                self.set_obstacle_to_reading_tenant(&tenant, None);
             }
         }
         Ok(())
@@ -288,7 +291,7 @@ impl TenantStateTracker {
 
     /// Remembers why a tracked tenant cannot be read, or with `None` that it can. Counts a change of its state if that
     /// differs from what was known.
-    fn set_obstacle(&self, tenant: &Tenant, obstacle: Option<TenantObstacle>) {
+    fn set_obstacle_to_reading_tenant(&self, tenant: &Tenant, obstacle: Option<TenantObstacle>) {
         let mut known = self.known.lock();
         if known.tenants.contains(tenant) {
             let before = match obstacle {
@@ -311,7 +314,7 @@ impl TenantStateTracker {
 
     /// Runs a request, and repeats it for as long as deleted or deactivated tenants may be the reason why it fails. The
     /// states of the tenants are refreshed before each repeat.
-    pub async fn retry_after_tenant_changes<T, F: Future<Output = Result<T>>>(
+    pub async fn retry_request_if_tenants_changed<T, F: Future<Output = Result<T>>>(
         &self,
         request: impl Fn() -> F,
     ) -> Result<T> {
@@ -354,7 +357,7 @@ impl TenantStateTracker {
         }
         for some in tenants.chunks(TENANTS_COUNTED_AT_ONCE) {
             counts.extend(
-                self.retry_after_tenant_changes(|| self.count_objects_without_retry(some))
+                self.retry_request_if_tenants_changed(|| self.count_objects_without_retry(some))
                     .await?,
             );
         }

@@ -44,7 +44,7 @@ impl CreatedTenantsRecord {
     /// Reads the records of all collections like [`CreatedTenantsRecord::read_all`], but parses the file only if it has
     /// changed since the last call.
     fn read_all_cached(folder: &JobFolder) -> Result<Arc<Entries>> {
-        folder.read_cached(INACTIVE_TENANTS.file.0, || Self::read_all(folder))
+        folder.parse_file_with_cache(INACTIVE_TENANTS.file.0, || Self::read_all(folder))
     }
 
     /// Reads the record of the inactive tenants that the job creates in one collection. It is empty if none was saved.
@@ -54,7 +54,7 @@ impl CreatedTenantsRecord {
     }
 
     /// Splits `tenants` of a collection into those that the job creates as inactive, and all others.
-    pub(super) fn split_created_from_others(
+    pub(super) fn partition_tenants_created_by_job(
         folder: &JobFolder,
         name: &CollectionName,
         tenants: &[String],

@@ -73,10 +73,9 @@ impl<K: Sink> ActivatingSink<K> {
             .keys
             .iter()
             .filter(|it| self.target.is_borrowed_tenant(&it.tenant));
-        self.target
-            .own_writes
-            .as_ref()
-            .map_or(Ok(()), |own| record(own, &own.recorded_keys_among(keys)?))
+        self.target.own_writes.as_ref().map_or(Ok(()), |own| {
+            record(own, &own.keys_written_by_job_among(keys)?)
+        })
     }
 
     /// Tells the sink how many objects it will get for each tenant. A share of a partitioned job deactivates a tenant

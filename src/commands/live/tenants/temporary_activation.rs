@@ -39,7 +39,7 @@ pub(crate) async fn record_and_activate_tenants(
     name: &CollectionName,
     tenants: &[String],
 ) -> Result<()> {
-    activate_and_record_baseline(folder, client, name, tenants)
+    activate_recording_time_and_counts(folder, client, name, tenants)
         .await
         .map(drop)
 }
@@ -52,7 +52,7 @@ pub(super) async fn activate_and_count_objects(
     name: &CollectionName,
     tenants: &[String],
 ) -> Result<BTreeMap<Tenant, u64>> {
-    let counts = activate_and_record_baseline(folder, client, name, tenants).await?;
+    let counts = activate_recording_time_and_counts(folder, client, name, tenants).await?;
     if counts.len() == tenants.len() {
         return Ok(counts);
     }
@@ -67,7 +67,7 @@ pub(super) async fn activate_and_count_objects(
 /// Records and activates those of `tenants` that are inactive now. A job that only reads also records the time and,
 /// without replicas, the object counts, by which it later notices the writes of applications. Returns those counts, or
 /// an empty map if none were taken.
-async fn activate_and_record_baseline(
+async fn activate_recording_time_and_counts(
     folder: &JobFolder,
     client: &Client,
     name: &CollectionName,
@@ -91,14 +91,14 @@ async fn activate_and_record_baseline(
     let (_, owed) = split_created_from_existing_tenants(folder, client, name, &inactive)?;
     let is_watched = !owed.is_empty() && job_only_reads_at_server(folder, client)?;
     let is_borrowed =
-        !owed.is_empty() && borrowed::records_activations_as_borrowed(folder, client)?;
+        !owed.is_empty() && borrowed::job_uses_borrowed_tenants_record(folder, client)?;
     if is_watched {
         record_activation_times(folder, name, &inactive, time, &[])?;
     }
     if is_borrowed {
         borrowed::record_tenants_as_borrowed(folder, name, &owed, time)?;
     } else if !owed.is_empty() {
-        folder.save_obligation(&obligation_to_deactivate(client, name, owed))?;
+        folder.save_obligation(&build_tenant_deactivation_obligation(client, name, owed))?;
     }
     change_status_skipping_deleted_tenants(
         client,
@@ -134,7 +134,7 @@ pub(crate) async fn undo_tenant_activations_of_job(
     if !created.is_empty() {
         deactivate_if_active(client, name, &created).await?;
     }
-    if borrowed::records_activations_as_borrowed(folder, client)? {
+    if borrowed::job_uses_borrowed_tenants_record(folder, client)? {
         borrowed::deactivate_borrowed_unless_written(folder, client, name, tenants, None).await?;
     }
     let mut owed = tenants_to_deactivate_per_obligation(folder, client, name)?;
@@ -145,7 +145,7 @@ pub(crate) async fn undo_tenant_activations_of_job(
     let all = BTreeSet::from_iter(owed.concat()).into_iter();
     let (own, others): (Vec<String>, Vec<String>) = all.partition(|it| tenants.contains(it));
     deactivate_unless_written_by_others(folder, client, name, &own).await?;
-    let obligation = |tenants| obligation_to_deactivate(client, name, tenants);
+    let obligation = |tenants| build_tenant_deactivation_obligation(client, name, tenants);
     let left = (!others.is_empty()).then(|| obligation(others));
     folder.replace_obligations(&Vec::from_iter(owed.into_iter().map(obligation)), left)
 }
@@ -210,7 +210,9 @@ pub(super) fn split_created_from_existing_tenants(
     tenants: &[String],
 ) -> Result<(Vec<String>, Vec<String>)> {
     match client.role() {
-        Role::Target => CreatedTenantsRecord::split_created_from_others(folder, name, tenants),
+        Role::Target => {
+            CreatedTenantsRecord::partition_tenants_created_by_job(folder, name, tenants)
+        }
         Role::Source => Ok((Vec::new(), tenants.to_vec())),
     }
 }
@@ -223,7 +225,7 @@ fn job_only_reads_at_server(folder: &JobFolder, client: &Client) -> Result<bool>
 }
 
 /// The obligation to deactivate these tenants of a collection again.
-fn obligation_to_deactivate(
+fn build_tenant_deactivation_obligation(
     client: &Client,
     name: &CollectionName,
     tenants: Vec<String>,

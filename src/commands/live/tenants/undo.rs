@@ -35,7 +35,7 @@ pub(crate) async fn restore_tenant_states(
     folder: &JobFolder,
     state: &State,
 ) -> Result<()> {
-    let policy = session.first_contact_policy();
+    let policy = session.first_contact_retry_policy();
     for name in targets_with_tenant_changes(folder, state)? {
         let marks = IdentityMarks::read(folder, state, &name)?;
         let same = identify_collection(&policy, client, &name, &marks).await?;
@@ -69,7 +69,7 @@ pub(crate) async fn deactivate_borrowed_tenants(
     client: &Client,
     folder: &JobFolder,
 ) -> Result<()> {
-    let policy = session.first_contact_policy();
+    let policy = session.first_contact_retry_policy();
     for (name, entry) in borrowed::read_borrowed_tenants_by_collection(folder)? {
         let name = CollectionName::parse(&name)?;
         let state = folder.cached_state()?;

@@ -77,12 +77,14 @@ impl TenantWindow {
         visitor: Option<&WindowVisitor>,
     ) -> Result<()> {
         if !self.is_active {
-            Box::pin(self.activate_and_grow(live, folder)).await?;
+            Box::pin(self.activate_and_add_fitting_tenants(live, folder)).await?;
             self.is_active = true;
         }
         if !self.is_checked {
             if let Some(visitor) = visitor {
-                visitor.hand_over_and_wait(self.tenants.clone()).await?;
+                visitor
+                    .send_window_and_await_check(self.tenants.clone())
+                    .await?;
             }
             live.new_object_source(Fields::KeysOverRest, self.tenants.clone())
                 .check_replica()
@@ -100,7 +102,7 @@ impl TenantWindow {
 
     /// Activates the tenants of the window and counts their objects. For as long as the counts leave room, adds further
     /// candidates to the window and activates them too.
-    async fn activate_and_grow(
+    async fn activate_and_add_fitting_tenants(
         &mut self,
         live: &CollectionHandle,
         folder: &JobFolder,
@@ -117,7 +119,7 @@ impl TenantWindow {
                 &names,
             )
             .await?;
-            self.size.learn_small_tenants(&counts);
+            self.size.mark_small_tenants_from_counts(&counts);
             self.counts.extend(counts);
             active = self.tenants.len();
             let fitting = self

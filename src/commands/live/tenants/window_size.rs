@@ -28,14 +28,14 @@ pub(crate) struct WindowSize {
 
 impl Default for WindowSize {
     fn default() -> Self {
-        WindowSize::for_tenant_count(0)
+        WindowSize::from_inactive_tenant_count(0)
     }
 }
 
 impl WindowSize {
     /// Creates the rule for the window size of a job that activates this many tenants, none of which is known to be
     /// small yet.
-    pub fn for_tenant_count(inactive: usize) -> Self {
+    pub fn from_inactive_tenant_count(inactive: usize) -> Self {
         let groups = (inactive / MIN_WINDOWS / TENANTS_PER_WINDOW).max(1);
         WindowSize {
             most: (groups * TENANTS_PER_WINDOW).min(MAX_WINDOW_TENANTS),
@@ -49,7 +49,7 @@ impl WindowSize {
     }
 
     /// Marks each of the given tenants as small or not small, according to its number of objects.
-    pub fn learn_small_tenants<'t>(
+    pub fn mark_small_tenants_from_counts<'t>(
         &mut self,
         counts: impl IntoIterator<Item = (&'t Tenant, &'t u64)>,
     ) {
@@ -63,7 +63,7 @@ impl WindowSize {
     }
 
     /// Returns a copy of this rule for the window size that remembers only the small tenants among `tenants`.
-    pub fn limited_to_tenants(&self, tenants: &[Tenant]) -> Self {
+    pub fn clone_for_tenant_subset(&self, tenants: &[Tenant]) -> Self {
         let small = tenants.iter().filter(|it| self.is_small_tenant(it));
         WindowSize {
             most: self.most,
@@ -119,8 +119,8 @@ mod tests {
     fn lengths_of_windows(counts: &[u64]) -> Vec<usize> {
         let tenants =
             Vec::from_iter((0..counts.len()).map(|at| Tenant::named(&format!("t{at:04}"))));
-        let mut size = WindowSize::for_tenant_count(tenants.len());
-        size.learn_small_tenants(tenants.iter().zip(counts));
+        let mut size = WindowSize::from_inactive_tenant_count(tenants.len());
+        size.mark_small_tenants_from_counts(tenants.iter().zip(counts));
         let windows = size.divide_into_windows(tenants.iter(), |_| true);
         windows.iter().map(Vec::len).collect()
     }

@@ -98,7 +98,7 @@ pub(crate) struct OwnWritesFile(Versions);
 
 impl OwnWritesFile {
     fn path(folder: &JobFolder, name: &CollectionName) -> Result<PathBuf> {
-        let file = JobFolder::collection_file_name("sent", name.as_str());
+        let file = JobFolder::file_name_for_collection("sent", name.as_str());
         Ok(folder.prepare_versions_file_path(0)?.with_file_name(file))
     }
 
@@ -133,7 +133,10 @@ impl OwnWritesFile {
     }
 
     /// Returns those of `keys` that the job has recorded as its own writes.
-    pub fn recorded_keys_among<'k>(&self, keys: impl Iterator<Item = &'k Key>) -> Result<Vec<Key>> {
+    pub fn keys_written_by_job_among<'k>(
+        &self,
+        keys: impl Iterator<Item = &'k Key>,
+    ) -> Result<Vec<Key>> {
         self.0.keys_with_version(keys).map(Vec::from_iter)
     }
 

@@ -84,7 +84,10 @@ impl AliasToUnfinishedTarget {
 impl Target<'_> {
     /// Adds an alias to those that the job expects to lead to the target. The job calls this before it points the alias
     /// there, so that a resume does not take the alias for the work of somebody else.
-    pub(in crate::commands::receiver) fn record_expected_alias(&self, alias: &str) -> Result<()> {
+    pub(in crate::commands::receiver) fn record_alias_expected_at_target(
+        &self,
+        alias: &str,
+    ) -> Result<()> {
         let note = EXPECTED_ALIASES.of_member(self.member);
         let all = note.of(&self.folder.state()?)?.unwrap_or_default() + " " + alias;
         self.folder
@@ -140,7 +143,7 @@ pub(in crate::commands::receiver) async fn refuse_if_used_through_alias(
         let switch = AliasSwitch::from_job_state(state, member)?;
         let name = CollectionName::parse(name)?;
         if let Some(it) = switch.as_ref().filter(|_| action == JobAction::Resume) {
-            it.check_whether_switched(
+            it.check_if_leads_to_target(
                 &state.job,
                 name.as_str(),
                 aliases.get(it.alias.as_str()).map(String::as_str),

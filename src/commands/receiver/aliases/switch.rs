@@ -43,7 +43,7 @@ pub(in crate::commands) struct AliasSwitch {
 
 /// The key in the job's state for the collection that a target's alias led to before the job. Restore and copy store it
 /// under different names.
-fn previous_target_state_key(state: &State, member: Member) -> Note<String> {
+fn note_for_previous_alias_target(state: &State, member: Member) -> Note<String> {
     let is_copy = state.spec.identity.kind == JobKind::Copy;
     Note::named(if is_copy { "aliased" } else { "alias led to" }).of_member(member)
 }
@@ -72,20 +72,20 @@ impl AliasSwitch {
             job.targets().nth(at).unwrap_or_default()
         );
         let noted = COPY_SWITCH_ALIAS.of_member(member).of(state)?;
-        let Some(alias) = noted.as_deref().or(job.setting(&setting)) else {
+        let Some(alias) = noted.as_deref().or(job.setting_value(&setting)) else {
             return Ok(None);
         };
         let source = job.collections.get(at).unwrap_or(&job.source);
         Ok(Some(AliasSwitch {
             alias: CollectionName::parse(alias)?,
-            previous: previous_target_state_key(state, member).of(state)?,
+            previous: note_for_previous_alias_target(state, member).of(state)?,
             source: noted.is_some().then(|| source.clone()),
         }))
     }
 
     /// True if the alias already leads to the target; `now` is the collection that it currently leads to. Fails if
     /// somebody has pointed the alias at a third collection, which is neither its previous one nor the source.
-    pub(super) fn check_whether_switched(
+    pub(super) fn check_if_leads_to_target(
         &self,
         job: &JobId,
         target: &str,
@@ -191,7 +191,7 @@ impl TargetPlan {
     /// new alias is created beside those of the source.
     pub(in crate::commands::receiver) fn record_planned_switch(&self, state: &mut State) {
         if let Some(old) = &self.aliased {
-            previous_target_state_key(state, self.member).set(state, &old.to_string());
+            note_for_previous_alias_target(state, self.member).set(state, &old.to_string());
         }
         if let Some(caution) = self.cautions.iter().find(|it| it.topic == "other alias") {
             NEW_ALIAS_WARNING
@@ -226,7 +226,7 @@ impl Target<'_> {
             .alias_target(&switch.alias)
             .await?;
         let now = now.as_ref().map(CollectionName::as_str);
-        switch.check_whether_switched(self.folder.id(), self.name.as_str(), now)
+        switch.check_if_leads_to_target(self.folder.id(), self.name.as_str(), now)
     }
 
     /// Points the alias of `--switch-alias` at the target, and does nothing if the job has no such alias. Applications
@@ -236,7 +236,7 @@ impl Target<'_> {
             return Ok(());
         };
         self.guard.require_same_collection().await?;
-        self.record_expected_alias(alias.as_str())?;
+        self.record_alias_expected_at_target(alias.as_str())?;
         let client = &self.client;
         let name = &self.name;
         if let Err(error) = ServerHandle::new(policy, client)

@@ -19,7 +19,7 @@ use crate::weaviate::{Lookout, ReferenceSink};
 impl TargetObjectReader {
     /// Makes a reference sink skip the objects whose properties or references in the target have changed since the job
     /// wrote them. `self` must be set up not to read vectors.
-    pub fn skip_changed_objects_in(self, sink: ReferenceSink) -> ReferenceSink {
+    pub fn make_sink_skip_changed_objects(self, sink: ReferenceSink) -> ReferenceSink {
         let existing = Arc::new(self);
         sink.watching(Box::new(move |page| {
             let objects = Arc::new(Masked(page.objects.clone(), WithoutVectors));

@@ -78,7 +78,7 @@ impl HashedContent {
 
     /// True if writing this object would erase a value that the `existing` object has in a property that only the
     /// target's schema declares.
-    pub fn would_erase_values_of(&self, existing: &HashedContent) -> bool {
+    pub fn would_erase_target_only_values(&self, existing: &HashedContent) -> bool {
         existing
             .others
             .keys()
@@ -92,7 +92,7 @@ impl HashedContent {
     }
 
     /// The object's lists of references as JSON, by the name of their property.
-    pub fn reference_lists(&self) -> &BTreeMap<String, String> {
+    pub fn reference_json_by_property(&self) -> &BTreeMap<String, String> {
         &self.lists
     }
 

@@ -134,14 +134,19 @@ impl ConflictResolver {
             is_by_age.then(|| OriginalUpdateTimes::open(&target.session.state, &target.name));
         let spares = rules.on_conflict != ConflictPolicy::Overwrite
             || rules.retried_since.or(updated_until).is_some();
-        let seen = || Versions::open(&super::seen_keys_path(&target.folder, target.member)?);
+        let seen = || {
+            Versions::open(&super::seen_target_keys_file_path(
+                &target.folder,
+                target.member,
+            )?)
+        };
         let seen = spares.then(seen).transpose()?.map(Arc::new);
         let compared = super::compared_update_times_path(&target.folder, target.member)?;
         let state = target.folder.state()?;
         Ok(ConflictResolver {
             tenants: target.inactive.clone(),
             knows_own_writes: RECORDS_WRITES.is_in(&state) && target.has_references(),
-            unlinked: target.open_kept_unlinked_keys()?,
+            unlinked: target.open_unlinked_objects_file()?,
             compared: compared
                 .exists()
                 .then(|| Versions::open(&compared))
@@ -195,7 +200,7 @@ impl ConflictResolver {
         is_repeated: bool,
     ) -> Result<BatchDecisions> {
         let equal = self.find_still_equal_keys(pages).await?;
-        let ours = self.hash_source_objects_except(pages, &equal)?;
+        let ours = self.hash_objects_not_known_equal(pages, &equal)?;
         let keys = Vec::from_iter(ours.keys().cloned());
         let began = Instant::now();
         let is_unread = self.scope == PassScope::Missing && !is_repeated;
@@ -205,11 +210,14 @@ impl ConflictResolver {
             .as_ref()
             .filter(|_| self.knows_own_writes);
         let sent: HashSet<Key> = match own_writes {
-            Some(own) if !is_unread => own.recorded_keys_among(keys.iter())?.into_iter().collect(),
+            Some(own) if !is_unread => own
+                .keys_written_by_job_among(keys.iter())?
+                .into_iter()
+                .collect(),
             _ => keys.iter().filter(|_| is_repeated).cloned().collect(),
         };
         let stored = if is_unread {
-            self.existing.read_time_only_contents(&keys).await?
+            self.existing.read_update_times_as_contents(&keys).await?
         } else {
             self.existing
                 .read_and_hash_scattered_objects(&keys, equal.len())
@@ -254,7 +262,7 @@ impl ConflictResolver {
         }
         decided.extend(equal.into_iter().map(|key| (key, of_equal)));
         if let Some(ages) = &self.ages {
-            ages.record_before_writing(&written)?;
+            ages.record_source_times_and_checksums(&written)?;
         }
         let written = Vec::from_iter(written.into_iter().map(|it| it.0.clone()));
         match own_writes {
@@ -278,7 +286,7 @@ impl ConflictResolver {
     }
 
     /// Hashes the source's objects in these pages, except those that are known to be `equal` in the target.
-    fn hash_source_objects_except(
+    fn hash_objects_not_known_equal(
         &self,
         pages: &[Page],
         equal: &BTreeSet<Key>,
@@ -320,7 +328,7 @@ impl ConflictResolver {
         stored: &BTreeMap<Key, HashedContent>,
     ) -> Result<Vec<ObjectHistory>> {
         let originals = match &self.ages {
-            Some(ages) => ages.look_up_for_unchanged_objects(&Vec::from_iter(stored))?,
+            Some(ages) => ages.source_times_of_unchanged_objects(&Vec::from_iter(stored))?,
             None => vec![None; stored.len()],
         };
         let keys = Vec::from_iter(stored.keys().cloned());
@@ -385,7 +393,7 @@ impl ConflictResolver {
                     .updated_until
                     .is_some_and(|until| updated > until || history.is_changed),
             is_older: updated < ours.times.updated,
-            has_other_values: ours.would_erase_values_of(theirs),
+            has_other_values: ours.would_erase_target_only_values(theirs),
         };
         let refusal = || conflict_error(&self.existing.name, self.rules.words, 1, Some(key));
         let decision = policy::apply_conflict_policy_to_object(self.rules.on_conflict, found, past)

@@ -32,7 +32,7 @@ const EXTRA_OBJECTS_PER_PAGE: usize = 64;
 
 /// The size of the next page of an id range that should hold `expected` objects, of which `read` were read. The size
 /// matters because the server knows no end of a range, and fills every page.
-fn next_page_budget(expected: usize, read: usize) -> Budget {
+fn size_limit_for_next_page(expected: usize, read: usize) -> Budget {
     let wanted = expected
         .checked_sub(read)
         .map_or(usize::MAX, |rest| rest + EXTRA_OBJECTS_PER_PAGE);
@@ -75,7 +75,7 @@ impl TargetObjectReader {
         ours.shape = ours.shape.aligned_with(&stored);
         Ok(TargetObjectReader {
             name: live.name.clone(),
-            fields: Fields::whole_objects(with_vectors),
+            fields: Fields::properties_and_optional_vectors(with_vectors),
             theirs: ContentHasher {
                 shape: stored,
                 ..ours.clone()
@@ -90,7 +90,7 @@ impl TargetObjectReader {
 
     /// Returns the pages that were `read` from the tenant of `keys`. If the read has failed because the tenant was
     /// deleted, remembers the tenant and returns no pages.
-    async fn pages_unless_tenant_deleted(
+    async fn pages_or_note_deleted_tenant(
         &self,
         keys: &[Key],
         read: Result<Vec<Page>>,
@@ -178,7 +178,7 @@ impl TargetObjectReader {
             } else {
                 self.fetch_by_range_or_ids(of_tenant).await
             };
-            for mut page in self.pages_unless_tenant_deleted(of_tenant, read).await? {
+            for mut page in self.pages_or_note_deleted_tenant(of_tenant, read).await? {
                 if let Some(mender) = &self.mender {
                     page.objects = mender.without_nudges(page.objects)?;
                 }
@@ -195,7 +195,7 @@ impl TargetObjectReader {
 
     /// Finds which of these sorted keys exist in the target, without reading properties or vectors. The content that is
     /// returned for each object holds only its update time.
-    pub(super) async fn read_time_only_contents(
+    pub(super) async fn read_update_times_as_contents(
         &self,
         keys: &[Key],
     ) -> Result<BTreeMap<Key, HashedContent>> {
@@ -229,13 +229,13 @@ impl TargetObjectReader {
                     )?]);
                 };
                 pages.extend(
-                    self.fetch_keys_missing_from_listing(&ids, of_tenant, &pages)
+                    self.fetch_unlisted_objects_by_id(&ids, of_tenant, &pages)
                         .await?,
                 );
                 Ok(pages)
             };
             for page in self
-                .pages_unless_tenant_deleted(of_tenant, read.await)
+                .pages_or_note_deleted_tenant(of_tenant, read.await)
                 .await?
             {
                 times.extend(page.times()?.into_iter().map(|(key, it)| (key, it.updated)));
@@ -291,7 +291,7 @@ impl TargetObjectReader {
             _ => vec![objects.these(&both).await?],
         };
         pages.extend(
-            self.fetch_keys_missing_from_listing(&objects, keys, &listed)
+            self.fetch_unlisted_objects_by_id(&objects, keys, &listed)
                 .await?,
         );
         Ok(pages)
@@ -300,7 +300,7 @@ impl TargetObjectReader {
     /// Requests by their ids those `keys` that the pages in `listed` lack, because a replica does not list an object
     /// that was created while it was down. `None` if no key is lacking, if replicas are not checked, or if the job
     /// knows that there was no outage.
-    async fn fetch_keys_missing_from_listing(
+    async fn fetch_unlisted_objects_by_id(
         &self,
         source: &CollectionSource,
         keys: &[Key],
@@ -345,7 +345,11 @@ impl TargetObjectReader {
             let page = self.record_keys_found_in_target(
                 keys,
                 source
-                    .fetch(&lane, &lane.cursor, next_page_budget(expected, count))
+                    .fetch(
+                        &lane,
+                        &lane.cursor,
+                        size_limit_for_next_page(expected, count),
+                    )
                     .await?,
             )?;
             count += page.keys.len();
@@ -365,7 +369,7 @@ impl TargetObjectReader {
 
 #[cfg(test)]
 mod tests {
-    use super::next_page_budget;
+    use super::size_limit_for_next_page;
 
     #[test]
     fn a_page_reaches_little_beyond_the_expected_end_of_its_range() {
@@ -375,7 +379,7 @@ mod tests {
             (2_010, 2_000, 74),
             (100, 164, 2_000),
         ] {
-            assert_eq!(next_page_budget(expected, read).objects, objects);
+            assert_eq!(size_limit_for_next_page(expected, read).objects, objects);
         }
     }
 }

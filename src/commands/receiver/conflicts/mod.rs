@@ -41,7 +41,10 @@ pub(in crate::commands) const OTHER_WRITERS_PLAN_LINE: (&str, &str) = (
 
 /// The path of the job's file that lists the objects which a merge has seen in its target. After a power failure, or on
 /// another machine, the file may lack some of them.
-pub(in crate::commands) fn seen_keys_path(folder: &JobFolder, member: Member) -> Result<PathBuf> {
+pub(in crate::commands) fn seen_target_keys_file_path(
+    folder: &JobFolder,
+    member: Member,
+) -> Result<PathBuf> {
     Ok(folder
         .prepare_versions_file_path(member)?
         .with_extension("seen"))
@@ -114,7 +117,7 @@ impl ConflictSink {
         let unsent = Arc::new(HashSet::from_iter(unsent));
         let mut sent = self.sink.begin(&batch.lane);
         for key in batch.keys.iter().filter(|key| unsent.contains(*key)) {
-            add_to_tenant_tally(&mut batch.unsent, &key.tenant, 1);
+            add_to_tenant_object_count(&mut batch.unsent, &key.tenant, 1);
         }
         for page in batch.pages.drain(..) {
             let objects = Arc::new(Masked(page.objects, WithoutKeys(unsent.clone())));
@@ -194,9 +197,7 @@ pub(in crate::commands) fn describe_conflict_policy(policy: ConflictPolicy) -> &
 
 /// The words that follow the number of differing objects in a plan, and say what the conflict policy does with them,
 /// such as " (kept)".
-pub(in crate::commands) fn policy_suffix_for_conflict_count(
-    policy: ConflictPolicy,
-) -> &'static str {
+pub(in crate::commands) fn conflict_outcome_label_for_plan(policy: ConflictPolicy) -> &'static str {
     match policy {
         ConflictPolicy::Overwrite => " (overwritten)",
         ConflictPolicy::Skip => " (kept)",
@@ -217,7 +218,7 @@ pub(in crate::commands) struct MergeOutcomeCounts {
 
 impl MergeOutcomeCounts {
     /// True if the target lacked at least half of the merged objects, and also if there were none.
-    pub fn is_half_or_more_added(&self) -> bool {
+    pub fn are_at_least_half_new(&self) -> bool {
         self.added >= self.equal + self.overwritten + self.kept
     }
 
@@ -306,7 +307,11 @@ impl Sink for ConflictSink {
         let mut applied = self.sink.apply(sent).await?;
         for tally in &batch.unsent {
             if self.sink.is_counting_tenants() {
-                add_to_tenant_tally(&mut applied.receipt.tenants, &tally.tenant, tally.count);
+                add_to_tenant_object_count(
+                    &mut applied.receipt.tenants,
+                    &tally.tenant,
+                    tally.count,
+                );
             }
             applied.receipt.count += tally.count as u32;
             applied.receipt.accepted += tally.count as u32;
@@ -345,7 +350,7 @@ impl Sink for ConflictSink {
 }
 
 /// Adds `objects` to the count of a tenant, and starts a tally for the tenant if there is none.
-fn add_to_tenant_tally(tallies: &mut Vec<TenantTally>, tenant: &Tenant, objects: u64) {
+fn add_to_tenant_object_count(tallies: &mut Vec<TenantTally>, tenant: &Tenant, objects: u64) {
     match tallies.iter_mut().find(|tally| tally.tenant == *tenant) {
         Some(tally) => tally.count += objects,
         None => tallies.push(TenantTally {

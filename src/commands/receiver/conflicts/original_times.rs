@@ -43,7 +43,7 @@ impl OriginalTimesOfOneMerge {
 impl OriginalUpdateTimes {
     /// Opens the records that earlier merges into collections named `name` have made in the state directory.
     pub fn open(state: &StateDir, name: &CollectionName) -> Result<Self> {
-        let folder = state.merge_folder(name);
+        let folder = state.merge_records_folder(name);
         let runs: Vec<PathBuf> = folder.list_merge_folders()?;
         Ok(OriginalUpdateTimes {
             // Another process may just be deleting an old record. Without a record, the existing object is kept.
@@ -58,7 +58,7 @@ impl OriginalUpdateTimes {
 
     /// Returns for each existing object the update time that it had in its source, if an earlier merge has written
     /// exactly these contents. `objects` must be sorted by key.
-    pub fn look_up_for_unchanged_objects(
+    pub fn source_times_of_unchanged_objects(
         &self,
         objects: &[(&Key, &HashedContent)],
     ) -> Result<Vec<Option<i64>>> {
@@ -80,7 +80,10 @@ impl OriginalUpdateTimes {
     }
 
     /// Durably records the source's update times and the checksums of objects that the merge is about to write.
-    pub fn record_before_writing(&self, objects: &[(&Key, &HashedContent)]) -> Result<()> {
+    pub fn record_source_times_and_checksums(
+        &self,
+        objects: &[(&Key, &HashedContent)],
+    ) -> Result<()> {
         if objects.is_empty() {
             return Ok(());
         }

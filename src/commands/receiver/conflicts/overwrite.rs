@@ -44,8 +44,9 @@ impl SinkFactory<'_> {
         let target = self.target;
         let resolver = self.conflict_resolver_if_merging(PassScope::Existing)?;
         let renaming = Renaming::new(self.made, target.renames.clone())?;
-        let whole =
-            self.sink_without_properties(&self.references - &target.definition.reference_names()?)?;
+        let whole = self.sink_omitting_given_properties(
+            &self.references - &target.definition.reference_names()?,
+        )?;
         Ok(OverwriteSink {
             whole: ConflictSink::new(whole.with_references(renaming.clone()), resolver.clone()),
             without_references: ConflictSink::new(
@@ -125,7 +126,8 @@ impl OverwriteSink {
                 Some(ConflictDecision::Adopt | ConflictDecision::AddReferences)
             )
         };
-        let mut steps = vec![self.build_references_step(&batch.lane, page.only(lacks_references))?];
+        let mut steps =
+            vec![self.build_step_that_writes_references(&batch.lane, page.only(lacks_references))?];
         for keys in Vec::from_iter(refused).chunks(MAX_UNLINKED_AT_ONCE) {
             let part = page.only(|key| keys.binary_search(key).is_ok());
             let mut next = self.without_references.begin(&batch.lane);
@@ -136,7 +138,7 @@ impl OverwriteSink {
     }
 
     /// Prepares the step that writes the references of the objects in `page`.
-    fn build_references_step(&self, lane: &Lane, page: Page) -> Result<OverwriteStep> {
+    fn build_step_that_writes_references(&self, lane: &Lane, page: Page) -> Result<OverwriteStep> {
         let mut batch = self.references.begin(lane);
         self.references.append(&mut batch, &page)?;
         Ok(OverwriteStep::References(page, batch))
@@ -153,7 +155,7 @@ impl OverwriteSink {
 
 /// Adds the result of a later step to the batch's result `sum`, which has so far counted the objects of that step as
 /// accepted.
-fn add_step_result(sum: &mut Applied, later: Applied) {
+fn add_step_to_batch_result(sum: &mut Applied, later: Applied) {
     let receipt = &mut sum.receipt;
     let conflicts = later.receipt.conflicts;
     receipt.accepted = receipt.accepted.saturating_sub(later.receipt.rejected);
@@ -207,7 +209,7 @@ impl Sink for OverwriteSink {
                     let written = part.only(|key| !unwritten.contains(key));
                     (
                         applied,
-                        vec![self.build_references_step(&batch.lane, written)?],
+                        vec![self.build_step_that_writes_references(&batch.lane, written)?],
                     )
                 }
                 OverwriteStep::References(part, references) => {
@@ -220,13 +222,13 @@ impl Sink for OverwriteSink {
                 .steps
                 .pop_front()
                 .as_ref()
-                .map_or(0, work_done_in_step)
+                .map_or(0, progress_count_of_step)
                 + 1;
             next.into_iter()
                 .rev()
                 .for_each(|it| batch.steps.push_front(it));
             match &mut batch.applied {
-                Some(sum) => add_step_result(sum, applied),
+                Some(sum) => add_step_to_batch_result(sum, applied),
                 None => batch.applied = Some(applied),
             }
         }
@@ -235,7 +237,7 @@ impl Sink for OverwriteSink {
     }
 
     fn done(batch: &OverwriteBatch) -> usize {
-        batch.done + batch.steps.front().map_or(0, work_done_in_step)
+        batch.done + batch.steps.front().map_or(0, progress_count_of_step)
     }
 
     fn barrier(&self) -> Result<()> {
@@ -244,7 +246,7 @@ impl Sink for OverwriteSink {
 }
 
 /// How much work one step of an overwrite has done so far, in the unit in which `Sink::done` reports progress.
-fn work_done_in_step(step: &OverwriteStep) -> usize {
+fn progress_count_of_step(step: &OverwriteStep) -> usize {
     match step {
         OverwriteStep::Whole(batch) | OverwriteStep::WithoutReferences(_, batch) => {
             ConflictSink::done(batch)

@@ -14,7 +14,7 @@ use crate::commands::live::identity::{
     IdentityGuard, IdentityMarks, check_server_address_unchanged,
     identify_collection_activating_tenants,
 };
-use crate::commands::live::indexes::open_mender;
+use crate::commands::live::indexes::new_mender_with_recorded_doubts;
 use crate::commands::live::server::ServerHandle;
 use crate::commands::live::tenants::scope::TenantScope;
 use crate::commands::receiver::conflicts::content_hashes::{ContentHasher, HashedContent};
@@ -83,7 +83,7 @@ impl PendingReferences {
 
 /// Adds the references that a cancelled job has recorded as pending to the objects that nobody has changed since. Warns
 /// of the objects that may still lack references, and empties the record.
-pub(in crate::commands) async fn write_pending_references(
+pub(in crate::commands) async fn write_pending_references_to_targets(
     session: &Session,
     server: &Server,
     folder: &Arc<JobFolder>,
@@ -97,7 +97,7 @@ pub(in crate::commands) async fn write_pending_references(
             continue;
         }
         let client = server.new_client(Role::Target)?;
-        let policy = session.first_contact_policy();
+        let policy = session.first_contact_retry_policy();
         check_server_address_unchanged(session, &state, &client)?;
         ServerHandle::new(&policy, &client).meta().await?;
         let found = ServerHandle::new(&policy, &client).collection(&name);
@@ -115,7 +115,7 @@ pub(in crate::commands) async fn write_pending_references(
                 &state,
             )?);
             let live = CollectionHandle::new(session, &client, &name, &definition);
-            failed = Box::pin(write_recorded_references(
+            failed = Box::pin(add_references_to_unchanged_objects(
                 &live,
                 folder,
                 guard,
@@ -144,14 +144,14 @@ pub(in crate::commands) async fn write_pending_references(
 
 /// Writes the recorded references in `ours` to the objects of the collection that have not changed since. Returns the
 /// number of objects that did not get all their references.
-async fn write_recorded_references(
+async fn add_references_to_unchanged_objects(
     live: &CollectionHandle,
     folder: &Arc<JobFolder>,
     guard: Arc<IdentityGuard>,
     ours: BTreeMap<Key, HashedContent>,
 ) -> Result<usize> {
     let client = &live.client;
-    let mender = open_mender(client, folder, &live.definition)?;
+    let mender = new_mender_with_recorded_doubts(client, folder, &live.definition)?;
     let hasher = ContentHasher::with_separate_reference_lists(&live.definition)?;
     let existing = Arc::new(TargetObjectReader::new(
         live.clone(),
@@ -189,7 +189,7 @@ impl Walk for ReferenceLists {
     fn walk(&self, visit: &mut dyn Visit) -> Result<()> {
         for (key, content) in &self.0 {
             visit.object(key, Times::default())?;
-            for (name, json) in content.reference_lists() {
+            for (name, json) in content.reference_json_by_property() {
                 visit.property(name, json)?;
             }
             visit.end()?;

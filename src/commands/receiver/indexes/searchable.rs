@@ -68,7 +68,7 @@ pub(in crate::commands) trait IndexStageJob: Sync {
 
     /// Returns a future that compares the target with its source; `None` if the job has no comparison that may run
     /// during the stage `MakeSearchable`. The comparison must hand each window of inactive tenants to the visitor.
-    fn comparison_with_window_visitor(
+    fn source_comparison_to_run_alongside(
         &self,
         _: WindowVisitor,
     ) -> Result<Option<OperationFuture<'_, Comparison>>> {
@@ -77,7 +77,7 @@ pub(in crate::commands) trait IndexStageJob: Sync {
 
     /// Tells the job that these objects are about to be indexed again, which gives them new update times. The keys are
     /// sorted.
-    fn before_reindexing<'s>(&'s self, _: &'s [Key]) -> OperationFuture<'s, ()> {
+    fn notify_of_upcoming_reindexing<'s>(&'s self, _: &'s [Key]) -> OperationFuture<'s, ()> {
         Box::pin(async { Ok(()) })
     }
 
@@ -103,7 +103,7 @@ impl Target<'_> {
                 Some(RecentWrites { tenants, keys }) => (Some(tenants), keys),
             };
             let mut stage = self
-                .prepare_make_searchable_stage(writer, keys.as_deref())
+                .build_make_searchable_stage(writer, keys.as_deref())
                 .await?;
             if keys.is_none() {
                 stage.result = SearchCheckResult::default();
@@ -137,7 +137,7 @@ impl Target<'_> {
         tenants: &'s BTreeSet<Tenant>,
     ) -> OperationFuture<'s, ()> {
         Box::pin(async move {
-            let mut stage = self.prepare_make_searchable_stage(writer, None).await?;
+            let mut stage = self.build_make_searchable_stage(writer, None).await?;
             stage.make_tenants_searchable(tenants, false).await?;
             stage.save_findings_in_job_state()
         })
@@ -145,7 +145,7 @@ impl Target<'_> {
 
     /// Checks that the target is still the job's collection, and prepares a run of the stage `MakeSearchable` with its
     /// current schema. If `recent` is given, that run checks only these keys.
-    async fn prepare_make_searchable_stage<'s>(
+    async fn build_make_searchable_stage<'s>(
         &'s self,
         writer: &'s dyn IndexStageJob,
         recent: Option<&'s Versions>,
@@ -220,7 +220,8 @@ impl<'a> MakeSearchableStage<'a> {
         doubted.retain(|key| tenants.contains(&key.tenant));
         if !doubted.is_empty() {
             self.searched.reset_for_tenants(tenants)?;
-            self.prepare_reindexing(&doubted).await?;
+            self.announce_reindexing_and_activate_tenants(&doubted)
+                .await?;
             Box::pin(self.check.repair_interrupted_writes(mender, &doubted)).await?;
         }
         if SKIPS_INDEX_WAIT.of(&*target.folder.cached_state()?)? == Some(true) {
@@ -273,7 +274,7 @@ impl<'a> MakeSearchableStage<'a> {
                     .insert(UNSTABLE_INDEX_MESSAGE.to_owned());
             } else if is_last && !is_stable {
                 let note = format!("after each repair, other objects are {UNREACHED_BY_SEARCH}");
-                self.check.add_unchecked_note(note);
+                self.check.note_unchecked_part(note);
             }
             // A crash of the server between a change and its flush may undo the change.
             let may_be_undone = is_stable && is_changed && progress.retries() > retries;
@@ -306,14 +307,14 @@ impl<'a> MakeSearchableStage<'a> {
             return Ok(false);
         };
         let outcome = trainer
-            .train_due_tenants(source, Some(tenants), FillProgress::Wholly)
+            .train_compression_where_due(source, Some(tenants), FillProgress::Wholly)
             .await?;
         outcome
             .notes
             .into_iter()
-            .for_each(|it| self.check.add_unchecked_note(it));
+            .for_each(|it| self.check.note_unchecked_part(it));
         if outcome.is_changed {
-            self.check.require_new_stage_announcement();
+            self.check.mark_stage_as_unannounced();
         }
         Ok(outcome.is_changed)
     }
@@ -393,7 +394,7 @@ impl<'a> MakeSearchableStage<'a> {
                 )
                 .await?;
             }
-            self.prepare_reindexing(&some).await?;
+            self.announce_reindexing_and_activate_tenants(&some).await?;
             self.check
                 .reindex_objects_without_checking(&target.indexing.mender, &some)
                 .await?;
@@ -411,7 +412,7 @@ impl<'a> MakeSearchableStage<'a> {
     /// Prepares for indexing these objects again, which rewrites them with their references: records the writes,
     /// activates their tenants in the referenced collections, and tells the job. Those tenants stay active until others
     /// must be activated in their place.
-    async fn prepare_reindexing(&self, keys: &[Key]) -> Result<()> {
+    async fn announce_reindexing_and_activate_tenants(&self, keys: &[Key]) -> Result<()> {
         self.target
             .forget_tenant_check_results(&keys.iter().map(|it| it.tenant.clone()).collect())?;
         self.target.inactive.record_intended_writes(keys)?;
@@ -419,7 +420,7 @@ impl<'a> MakeSearchableStage<'a> {
         self.target
             .activate_tenants_in_collections(&self.target.referred, &tenants)
             .await?;
-        self.writer.before_reindexing(keys).await
+        self.writer.notify_of_upcoming_reindexing(keys).await
     }
 
     /// True if the job has created the target collection, and nothing shows that applications use it.
@@ -442,7 +443,7 @@ impl<'a> MakeSearchableStage<'a> {
         let written = self.keys_to_check().await?;
         if !target.client.has_grpc() {
             let active = Vec::from_iter(tenants.iter().cloned());
-            lookup::check_grpc_using_active_tenant(
+            lookup::check_grpc_server_via_tenants(
                 target.session,
                 &target.client,
                 &target.name,
@@ -452,7 +453,7 @@ impl<'a> MakeSearchableStage<'a> {
         }
         let mut keys = WrittenKeysToSearchFor::new(written, tenants);
         let mut is_changed = false;
-        keys.found = self.searched.last_found_keys(tenants);
+        keys.found = self.searched.last_found_key_per_tenant(tenants);
         self.check.set_displayed_progress(
             self.done + keys.count_skipped_keys(written).await?,
             self.total,
@@ -468,7 +469,7 @@ impl<'a> MakeSearchableStage<'a> {
                 searched.record_found_keys(keys, gaps)
             };
             let Some(found) =
-                Box::pin(check.next_portion_of_findings(&mut keys, &mut on_found)).await?
+                Box::pin(check.find_next_missed_objects(&mut keys, &mut on_found)).await?
             else {
                 break;
             };
@@ -495,7 +496,7 @@ impl<'a> MakeSearchableStage<'a> {
                 break;
             }
             self.searched.reset_for_tenants(tenants)?;
-            self.prepare_reindexing(&keys).await?;
+            self.announce_reindexing_and_activate_tenants(&keys).await?;
             check
                 .reindex_objects_without_checking(mender, &keys)
                 .await?;
@@ -541,8 +542,10 @@ impl<'a> MakeSearchableStage<'a> {
                 cut_off.retain(|it| is_first || it.is_worth_rewriting_again());
                 around = keys_of_misses(&cut_off);
             }
-            self.prepare_reindexing(&missed).await?;
-            self.prepare_reindexing(&around).await?;
+            self.announce_reindexing_and_activate_tenants(&missed)
+                .await?;
+            self.announce_reindexing_and_activate_tenants(&around)
+                .await?;
             check
                 .reindex_objects_without_checking(mender, &around)
                 .await?;

@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 
 use crate::commands::compare::verify::stage;
 use crate::commands::listing::versions::{Version, Versions};
-use crate::commands::live::indexes::{NoQueueAnswerCache, open_mender};
+use crate::commands::live::indexes::{NoQueueAnswerCache, new_mender_with_recorded_doubts};
 use crate::commands::receiver::indexes::early_results::EarlyResults;
 use crate::commands::receiver::{CreatedCollection, Target};
 use crate::commands::session::notes::{REPLACES_A_JOB, RESUME_COUNT};
@@ -52,7 +52,7 @@ impl IndexingState {
         definition: &Definition,
     ) -> Result<Self> {
         Ok(IndexingState {
-            mender: open_mender(client, folder, definition)?,
+            mender: new_mender_with_recorded_doubts(client, folder, definition)?,
             uptime: OnceLock::new(),
             recent: Mutex::default(),
             early: Mutex::default(),
@@ -74,7 +74,7 @@ impl Target<'_> {
 
     /// Opens a file in the job's folder that holds a set of this target's object keys; `name` is the file's extension.
     /// After a power failure, or on another machine, the file may lack some keys.
-    pub fn open_key_file(&self, name: &str) -> Result<Versions> {
+    pub fn open_object_keys_file(&self, name: &str) -> Result<Versions> {
         Versions::open(
             &self
                 .folder
@@ -84,20 +84,20 @@ impl Target<'_> {
     }
 
     /// Opens the job's file of object keys with the extension `name` for this target, and empties it.
-    pub fn open_emptied_key_file(&self, name: &str) -> Result<Versions> {
-        let keys = self.open_key_file(name)?;
+    pub fn open_emptied_object_keys_file(&self, name: &str) -> Result<Versions> {
+        let keys = self.open_object_keys_file(name)?;
         keys.clear().map(|()| keys)
     }
 
     /// Opens the job's file with the keys of the objects that the search check has found missing from the target, and
     /// that were not written again.
     pub fn open_missing_keys_file(&self) -> Result<Versions> {
-        self.open_key_file("absent")
+        self.open_object_keys_file("absent")
     }
 
     /// Records that these objects are about to be written outside the passes, and forgets what the checks have
     /// found in their tenants. If the stage `MakeSearchable` has already run, its next run checks these objects.
-    pub fn record_upcoming_writes(&self, keys: &[Key]) -> Result<()> {
+    pub fn record_writes_and_invalidate_checks(&self, keys: &[Key]) -> Result<()> {
         self.forget_tenant_check_results(&keys.iter().map(|key| key.tenant.clone()).collect())?;
         self.inactive.record_intended_writes(keys)?;
         let mut recent = self.indexing.recent.lock();
@@ -111,7 +111,7 @@ impl Target<'_> {
             Some(file) => file,
             None => recent
                 .keys
-                .insert(Arc::new(self.open_emptied_key_file("recent")?)),
+                .insert(Arc::new(self.open_emptied_object_keys_file("recent")?)),
         };
         file.set_version_of_keys(keys, Version::Uncertain)
     }

@@ -35,7 +35,7 @@ pub(in crate::commands) enum QuantizerLikenessToSource {
 
 impl QuantizerLikenessToSource {
     /// Reduces the training state of the source's quantizers to the part that applies to the target.
-    pub fn applicable_training(self, source: Training) -> Training {
+    pub fn training_state_applicable_to_target(self, source: Training) -> Training {
         match self {
             QuantizerLikenessToSource::Same => source,
             QuantizerLikenessToSource::Selection => source.of_selection(),
@@ -77,7 +77,7 @@ impl Target<'_> {
     /// Wraps the sink of the first pass so that it activates tenants as they are needed and, in a collection that the
     /// job has created, has the quantizers trained while objects are written. `totals` has the final number of objects
     /// of each tenant, where that is known.
-    pub fn wrap_with_activation_and_training<K: Sink>(
+    pub fn build_activating_and_training_sink<K: Sink>(
         &self,
         sink: K,
         job: &Job,

@@ -123,11 +123,11 @@ impl Target<'_> {
             }
             walk.count_key_as_work(&key);
             if missing.len() == MAX_KEYS_IN_MEMORY || walk.is_step_due() {
-                walk.record_step_until(Some(&key), &missing)?;
+                walk.record_keys_done_through(Some(&key), &missing)?;
                 absent.set_version_of_keys(&std::mem::take(&mut missing), Version::Uncertain)?;
             }
         }
-        walk.record_step_until(None, &missing)?;
+        walk.record_keys_done_through(None, &missing)?;
         absent.set_version_of_keys(&missing, Version::Uncertain)
     }
 }

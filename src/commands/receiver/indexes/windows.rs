@@ -25,7 +25,7 @@ const GROUPS_OF_ACTIVE_TENANTS: usize = 16;
 impl Target<'_> {
     /// Removes and returns the comparison of target and source that was made during the stage `MakeSearchable`. `None`
     /// if there is none, or if the server may have restarted.
-    pub async fn take_early_comparison(&self) -> Result<Option<Comparison>> {
+    pub async fn take_comparison_from_search_stage(&self) -> Result<Option<Comparison>> {
         let comparison = self.indexing.early.lock().comparison.take();
         if comparison.is_none() || self.server_may_have_restarted().await? {
             return Ok(None);
@@ -56,7 +56,7 @@ impl Target<'_> {
                 .divide_into_windows(open, |_| true);
             windows.retain(|it| !it.is_empty());
             for window in windows {
-                let count = Box::pin(progress.count_window_and_record(self, &window));
+                let count = Box::pin(progress.count_and_record_tenant_objects(self, &window));
                 counts.extend(self.with_tenants_active(&window, count).await?);
             }
         }
@@ -120,7 +120,7 @@ impl MakeSearchableStage<'_> {
     ) -> Result<()> {
         let (target, writer) = (self.target, self.writer);
         let (visitor, mut visits) = WindowVisitor::new(target.inactive.window_size());
-        let Some(comparison) = writer.comparison_with_window_visitor(visitor)? else {
+        let Some(comparison) = writer.source_comparison_to_run_alongside(visitor)? else {
             return Ok(());
         };
         self.check.set_progress_hidden(true);
@@ -143,7 +143,7 @@ impl MakeSearchableStage<'_> {
         };
         let (comparison, ()) = futures_util::future::try_join(comparison, checks).await?;
         self.check.set_progress_hidden(false);
-        if comparison.verdict_of_job() == Verdict::Complete {
+        if comparison.verdict_for_verify_flag() == Verdict::Complete {
             target.indexing.early.lock().comparison = Some(comparison);
         }
         // A repair may have activated tenants that the comparison has deactivated since.
@@ -174,7 +174,9 @@ impl MakeSearchableStage<'_> {
         self.check.has_small_tenants = are_activated && window.len() > TENANTS_PER_WINDOW;
         self.make_tenants_searchable(&tenants, is_flushed).await?;
         if let Some(progress) = self.counting.as_ref().filter(|_| does_all_checks) {
-            let counts = progress.count_window_and_record(target, window).await?;
+            let counts = progress
+                .count_and_record_tenant_objects(target, window)
+                .await?;
             target.indexing.early.lock().counts.extend(counts);
         }
         // A later attempt must see the findings of a window again, in order to report them.
@@ -221,7 +223,10 @@ impl MakeSearchableStage<'_> {
             self.searched
                 .load_and_start_recording(total, active.len() + inactive.len())
                 .await?;
-            (self.done, self.total) = (self.searched.objects_in_finished_windows(), Some(total));
+            (self.done, self.total) = (
+                self.searched.object_count_of_finished_tenants(),
+                Some(total),
+            );
         }
         if self.writer.also_checks_replicas_and_counts() && !inactive.is_empty() {
             self.counting = Some(target.open_count_progress(inactive.len()).await?);

@@ -66,7 +66,9 @@ impl TargetPlan {
             let hint = format!("enable the module on the server, or {without}");
             return Err(incompatible_error(lacking.message, hint).advising(&[option]));
         }
-        if let Some((nodes, error)) = find_node_shortage(session, &self.client, definition).await? {
+        if let Some((nodes, error)) =
+            find_node_shortage_for_replication(session, &self.client, definition).await?
+        {
             return Err(error
                 .with_nothing_written()
                 .with_hint(format!("pass --replication-factor {nodes}"))
@@ -160,7 +162,7 @@ impl TargetPlan {
 /// Checks whether the cluster has fewer nodes than the replication factor of the schema. If so, returns the number of
 /// nodes and the error that refuses the job. Returns `None` also if the API key may not list the nodes; the server then
 /// decides.
-pub(in crate::commands) async fn find_node_shortage(
+pub(in crate::commands) async fn find_node_shortage_for_replication(
     session: &Session,
     client: &Client,
     definition: &Definition,

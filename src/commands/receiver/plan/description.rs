@@ -6,8 +6,8 @@
 use crate::commands::live::lookup;
 use crate::commands::receiver::TargetPlan;
 use crate::commands::receiver::conflicts::{
-    OTHER_WRITERS_PLAN_LINE, conflict_error, describe_conflict_policy,
-    policy_suffix_for_conflict_count,
+    OTHER_WRITERS_PLAN_LINE, conflict_error, conflict_outcome_label_for_plan,
+    describe_conflict_policy,
 };
 use crate::commands::receiver::plan::server_compatibility::describe_unsupported_settings;
 use crate::commands::receiver::schema::merge_compatibility::{
@@ -114,7 +114,7 @@ impl ConflictCounts {
         format!(
             "different: {}{}; equal: {}; new: {}",
             counted(self.different, "existing object"),
-            policy_suffix_for_conflict_count(policy),
+            conflict_outcome_label_for_plan(policy),
             grouped(self.equal),
             grouped(self.new)
         )

@@ -8,10 +8,10 @@ use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::identity::{
     CollectionAge, IdentityDoubt, IdentityMarks, IsSameCollection, Proof, Resumption,
-    cannot_continue_error, compare_collection_age_with_job, decide_resumption,
-    holds_only_unfinished_batches, identify_collection, identify_collection_activating_tenants,
-    is_at_job_address, record_server_address_if_moved, unfinished_jobs_writing_to_collection,
-    user_vouches_at_job_address,
+    cannot_continue_error, compare_collection_age_with_job, decide_whether_job_resumes,
+    identify_collection, identify_collection_activating_tenants, is_at_job_address,
+    record_server_address_if_moved, target_holds_only_unfinished_batches,
+    unfinished_jobs_writing_to_collection, user_vouches_at_job_address,
 };
 use crate::commands::live::obligations;
 use crate::commands::receiver::schema::merge_compatibility::check_schemas_can_merge;
@@ -32,7 +32,7 @@ use crate::weaviate::Collection;
 
 impl TargetPlan {
     /// A handle for reading the existing target collection on its server. `found` is the schema that it has there.
-    pub fn handle_for_existing_collection(
+    pub fn existing_collection_handle(
         &self,
         session: &Session,
         found: &Definition,
@@ -238,7 +238,7 @@ impl TargetPlan {
         }
         let was_empty = matches!(doubt, IdentityDoubt::NoMarks(_))
             && is_at_job_address(&folder.state()?, client);
-        let live = self.handle_for_existing_collection(session, found);
+        let live = self.existing_collection_handle(session, found);
         let read_age = || Box::pin(compare_collection_age_with_job(client, name, folder, true));
         let is_same = match policy.run("check the collection", read_age).await? {
             CollectionAge::OlderThanJob => true,
@@ -246,7 +246,7 @@ impl TargetPlan {
             CollectionAge::Unknown => {
                 was_empty
                     && marks.has_shards_witnesses_or_schema()
-                    && holds_only_unfinished_batches(&live, folder, self.member).await?
+                    && target_holds_only_unfinished_batches(&live, folder, self.member).await?
             }
         };
         if is_same && !was_empty {
@@ -267,7 +267,7 @@ impl TargetPlan {
     /// `holds_nothing_of_others` is called for a collection that cannot be identified. It returns true if the job would
     /// write every object that the collection holds, so that writing them again changes nothing. That is the case if an
     /// attempt was killed during its first batches.
-    pub async fn decide_earlier_job_fate(
+    pub async fn decide_whether_earlier_job_continues(
         &self,
         session: &Session,
         earlier: &Earlier,
@@ -288,7 +288,12 @@ impl TargetPlan {
                     "collection `{name}` no longer exists at {}",
                     client.address()
                 );
-                decide_resumption(session, (state, client), &IsSameCollection::No(why), true)?;
+                decide_whether_job_resumes(
+                    session,
+                    (state, client),
+                    &IsSameCollection::No(why),
+                    true,
+                )?;
                 return Ok(Fate::Continues);
             }
             Collection::Alias(_) => {
@@ -329,7 +334,7 @@ impl TargetPlan {
                 cannot_continue_error(state, why).with_hint(hint_for_replaced_collection(state))
             );
         }
-        match decide_resumption(session, (state, client), &same, has_committed)? {
+        match decide_whether_job_resumes(session, (state, client), &same, has_committed)? {
             Resumption::AsItIs => {
                 record_server_address_if_moved(session, folder, state, client, name, &same).await?;
                 Ok(Fate::Continues)

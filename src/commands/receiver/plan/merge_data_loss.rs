@@ -88,7 +88,7 @@ impl TargetPlan {
             lost.push("references, because of --skip-references".to_owned());
         }
         for (vector, of) in lacking.iter().filter(|it| !computed.contains(&it.0)) {
-            let vectors = computed_vectors::plural_vector_name_for_message(vector);
+            let vectors = computed_vectors::vectors_label_for_message(vector);
             lost.push(format!(
                 "{vectors}, if they have any, because {origin} has none for {of}"
             ));
@@ -135,13 +135,13 @@ impl TargetPlan {
             hasher
                 .hidden_vectors
                 .iter()
-                .map(|it| computed_vectors::plural_vector_name_for_message(it)),
+                .map(|it| computed_vectors::vectors_label_for_message(it)),
         );
         if lost.is_empty() {
             return Ok(());
         }
         if let Some(source) = source {
-            let live = self.handle_for_existing_collection(session, found);
+            let live = self.existing_collection_handle(session, found);
             let with_vectors = !hasher.hidden_vectors.is_empty();
             let policy = live.policy.clone();
             let active = BTreeSet::from_iter(live.fetch_active_tenants().await?);

@@ -67,7 +67,7 @@ pub(in crate::commands) fn vectors_missing_in_source(
 }
 
 /// Names the values of a vector in a message: "vectors" for the unnamed vector, and otherwise "vectors" with the name.
-pub(in crate::commands::receiver) fn plural_vector_name_for_message(vector: &str) -> String {
+pub(in crate::commands::receiver) fn vectors_label_for_message(vector: &str) -> String {
     match vector {
         "" => "vectors".to_owned(),
         name => format!("vectors `{name}`"),
@@ -85,7 +85,7 @@ impl TargetRules {
             text: format!(
                 "with --skip-references the objects lose their {}, because `{module}` \
                  computes them from the references; --vectorizer none keeps them",
-                plural_vector_name_for_message(&vector)
+                vectors_label_for_message(&vector)
             ),
         }))
     }
@@ -170,7 +170,7 @@ impl VectorModelChange {
                 && let Some(settings) = new.settings.as_object()
                 && let Some((name, _)) = settings.iter().find(|it| old.settings[it.0] != *it.1)
             {
-                let vectors = plural_vector_name_for_message(&new.vector);
+                let vectors = vectors_label_for_message(&new.vector);
                 return Ok(Some(format!(
                     "the old {vectors} are kept, because `{name}` does not choose a model; \
                      {RECOMPUTE_ALL_HINT}"
@@ -184,7 +184,7 @@ impl VectorModelChange {
     /// vectorizer. `flags` are the flags that the warning recommends for new vectors if the old ones are known to be
     /// outdated.
     pub fn old_vectors_kept_warning(&self, flags: &str) -> Caution {
-        let vectors = plural_vector_name_for_message(&self.vector);
+        let vectors = vectors_label_for_message(&self.vector);
         let text = match &self.change {
             Some(change) => format!(
                 "the old {vectors} are kept although {change}; \
@@ -220,10 +220,10 @@ fn written_properties_read_by_vectorizer(
             it.properties()?.into_iter().map(|it| it.name),
         ))
     };
-    let mut inputs = &vectorizer.input_properties() & &names(wanted)?;
+    let mut inputs = &vectorizer.vectorized_property_names() & &names(wanted)?;
     // A merge adds the properties that the collection lacks.
     if let Some(own) = Vectorizer::find_for_vector_in_schema(wanted, &vectorizer.vector)? {
-        inputs.extend(&own.input_properties() - &names(target)?);
+        inputs.extend(&own.vectorized_property_names() - &names(target)?);
     }
     Ok(inputs)
 }
@@ -282,7 +282,7 @@ impl VectorComputation<'_> {
                 written_properties_read_by_vectorizer(&new, self.wanted, self.target_schema())?;
             self.check_skipped_properties_not_vectorized(&new, &inputs)?;
             let module = &new.module;
-            let vectors = plural_vector_name_for_message(&new.vector);
+            let vectors = vectors_label_for_message(&new.vector);
             let mut said = format!("`{module}` {computes} the {vectors} of {objects}");
             if !inputs.is_empty() {
                 said += &format!(" from {}", join_property_names(&inputs));
@@ -313,7 +313,10 @@ impl VectorComputation<'_> {
         // A property is allowed if the wanted schema gives it to the same module: the user's patch asks for that.
         let own = Vectorizer::find_for_vector_in_schema(self.wanted, &new.vector)?
             .filter(|it| it.has_same_module_as(new));
-        let inputs = inputs - &own.map(|it| it.input_properties()).unwrap_or_default();
+        let inputs = inputs
+            - &own
+                .map(|it| it.vectorized_property_names())
+                .unwrap_or_default();
         let Some(name) = inputs
             .iter()
             .find(|name| old.iter().all(|it| it.skips_property(name)))

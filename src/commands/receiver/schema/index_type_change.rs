@@ -13,7 +13,7 @@ const COMPRESSIONS: [&str; 4] = ["bq", "pq", "rq", "sq"];
 /// The `vectorIndexConfig` that a vector index keeps when `patch` gives it another type. `old` and `patch` are each a
 /// whole schema, or the entry of one named vector. `None` if the type stays the same, the index has no settings, or the
 /// patch removes them all.
-pub(super) fn kept_index_settings(old: &Value, patch: &Value) -> Option<Value> {
+pub(super) fn settings_kept_after_type_change(old: &Value, patch: &Value) -> Option<Value> {
     let from = old["vectorIndexType"].as_str().unwrap_or("hnsw");
     let to = patch.get("vectorIndexType")?.as_str()?;
     let settings = old.get("vectorIndexConfig")?;
@@ -25,10 +25,11 @@ pub(super) fn kept_index_settings(old: &Value, patch: &Value) -> Option<Value> {
         ("hnsw" | "flat", "dynamic") => json!({ from: settings }),
         ("dynamic", _) if settings[to].is_object() => settings[to].clone(),
         ("hnsw", "flat") | ("flat", "hnsw") => {
-            let mut kept = copy_only_named_settings(settings, &["vectorCacheMaxObjects"]);
+            let mut kept = copy_settings_with_given_names(settings, &["vectorCacheMaxObjects"]);
             for name in HNSW_AND_FLAT_COMPRESSIONS {
                 if is_index_feature_enabled(settings, name) {
-                    kept[name] = copy_only_named_settings(&settings[name], &["enabled", "bits"]);
+                    kept[name] =
+                        copy_settings_with_given_names(&settings[name], &["enabled", "bits"]);
                 }
             }
             kept
@@ -51,7 +52,7 @@ pub(super) fn kept_index_settings(old: &Value, patch: &Value) -> Option<Value> {
 }
 
 /// A copy of the JSON object `settings` with only the members that have these names.
-fn copy_only_named_settings(settings: &Value, names: &[&str]) -> Value {
+fn copy_settings_with_given_names(settings: &Value, names: &[&str]) -> Value {
     let member = |name: &&str| Some(((*name).to_owned(), settings.get(name)?.clone()));
     Value::Object(names.iter().filter_map(member).collect())
 }

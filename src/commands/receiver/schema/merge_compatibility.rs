@@ -58,7 +58,7 @@ impl MissingProperties {
     }
 
     /// The JSON bodies of the requests that create the missing properties, in the order of the schema.
-    pub fn add_property_request_bodies(&self) -> &[Value] {
+    pub fn property_creation_request_bodies(&self) -> &[Value] {
         &self.bodies
     }
 
@@ -300,7 +300,7 @@ impl Target<'_> {
 
     /// Adds properties to the target collection while the job is running, updates the schema in the collection's
     /// recorded identity, and returns the new schema. Safe to repeat.
-    pub async fn add_properties_while_running(
+    pub async fn add_properties_and_update_identity(
         &self,
         additions: &MissingProperties,
     ) -> Result<Definition> {

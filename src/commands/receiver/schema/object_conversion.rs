@@ -14,7 +14,7 @@ use crate::commands::receiver::schema::computed_vectors::vector_names;
 use crate::commands::receiver::schema::patch::PropertyPatches;
 use crate::commands::receiver::schema::reshape::Reshape;
 use crate::commands::receiver::schema::unnamed_vector::{
-    DEFAULT_VECTOR_NAME, has_unnamed_vector, successor_of_unnamed_vector,
+    DEFAULT_VECTOR_NAME, has_unnamed_vector, name_replacing_unnamed_vector,
 };
 use crate::commands::receiver::schema::validation::property_settings_without_name;
 use crate::commands::receiver::{Caution, incompatible_error};
@@ -64,8 +64,8 @@ impl Reshape {
             let asks_for_unnamed =
                 patch["vectorizer"].is_string() || patch["vectorIndexType"].is_string();
             let change = match name.as_str() {
-                "" if successor_of_unnamed_vector(&old, &new).is_some() => {
-                    successor_of_unnamed_vector(&old, &new)
+                "" if name_replacing_unnamed_vector(&old, &new).is_some() => {
+                    name_replacing_unnamed_vector(&old, &new)
                 }
                 "" if names.len() > 1 && removes(patch, "vectorIndexType") => None,
                 "" => continue,
@@ -201,7 +201,7 @@ impl Reshape {
     /// The hint for a schema patch that gives `properties` as a list and thereby leaves out properties that objects
     /// have. The hint shows the equivalent patch with changes by name. `omitted` holds the paths of the properties that
     /// are left out. `None` if the patch has no such list.
-    pub(in crate::commands) fn hint_to_patch_by_name(
+    pub(in crate::commands) fn hint_for_omitted_properties(
         &self,
         source: &Definition,
         omitted: &[String],
@@ -298,7 +298,7 @@ fn derive_property_changes(
             members = derive_property_changes(
                 &old.nested,
                 &new.nested,
-                patch.for_nested_properties_of(&old.name),
+                patch.patches_for_nested_properties(&old.name),
             );
             let is_same = (&old.data_type, old.is_list) == (&new.data_type, new.is_list);
             new_type = (!is_same && !new.is_reference()).then(|| new.clone());
@@ -335,7 +335,7 @@ pub(in crate::commands) fn implicitly_dropped_properties(
                 let inner = implicitly_dropped_properties(
                     &old.nested,
                     &new.nested,
-                    patch.for_nested_properties_of(&old.name),
+                    patch.patches_for_nested_properties(&old.name),
                 );
                 all.extend(inner.iter().map(|path| format!("{}.{path}", new.name)));
             }

@@ -52,7 +52,7 @@ impl<'a> PropertyPatches<'a> {
     }
 
     /// The patch's entry for the property `name`. The case of the name's first letter does not matter.
-    fn change_for_property(self, name: &str) -> Option<&'a Value> {
+    fn patch_entry_for_property(self, name: &str) -> Option<&'a Value> {
         let name = stored_name(name);
         let mut all = self.0?.iter();
         all.find(|it| stored_name(it.0) == name).map(|it| it.1)
@@ -60,7 +60,7 @@ impl<'a> PropertyPatches<'a> {
 
     /// The name that a property of the source has after the schema patch; `None` if the patch drops it.
     pub fn property_name_after_patch(self, name: &str) -> Option<String> {
-        match self.change_for_property(name) {
+        match self.patch_entry_for_property(name) {
             Some(Value::Null) => None,
             change => {
                 let new = change.and_then(|it| it["name"].as_str());
@@ -70,9 +70,9 @@ impl<'a> PropertyPatches<'a> {
     }
 
     /// The patch's changes to the properties that are nested in the property `name`.
-    pub fn for_nested_properties_of(self, name: &str) -> Self {
+    pub fn patches_for_nested_properties(self, name: &str) -> Self {
         PropertyPatches(
-            self.change_for_property(name)
+            self.patch_entry_for_property(name)
                 .and_then(|it| it[NESTED_PROPERTIES].as_object()),
         )
     }
@@ -194,7 +194,7 @@ pub(super) fn apply_schema_patch(class: &mut Value, patch: &Value) -> Result<()>
 
 /// True if the patch's `change` for the property `name` can add it as a new property: it has a `dataType` and is no
 /// rename.
-pub(super) fn can_add_property(name: &str, change: &Value) -> bool {
+pub(super) fn can_entry_add_property(name: &str, change: &Value) -> bool {
     !change["dataType"].is_null() && (change["name"].is_null() || change["name"] == name)
 }
 
@@ -221,7 +221,7 @@ fn apply_patch_to_property_list(
             Some(at) => {
                 all[at] = Some(apply_patch_to_one_property(old[at].clone(), change, &path)?)
             }
-            None if !can_add_property(name, change) => {
+            None if !can_entry_add_property(name, change) => {
                 let names = || old.iter().filter_map(|it| it["name"].as_str());
                 let hint = match closest(name, names()) {
                     Some(meant) => format!("did you mean `{within}{meant}`?"),

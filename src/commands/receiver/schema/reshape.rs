@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::commands::receiver::Caution;
 use crate::commands::receiver::plan::missing_modules::patch_removing_vectorizers;
 use crate::commands::receiver::schema::index_type_change::{
-    enables_compression, kept_index_settings,
+    enables_compression, settings_kept_after_type_change,
 };
 use crate::commands::receiver::schema::patch;
 use crate::commands::receiver::schema::patch::{
@@ -108,7 +108,7 @@ impl Reshape {
     }
 
     /// The names that the reference properties of `source` have after the schema patch, without those that it drops.
-    pub(in crate::commands) fn patched_reference_property_names(
+    pub(in crate::commands) fn reference_names_after_patch(
         &self,
         source: &Definition,
     ) -> Result<BTreeSet<String>> {
@@ -240,7 +240,7 @@ impl Reshape {
         let named = named.map(|(name, _)| vec!["vectorConfig", name.as_str()]);
         for mut path in named.chain([Vec::new()]) {
             let [old, patch] = [&old, patch].map(|it| path.iter().fold(it, |it, name| &it[*name]));
-            let Some(mut settings) = kept_index_settings(old, patch) else {
+            let Some(mut settings) = settings_kept_after_type_change(old, patch) else {
                 continue;
             };
             if let Some(asked) = patch.get("vectorIndexConfig") {

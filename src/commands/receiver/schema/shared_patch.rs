@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 
 use crate::commands::receiver::Reshape;
 use crate::commands::receiver::schema::patch::{
-    NESTED_PROPERTIES, can_add_property, index_of_property, invalid_schema_error,
+    NESTED_PROPERTIES, can_entry_add_property, index_of_property, invalid_schema_error,
 };
 use crate::count::some_of;
 use crate::error::Result;
@@ -76,7 +76,7 @@ fn applicable_patch_entries(changes: &Map<String, Value>, list: &Value) -> Map<S
     let fit = |(name, change): (&String, &Value)| {
         let mut change = change.clone();
         match index_of_property(list, name) {
-            None if !can_add_property(name, &change) => return None,
+            None if !can_entry_add_property(name, &change) => return None,
             None => {}
             Some(at) => {
                 if let Some(nested) = change[NESTED_PROPERTIES].as_object() {
@@ -104,7 +104,7 @@ fn find_unmatched_patch_entry(
         if nested.is_empty() {
             let known = lists.iter().filter_map(|it| it.as_array()).flatten();
             let meant = closest(name, known.filter_map(|it| it["name"].as_str()));
-            return (!can_add_property(name, change))
+            return (!can_entry_add_property(name, change))
                 .then(|| (name.clone(), meant.map(str::to_owned)));
         }
         let (path, meant) = find_unmatched_patch_entry(

@@ -6,7 +6,7 @@
 
 use serde_json::{Value, json};
 
-use crate::commands::receiver::schema::index_type_change::kept_index_settings;
+use crate::commands::receiver::schema::index_type_change::settings_kept_after_type_change;
 use crate::commands::receiver::schema::patch::apply_merge_patch;
 use crate::error::Result;
 use crate::model::set_member;
@@ -28,7 +28,7 @@ pub(super) fn has_unnamed_vector(class: &Value) -> bool {
 
 /// The name of the new named vector in the `target` schema that takes over from the unnamed vector of `source`: either
 /// `default`, or the target's only vector. `None` if there is no such vector.
-pub(super) fn successor_of_unnamed_vector<'a>(
+pub(super) fn name_replacing_unnamed_vector<'a>(
     source: &Value,
     target: &'a Value,
 ) -> Option<&'a str> {
@@ -45,7 +45,7 @@ pub(super) fn successor_of_unnamed_vector<'a>(
 /// Moves the index and vectorizer settings of the unnamed vector of `source` to the named vector that replaces it in
 /// `target`, if there is one. Settings that the patch has given the named vector take precedence.
 pub(super) fn move_settings_to_named_vector(source: &Value, target: &mut Value) -> Result<()> {
-    let Some(name) = successor_of_unnamed_vector(source, target).map(str::to_owned) else {
+    let Some(name) = name_replacing_unnamed_vector(source, target).map(str::to_owned) else {
         return Ok(());
     };
     // A setting comes from `target`, where the patch may have changed it, or from `source` if the patch has removed it.
@@ -65,7 +65,7 @@ pub(super) fn move_settings_to_named_vector(source: &Value, target: &mut Value) 
     if !settings.is_null() {
         index["vectorIndexConfig"] = settings.clone();
     }
-    if let Some(kept) = kept_index_settings(&index, &asked) {
+    if let Some(kept) = settings_kept_after_type_change(&index, &asked) {
         index["vectorIndexConfig"] = kept;
     }
     let module = old("vectorizer")["vectorizer"]

@@ -87,7 +87,7 @@ impl Vectorizer {
 
     /// The names of the properties whose values the vectorizer sends to its service, as of Weaviate 1.39: those that
     /// its settings list, or else all texts that are not skipped.
-    pub fn input_properties(&self) -> BTreeSet<String> {
+    pub fn vectorized_property_names(&self) -> BTreeSet<String> {
         let listed = self.input_properties_listed_in_settings();
         let is_read = |property: &&Value| {
             let name = property["name"].as_str().unwrap_or_default();
@@ -143,7 +143,7 @@ impl Vectorizer {
         new: &Vectorizer,
         mut inputs: BTreeSet<String>,
     ) -> Option<String> {
-        let old = self.input_properties();
+        let old = self.vectorized_property_names();
         inputs.retain(|name| self.property_schema(name).is_some());
         if old != inputs {
             return Some(format!(
@@ -297,7 +297,7 @@ fn inherit_settings_for_one_vectorizer(
     // A property's settings hold for all vectors of a module, so a further vector of that module gets its own list of
     // inputs instead.
     let takes_list = earlier.is_none() && all.iter().any(|it| it.module == new.module);
-    let mut read = new.input_properties();
+    let mut read = new.vectorized_property_names();
     let mut withholds = false;
     let properties = class.get_mut("properties").and_then(Value::as_array_mut);
     for property in properties.into_iter().flatten() {

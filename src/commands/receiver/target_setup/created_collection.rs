@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::identity::{
-    IdentityDoubt, IdentityMarks, IsSameCollection, cannot_continue_error,
-    holds_only_unfinished_batches, identify_collection, identify_collection_activating_tenants,
+    IdentityDoubt, IdentityMarks, IsSameCollection, cannot_continue_error, identify_collection,
+    identify_collection_activating_tenants, target_holds_only_unfinished_batches,
 };
 use crate::commands::live::obligations::definition::active_tenants_among;
 use crate::commands::session::Session;
@@ -110,8 +110,10 @@ impl CreatedCollection {
             true if session.is_moved => Ok(Ownership::Ours(found)),
             true => Ok(Ownership::EmptyAndUnproven),
             false
-                if Box::pin(self.has_only_unfinished_batches(session, client, folder, &found))
-                    .await? =>
+                if Box::pin(
+                    self.holds_only_interrupted_writes(session, client, folder, &found),
+                )
+                .await? =>
             {
                 Ok(Ownership::OnlyFirstBatches(found))
             }
@@ -121,7 +123,7 @@ impl CreatedCollection {
 
     /// True if the collection holds only objects of the batches that the job was writing when it stopped. False also if
     /// inactive tenants or a damaged journal prevent the check.
-    async fn has_only_unfinished_batches(
+    async fn holds_only_interrupted_writes(
         &self,
         session: &Session,
         client: &Arc<Client>,
@@ -140,7 +142,7 @@ impl CreatedCollection {
         if !live.policy.run("list tenants", is_readable).await? {
             return Ok(false);
         }
-        match holds_only_unfinished_batches(&live, folder, member).await {
+        match target_holds_only_unfinished_batches(&live, folder, member).await {
             Err(error) if error.kind() == Kind::JournalDamaged => Ok(false),
             found => found,
         }

@@ -105,9 +105,9 @@ impl Target<'_> {
         replicas::record_missing_replicas(self.session, &self.client, &self.folder)?;
         if !self.rules.merge {
             let shards = self.guard.current_identity_marks().shards;
-            let claim = [self.creation_obligation(Vec::new())];
+            let claim = [self.new_creation_obligation(Vec::new())];
             self.folder
-                .replace_obligations(&claim, Some(self.creation_obligation(shards)))?;
+                .replace_obligations(&claim, Some(self.new_creation_obligation(shards)))?;
         }
         // Only a merge counts existing objects: those in the job's own collection come from an earlier attempt.
         let mut counts = Vec::new();
@@ -115,7 +115,7 @@ impl Target<'_> {
             counts = self.object_counts_by_tenant(&made).await?;
             // Temporarily activated tenants are not counted. An earlier job may have left them active.
             counts.retain(|it| !self.inactive.manages_tenant(&it.0));
-            lookup::warn_of_slow_counts(self.session, &self.client);
+            lookup::warn_if_counting_by_listing(self.session, &self.client);
         }
         Ok(PreparedCollection {
             definition: made,
@@ -126,7 +126,7 @@ impl Target<'_> {
     }
 
     /// The obligation which says that the job has created the target with these shards, or is about to create it.
-    fn creation_obligation(&self, shards: Vec<String>) -> Obligation {
+    fn new_creation_obligation(&self, shards: Vec<String>) -> Obligation {
         Obligation::CreatedCollection {
             url: self.client.address().to_owned(),
             name: self.name.to_string(),
@@ -186,7 +186,7 @@ impl Target<'_> {
             .cached_state()?
             .spec
             .identity
-            .setting("replace")
+            .setting_value("replace")
             .is_some();
         let erases = rules.on_conflict == ConflictPolicy::Overwrite && !is_replace;
         marks.may_gain_properties = rules.merge && (!erases || rules.force_schema);
@@ -260,7 +260,7 @@ impl Target<'_> {
     ) -> Result<()> {
         let is_first_attempt = !self.is_created_and_not_released()?;
         self.folder
-            .save_obligation(&self.creation_obligation(Vec::new()))?;
+            .save_obligation(&self.new_creation_obligation(Vec::new()))?;
         match self.client.create(definition).await {
             Err(error) if is_first_attempt && is_name_taken(&error) => {
                 // Another client has created the collection first. A later attempt must not take it for the job's own.
@@ -324,7 +324,7 @@ impl Target<'_> {
     /// Cleans up the target after the job has stopped with the error `refused`: deletes the empty collection that the
     /// job created, or undoes its temporary changes to a collection that it has merged into. If the collection then
     /// does not exist, the job's obligations for it are removed.
-    pub(in crate::commands::receiver) async fn clean_up_after_refusal(
+    pub(in crate::commands::receiver) async fn undo_setup_of_refused_job(
         &self,
         refused: &Error,
     ) -> Result<()> {
@@ -358,8 +358,7 @@ impl Target<'_> {
             owed.place()
                 .is_some_and(|(_, name)| name == self.name.as_str())
         };
-        let owed =
-            obligations::matching_obligations_at_server(&self.folder, &self.client, is_of_it)?;
+        let owed = obligations::filter_obligations_at_server(&self.folder, &self.client, is_of_it)?;
         if owed.is_empty() {
             return Ok(());
         }
@@ -412,8 +411,8 @@ impl Target<'_> {
             // Named vectors beside an unnamed one are added by the update below, together with the properties' settings
             // for their modules. So the properties are taken from the schema before that update.
             let first = Definition::parse(creatable_as_it_is(asked)?.create.to_string())?;
-            for property in
-                MissingProperties::between_schemas(&first, &found)?.add_property_request_bodies()
+            for property in MissingProperties::between_schemas(&first, &found)?
+                .property_creation_request_bodies()
             {
                 self.client.add_property(&self.name, property).await?;
             }

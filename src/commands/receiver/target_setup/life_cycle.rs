@@ -26,7 +26,7 @@ use crate::commands::receiver::target_setup::created_collection::{
 use crate::commands::receiver::target_setup::interrupted_writes::complete_interrupted_writes;
 use crate::commands::receiver::target_setup::tenants::version_supports_aliases;
 use crate::commands::receiver::{Target, TargetPlan};
-use crate::commands::session::cancel::{delete_job_with_note, drop_obligations_and_delete_job};
+use crate::commands::session::cancel::{delete_job_and_tell_user, drop_obligations_and_delete_job};
 use crate::commands::session::notes::RECORDS_WRITES;
 use crate::commands::session::question::{Question, Risk};
 use crate::commands::session::server::Server;
@@ -127,7 +127,7 @@ pub(in crate::commands) async fn delete_created_targets_on_restart(
     let owed = obligations::obligations_at_server(folder, client)?;
     let has_bare = delete_created_collections(session, client, &all, (folder, state), true).await?;
     let created = Vec::from_iter(all.iter().map(|it| &it.name));
-    obligations::undo_cancelled_job_except_collections(session, (folder, state), client, &created)
+    obligations::undo_changes_except_in_collections(session, (folder, state), client, &created)
         .await?;
     if has_bare {
         return Ok(Some(owed));
@@ -289,7 +289,7 @@ impl<'a> Target<'a> {
 
 /// Checks that a job may be cancelled, and returns the client for its target server. Refuses a server other than the
 /// job's and, with `remove_target`, targets that applications use through an alias.
-pub(in crate::commands) async fn checked_client_for_cancel(
+pub(in crate::commands) async fn check_cancellable_and_create_client(
     session: &Session,
     server: &Server,
     folder: &JobFolder,
@@ -324,7 +324,8 @@ pub(in crate::commands) async fn cancel_restore_or_copy(
         || !folder.obligations()?.is_empty()
         || undo::has_tenant_changes_to_undo(&folder, state)?
     {
-        let client = &checked_client_for_cancel(session, server, &folder, remove_target).await?;
+        let client =
+            &check_cancellable_and_create_client(session, server, &folder, remove_target).await?;
         indexes::undo_nudges(session, client, &folder).await?;
         let all = CreatedCollection::all_of_job(&folder, state)?;
         if remove_target {
@@ -345,13 +346,8 @@ pub(in crate::commands) async fn cancel_restore_or_copy(
                 || missing.contains(&it.name) && !it.marks.has_shards_witnesses_or_schema()
         };
         let gone = Vec::from_iter(all.iter().filter(is_gone).map(|it| &it.name));
-        obligations::undo_cancelled_job_except_collections(
-            session,
-            (&folder, state),
-            client,
-            &gone,
-        )
-        .await?;
+        obligations::undo_changes_except_in_collections(session, (&folder, state), client, &gone)
+            .await?;
         // Tenants are deactivated last, because only active tenants identify a collection.
         undo::restore_tenant_states(session, client, &folder, state).await?;
     }
@@ -359,7 +355,7 @@ pub(in crate::commands) async fn cancel_restore_or_copy(
         indexes::warn_of_unindexed_objects(session, &folder, &missing)?;
     }
     drop_obligations_and_delete_job(folder, state, |folder| {
-        delete_job_with_note(session, folder, state)
+        delete_job_and_tell_user(session, folder, state)
     })
 }
 

@@ -69,7 +69,7 @@ impl Target<'_> {
 
     /// The inactive tenants that a reader of the whole target must activate, with the job folder in which the reader
     /// records that. Those that are still active are deactivated first.
-    pub async fn deactivate_tenants_for_reader(&self) -> Result<TenantsToActivate> {
+    pub async fn deactivate_and_plan_reactivation(&self) -> Result<TenantsToActivate> {
         Ok(TenantsToActivate {
             tenants: self.deactivate_and_list_inactive_tenants().await?,
             folder: self.folder.clone(),

@@ -148,7 +148,7 @@ impl Target<'_> {
             return Ok(left);
         }
         for alias in aliases {
-            self.record_expected_alias(alias)?;
+            self.record_alias_expected_at_target(alias)?;
             if !self.client.make_alias(alias, &self.name).await? {
                 refuse_collection_named_like_alias(
                     self.session,
@@ -190,7 +190,7 @@ impl Target<'_> {
             ));
         }
         self.inactive.create_missing_tenants().await?;
-        change::set_differing_tenant_states(&self.client, &self.name, others).await?;
+        change::set_tenant_states_where_needed(&self.client, &self.name, others).await?;
         obligations::undo_changes_without_identity_check(
             self.session,
             &self.folder,
@@ -245,7 +245,7 @@ impl Target<'_> {
     /// tenants.
     pub async fn count_objects_in_active_tenants(&self, definition: &Definition) -> Result<u64> {
         let counts = self.object_counts_by_tenant(definition).await?;
-        lookup::warn_of_slow_counts(self.session, &self.client);
+        lookup::warn_if_counting_by_listing(self.session, &self.client);
         Ok(counts.iter().map(|(_, count)| count).sum())
     }
 

@@ -36,7 +36,7 @@ impl Target<'_> {
     ) -> Result<IncompleteObjects> {
         let batch = batch_from_page(objects, page)?;
         let mender = &self.indexing.mender;
-        self.record_upcoming_writes(&page.keys)?;
+        self.record_writes_and_invalidate_checks(&page.keys)?;
         batch.doubt(mender.intend(&page.keys)?);
         let refused = write_batch_with_retries(policy, objects, batch).await?;
         let rejected: BTreeSet<&Key> = refused.iter().map(|it| &it.key).collect();

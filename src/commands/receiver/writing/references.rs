@@ -32,11 +32,13 @@ impl Target<'_> {
 
     /// Opens the job's file with the keys of the existing objects that a merge has kept although they lack references.
     /// `None` if the job keeps no existing objects, or the target has no references.
-    pub(in crate::commands::receiver) fn open_kept_unlinked_keys(
+    pub(in crate::commands::receiver) fn open_unlinked_objects_file(
         &self,
     ) -> Result<Option<Versions>> {
         let may_keep = self.rules.may_keep_existing() && self.has_references();
-        may_keep.then(|| self.open_key_file("unlinked")).transpose()
+        may_keep
+            .then(|| self.open_object_keys_file("unlinked"))
+            .transpose()
     }
 
     /// Warns of the existing objects that a merge has kept although they lack references. The warning has their number,
@@ -49,7 +51,7 @@ impl Target<'_> {
         made: &PreparedCollection,
         command: &(dyn Fn(&Tenant) -> PrintedCommand + Sync),
     ) -> Result<()> {
-        let Some(file) = self.open_kept_unlinked_keys()? else {
+        let Some(file) = self.open_unlinked_objects_file()? else {
             return Ok(());
         };
         let others = self
@@ -70,7 +72,7 @@ impl Target<'_> {
                     tenant.name().unwrap_or("all")
                 );
                 self.folder
-                    .save(&name, std::mem::take(&mut ids).as_bytes())?;
+                    .save_file(&name, std::mem::take(&mut ids).as_bytes())?;
                 let list = format!("@{}", self.folder.path().join(name).display());
                 let merge = command(&tenant)
                     .with([Flag::on_conflict("overwrite")])

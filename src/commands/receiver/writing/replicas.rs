@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::commands::listing::key_merge::{Following, KeyStream};
+use crate::commands::listing::key_merge::{KeyStream, KeysAfter};
 use crate::commands::live::identity::replicas;
 use crate::commands::live::lookup;
 use crate::commands::live::tenants::TENANTS_PER_WINDOW;
@@ -47,13 +47,13 @@ impl Target<'_> {
         let (active, inactive) = self.deactivate_idle_and_partition_tenants().await?;
         let mut tenants: BTreeSet<Tenant> = active.into_iter().collect();
         tenants.extend(inactive.into_iter().filter(|_| with_inactive));
-        let progress = progress.kept_valid_after_writes();
-        progress.declare_covered_tenants(&tenants)?;
+        let progress = progress.with_steps_surviving_writes();
+        progress.record_tenants_of_attempt(&tenants)?;
         let mut walk = progress.resume_key_walk(|(): ()| {})?;
         if walk.remaining_keys().is_none() {
             return Ok(());
         }
-        let mut written = Following::after_key(walk.cursor(), written);
+        let mut written = KeysAfter::after_key(walk.cursor(), written);
         let mut keys: Vec<Key> = Vec::new();
         let (mut done, mut tenants_in_group) = (0, 0);
         while let Some((key, _)) = written.next().await? {
@@ -65,7 +65,7 @@ impl Target<'_> {
                 || is_next_tenant && tenants_in_group == TENANTS_PER_WINDOW
             {
                 self.replicate_with_tenants_active(&keys).await?;
-                walk.record_step_until(keys.last(), &())?;
+                walk.record_keys_done_through(keys.last(), &())?;
                 done += std::mem::take(&mut keys).len() as u64;
                 tenants_in_group = 0;
                 self.session.reporter.notice(Notice::Counted(done, None));
@@ -74,7 +74,7 @@ impl Target<'_> {
             keys.push(key);
         }
         self.replicate_with_tenants_active(&keys).await?;
-        walk.record_step_until(None, &())
+        walk.record_keys_done_through(None, &())
     }
 
     /// Makes sure that every replica has these written objects. Their inactive tenants are activated for the check, a

@@ -99,7 +99,7 @@ pub(in crate::commands) async fn second_pass_source_and_sink<S: Source>(
         });
         Ends::new(Group::of(sources), Group::of(sinks.collect()))
     };
-    Ok(ends.with_last_collections(last))
+    Ok(ends.with_collections_to_run_last(last))
 }
 
 type References = ActivatingSink<ReferenceSink>;

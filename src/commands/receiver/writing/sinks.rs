@@ -44,7 +44,7 @@ pub(in crate::commands) struct SinkFactory<'a> {
 
 impl SinkFactory<'_> {
     /// Builds a sink that writes objects to the target without the named properties.
-    pub(in crate::commands::receiver) fn sink_without_properties(
+    pub(in crate::commands::receiver) fn sink_omitting_given_properties(
         &self,
         properties: BTreeSet<String>,
     ) -> Result<CollectionSink> {
@@ -64,7 +64,7 @@ impl SinkFactory<'_> {
     /// Builds a sink that writes objects without their references, and does not check whether they already exist in the
     /// target.
     pub fn sink_for_objects_without_references(&self) -> Result<CollectionSink> {
-        self.sink_without_properties(self.references.clone())
+        self.sink_omitting_given_properties(self.references.clone())
     }
 
     /// Builds a sink that replaces the references of objects in the target with those of the source.
@@ -157,7 +157,7 @@ impl SinkFactory<'_> {
             sink.keeping_others()
         } else if rules.merge && self.is_stored_as_read && !rules.force_schema {
             self.existing_objects_reader(false)?
-                .skip_changed_objects_in(sink)
+                .make_sink_skip_changed_objects(sink)
         } else if may_have_some {
             sink
         } else {

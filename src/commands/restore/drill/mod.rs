@@ -204,7 +204,7 @@ impl DrillOperation<'_> {
             self.options.settings.same_cluster || earlier.is_some_and(Earlier::will_be_resumed);
         for planned in group {
             let name = &planned.archive.header().collection;
-            if !is_allowed && is_archive_from_target(session, planned).await? {
+            if !is_allowed && is_archive_from_target_server(session, planned).await? {
                 let message = format!(
                     "the archive of `{name}` comes from the cluster at {}, and a drill there would hold a second copy of the collection in the server's memory",
                     client.address()
@@ -260,8 +260,8 @@ impl DrillOperation<'_> {
 impl Operation for DrillOperation<'_> {
     type Plan = Vec<ArchivePlan>;
 
-    fn job_key(&self) -> &Identity {
-        self.restore.job_key()
+    fn unfinished_job_lookup_key(&self) -> &Identity {
+        self.restore.unfinished_job_lookup_key()
     }
 
     fn check_same_servers(&self, job: &State) -> Result<()> {
@@ -270,7 +270,7 @@ impl Operation for DrillOperation<'_> {
 
     async fn check_source_and_undo_changes(&self, earlier: &mut Earlier) -> Result<()> {
         let state = &earlier.state;
-        let is_outdated = state.spec.identity != *self.job_key();
+        let is_outdated = state.spec.identity != *self.unfinished_job_lookup_key();
         if earlier.will_be_resumed() && (is_outdated || ABANDONED.is_in(state)) {
             earlier.fate = start_over_decision(state);
         }
@@ -403,7 +403,7 @@ fn seconds_in_all_attempts(job: &State, until: Option<Timestamp>) -> Result<f64>
 
 /// True if the archive comes from the target server: it has this server's address, or the server has the very
 /// collection that was archived. A restored collection has other shards, and its objects have other creation times.
-async fn is_archive_from_target(session: &Session, planned: &ArchivePlan) -> Result<bool> {
+async fn is_archive_from_target_server(session: &Session, planned: &ArchivePlan) -> Result<bool> {
     let (header, client) = (planned.archive.header(), &planned.target.client);
     if header.options.cluster == client.address() {
         return Ok(true);

@@ -51,7 +51,7 @@ impl Distance {
         }
         let length = vector.dimensions();
         for row in vector.numbers.chunks_mut(length) {
-            let norm = sum_of_terms(row, row, |one, two| one * two).sqrt();
+            let norm = sum_over_component_pairs(row, row, |one, two| one * two).sqrt();
             if norm > 0.0 {
                 row.iter_mut().for_each(|number| *number /= norm);
             }
@@ -61,7 +61,8 @@ impl Distance {
     /// The distance from `query` to `other`. The server compares multi-vectors by the best dot product of each row of
     /// the query, whatever the metric (seen with Weaviate 1.40).
     fn between(self, query: &Embedding, other: &Embedding) -> f32 {
-        let dot = |one: &[f32], two: &[f32]| sum_of_terms(one, two, |one, two| one * two);
+        let dot =
+            |one: &[f32], two: &[f32]| sum_over_component_pairs(one, two, |one, two| one * two);
         let (one, two) = (&query.numbers[..], &other.numbers[..]);
         match self {
             _ if query.row_length.is_some() => {
@@ -70,16 +71,20 @@ impl Distance {
             }
             Distance::Cosine => 1.0 - dot(one, two),
             Distance::Dot => -dot(one, two),
-            Distance::L2Squared => sum_of_terms(one, two, |one, two| (one - two) * (one - two)),
-            Distance::Manhattan => sum_of_terms(one, two, |one, two| (one - two).abs()),
-            Distance::Hamming => sum_of_terms(one, two, |one, two| f32::from(u8::from(one != two))),
+            Distance::L2Squared => {
+                sum_over_component_pairs(one, two, |one, two| (one - two) * (one - two))
+            }
+            Distance::Manhattan => sum_over_component_pairs(one, two, |one, two| (one - two).abs()),
+            Distance::Hamming => {
+                sum_over_component_pairs(one, two, |one, two| f32::from(u8::from(one != two)))
+            }
         }
     }
 }
 
 /// The sum of `term` over the pairs of numbers of two vectors. It keeps eight independent sums, which the compiler
 /// turns into SIMD instructions.
-fn sum_of_terms(one: &[f32], two: &[f32], term: impl Fn(f32, f32) -> f32) -> f32 {
+fn sum_over_component_pairs(one: &[f32], two: &[f32], term: impl Fn(f32, f32) -> f32) -> f32 {
     let ((one, one_rest), (two, two_rest)) = (one.as_chunks::<8>(), two.as_chunks::<8>());
     let mut sums = [0.0; 8];
     for (one, two) in one.iter().zip(two) {

@@ -79,7 +79,7 @@ pub(super) async fn measure_recall(
 ) -> Result<Vec<Recall>> {
     let source = member.open_archive_source(facts).await?;
     let mut indexes = BTreeMap::new();
-    for index in Indexes::of(&facts.create_stage_result()?.definition)?.vectors {
+    for index in Indexes::of(&facts.result_of_create_stage()?.definition)?.vectors {
         let (vector, distance_name) = (index.name, index.distance);
         let Some(distance) = Distance::from_name(&distance_name) else {
             member.session.warn(&format!(
@@ -116,7 +116,7 @@ async fn sample_archive_vectors(
     source: &ArchiveSource,
     indexes: &mut IndexesByName,
 ) -> Result<()> {
-    let progress = member.open_archive_progress("sample")?;
+    let progress = member.open_archive_scan_progress("sample")?;
     let progress = progress.with_basis(&Vec::from_iter(indexes.keys()))?;
     let add = |step: Vec<Vec<SampledVector>>| {
         for (index, recorded) in indexes.values_mut().zip(step) {
@@ -133,7 +133,7 @@ async fn sample_archive_vectors(
         if scan.is_step_due() {
             let new = indexes
                 .values_mut()
-                .map(|it| it.sample.take_newly_added(with_numbers));
+                .map(|it| it.sample.take_newly_sampled_vectors(with_numbers));
             scan.record_step(&Vec::from_iter(new))?;
         }
         member.session.stop.check()?;
@@ -150,7 +150,7 @@ async fn reread_sampled_vectors(
 ) -> Result<()> {
     let mut lacking = BTreeSet::new();
     for index in indexes.values() {
-        lacking.extend(index.sample.keys_without_numbers().cloned());
+        lacking.extend(index.sample.keys_of_vectors_to_reread().cloned());
     }
     if lacking.is_empty() {
         return Ok(());
@@ -182,7 +182,7 @@ async fn send_searches(
         &member.target,
         facts.selected_archive_part()?,
     );
-    let collection = facts.create_stage_result()?.definition.name()?;
+    let collection = facts.result_of_create_stage()?.definition.name()?;
     let policy = session.context().policy;
     let progress = target.open_stage_progress("recall", taken.expected, taken.tenants.len());
     let progress = progress.await?;
@@ -237,10 +237,10 @@ async fn find_true_neighbours(
         );
     }
     let progress = member
-        .open_archive_progress("neighbours")?
+        .open_archive_scan_progress("neighbours")?
         .with_basis(&answers)?;
     let add = |step: Vec<Option<Distances>>| {
-        for (search, change) in all_searches(indexes).into_iter().zip(step) {
+        for (search, change) in searches_of_all_indexes(indexes).into_iter().zip(step) {
             if let Some(distances) = change {
                 search.restore_recorded_distances(distances);
             }
@@ -255,7 +255,7 @@ async fn find_true_neighbours(
             }
         })?;
         if scan.is_step_due() {
-            let changes = all_searches(indexes)
+            let changes = searches_of_all_indexes(indexes)
                 .into_iter()
                 .map(Search::take_changed_distances);
             scan.record_step(&Vec::from_iter(changes))?;
@@ -266,7 +266,7 @@ async fn find_true_neighbours(
 }
 
 /// The searches of all vector indexes, in one list.
-fn all_searches(indexes: &mut IndexesByName) -> Vec<&mut Search> {
+fn searches_of_all_indexes(indexes: &mut IndexesByName) -> Vec<&mut Search> {
     indexes
         .values_mut()
         .flat_map(|it| &mut it.searches)

@@ -21,7 +21,7 @@ const MULTI_ROWS: usize = 32;
 #[derive(Default)]
 pub(super) struct Sample {
     vectors: BTreeMap<[u8; 32], (Key, Embedding)>,
-    /// The hashes that were added since [`Sample::take_newly_added`] was last called.
+    /// The hashes that were added since [`Sample::take_newly_sampled_vectors`] was last called.
     new: BTreeSet<[u8; 32]>,
 }
 
@@ -60,7 +60,7 @@ impl Sample {
 
     /// Returns the vectors that have joined the sample since the last call, in the form that a job records. Their
     /// components are included only if `with_numbers` is true.
-    pub fn take_newly_added(&mut self, with_numbers: bool) -> Vec<SampledVector> {
+    pub fn take_newly_sampled_vectors(&mut self, with_numbers: bool) -> Vec<SampledVector> {
         let new = std::mem::take(&mut self.new);
         let kept = new.iter().filter_map(|hash| self.vectors.get(hash));
         let recorded = kept.map(|(key, vector)| SampledVector {
@@ -92,7 +92,7 @@ impl Sample {
     }
 
     /// The keys whose vectors were recorded without their components, and so must be read from the archive again.
-    pub fn keys_without_numbers(&self) -> impl Iterator<Item = &Key> {
+    pub fn keys_of_vectors_to_reread(&self) -> impl Iterator<Item = &Key> {
         let lacking = self.vectors.values().filter(|it| it.1.numbers.is_empty());
         lacking.map(|(key, _)| key)
     }
@@ -125,9 +125,9 @@ mod tests {
             let (mut whole, mut resumed) = (Sample::default(), Sample::default());
             for step in 0..10 {
                 (step * 70..step * 70 + 70).for_each(|id| offer(&mut whole, id));
-                resumed.add_recorded_vectors(whole.take_newly_added(with_numbers));
+                resumed.add_recorded_vectors(whole.take_newly_sampled_vectors(with_numbers));
             }
-            let lacking = resumed.keys_without_numbers().count();
+            let lacking = resumed.keys_of_vectors_to_reread().count();
             assert_eq!(lacking, if with_numbers { 0 } else { SEARCHES });
             if !with_numbers {
                 (0..700).for_each(|id| offer(&mut resumed, id));

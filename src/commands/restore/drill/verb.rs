@@ -11,7 +11,7 @@ use crate::catalog::DrillMark;
 use crate::commands::inventory::record;
 use crate::commands::live::indexes::UNREACHED_BY_SEARCH;
 use crate::commands::receiver::{self, TargetFacts};
-use crate::commands::restore::dangling_references::count_dangling_in_whole_tenants;
+use crate::commands::restore::dangling_references::count_provably_dangling_rejects;
 use crate::commands::restore::drill::recall::{self, Recall};
 use crate::commands::restore::drill::unproven_settings::describe_schema_changes;
 use crate::commands::restore::drill::{
@@ -103,7 +103,7 @@ impl Drill<'_> {
     }
 
     /// The result of the drill for each collection, and the summary of the whole job.
-    fn results_and_summary(
+    fn build_results_and_summary(
         &self,
         job: &Job,
         facts: &DrillFacts,
@@ -138,7 +138,7 @@ impl Drill<'_> {
             }
             let (asked, made) = (
                 &member.target.definition,
-                &own.create_stage_result()?.definition,
+                &own.result_of_create_stage()?.definition,
             );
             notes.extend(describe_schema_changes(
                 member.archive.last_definition(),
@@ -164,7 +164,7 @@ impl Drill<'_> {
 
     fn record_results(&self, job: &Job, facts: &DrillFacts) -> Result<()> {
         let ((results, _), folder) = (
-            self.results_and_summary(job, facts)?,
+            self.build_results_and_summary(job, facts)?,
             &self.restore.receiver.folder,
         );
         RESULTS.in_folder(folder).save(&results)?;
@@ -312,7 +312,7 @@ impl Verb for Drill<'_> {
                 };
                 for (member, own) in members.iter().zip(&mut facts.restore.members) {
                     own.dangling =
-                        Box::pin(count_dangling_in_whole_tenants(member, own, &is_whole)).await?;
+                        Box::pin(count_provably_dangling_rejects(member, own, &is_whole)).await?;
                 }
                 facts.recalls = Some(self.measure_recalls(&facts.restore).await?);
             }
@@ -334,7 +334,7 @@ impl Verb for Drill<'_> {
     }
 
     fn summary(&self, job: &Job, facts: &DrillFacts) -> Result<Summary> {
-        self.results_and_summary(job, facts)
+        self.build_results_and_summary(job, facts)
             .map(|(_, summary)| summary)
     }
 }

@@ -23,7 +23,7 @@ pub(super) async fn verify_unit_checksums(
         let objects = walk.reset_progress_if_damaged(archive.check_unit(index, selection))?;
         passed = passed.saturating_add(objects);
         if walk.is_step_due(index + 1) {
-            walk.record_step_until(index + 1, &passed)?;
+            walk.record_units_done_before(index + 1, &passed)?;
         }
         tokio::task::yield_now().await;
     }

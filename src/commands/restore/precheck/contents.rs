@@ -85,7 +85,7 @@ impl Contents {
 
     /// Adds the counts from a tenant's `entry` in the archive's table of contents to this summary. Returns the names of
     /// its selected vectors, or `None` if the entry does not list them.
-    fn add_tenant_entry<'e>(
+    fn add_counts_from_tenant_entry<'e>(
         &mut self,
         entry: &'e TenantEntry,
         selection: &Selection,
@@ -173,7 +173,7 @@ pub(in crate::commands::restore) struct CheckCriteria<'a> {
 impl CheckCriteria<'_> {
     /// The recorded progress of the scan over all objects of `archive`. Only progress that was made with the same
     /// schemas and the same selection counts.
-    fn object_scan_progress(&self, archive: &Archive) -> Result<StageProgress> {
+    fn open_object_scan_progress(&self, archive: &Archive) -> Result<StageProgress> {
         // A file of another program is a single unit, and its repeated ids are known only at its end.
         if !archive.is_ours() {
             return Ok(StageProgress::unrecorded());
@@ -186,7 +186,7 @@ impl CheckCriteria<'_> {
 
 /// The summary of the objects from the archive's table of contents, if the archive states that its schema declares all
 /// their members. `None` if the objects must be read. No checksum is verified.
-pub(super) fn summary_without_reading(
+pub(super) fn trailer_summary_if_all_declared(
     archive: &Archive,
     measure: &CheckCriteria<'_>,
 ) -> Result<Option<Contents>> {
@@ -217,7 +217,8 @@ fn summary_from_trailer(
     let has_all = selected.all(|one| reader.schema_declares_property(one));
     let entries = trailer.integrity.tenants.iter();
     let mut selected = entries.filter(|entry| selection.has(&entry.tenant));
-    let tells_all = has_all && selected.all(|entry| reader.add_tenant_entry(entry, selection));
+    let tells_all =
+        has_all && selected.all(|entry| reader.count_and_check_tenant_entry(entry, selection));
     Ok(tells_all.then_some(reader.found))
 }
 
@@ -230,7 +231,7 @@ pub(super) fn vector_counts_from_trailer(
     let mut found = Contents::default();
     let entries = archive.trailer()?.integrity.tenants.iter();
     for entry in entries.filter(|entry| selection.has(&entry.tenant)) {
-        found.add_tenant_entry(entry, selection)?;
+        found.add_counts_from_tenant_entry(entry, selection)?;
     }
     Some(found)
 }
@@ -252,7 +253,7 @@ pub(super) async fn summary_from_objects(
         all.merge(step);
         ids.extend(of_step);
     };
-    let progress = measure.object_scan_progress(archive)?;
+    let progress = measure.open_object_scan_progress(archive)?;
     let mut scan = ArchiveScan::resume(measure.policy, &source, &progress, add)?;
     stop(scan.objects_read())?;
     while let Some(page) = scan.next().await? {
@@ -357,15 +358,15 @@ impl ObjectChecker {
 
     /// Adds the counts from a tenant's `entry` in the archive's table of contents to the summary. Returns false if the
     /// entry is incomplete or has a vector that the schema lacks.
-    fn add_tenant_entry(&mut self, entry: &TenantEntry, selection: &Selection) -> bool {
-        let names = self.found.add_tenant_entry(entry, selection);
+    fn count_and_check_tenant_entry(&mut self, entry: &TenantEntry, selection: &Selection) -> bool {
+        let names = self.found.add_counts_from_tenant_entry(entry, selection);
         names.is_some_and(|names| names.iter().all(|name| self.declared.has_vector(name)))
     }
 
     /// True if the target's schema declares the `archived` property with all its nested members.
     fn schema_declares_property(&self, archived: &PropertyType) -> bool {
         let known = self.declared.property(&archived.name);
-        known.is_some_and(|known| declares_all_members(known, archived))
+        known.is_some_and(|known| includes_nested_properties_of(known, archived))
     }
 
     /// Records that the current object has a property or a nested member, at `path`, that the target's schema lacks.
@@ -386,10 +387,10 @@ impl ObjectChecker {
 }
 
 /// True if the property `one` has every nested property that `other` has, at any depth. Only names are compared.
-fn declares_all_members(one: &PropertyType, other: &PropertyType) -> bool {
+fn includes_nested_properties_of(one: &PropertyType, other: &PropertyType) -> bool {
     other.nested.iter().all(|member| {
         let mut known = one.nested.iter();
-        known.any(|known| known.name == member.name && declares_all_members(known, member))
+        known.any(|known| known.name == member.name && includes_nested_properties_of(known, member))
     })
 }
 

@@ -194,7 +194,7 @@ impl MergeTarget {
             .map(|tenant| self.read_tenant_dimensions(policy, tenant, names));
         let found = stream::iter(looks).buffer_unordered(AT_ONCE);
         let found: DimensionsByTenant = found.try_collect().await?;
-        self.add_alternative_vector_names(found)
+        self.copy_dimensions_to_alternative_name(found)
     }
 
     async fn read_tenant_dimensions(
@@ -220,7 +220,7 @@ impl MergeTarget {
 
     /// Adds the dimensions in `found` under the second name of a collection's only vector, because the unnamed vector
     /// and the only named vector may each be written with the name of the other.
-    fn add_alternative_vector_names(
+    fn copy_dimensions_to_alternative_name(
         &self,
         mut found: DimensionsByTenant,
     ) -> Result<DimensionsByTenant> {

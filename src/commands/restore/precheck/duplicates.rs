@@ -104,11 +104,11 @@ fn hash_key(key: &Key) -> u64 {
 impl RepeatFinder {
     /// Starts the search for repeated ids, with as many parts as this number of `objects` needs.
     pub(super) fn for_object_count(objects: u64, state: &StateDir) -> Result<Self> {
-        RepeatFinder::with_part_count(objects.div_ceil(AT_ONCE).min(MAX_PARTS), state)
+        RepeatFinder::with_key_partition_count(objects.div_ceil(AT_ONCE).min(MAX_PARTS), state)
     }
 
     /// Creates a finder that divides the keys into this many `parts`: one in memory, and the others in scratch files.
-    fn with_part_count(parts: u64, state: &StateDir) -> Result<Self> {
+    fn with_key_partition_count(parts: u64, state: &StateDir) -> Result<Self> {
         let waiting = (1..parts).map(|_| state.scratch_file().map(BufWriter::new));
         Ok(RepeatFinder {
             waiting: waiting.collect::<Result<_>>()?,
@@ -207,7 +207,8 @@ mod tests {
         for parts in [1, 2, 7] {
             let folder = tempfile::tempdir().unwrap();
             let mut repeats =
-                RepeatFinder::with_part_count(parts, &StateDir::look(folder.path())).unwrap();
+                RepeatFinder::with_key_partition_count(parts, &StateDir::look(folder.path()))
+                    .unwrap();
             keys.iter().for_each(|key| repeats.add_key(key).unwrap());
             let (found, _) = repeats.into_repeated_ids(|| Ok(())).unwrap();
             assert_eq!(found.len(), 1, "{parts}");

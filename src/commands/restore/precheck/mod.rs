@@ -26,8 +26,8 @@ use crate::event::{Event, Notice};
 use crate::journal::StageProgress;
 use crate::model::{CollectionName, Definition, Tenant};
 use crate::weaviate::{Client, Collection};
-use contents::{CheckCriteria, Contents, summary_from_objects, summary_without_reading};
-use selection::selection;
+use contents::{CheckCriteria, Contents, summary_from_objects, trailer_summary_if_all_declared};
+use selection::build_archive_selection;
 
 /// The name of the note that holds the time against which the check decides whether an object has expired.
 const START_TIME: &str = "start time";
@@ -82,7 +82,7 @@ impl Precheck<'_> {
 
     /// The archived schema with the new names of its properties. `None` unless the archive is an unedited one of this
     /// program, because only then has a server accepted every object under that schema.
-    fn renamed_schema_if_unedited(&self) -> Result<Option<Definition>> {
+    fn renamed_schema_of_unedited_archive(&self) -> Result<Option<Definition>> {
         let unedited = self.archive.trailer().filter(|it| !it.is_edited());
         let archived = self.archive.last_definition();
         unedited
@@ -97,10 +97,10 @@ impl Precheck<'_> {
     /// Counts the restored objects that have already expired under the time to live of the schema `target`, by the
     /// clock of the server, which will delete them.
     async fn count_expired_objects(&self, found: &Contents, target: &Definition) -> Result<u64> {
-        if !TimeToLiveRule::counts_from_date_property(target)? {
+        if !TimeToLiveRule::lifetime_starts_at_date_property(target)? {
             return Ok(0);
         }
-        let mut restored = selection(self.request, self.archive, self.definition)?;
+        let mut restored = build_archive_selection(self.request, self.archive, self.definition)?;
         self.check_and_select_tenants(found, &mut restored)?;
         let now = self.recall_or_record_start_time().await?;
         let target = self
@@ -138,10 +138,10 @@ impl Precheck<'_> {
     /// The summary of the archived objects. Reads the archive only once, and only if its table of contents does not
     /// tell. So a plan can ask for the summary, and leave the checksums to the job, which records its progress.
     pub async fn summarise_objects(&self, there: Option<&Definition>) -> Result<&Contents> {
-        let selection = selection(self.request, self.archive, self.definition)?;
+        let selection = build_archive_selection(self.request, self.archive, self.definition)?;
         let read = async || {
             let (accepted, policy) = (
-                self.renamed_schema_if_unedited()?,
+                self.renamed_schema_of_unedited_archive()?,
                 self.session.context().policy,
             );
             let measure = CheckCriteria {
@@ -154,7 +154,7 @@ impl Precheck<'_> {
                 policy: &policy,
                 progress: &self.progress,
             };
-            let mut found = match summary_without_reading(self.archive, &measure)? {
+            let mut found = match trailer_summary_if_all_declared(self.archive, &measure)? {
                 Some(told) => told,
                 None => {
                     self.announce_check();
@@ -177,7 +177,7 @@ impl Precheck<'_> {
     async fn verify_checksums(&self, contents: &Contents) -> Result<()> {
         let check = async || {
             self.announce_check();
-            let selection = selection(self.request, self.archive, self.definition)?;
+            let selection = build_archive_selection(self.request, self.archive, self.definition)?;
             let count = |passed| self.report_progress_or_stop(passed);
             checksums::verify_unit_checksums(self.archive, &selection, &self.progress, count).await
         };

@@ -50,7 +50,7 @@ pub(super) fn check_objects_match_schema(
     });
     let for_list = request
         .reshape
-        .hint_to_patch_by_name(archive.last_definition(), &omitted);
+        .hint_for_omitted_properties(archive.last_definition(), &omitted);
     let message = format!(
         "the objects do not match the schema: {}",
         misfits.join("; ")

@@ -32,7 +32,7 @@ impl Precheck<'_> {
     pub(in crate::commands::restore) async fn check_and_select_objects(
         &self,
     ) -> Result<SelectedPart> {
-        let mut selection = selection(self.request, self.archive, self.definition)?;
+        let mut selection = build_archive_selection(self.request, self.archive, self.definition)?;
         let retry = self.request.retry.as_ref();
         let mut left_out = match retry {
             None => creatable(self.definition)?.left_out,
@@ -47,7 +47,7 @@ impl Precheck<'_> {
                 check_archive_has_all_rejects(retry, contents.count)?;
             }
             check_objects_match_schema(contents, self.request, self.archive, there.as_ref())?;
-            self.check_moved_tenant_exists(contents)?;
+            self.check_file_has_moved_tenant(contents)?;
             for (some, reason) in contents
                 .misfits
                 .values()
@@ -78,7 +78,7 @@ impl Precheck<'_> {
             self.check_and_select_tenants(contents, &mut selection)?;
             let of_target = self.recomputed_and_absent_vectors(contents, there.as_ref())?;
             selection.left_out.extend(of_target);
-            selection.lengths = self.with_archived_vector_names(
+            selection.lengths = self.dimensions_by_archived_vector_name(
                 self.required_vector_dimensions(contents, there).await?,
             );
             self.warn_or_refuse_wrong_dimensions(contents, &selection)
@@ -120,7 +120,10 @@ impl Precheck<'_> {
 
     /// Returns `lengths` with the names that the vectors have in the archive. A selection needs these, because it is
     /// applied before the conversion, which may rename a vector.
-    fn with_archived_vector_names(&self, mut lengths: DimensionsByTenant) -> DimensionsByTenant {
+    fn dimensions_by_archived_vector_name(
+        &self,
+        mut lengths: DimensionsByTenant,
+    ) -> DimensionsByTenant {
         if let Some(conversion) = self.archive.conversion() {
             for of_tenant in lengths.values_mut() {
                 let archived = |(name, length): (&String, &usize)| {
@@ -179,7 +182,7 @@ impl Precheck<'_> {
         .await?;
         if count == contents.count {
             let (options, other_way) = match self.request.replace {
-                true => (None, self.clear_and_replace_hint()?),
+                true => (None, self.hint_to_clear_then_replace()?),
                 false => (
                     Some(AdvisedOption::SkipVectors),
                     "leave out the vectors with --skip-vectors".to_owned(),
@@ -204,7 +207,7 @@ impl Precheck<'_> {
 
     /// The advice to clear the collection and then to run `--replace` again. It names the archive, because the backup
     /// that the clear makes may become the latest one.
-    fn clear_and_replace_hint(&self) -> Result<String> {
+    fn hint_to_clear_then_replace(&self) -> Result<String> {
         let name = self.name;
         let (tenant, between) = match self.definition.has_tenants()? {
             true => (
@@ -339,7 +342,7 @@ fn reference_property_names(
 }
 
 /// The part of the archive that is restored, as far as it is known without reading it.
-pub(in crate::commands::restore) fn selection(
+pub(in crate::commands::restore) fn build_archive_selection(
     request: &RestoreOptions,
     archive: &Archive,
     definition: &Definition,
@@ -380,6 +383,6 @@ pub(in crate::commands::restore) fn selection(
         without_vectors: request.skip_vectors,
         left_out,
         left_out_properties,
-        ..request.subset.selection_for_schema(described)?
+        ..request.subset.to_checked_selection(described)?
     })
 }

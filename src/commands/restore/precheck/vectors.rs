@@ -8,7 +8,7 @@ use crate::commands::receiver::{
 };
 use crate::commands::restore::precheck::Precheck;
 use crate::commands::restore::precheck::contents::{Contents, vector_counts_from_trailer};
-use crate::commands::restore::precheck::selection::selection;
+use crate::commands::restore::precheck::selection::build_archive_selection;
 use crate::error::Result;
 use crate::model::Definition;
 
@@ -47,7 +47,7 @@ impl Precheck<'_> {
         {
             return Ok(None);
         }
-        let selection = selection(self.request, self.archive, self.definition)?;
+        let selection = build_archive_selection(self.request, self.archive, self.definition)?;
         Ok(vector_counts_from_trailer(self.archive, &selection))
     }
 

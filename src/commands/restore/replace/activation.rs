@@ -35,7 +35,7 @@ pub(super) struct Activation<'a> {
 impl<'a> Activation<'a> {
     /// Chooses the folder that records the activation: that of the `earlier` job, or that of a new provisional one.
     /// Changes nothing on the server.
-    pub async fn prepare_job_folder(
+    pub async fn in_earlier_or_provisional_job(
         live: &'a CollectionHandle,
         tenants: &'a [Tenant],
         active: &[Tenant],
@@ -73,7 +73,10 @@ impl<'a> Activation<'a> {
 
     /// Activates the `first` tenants until the comparison ends, because their objects may be all that identifies the
     /// collection. Returns the tenants that the comparison has to activate as it goes.
-    pub async fn activate_first_tenants(&mut self, first: &[Tenant]) -> Result<TenantsToActivate> {
+    pub async fn activate_witness_tenants(
+        &mut self,
+        first: &[Tenant],
+    ) -> Result<TenantsToActivate> {
         let live = self.live;
         self.tenant_scope()
             .activate_tenants(&tenant_names(first))

@@ -9,7 +9,7 @@ use crate::commands::driver::Driver;
 use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::identity::{IdentityMarks, IsSameCollection, identify_collection};
 use crate::commands::live::source::Inactive;
-use crate::commands::receiver::{compared_update_times_path, seen_keys_path};
+use crate::commands::receiver::{compared_update_times_path, seen_target_keys_file_path};
 use crate::commands::request::BackupOptions;
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::replace::survey::{Survey, find_witnesses};
@@ -98,7 +98,7 @@ impl<'a> ReplaceStart<'a> {
                 & &BTreeSet::from_iter(tenants.clone());
             let source = live.new_object_source(Fields::KeysOverRest, active);
             saved
-                .cap_last_update_before_changes(driver.session, &source)
+                .lower_cutoff_before_unarchived_changes(driver.session, &source)
                 .await?;
         }
         saved.announce_archive_path(driver.session);
@@ -135,7 +135,9 @@ impl<'a> ReplaceStart<'a> {
         if let Some(files) = &self.survey.files {
             let member = self.planned.target.member;
             files.surplus.copy_to(&deletion_list_path(folder, member))?;
-            files.common.copy_to(&seen_keys_path(folder, member)?)?;
+            files
+                .common
+                .copy_to(&seen_target_keys_file_path(folder, member)?)?;
             files
                 .common
                 .copy_to(&compared_update_times_path(folder, member)?)?;
@@ -150,7 +152,7 @@ impl<'a> ReplaceStart<'a> {
     }
 
     /// Stores in the job's `state` the latest update time of the objects that `--replace` may overwrite.
-    pub fn note_overwrite_time_limit(&self, state: &mut State) {
+    pub fn record_latest_overwritable_update_time(&self, state: &mut State) {
         OVERWRITE_UNTIL
             .of_member(self.planned.target.member)
             .set(state, &self.overwrite_until);

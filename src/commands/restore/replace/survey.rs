@@ -113,7 +113,7 @@ impl Reporter for WithoutPlan {
 impl ArchivePlan {
     /// Compares the target with the archive and stores the result in `survey`, if the collection exists. What the job
     /// would refuse is refused before the long comparison.
-    pub(in crate::commands::restore) async fn compare_for_replace(
+    pub(in crate::commands::restore) async fn compare_target_before_replace(
         &mut self,
         session: &Session,
         earlier: Option<&Earlier>,
@@ -162,13 +162,14 @@ impl ArchivePlan {
             Some(new) => {
                 let live = CollectionHandle::new(session, &client, &name, &found);
                 let mut activation =
-                    Activation::prepare_job_folder(&live, &inactive, &hot, earlier, new).await?;
+                    Activation::in_earlier_or_provisional_job(&live, &inactive, &hot, earlier, new)
+                        .await?;
                 let compared = Box::pin(async {
                     let (first, files) = (
                         &inactive[..inactive.len().min(TENANTS_PER_WINDOW)],
                         files.as_ref(),
                     );
-                    let others = Some(activation.activate_first_tenants(first).await?);
+                    let others = Some(activation.activate_witness_tenants(first).await?);
                     let seen = self
                         .count_differences_from_target(session, selection, files, others)
                         .await?;
@@ -237,7 +238,7 @@ impl ArchivePlan {
             reporter: Arc::new(WithoutPlan(session.reporter.clone())),
             ..session.clone()
         };
-        let part = self.part_to_compare(selection);
+        let part = self.archive_part_for_comparison(selection);
         let found = session
             .stop
             .cuts_short(diff::compare_and_record_surplus(

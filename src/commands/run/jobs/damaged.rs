@@ -25,7 +25,7 @@ pub(crate) struct DamagedJob {
 impl DamagedJob {
     /// Replaces the job's damaged state by one with which the job can be cancelled. If no such state can be made from
     /// the job's request, and the job has nothing to undo, deletes the job at once and returns `None`.
-    pub fn prepare_for_cancellation(session: &Session, id: &JobId) -> Result<Option<Self>> {
+    pub fn replace_state_or_delete_job(session: &Session, id: &JobId) -> Result<Option<Self>> {
         let folder = session.state.open_job(id)?;
         let owed = folder.obligations()?;
         session.warn(&format!(
@@ -42,7 +42,7 @@ impl DamagedJob {
             Error::new(Kind::Failed, "cannot encode the state of a job").with_cause(cause)
         })?;
         let damaged = session.state.read_about(id, STATE)?.unwrap_or_default();
-        folder.save(STATE, &text)?;
+        folder.save_file(STATE, &text)?;
         Ok(Some(DamagedJob {
             id: id.clone(),
             damaged,
@@ -50,8 +50,11 @@ impl DamagedJob {
     }
 
     /// Puts the damaged state back, so that nobody resumes a job whose cancellation has failed.
-    pub fn restore_damaged_state(self, session: &Session) -> Result<()> {
-        session.state.open_job(&self.id)?.save(STATE, &self.damaged)
+    pub fn put_damaged_state_back(self, session: &Session) -> Result<()> {
+        session
+            .state
+            .open_job(&self.id)?
+            .save_file(STATE, &self.damaged)
     }
 }
 
@@ -64,7 +67,7 @@ fn job_identity_from_request(session: &Session, id: &JobId) -> Option<Identity> 
         Work::Clear(all) if all.len() == 1 => {
             Some(clear::job_identity_of_clear(&all[0], ClearMethod::Auto))
         }
-        Work::Restore(all) => RestoreOperation::identity_for_archives(session, &all).ok(),
+        Work::Restore(all) => RestoreOperation::job_identity_for_archives(session, &all).ok(),
         _ => None,
     }
 }

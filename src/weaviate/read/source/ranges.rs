@@ -132,7 +132,7 @@ impl CollectionSource {
                 id: ObjectId::from_u128(id),
             }));
         }
-        Ok(Bounds::from_cuts(cuts))
+        Ok(Bounds::divide_all_keys_at(cuts))
     }
 
     /// The ids of a tenant with `count` objects, in order.

@@ -77,7 +77,7 @@ pub(super) async fn inspect_collection(
         ),
         Some(_) => None,
     };
-    lookup::warn_of_slow_counts(session, &client);
+    lookup::warn_if_counting_by_listing(session, &client);
     let aliases = match session.server_handle(&client).aliases(name).await {
         Ok(aliases) => {
             let sees = session.server_handle(&client).sees_aliases(name).await?;
@@ -88,7 +88,7 @@ pub(super) async fn inspect_collection(
         Err(error) => return Err(error),
     };
     let (active, inactive) = split_active_from_inactive(states.as_deref());
-    lookup::check_grpc_using_active_tenant(session, &client, name, &active).await?;
+    lookup::check_grpc_server_via_tenants(session, &client, name, &active).await?;
     let handle = CollectionHandle::new(session, &client, name, &found.definition);
     let mut marks = IdentityMarks::from_shard_names(now.shards);
     if marks.relies_on_witnesses() {

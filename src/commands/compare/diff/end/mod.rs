@@ -154,7 +154,7 @@ impl InspectedEnd {
     }
 
     /// True for a live collection and for an archive of elysiactl; false for a file that another program wrote.
-    pub fn is_live_or_own_archive(&self) -> bool {
+    pub fn is_live_or_elysiactl_archive(&self) -> bool {
         match &self.holds {
             EndContent::Live(_) => true,
             EndContent::Archived(archive) => archive.is_ours(),
@@ -162,7 +162,7 @@ impl InspectedEnd {
     }
 
     /// True for a file of another program that has only objects and no schema.
-    pub fn lacks_definition(&self) -> bool {
+    pub fn is_archive_without_schema(&self) -> bool {
         match &self.holds {
             EndContent::Live(_) => false,
             EndContent::Archived(archive) => archive
@@ -240,7 +240,7 @@ impl InspectedEnd {
     /// Makes a live end read the tenants that `presence` tracks in whatever state they are at each moment, and also new
     /// tenants that are active. The caller must check the collection's identity afterwards, and report the tenants that
     /// could not be read.
-    pub fn use_tenant_tracker(
+    pub fn adapt_to_tenant_changes(
         &mut self,
         presence: &Arc<TenantStateTracker>,
         folder: &Arc<JobFolder>,
@@ -309,11 +309,15 @@ impl InspectedEnd {
     /// Returns the ranges of keys in which this end and the `other` are compared in parallel. There are several ranges
     /// only if one end is an archive, whose table of contents shows where to cut, and the other is a collection, which
     /// can be read from any key.
-    pub fn parallel_key_ranges(&self, other: &InspectedEnd, tuning: &Tuning) -> Vec<Bounds> {
+    pub fn ranges_to_compare_concurrently(
+        &self,
+        other: &InspectedEnd,
+        tuning: &Tuning,
+    ) -> Vec<Bounds> {
         let spans = match (&self.holds, &other.holds) {
             (EndContent::Archived(archive), EndContent::Live(live))
             | (EndContent::Live(live), EndContent::Archived(archive))
-                if !live.activates_any_tenant() && live.moved.is_none() =>
+                if !live.has_tenants_needing_activation() && live.moved.is_none() =>
             {
                 frames_in_key_order(archive)
             }
@@ -334,7 +338,7 @@ impl InspectedEnd {
         listed: &ListedObjects,
     ) -> Result<Vec<Feed>> {
         let policy = session.context().policy;
-        let selection = self.selection_with_own_filters(&scope.selection);
+        let selection = self.selection_to_read(&scope.selection);
         match &self.holds {
             EndContent::Live(live) => {
                 let selection = Selection {
@@ -342,11 +346,12 @@ impl InspectedEnd {
                     properties: selection.properties.clone().filter(|_| !live.is_converted),
                     ..selection
                 };
-                let ranges = Vec::from_iter(ranges.iter().map(|it| live.key_range_on_server(it)));
+                let ranges =
+                    Vec::from_iter(ranges.iter().map(|it| live.range_with_original_tenant(it)));
                 let feeds = live
                     .open_sorted_feeds(scope, selection, &ranges, listed, &policy)
                     .await;
-                lookup::warn_of_slow_counts(session, &live.client);
+                lookup::warn_if_counting_by_listing(session, &live.client);
                 feeds
             }
             EndContent::Archived(archive)
@@ -403,7 +408,7 @@ impl InspectedEnd {
 
 impl Live {
     /// True if the comparison may have to activate tenants of this collection in order to read them.
-    fn activates_any_tenant(&self) -> bool {
+    fn has_tenants_needing_activation(&self) -> bool {
         self.presence
             .as_ref()
             .map_or(self.to_activate.is_some(), |it| {
@@ -413,9 +418,9 @@ impl Live {
 
     /// Translates a range of the comparison into the keys that the server has, if the tenant is compared under another
     /// name.
-    fn key_range_on_server(&self, range: &Bounds) -> Bounds {
+    fn range_with_original_tenant(&self, range: &Bounds) -> Bounds {
         match &self.moved {
-            Some(moved) => range.moved_to_tenant(&moved.from),
+            Some(moved) => range.same_ids_in_tenant(&moved.from),
             None => range.clone(),
         }
     }
@@ -441,7 +446,7 @@ impl Live {
         if let [range] = ranges {
             clamp_lanes_to_range(&mut of_tenants, range);
         }
-        let fields = Fields::whole_objects(!scope.selection.without_vectors);
+        let fields = Fields::properties_and_optional_vectors(!scope.selection.without_vectors);
         let source = self
             .handle
             .new_object_source(fields, all.clone())
@@ -458,13 +463,13 @@ impl Live {
         };
         let mut source = ActivatingSource::new(source, &self.handle, folder, &all, &inactive)
             .with_window_visitor(visitor.clone())
-            .with_read_counts(&listed.counts);
+            .with_earlier_read_counts(&listed.counts);
         if let Some(presence) = &self.presence {
             source = source
                 .with_tenant_tracker(presence)
                 .with_unreadable_tenant_handling(IfUnreadable::Ignore);
         }
-        let of_tenants = if self.activates_any_tenant() {
+        let of_tenants = if self.has_tenants_needing_activation() {
             Vec::new()
         } else {
             of_tenants

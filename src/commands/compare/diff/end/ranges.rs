@@ -105,7 +105,7 @@ pub(super) fn split_into_even_key_ranges(spans: &[Span<'_>], tuning: &Tuning) ->
             cuts.push(span.last.clone());
         }
     }
-    Bounds::from_cuts(cuts)
+    Bounds::divide_all_keys_at(cuts)
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use crate::model::Tenant;
 impl InspectedEnd {
     /// Returns texts that identify this end, and are equal in two attempts only if both read the same archives, or the
     /// same shards at the same address. A collection with tenants has no such shards, so the job must identify it.
-    pub fn identifying_strings(&self) -> Vec<String> {
+    pub fn identity_for_resume(&self) -> Vec<String> {
         match &self.holds {
             EndContent::Live(live) => {
                 [std::slice::from_ref(&self.title), &live.marks.shards[..]].concat()
@@ -22,13 +22,13 @@ impl InspectedEnd {
 
     /// True if the cursor after each page of this end is a key as the comparison sees it, so that even a page without
     /// objects shows how far the read has got. That holds for a live collection whose tenant is not renamed.
-    pub fn has_keys_as_page_cursors(&self) -> bool {
+    pub fn are_cursors_comparable_keys(&self) -> bool {
         matches!(&self.holds, EndContent::Live(live) if live.moved.is_none())
     }
 
     /// Adds one object that a live end has returned to the counts in `listed`. `shown` is the object's tenant as the
     /// comparison sees it, after any renaming. Does nothing for an archive.
-    pub fn count_listed_object(&self, listed: &mut ListedObjects, shown: &Tenant) {
+    pub fn increment_listed_count(&self, listed: &mut ListedObjects, shown: &Tenant) {
         if let EndContent::Live(live) = &self.holds {
             listed.increment_tenant_count(live.moved.as_ref().map_or(shown, |it| &it.from));
         }
@@ -37,7 +37,7 @@ impl InspectedEnd {
     /// Adds to `listed` what the pages of a live end have shown about its replicas.
     pub fn copy_replica_evidence_to(&self, listed: &mut ListedObjects) {
         if let EndContent::Live(live) = &self.holds {
-            listed.update_replica_evidence(&live.client, &live.name);
+            listed.copy_replica_evidence_from_client(&live.client, &live.name);
         }
     }
 
@@ -45,7 +45,7 @@ impl InspectedEnd {
     /// replicas covers the whole read. Does nothing for an archive.
     pub fn resume_replica_check(&self, listed: &ListedObjects) {
         if let EndContent::Live(live) = &self.holds {
-            listed.pass_evidence_to_client(&live.client, &live.name);
+            listed.set_replica_evidence_in_client(&live.client, &live.name);
         }
     }
 }

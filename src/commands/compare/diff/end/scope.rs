@@ -57,7 +57,7 @@ impl Scope {
             scope.narrow_to_archive_contents(seen, other);
         }
         for (seen, other) in [(one, two), (two, one)] {
-            scope.check_hidden_tenants(seen, other)?;
+            scope.refuse_possibly_hidden_tenants(seen, other)?;
         }
         let inactive = [
             scope.selected_inactive_tenants(one),
@@ -153,7 +153,11 @@ impl Scope {
 
     /// If the API key may not see all tenants at the end `seen`, notes that for the user. Fails if the `other` end then
     /// has a tenant that `seen` does not list, because that tenant may be hidden and not missing.
-    fn check_hidden_tenants(&mut self, seen: &InspectedEnd, other: &InspectedEnd) -> Result<()> {
+    fn refuse_possibly_hidden_tenants(
+        &mut self,
+        seen: &InspectedEnd,
+        other: &InspectedEnd,
+    ) -> Result<()> {
         if !seen.hides_tenants {
             return Ok(());
         }
@@ -180,7 +184,7 @@ impl Scope {
     /// Returns a note if no object was read from an archive that holds objects or left tenants out, because then
     /// nothing was compared. Returns `None` if the archive's table of contents says that the selected tenants are
     /// empty.
-    pub fn describe_archive_if_unread(
+    pub fn describe_wholly_uncompared_archive(
         &self,
         seen: &InspectedEnd,
         read: &EndTally,
@@ -286,11 +290,15 @@ mod tests {
         ] {
             let scope = scope_of(tenants);
             assert!(
-                scope.describe_archive_if_unread(&seen, &none).is_some(),
+                scope
+                    .describe_wholly_uncompared_archive(&seen, &none)
+                    .is_some(),
                 "{tenants:?}"
             );
             assert!(
-                scope.describe_archive_if_unread(&seen, &some).is_none(),
+                scope
+                    .describe_wholly_uncompared_archive(&seen, &some)
+                    .is_none(),
                 "{tenants:?}"
             );
         }
@@ -298,7 +306,7 @@ mod tests {
         let empty = InspectedEnd::from_archive(Archive::open(&path).unwrap());
         assert!(
             scope_of(None)
-                .describe_archive_if_unread(&empty, &none)
+                .describe_wholly_uncompared_archive(&empty, &none)
                 .is_none()
         );
     }

@@ -69,7 +69,7 @@ impl InspectedEnd {
 
     /// Returns what is read at this end: the tenants, properties and vectors of `scope`, with this end's own ids and
     /// filters.
-    pub(super) fn selection_with_own_filters(&self, scope: &Selection) -> Selection {
+    pub(super) fn selection_to_read(&self, scope: &Selection) -> Selection {
         Selection {
             ids: self.only.ids.clone(),
             filters: self.only.filters.clone(),

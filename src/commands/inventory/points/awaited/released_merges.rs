@@ -43,7 +43,7 @@ struct RecordedMerge {
 
 /// Returns the tenants that restores of release 0.1.4 have left missing, printing a merge command for them instead, and
 /// that no later job has restored. A job that cannot be read is ignored.
-pub(super) fn awaited_from_printed_merges(
+pub(super) fn tenants_left_by_legacy_restores(
     stock: &DestinationContents,
     jobs: &StateDir,
 ) -> Vec<AwaitedTenants> {
@@ -76,7 +76,7 @@ pub(super) fn awaited_from_printed_merges(
                     continue;
                 };
                 for later in later.clone() {
-                    let is_restored = restored_tenant_filter(jobs, later, target, path);
+                    let is_restored = predicate_for_restored_tenants(jobs, later, target, path);
                     merge.tenants.retain(|it| !is_restored(it));
                 }
                 let tenants =
@@ -111,7 +111,7 @@ fn read_recorded_restores(jobs: &StateDir, job: &State) -> Vec<RecordedRestore> 
 }
 
 /// A predicate that is true for the tenants of `holder` that this job has restored into `target`.
-fn restored_tenant_filter<'a>(
+fn predicate_for_restored_tenants<'a>(
     jobs: &StateDir,
     job: &'a State,
     target: &str,
