@@ -42,7 +42,7 @@ pub async fn demo(objects: usize, folder: &Path, say: &(dyn Fn(&str) + Sync)) ->
         kill: Arc::default(),
     };
     let kill = stage.kill.clone();
-    sandbox.on_request(move |request| kill.kill_child_on_nth_request(request));
+    sandbox.on_request(move |request| kill.kill_on_nth_request(request));
     say(&format!(
         "sandbox at {} with {} objects of {DIMENSIONS} dimensions in `{COLLECTION}`",
         sandbox.url(),
@@ -104,7 +104,7 @@ struct PendingKill {
 
 impl KillAtRequest {
     /// Counts a request that has the awaited method and path, and kills the child process at the awaited number.
-    fn kill_child_on_nth_request(&self, request: &RequestInfo) {
+    fn kill_on_nth_request(&self, request: &RequestInfo) {
         let mut pending = self.0.lock();
         let Some(waiting) = pending.as_mut() else {
             return;

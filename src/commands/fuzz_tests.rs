@@ -33,12 +33,9 @@ fn reshape(input: &[u8]) -> bool {
         replication_factor: Some(2),
         shards: Some(3),
     };
-    let patched = reshape(patch).apply_user_changes_to_schema(known).is_ok();
-    let changed = Definition::parse(text).is_ok_and(|definition| {
-        reshape(None)
-            .apply_user_changes_to_schema(definition)
-            .is_ok()
-    });
+    let patched = reshape(patch).apply_user_changes(known).is_ok();
+    let changed = Definition::parse(text)
+        .is_ok_and(|definition| reshape(None).apply_user_changes(definition).is_ok());
     patched | changed
 }
 

@@ -30,8 +30,8 @@ pub(crate) mod session;
 mod status;
 
 pub(crate) use access::AccessDifferences;
-pub(crate) use access::alone::{SavedAccess, restore_only_roles_and_users};
-pub(crate) use access::losses::command_to_add_omitted_access;
+pub(crate) use access::alone::{SavedAccess, restore_access_only};
+pub(crate) use access::losses::command_adding_omitted_access;
 pub(crate) use backup::{check_destination_not_vanished, mark_as_backup_destination};
 pub use backup::{kept_after, put_beside_archive};
 pub(crate) use check::{CheckReport, check_indexes};
@@ -52,14 +52,13 @@ pub use compare::verify::archive::{reseal, salvage, verify};
 pub use demo::demo;
 pub(crate) use driver::checkpoint::{fetch_checkpoint_logs, set_checkpoint_encryption_key};
 pub(crate) use driver::partitioned::{
-    delete_checkpoint_logs_without_jobs, list_logs_of_partitioned_jobs, sum_up_share_progress,
-    whole_job_log_name,
+    delete_jobless_logs, list_partitioned_job_logs, sum_up_share_progress, whole_job_log_name,
 };
 pub(crate) use driver::starting_over_message;
 pub(crate) use inventory::{
     ArchiveChoice, ArchiveFate, CheckedCollection, CheckedScope, ChosenArchives, ListedRun,
     WantedState, check_freshness_of_collections, choose_archives, format_to_minute, list_drills,
-    list_runs, plan_prune_of_deleted_collections, quoted, substitute_user_chosen_archives,
+    list_runs, plan_deleted_collections_prune, quoted, substitute_user_chosen_archives,
 };
 pub use inventory::{
     Archived, Fate, Freshness, Listing, PrunePlan, PruneRequest, PrunedArchives, Scope, Status,
@@ -67,7 +66,7 @@ pub use inventory::{
     prune, show_archive,
 };
 pub(crate) use inventory::{
-    accept_losses, plan_removal_of_one_archive, read_archive_details, read_archive_outline, rekey,
+    accept_losses, plan_single_archive_removal, read_archive_details, read_archive_outline, rekey,
 };
 pub use live::health::health;
 pub use live::identity::state_with_source_as_target as state_at_source;
@@ -92,7 +91,7 @@ pub(crate) use restore::{any_job_awaits_other_archive, apply_use_archive_flag};
 pub(crate) use run::jobs::damaged::DamagedJob;
 pub(crate) use run::jobs::{
     JobOrRun, cancel_and_undo_job, cancel_run, describe_run, options_to_resend_rejects,
-    run_id_of_job, run_id_of_partitioned_job, status_of_run,
+    partitioned_run_id, run_id_of_job, status_of_run,
 };
 pub use run::jobs::{Pruned, describe_job, find_job, list_jobs, prune_jobs, state_of_job, status};
 pub(crate) use run::recorded_request::{Endpoint, RecordedCommand, check_resumable};

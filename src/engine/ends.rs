@@ -54,7 +54,7 @@ impl Ends {
     }
 
     /// Sets the collections whose lanes begin only when all other lanes have ended.
-    pub(crate) fn with_collections_to_run_last(self, last: Vec<Member>) -> Self {
+    pub(crate) fn with_last_collections(self, last: Vec<Member>) -> Self {
         Ends { last, ..self }
     }
 
@@ -83,7 +83,7 @@ impl Ends {
     }
 
     /// Moves the objects of the job's unfinished lanes. The lanes of the collections that were passed to
-    /// [`Ends::with_collections_to_run_last`] are left to a later call while any other lane is unfinished. With
+    /// [`Ends::with_last_collections`] are left to a later call while any other lane is unfinished. With
     /// `commits_early`, the first batches of each lane are short.
     pub(super) fn run_lanes<'a>(
         &'a self,

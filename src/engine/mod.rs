@@ -35,7 +35,7 @@ pub(crate) use page_size::SourceMemoryNeeds;
 pub use page_size::{usual_batch, usual_page};
 pub(crate) use rate::{Amount, Permit, RateLimiter};
 pub use run::run;
-pub(crate) use run::run_whole_job_or_share;
+pub(crate) use run::run_job_or_share;
 pub use stop::Stop;
 pub use threads::threads;
 pub use verb::{Learned, Stage, Verb};

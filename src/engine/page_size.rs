@@ -44,12 +44,11 @@ const SMALL_PAGE_BYTES: usize = 128 << 10;
 
 /// Returns the most bytes that all pages in memory may have together, under the `--max-memory` in `tuning`.
 pub(super) fn max_bytes_in_flight(tuning: &Tuning) -> usize {
-    BYTES_IN_FLIGHT.min((tuning.max_memory / 4) as usize)
-        + bytes_above_default_memory_limit(tuning) / 4
+    BYTES_IN_FLIGHT.min((tuning.max_memory / 4) as usize) + memory_limit_above_default(tuning) / 4
 }
 
 /// Returns the number of bytes by which `--max-memory` exceeds its default, or 0.
-fn bytes_above_default_memory_limit(tuning: &Tuning) -> usize {
+fn memory_limit_above_default(tuning: &Tuning) -> usize {
     tuning
         .max_memory
         .saturating_sub(Tuning::default().max_memory) as usize
@@ -130,7 +129,7 @@ impl PageSize {
         let pages = workers.max(1) * (footprint + ahead - 1);
         let bytes = max_bytes_in_flight(tuning).min(BYTES_IN_FLIGHT) / pages;
         let bytes = bytes.clamp(64 << 10, PAGE_BYTES)
-            + bytes_above_default_memory_limit(tuning)
+            + memory_limit_above_default(tuning)
                 / (workers.max(1) * (MOST_PAGES_PER_LANE + ahead - 1));
         let bytes = if tuning.batch_size.is_some() {
             bytes
@@ -210,12 +209,12 @@ impl PageSize {
     pub fn next_page_budget(&self) -> Budget {
         let max_objects = u32::try_from(self.portion.most()).unwrap_or(u32::MAX);
         Budget {
-            is_bounded: self.is_limited_by_time_outs(),
+            is_bounded: self.is_limited_by_timeouts(),
             ..Budget::of(self.objects.min(max_objects).min(self.writable), self.bytes)
         }
     }
 
-    fn is_limited_by_time_outs(&self) -> bool {
+    fn is_limited_by_timeouts(&self) -> bool {
         self.portion.is_below(self.max_objects as usize)
     }
 
@@ -274,7 +273,7 @@ impl PageSize {
         self.objects = timely.min(self.objects as usize).max(1) as u32;
         // A page that is requested ahead does not show how long it takes. So no page is requested ahead while time-outs
         // limit the size.
-        self.is_settled = self.objects == wanted && !self.is_limited_by_time_outs();
+        self.is_settled = self.objects == wanted && !self.is_limited_by_timeouts();
     }
 
     /// The expected size of the next page in bytes; 0 before the first page.

@@ -22,7 +22,7 @@ pub async fn run<V: Verb>(
     opened: Opened,
     context: &Context,
 ) -> Result<Summary> {
-    let summary = run_whole_job_or_share(verb, (folder, opened), context, None, 0).await?;
+    let summary = run_job_or_share(verb, (folder, opened), context, None, 0).await?;
     summary.ok_or_else(|| Error::new(Kind::Failed, "the job has not reached its end"))
 }
 
@@ -32,7 +32,7 @@ type LaneFilter<'a> = &'a (dyn Fn(LaneId) -> bool + Sync);
 /// Runs a job like [`run`], or one share of a partitioned job. With `own`, this process works only on the chosen lanes
 /// of the objects pass and splits none of them. It returns `None` instead of a summary when those lanes are finished.
 /// `resumes` is the number of times that the job was resumed, including this attempt.
-pub(crate) async fn run_whole_job_or_share<V: Verb>(
+pub(crate) async fn run_job_or_share<V: Verb>(
     verb: &V,
     (folder, opened): (Arc<JobFolder>, Opened),
     context: &Context,

@@ -225,10 +225,10 @@ impl<S: Source, K: Sink> PassState<S, K> {
     pub fn store_learned_page_size(&self, size: &PageSize) {
         size.clone_into(&mut self.size.lock());
         self.fit_workers_to_memory(size);
-        self.emit_load_event_if_due(size);
+        self.emit_load_if_due(size);
     }
 
-    fn emit_load_event_if_due(&self, size: &PageSize) {
+    fn emit_load_if_due(&self, size: &PageSize) {
         let mut reported = self.load_reported.lock();
         if reported.is_some_and(|time| time.elapsed() < LOAD_EVERY) {
             return;

@@ -245,10 +245,10 @@ async fn record_intent_and_write<S: Source, K: Sink>(
             seq: lane.seq,
         });
     }
-    write_batch_and_submit_receipt(shared, lane, batch, gathered).await
+    write_and_submit_receipt(shared, lane, batch, gathered).await
 }
 
-async fn write_batch_and_submit_receipt<S: Source, K: Sink>(
+async fn write_and_submit_receipt<S: Source, K: Sink>(
     shared: &PassState<S, K>,
     lane: &mut Lane,
     batch: &mut K::Batch,
@@ -340,7 +340,7 @@ fn write_in_pieces<'a, S: Source, K: Sink>(
             BatchInProgress::starting_at(lane.cursor.clone()),
         );
         loop {
-            write_batch_and_submit_receipt(shared, lane, &mut batch, gathered)
+            write_and_submit_receipt(shared, lane, &mut batch, gathered)
                 .await?
                 .wait_until_durable()
                 .await?;
@@ -356,7 +356,7 @@ fn write_in_pieces<'a, S: Source, K: Sink>(
             match shared.sink.piece(whole)? {
                 Some(next) => piece = next,
                 None => {
-                    return write_batch_and_submit_receipt(
+                    return write_and_submit_receipt(
                         shared,
                         lane,
                         &mut batch,
@@ -399,6 +399,6 @@ async fn repeat_intended_batch<S: Source, K: Sink>(
             Restart::start_over().preceded_by("the source was changed between the attempts; "),
         ));
     }
-    let applied = write_batch_and_submit_receipt(shared, lane, &mut batch, gathered).await?;
+    let applied = write_and_submit_receipt(shared, lane, &mut batch, gathered).await?;
     applied.wait_until_durable().await
 }

@@ -113,13 +113,13 @@ impl JobFolder {
         let state = self.state()?;
         let opened = self.open_checked_journal(&state);
         opened.map_err(|error| match error.kind() {
-            Kind::JournalDamaged => with_hint_for_lost_journal(error, &state),
+            Kind::JournalDamaged => with_lost_journal_hint(error, &state),
             _ => error,
         })
     }
 
     /// True if the journal has the records of the first release, which [`JobFolder::open_store`] refuses.
-    pub(crate) fn has_journal_of_first_release(&self) -> bool {
+    pub(crate) fn has_first_release_journal(&self) -> bool {
         self.open_store().is_err_and(|error| {
             std::error::Error::source(&error).is_some_and(|cause| cause.is::<FirstRelease>())
         })
@@ -185,7 +185,7 @@ impl JobFolder {
     /// Reads, changes and replaces `state.json`, and returns the new content. Durable on return; concurrent callers
     /// wait.
     pub fn update_state(&self, change: impl FnOnce(&mut State)) -> Result<State> {
-        self.update_state_with_write_function(change, |path, bytes| {
+        self.update_state_with_writer(change, |path, bytes| {
             self.write_and_notify_checkpoint(path, bytes)
         })
     }
@@ -193,11 +193,11 @@ impl JobFolder {
     /// Changes `state.json` like [`JobFolder::update_state`], but a crash may bring back the previous state. Use it
     /// only for values that the journal holds, too.
     pub fn note_state(&self, change: impl FnOnce(&mut State)) -> Result<State> {
-        self.update_state_with_write_function(change, durable::write_without_folder_sync)
+        self.update_state_with_writer(change, durable::write_without_folder_sync)
     }
 
     /// Reads `state.json`, applies `change`, stores the result by calling `write`, and returns the new state.
-    fn update_state_with_write_function(
+    fn update_state_with_writer(
         &self,
         change: impl FnOnce(&mut State),
         write: impl FnOnce(&Path, &[u8]) -> Result<()>,
@@ -300,16 +300,12 @@ impl JobFolder {
     }
 
     fn write_and_notify_checkpoint(&self, path: &Path, bytes: &[u8]) -> Result<()> {
-        self.stream_file_and_notify_checkpoint(path, &|file| file.write_all(bytes))
+        self.stream_file_and_notify(path, &|file| file.write_all(bytes))
     }
 
     /// Replaces the job's file at `path` with what `content` writes, and reports the change to the checkpoint. While
     /// the job is being created, its folder is not synced and nothing is reported.
-    fn stream_file_and_notify_checkpoint(
-        &self,
-        path: &Path,
-        content: durable::Content<'_>,
-    ) -> Result<()> {
+    fn stream_file_and_notify(&self, path: &Path, content: durable::Content<'_>) -> Result<()> {
         let written = if self.is_hidden {
             durable::stream_without_folder_sync(path, content)
         } else {
@@ -357,7 +353,7 @@ impl JobFolder {
     /// Writes `report.json` with what `content` writes, which may be too much to hold in memory.
     pub(crate) fn stream_report(&self, content: durable::Content<'_>) -> Result<()> {
         let _writing = self.lock_for_writing();
-        self.stream_file_and_notify_checkpoint(&self.file_path("report.json"), content)
+        self.stream_file_and_notify(&self.file_path("report.json"), content)
     }
 
     /// The content of `report.json`, if it was written.
@@ -512,7 +508,7 @@ fn check_journal_exists(is_there: bool, state: &State) -> Result<()> {
 }
 
 /// Adds to an error how the user can continue after the journal was lost.
-fn with_hint_for_lost_journal(error: Error, state: &State) -> Error {
+fn with_lost_journal_hint(error: Error, state: &State) -> Error {
     match state.spec.identity.kind {
         JobKind::Backup => error.with_hint("start the backup over with `--restart`"),
         JobKind::Restore | JobKind::Copy => {

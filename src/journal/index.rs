@@ -166,7 +166,7 @@ impl Index {
 
     /// Returns the ids of the indexed folders that have this search term, newest first. Terms are compared by their
     /// hashes, so the result may rarely include another folder.
-    pub fn finished_ids_with_search_term(&self, term: &str) -> Result<Vec<JobId>> {
+    pub fn finished_ids_with_term(&self, term: &str) -> Result<Vec<JobId>> {
         let (known, term) = (self.known.lock(), short_hash(term));
         let lines = known.iter().flat_map(|it| &it.settled);
         let lines = lines.filter(|(_, line)| line.settled.terms.contains(&term));

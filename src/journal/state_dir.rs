@@ -270,7 +270,7 @@ impl StateDir {
     /// must filter it.
     pub(crate) fn candidate_jobs_for_run(&self, run: &JobId) -> Result<Vec<Listed>> {
         let mut jobs = self.jobs_with_work_left()?;
-        let mut ids = self.job_index.finished_ids_with_search_term(run.as_str())?;
+        let mut ids = self.job_index.finished_ids_with_term(run.as_str())?;
         // Another thread may have indexed a job just now, which would then be listed twice.
         ids.retain(|id| jobs.iter().all(|job| job.id != *id));
         jobs.extend(ids.iter().filter_map(|id| self.job(id)));
@@ -285,9 +285,7 @@ impl StateDir {
                 .filter(|it| it.is_done && it.spec.identity == *identity)
         };
         let unsettled = self.jobs_with_work_left()?.into_iter().filter_map(wanted);
-        let ids = self
-            .job_index
-            .finished_ids_with_search_term(&identity.key())?;
+        let ids = self.job_index.finished_ids_with_term(&identity.key())?;
         let settled = ids.iter().find_map(|id| wanted(self.job(id)?));
         Ok(unsettled
             .chain(settled)
@@ -298,9 +296,7 @@ impl StateDir {
     /// and may have others, so the caller must filter it.
     pub(crate) fn candidate_jobs_for_identity(&self, identity: &Identity) -> Result<Vec<Listed>> {
         let mut jobs = self.jobs_with_work_left()?;
-        let ids = self
-            .job_index
-            .finished_ids_with_search_term(&identity.key())?;
+        let ids = self.job_index.finished_ids_with_term(&identity.key())?;
         jobs.extend(ids.iter().take(NEWEST).filter_map(|id| self.job(id)));
         Ok(sort_oldest_first(jobs))
     }

@@ -301,7 +301,7 @@ mod tests {
         let mut history = History::default();
         history.add_warning(HOSTILE);
         let fields = [(HOSTILE.to_owned(), HOSTILE.to_owned())];
-        ShownPlan::append_to_list_unless_full(&mut history.plans, HOSTILE, &fields);
+        ShownPlan::append_unless_full(&mut history.plans, HOSTILE, &fields);
         history.with_attempt_added(&run).with_attempt_added(&run)
     }
 

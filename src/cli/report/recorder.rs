@@ -183,7 +183,7 @@ impl Recorder {
         self.news.extend(slot.attempt(now).recovery(now));
         match event {
             Event::Planned(plan) => {
-                ShownPlan::append_to_list_unless_full(&mut slot.plans, &plan.title, &plan.fields)
+                ShownPlan::append_unless_full(&mut slot.plans, &plan.title, &plan.fields)
             }
             Event::Started { job, kept, .. } => {
                 let plans = std::mem::take(&mut slot.plans);

@@ -70,7 +70,7 @@ pub(super) async fn restore_of_omitted(
 ) -> Result<Option<PrintedCommand>> {
     let (session, keys) = (session.clone(), args.access.new_keys_to.clone());
     run_on_blocking_thread(move || {
-        commands::command_to_add_omitted_access(&session, &archives, keys.as_deref())
+        commands::command_adding_omitted_access(&session, &archives, keys.as_deref())
     })
     .await
 }
@@ -94,7 +94,7 @@ pub(super) async fn restore_if_alone(run: &Run, args: &RestoreArgs) -> Result<Op
     };
     let ends = Connections::to(run.connect(Purpose::Write)?);
     let (session, servers) = (run.session(&args.job.tuning, &args.resume)?, ends.servers());
-    let restore = commands::restore_only_roles_and_users(&session, &servers.main, saved, &options);
+    let restore = commands::restore_access_only(&session, &servers.main, saved, &options);
     let mut done = Done::default();
     if Box::pin(restore).await? != Verdict::Complete {
         done.code = ExitCode::INCOMPLETE;

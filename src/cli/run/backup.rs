@@ -201,7 +201,7 @@ fn prune_jobs(run: &Run, older_than: Duration) -> Result<()> {
     let state = run.jobs()?;
     commands::prune_jobs(&state, older_than, false)?;
     if let Some(checkpoint) = state.checkpoint() {
-        commands::delete_checkpoint_logs_without_jobs(checkpoint)?;
+        commands::delete_jobless_logs(checkpoint)?;
     }
     Ok(())
 }

@@ -431,7 +431,7 @@ async fn remove(run: &Run, args: &BackupsRmArgs) -> Result<Done> {
     };
     let (own, asked, id) = (session.clone(), request.clone(), args.id.clone());
     let plan = run_on_blocking_thread(move || {
-        commands::plan_removal_of_one_archive(&own, &asked, &id, Timestamp::now())
+        commands::plan_single_archive_removal(&own, &asked, &id, Timestamp::now())
     })
     .await?;
     if args.deletion.dry_run {
@@ -492,7 +492,7 @@ async fn accept_losses(run: &Run, args: &BackupsPruneArgs) -> Result<Done> {
 async fn planned(session: &Session, request: &PruneRequest, retire: bool) -> Result<PrunePlan> {
     let (session, request) = (session.clone(), request.clone());
     let plan = if retire {
-        commands::plan_prune_of_deleted_collections
+        commands::plan_deleted_collections_prune
     } else {
         commands::plan_prune
     };

@@ -77,7 +77,7 @@ impl JobPlace {
         };
         let logs = [
             checkpoint.list_unpartitioned_logs()?,
-            commands::list_logs_of_partitioned_jobs(checkpoint)?,
+            commands::list_partitioned_job_logs(checkpoint)?,
         ];
         let mut unreadable = commands::fetch_checkpoint_logs(checkpoint, &logs.concat())?;
         let is_missing = |id: &String| {

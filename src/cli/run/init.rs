@@ -127,7 +127,7 @@ async fn try_backup(
 ) -> Result<(BackupTrial, bool)> {
     let (session, mut trial) = (run.looking_session()?, BackupTrial::default());
     trial
-        .check_connection_and_key_permissions(&session, connection(run, settings))
+        .check_connection_and_permissions(&session, connection(run, settings))
         .await;
     let gone = check_destination_not_vanished(&session.state, place).err();
     let starts_over =

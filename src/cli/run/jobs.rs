@@ -144,7 +144,7 @@ fn row(jobs: &StateDir, listed: &Listed) -> Vec<String> {
         let done = state.tally.accepted + state.tally.rejected;
         row[1] = state.spec.identity.noun_for_messages();
         row[2] = state.collection().to_owned();
-        row[2].extend(commands::run_id_of_partitioned_job(state).map(|id| format!(" ({id})")));
+        row[2].extend(commands::partitioned_run_id(state).map(|id| format!(" ({id})")));
         row[4] = match state.total {
             Some(total) if !state.is_done => {
                 format!("{}/{}", grouped(done), grouped(total))
@@ -198,7 +198,7 @@ pub(super) fn members(listed: &Listed) -> Value {
                 "exit_code": state.last_exit_code(),
                 "started": state.started,
                 "run": commands::run_id_of_job(state),
-                "run_id": commands::run_id_of_partitioned_job(state),
+                "run_id": commands::partitioned_run_id(state),
             })
         }
     }
@@ -422,7 +422,7 @@ async fn cancel_damaged_job(
             Error::new(Kind::JournalDamaged, message).with_hint("leave --remove-target out")
         );
     }
-    let Some(damaged) = commands::DamagedJob::replace_state_or_delete_job(session, id)? else {
+    let Some(damaged) = commands::DamagedJob::replace_state_or_delete(session, id)? else {
         return Ok(());
     };
     let cancelled = cancel_job(run, session, args, id).await;
@@ -460,7 +460,7 @@ fn prune(run: &Run, args: &JobsPruneArgs) -> Result<Done> {
     let state = run.jobs()?;
     let pruned = commands::prune_jobs(&state, args.older_than, args.dry_run)?;
     if let Some(checkpoint) = state.checkpoint().filter(|_| !args.dry_run) {
-        commands::delete_checkpoint_logs_without_jobs(checkpoint)?;
+        commands::delete_jobless_logs(checkpoint)?;
     }
     let word = if args.dry_run {
         "would be deleted"

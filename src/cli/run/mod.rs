@@ -222,7 +222,7 @@ fn run_line(
             .flat_map(|_| state.jobs().unwrap_or_default());
         let owing = jobs.filter(|it| state.obligations_of(&it.id).is_ok_and(|it| !it.is_empty()));
         let files = rejects.iter().chain(&reports).map(Into::into);
-        checkpoint.keep_scratch_dir_for_files(files.chain(owing.map(|it| state.folder(&it.id))));
+        checkpoint.keep_scratch_if_containing(files.chain(owing.map(|it| state.folder(&it.id))));
     }
     monitor.finish((code, done.is_step), &screen);
     code

@@ -92,7 +92,7 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
         same_selection::hand_over_to_restart(&session, &earlier, &chosen)?;
     }
     let mut opened = requests_for(run, &session, &ends, args, &chosen)?;
-    Box::pin(opened.match_tenant_patterns_to_archives(&session, is_continued)).await?;
+    Box::pin(opened.match_tenant_patterns(&session, is_continued)).await?;
     let server = &ends.servers().main;
     opened.leave_out_dependents(&session, server).await?;
     if is_continued {

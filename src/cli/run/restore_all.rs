@@ -41,7 +41,7 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
     let (mut requests, mut left_out) = (Vec::new(), Vec::new());
     if !chosen.paths.is_empty() {
         let mut opened = requests_for(run, &session, &ends, args, &chosen)?;
-        Box::pin(opened.match_tenant_patterns_to_archives(&session, earlier.is_some())).await?;
+        Box::pin(opened.match_tenant_patterns(&session, earlier.is_some())).await?;
         OpenedArchives { requests, left_out } = opened;
     }
     run.warn_of_omitted_access(&session, args, &requests)
@@ -53,7 +53,7 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
     if let Some(earlier) = earlier {
         for (request, recorded) in requests.iter_mut().zip(&earlier.options) {
             if recorded.fills {
-                request.enable_merge_into_empty_collection();
+                request.enable_merge_into_empty();
             }
         }
         left_out.extend(earlier.left_out);
@@ -189,7 +189,7 @@ async fn triage(
                 run.screen.event(&Event::Note(&format!(
                     "`{name}` exists and is empty; the archive is restored into it"
                 )));
-                request.enable_merge_into_empty_collection();
+                request.enable_merge_into_empty();
                 kept.push(request);
             }
             Triage::Done(earlier) => {

@@ -163,7 +163,7 @@ pub(super) fn name_other_backups(run: &Run, address: &str, failed_at: Option<&st
         let identity = &job.spec.identity;
         let is_left = identity.kind == JobKind::Backup
             && failed_at != Some(identity.target.as_str())
-            && commands::run_id_of_partitioned_job(&job).is_none()
+            && commands::partitioned_run_id(&job).is_none()
             && check_resumable(&job).is_ok()
             && jobs.job(&job.job).is_some_and(|it| !it.is_running);
         if is_left {

@@ -29,7 +29,7 @@ pub(crate) struct SavedAccess {
 }
 
 /// Adds those of the `saved` roles, users and assignments that `target` lacks. A dry run only shows the plan.
-pub(crate) async fn restore_only_roles_and_users(
+pub(crate) async fn restore_access_only(
     session: &Session,
     target: &Server,
     saved: SavedAccess,
@@ -45,7 +45,7 @@ pub(crate) async fn restore_only_roles_and_users(
         .add_missing_items_once()
         .await
         .map_err(|it| transfer.mention_additions_in_error(it))?;
-    if transfer.warn_if_items_not_added() {
+    if transfer.warn_of_failed_additions() {
         return Ok(Verdict::Incomplete);
     }
     Ok(Verdict::Complete)

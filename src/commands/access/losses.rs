@@ -65,7 +65,7 @@ pub(in crate::commands) fn access_restore_command(
 /// The command that adds the roles and users which a restore of these `archives` without `--with-access` leaves out;
 /// `None` if their backup has none. `new_keys_to` is the file for new keys, if the user has named one. Does blocking
 /// I/O.
-pub(crate) fn command_to_add_omitted_access(
+pub(crate) fn command_adding_omitted_access(
     session: &Session,
     archives: &[Archive],
     new_keys_to: Option<&Path>,

@@ -85,8 +85,8 @@ impl AccessDifferences {
     /// Reads and compares the roles, users and assignments of the two ends of a diff. Permissions on the collection of
     /// the first end are compared with those on the collection of the second.
     pub async fn read_and_compare(session: &Session, request: &DiffRequest) -> Result<Self> {
-        let (mut one, old) = read_rules_of_diff_end(session, &request.one).await?;
-        let (mut two, new) = read_rules_of_diff_end(session, &request.two).await?;
+        let (mut one, old) = read_diff_end_rules(session, &request.one).await?;
+        let (mut two, new) = read_diff_end_rules(session, &request.two).await?;
         if old != new {
             one.leave_out(&new);
             two.leave_out(&old);
@@ -115,7 +115,7 @@ impl AccessDifferences {
 
 /// Reads the roles and users of one end of a diff, from its server or from beside its archive. Also returns the name of
 /// that end's collection.
-async fn read_rules_of_diff_end(
+async fn read_diff_end_rules(
     session: &Session,
     end: &End,
 ) -> Result<(AccessRules, CollectionName)> {
@@ -127,8 +127,7 @@ async fn read_rules_of_diff_end(
         }
         End::Archive(path) => {
             let archive = Archive::open_by(path, &session.context().policy)?;
-            let rules =
-                stored::read_rules_of_newest_archive(session, std::slice::from_ref(&archive))?;
+            let rules = stored::read_newest_archive_rules(session, std::slice::from_ref(&archive))?;
             Ok((rules, archive.header().collection.clone()))
         }
     }

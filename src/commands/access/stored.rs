@@ -60,7 +60,7 @@ pub(in crate::commands) fn write_rules_of_run(
 
 /// Reads the roles and users that belong to the newest of the `archives`: those of its run, or else of the last run
 /// before it that has any.
-pub(super) fn read_rules_of_newest_archive(
+pub(super) fn read_newest_archive_rules(
     session: &Session,
     archives: &[Archive],
 ) -> Result<AccessRules> {
@@ -96,7 +96,7 @@ pub(super) fn newest_archive(archives: &[Archive]) -> Result<&Archive> {
     newest.ok_or_else(|| Error::new(Kind::Usage, "no archive was named"))
 }
 
-/// The run whose roles and users [`read_rules_of_newest_archive`] takes for these archives, if there is one.
+/// The run whose roles and users [`read_newest_archive_rules`] takes for these archives, if there is one.
 pub(super) fn find_run_with_rules(
     session: &Session,
     archives: &[Archive],

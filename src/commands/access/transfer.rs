@@ -65,7 +65,7 @@ impl<'a> Transfer<'a> {
                     renames.extend(it.name.clone().map(|new| (old.clone(), new)));
                     archives.push(archive);
                 }
-                stored::read_rules_of_newest_archive(session, &archives)?
+                stored::read_newest_archive_rules(session, &archives)?
             }
             Work::Copy(all) => {
                 let names = all.iter();
@@ -169,7 +169,7 @@ impl<'a> Transfer<'a> {
             _ => None,
         });
         if let Some(keys) = &keys {
-            self.check_users_can_be_created(&users.collect::<Vec<_>>(), keys)
+            self.check_users_creatable(&users.collect::<Vec<_>>(), keys)
                 .await?;
         }
         let actions: BTreeSet<&str> = items
@@ -194,7 +194,7 @@ impl<'a> Transfer<'a> {
 
     /// Fails if the `users` cannot be created: the server has no database users, or the file `keys` already has a key
     /// for one of them.
-    async fn check_users_can_be_created(&self, users: &[&str], keys: &KeyFile) -> Result<()> {
+    async fn check_users_creatable(&self, users: &[&str], keys: &KeyFile) -> Result<()> {
         let (address, server) = (
             self.client.address(),
             self.session.server_handle(&self.client),
@@ -368,7 +368,7 @@ impl<'a> Transfer<'a> {
     }
 
     /// Returns true, and warns, if a role, a user or an assignment could not be added.
-    pub(super) fn warn_if_items_not_added(&self) -> bool {
+    pub(super) fn warn_of_failed_additions(&self) -> bool {
         let is_incomplete = self.is_incomplete.load(Ordering::Relaxed);
         if is_incomplete {
             self.session.warn(INCOMPLETE);
@@ -378,7 +378,7 @@ impl<'a> Transfer<'a> {
 
     /// Marks the `outcome` of the job as incomplete if a role, a user or an assignment could not be added.
     pub fn mark_outcome_if_incomplete(&self, outcome: &mut Outcome) {
-        if self.warn_if_items_not_added() {
+        if self.warn_of_failed_additions() {
             outcome.notes.push(INCOMPLETE.to_owned());
             outcome.exit_code = outcome.exit_code.max(Verdict::Incomplete.exit_code());
         }

@@ -14,7 +14,7 @@ pub(in crate::commands) struct WithAccess<'a, V> {
 
 impl<V: Verb> WithAccess<'_, V> {
     /// Adds the missing roles, users and assignments to the target, if the job has `--with-access`.
-    async fn add_missing_roles_and_users(&self) -> Result<()> {
+    async fn add_missing_access(&self) -> Result<()> {
         match self.access {
             Some(access) => access.add_missing_items_once().await,
             None => Ok(()),
@@ -51,14 +51,14 @@ impl<V: Verb> Verb for WithAccess<'_, V> {
         // too.
         let is_it = |other: &V::Stage| other.name() == stage.name();
         if !self.before(&facts)?.iter().any(is_it) {
-            self.add_missing_roles_and_users().await?;
+            self.add_missing_access().await?;
         }
         erased(self.verb.run(stage, job, facts)).await
     }
 
     async fn ends(&self, pass: Pass, job: &Job, facts: &V::Facts) -> Result<Ends> {
         let ends = Box::pin(self.verb.ends(pass, job, facts)).await?;
-        self.add_missing_roles_and_users().await.map(|()| ends)
+        self.add_missing_access().await.map(|()| ends)
     }
 
     async fn make_room(&self, job: &Job, facts: &V::Facts) -> Result<bool> {

@@ -108,7 +108,7 @@ impl Lineage {
                     .pop()
                 {
                     Some((name, _)) => Err(format!("the base `{name}` is in cold storage")),
-                    None => base_from_archive_if_usable(storage, base, origin)?,
+                    None => try_open_as_base(storage, base, origin)?,
                 },
                 Err(why) => Err(why),
             };
@@ -324,7 +324,7 @@ fn find_latest_base<'a>(
 
 /// Opens the `archived` backup and returns it as the base of a differential. The inner error is the reason why it
 /// cannot be the base.
-fn base_from_archive_if_usable(
+fn try_open_as_base(
     storage: &Arc<dyn Storage>,
     archived: &Archived,
     origin: &BaseRequirements<'_>,

@@ -12,13 +12,13 @@ use std::time::Duration;
 
 use crate::commands::backup::job::Backup;
 use crate::commands::backup::{BackupOptions, BlockedUntil};
-use crate::commands::live::assurance::check_complete_read_is_provable;
+use crate::commands::live::assurance::check_completeness_provable;
 use crate::commands::live::obligations;
 use crate::commands::live::obligations::blocked_writes::WriteBlock;
 use crate::commands::live::source::InspectedSource;
 use crate::commands::session::Session;
 use crate::commands::session::estimate::{
-    add_write_block_estimate, check_write_block_within_limit, estimate_read_time,
+    add_write_block_estimate, check_write_block_limit, estimate_read_time,
 };
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
@@ -109,7 +109,7 @@ impl Backup<'_> {
             Some(why) => why,
             None => {
                 let found = [
-                    self.describe_gap_in_write_block().await?,
+                    self.describe_write_block_gap().await?,
                     self.write_block_handle()
                         .describe_unindexed_new_properties()
                         .await?,
@@ -132,7 +132,7 @@ impl Backup<'_> {
 
     /// Asks the server for the states of the shards, and returns a sentence about one that may have accepted writes
     /// during the read; `None` if there is no such shard.
-    async fn describe_gap_in_write_block(&self) -> Result<Option<String>> {
+    async fn describe_write_block_gap(&self) -> Result<Option<String>> {
         let shards = self.client.shard_states(&self.request.collection).await?;
         let names = |is_wanted: fn(ShardStatus) -> bool| {
             let shards = shards.iter().filter(move |shard| is_wanted(shard.status));
@@ -209,7 +209,7 @@ pub(super) async fn check_and_plan_write_block(
             .with_kept("nothing was changed")
             .with_hint("stop the applications that write, and leave --block-writes out"));
     }
-    check_complete_read_is_provable(session, client, &request.collection, "--block-writes").await?;
+    check_completeness_provable(session, client, &request.collection, "--block-writes").await?;
     let largest = seen.counts.iter().max_by_key(|(_, count)| count);
     let tenant = largest.map(|(tenant, _)| tenant.clone());
     let source = seen.live.new_object_source(seen.fields, tenant);
@@ -222,6 +222,6 @@ pub(super) async fn check_and_plan_write_block(
     };
     add_write_block_estimate(plan, time, when);
     request.block_time_limit().map_or(Ok(()), |limit| {
-        check_write_block_within_limit(&request.collection, time, limit)
+        check_write_block_limit(&request.collection, time, limit)
     })
 }

@@ -16,7 +16,7 @@ use crate::commands::compare::verify::stage::Verification;
 use crate::commands::inventory::record;
 use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::identity::{IdentityDoubt, IsSameCollection};
-use crate::commands::live::progress::is_progress_not_worth_recording;
+use crate::commands::live::progress::is_not_worth_recording;
 use crate::commands::live::{lookup, obligations};
 use crate::commands::session::run_on_blocking_thread;
 use crate::error::{Error, Kind, Result};
@@ -38,7 +38,7 @@ impl Backup<'_> {
         // Inactive tenants are not counted, so they may be large.
         let is_short = self.resumed == 0
             && seen.to_activate.is_empty()
-            && is_progress_not_worth_recording(tuning, seen.count, seen.chosen.len());
+            && is_not_worth_recording(tuning, seen.count, seen.chosen.len());
         if is_short || self.is_before_clear {
             return StageProgress::unrecorded();
         }
@@ -191,7 +191,7 @@ impl Backup<'_> {
         facts: &BackupFacts,
         archive: &Archive,
     ) -> Result<Comparison> {
-        match self.reuse_final_inspection_if_possible(facts).await? {
+        match self.try_reuse_final_inspection(facts).await? {
             // No check of the identity is needed before: the comparison ends with a check of the shard names, and if
             // these are still those of the job, they have been all the time.
             Some(source) => {
@@ -209,7 +209,7 @@ impl Backup<'_> {
     /// Describes the collection for `--verify` from what this attempt has learnt at the end of its reading, which saves
     /// a second inspection. Returns `None` if the comparison must inspect the collection itself, as after a resume or
     /// with tenants or replicas.
-    async fn reuse_final_inspection_if_possible(
+    async fn try_reuse_final_inspection(
         &self,
         facts: &BackupFacts,
     ) -> Result<Option<InspectedCollection>> {
@@ -224,7 +224,7 @@ impl Backup<'_> {
         {
             return Ok(None);
         }
-        let found = match lookup::read_schema_of_required_collection(
+        let found = match lookup::read_required_schema(
             self.session,
             &self.client,
             name,
@@ -253,7 +253,7 @@ impl Backup<'_> {
         archive: &Archive,
         source: Option<InspectedCollection>,
     ) -> Result<Comparison> {
-        let (session, since) = (self.session, self.evidence_of_changes_since_start()?);
+        let (session, since) = (self.session, self.change_evidence_since_start()?);
         let mut found = verify_backup(
             session,
             archive.clone(),

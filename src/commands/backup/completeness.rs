@@ -49,19 +49,15 @@ impl Backup<'_> {
         facts: &BackupFacts,
     ) -> Result<FinalInspection> {
         let name = &self.request.collection;
-        let found = lookup::read_schema_of_required_collection(
-            self.session,
-            &self.client,
-            name,
-            self.version.clone(),
-        )
-        .await?;
+        let found =
+            lookup::read_required_schema(self.session, &self.client, name, self.version.clone())
+                .await?;
         replicas::record_missing_replicas(self.session, &self.client, &self.folder)?;
         self.refresh_tenant_states().await?;
         self.require_unchanged_identity(&found.definition).await?;
         let presence = &self.seen.presence;
         let counted = presence
-            .count_objects_in_active_tenants(&self.seen.chosen)
+            .active_tenant_object_counts(&self.seen.chosen)
             .await?
             .iter()
             .map(|it| it.1)
@@ -77,7 +73,7 @@ impl Backup<'_> {
         let now = self
             .request
             .subset
-            .schema_with_only_selected_properties(found.definition)?;
+            .schema_with_selected_properties(found.definition)?;
         self.warn_of_unrestorable_parts(job, &now)?;
         let is_changed = !definitions_match(&at_start, &now)?.is_empty();
         let (aliases, unlisted_aliases) = self.client.visible_aliases(name).await?;
@@ -141,7 +137,7 @@ impl Backup<'_> {
     }
 
     /// The time at which the job started, in Unix milliseconds by the server's clock.
-    pub(super) fn job_start_in_server_millis(&self) -> Result<i64> {
+    pub(super) fn server_millis_at_start(&self) -> Result<i64> {
         job_start_millis(&self.state)
     }
 
@@ -206,7 +202,7 @@ impl Backup<'_> {
                 .with_tenant_tracker(presence)
                 .with_recorded_read_start(progress.clone());
         if facts.created_archive()?.counted != at_end.counted || !self.client.counts_majority() {
-            check.wait_for_replica_repair_round().await?;
+            check.await_replica_repair_round().await?;
         }
         loop {
             self.refresh_tenant_states().await?;
@@ -214,7 +210,7 @@ impl Backup<'_> {
             let census = Box::pin(self.compare_all_ids(job, facts, &progress))
                 .await?
                 .census;
-            if let ControlFlow::Break(assurance) = check.decide_whether_to_read_again().await? {
+            if let ControlFlow::Break(assurance) = check.decide_whether_to_reread().await? {
                 self.repeat_if_objects_lost(census.lost)?;
                 // An object that was rewritten during the backup counts as added. So an added object may have
                 // existed before, and have been missing on the replica that was read.
@@ -247,7 +243,7 @@ impl Backup<'_> {
 
     /// Asks the server for the object count of each active tenant among `tenants`. Returns `None` if only some objects
     /// are selected, or if the read compares replicas, which has its own check.
-    async fn fetch_object_counts_if_comparable(
+    async fn fetch_comparable_object_counts(
         &self,
         tenants: &[Tenant],
     ) -> Result<Option<BTreeMap<Tenant, u64>>> {
@@ -258,7 +254,7 @@ impl Backup<'_> {
         Ok(Some(BTreeMap::from_iter(
             self.seen
                 .presence
-                .count_objects_in_active_tenants(tenants)
+                .active_tenant_object_counts(tenants)
                 .await?,
         )))
     }
@@ -275,7 +271,7 @@ impl Backup<'_> {
             Some(before) => before,
             None => {
                 let before = self
-                    .fetch_object_counts_if_comparable(&self.seen.chosen)
+                    .fetch_comparable_object_counts(&self.seen.chosen)
                     .await?;
                 progress
                     .record_note(COUNTS_BEFORE, &before)
@@ -317,7 +313,7 @@ impl Backup<'_> {
         let mut counts = self
             .seen
             .presence
-            .count_objects_in_active_tenants(&short)
+            .active_tenant_object_counts(&short)
             .await?;
         counts.retain(|(tenant, count)| before.get(tenant) == Some(count));
         counts.extend(activated);
@@ -334,16 +330,16 @@ impl Backup<'_> {
         if tenants.is_empty() {
             return Ok(Shortfalls::new());
         }
-        let before = self.fetch_object_counts_if_comparable(&tenants).await?;
+        let before = self.fetch_comparable_object_counts(&tenants).await?;
         let listing = self.id_listing_source(tenants);
         let mut keys = Keys::of(&self.seen.live.policy, &listing);
         while keys.next().await?.is_some() {}
-        let listed = ListedObjects::from_counts_and_replica_evidence(
+        let listed = ListedObjects::from_counts_and_evidence(
             keys.take_counts_by_tenant(),
             &self.client,
             &self.request.collection,
         );
-        self.find_underlisted_tenants(before, &listed, listing.take_server_counts_per_tenant())
+        self.find_underlisted_tenants(before, &listed, listing.take_server_counts())
             .await
     }
 
@@ -376,9 +372,7 @@ impl Backup<'_> {
         job: &Job,
         facts: &BackupFacts,
     ) -> Result<Option<u64>> {
-        if self.request.subset.selected_ids_that_must_exist().is_none()
-            || self.seen.tenants.is_empty()
-        {
+        if self.request.subset.ids_that_must_exist().is_none() || self.seen.tenants.is_empty() {
             return Ok(None);
         }
         let mut ids = if self.lineage.needs_archive_version_2() {

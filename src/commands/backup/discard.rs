@@ -55,7 +55,7 @@ pub(super) fn discard_unfinished_backup(folder: JobFolder, state: &State) -> Res
 }
 
 /// Removes an unfinished backup with [`discard_unfinished_backup`], and tells the user what has become of its archive.
-pub(super) fn discard_backup_and_tell_user(
+pub(super) fn discard_backup_and_notify(
     session: &Session,
     folder: JobFolder,
     state: &State,
@@ -84,10 +84,10 @@ pub(in crate::commands) async fn cancel_unfinished_backup(
     if !folder.obligations()?.is_empty() {
         let client = server.new_client(Role::Target)?;
         check_server_address_unchanged(session, state, &client)?;
-        obligations::undo_changes_of_cancelled_job(session, (&folder, state), &client).await?;
+        obligations::undo_cancelled_job_changes(session, (&folder, state), &client).await?;
     }
     drop_obligations_and_delete_job(Arc::new(folder), state, |folder| {
-        discard_backup_and_tell_user(session, folder, state)
+        discard_backup_and_notify(session, folder, state)
     })
 }
 
@@ -117,7 +117,7 @@ pub(in crate::commands) async fn discard_backup_of_deleted_collection(
         .obligations()?
         .iter()
         .try_for_each(|owed| folder.discharge(owed))?;
-    discard_backup_and_tell_user(session, folder, &state)
+    discard_backup_and_notify(session, folder, &state)
 }
 
 /// Cancels the killed jobs that were backing up this collection to a pipe. Such jobs cannot be resumed, and may still

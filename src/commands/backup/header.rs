@@ -17,7 +17,7 @@ use crate::commands::backup::job::{Backup, SEALED_STATE};
 use crate::commands::backup::source_fingerprint::TRAITS;
 use crate::commands::backup::stream::PipedDocument;
 use crate::commands::backup::{ARCHIVE_KEY, BackupOptions, CLUSTER, FILLER, SERVER_VERSION};
-use crate::commands::inventory::encode_left_out_tenants_note;
+use crate::commands::inventory::encode_omitted_tenants_note;
 use crate::commands::live::quantizers;
 use crate::commands::session::notes::{ARCHIVE, PUBLISHED};
 use crate::error::{Error, IoContext as _, Kind, Restart, Result};
@@ -62,7 +62,7 @@ impl BackupOptions {
 impl Backup<'_> {
     /// Chooses a free name for the archive, and returns the archive without creating it. The name contains the second
     /// in which the backup started; later archives of that second get rising numbers.
-    fn draft_archive_with_free_name(&self) -> Result<UnfinishedArchive> {
+    fn draft_uniquely_named_archive(&self) -> Result<UnfinishedArchive> {
         let state = self.folder.state()?;
         let header = self.build_archive_header(state.started_at()?)?;
         let (format, codec) = match self.request.delivery {
@@ -71,9 +71,7 @@ impl Backup<'_> {
             None => (self.request.format, self.request.codec),
         };
         let draft = match self.lineage.needs_archive_version_2() {
-            true => {
-                self.unfinished_archive_from_opening(self.load_or_create_archive_opening(&header)?)?
-            }
+            true => self.unfinished_archive_from_opening(self.load_or_create_opening(&header)?)?,
             false => UnfinishedArchive::new(self.storage.clone(), header, format, codec),
         };
         // An earlier attempt may have chosen a name and created the archive.
@@ -110,7 +108,7 @@ impl Backup<'_> {
 
     /// Returns the header, the features and the keys with which an archive of version 2.0 begins. The first attempt
     /// creates and stores them, and later attempts read them from the job's workspace.
-    fn load_or_create_archive_opening(&self, header: &Header) -> Result<Opening> {
+    fn load_or_create_opening(&self, header: &Header) -> Result<Opening> {
         let (workspace, lineage) = (archive_workspace_of_job(&self.folder), &self.lineage);
         if let Some(opening) = workspace.load(OPENING)? {
             return Ok(opening);
@@ -129,7 +127,7 @@ impl Backup<'_> {
         };
         let spelling = (self.request.format.name(), self.request.codec);
         let mut opening = Opening::new(header, spelling, features, Vec::from_iter(key_file))?;
-        opening.read_after = self.job_start_in_server_millis()?;
+        opening.read_after = self.server_millis_at_start()?;
         workspace.save(OPENING, &opening)?;
         Ok(opening)
     }
@@ -174,7 +172,7 @@ impl Backup<'_> {
             header.object_count = self.seen.count;
         }
         self.request.copy_selection_to_header(&mut header.options);
-        header.options.tenants_hash = self.seen.hash_of_selected_tenant_names();
+        header.options.tenants_hash = self.seen.selected_tenants_hash();
         header.options.skipped_tenants = self.seen.skipped.clone();
         header.options.group = self
             .request
@@ -217,7 +215,7 @@ impl Backup<'_> {
     }
 
     pub(super) fn create_archive(&self) -> Result<Created> {
-        let archive = self.draft_archive_with_free_name()?;
+        let archive = self.draft_uniquely_named_archive()?;
         let opening: Option<Opening> = archive_workspace_of_job(&self.folder).load(OPENING)?;
         // Recorded before the file is created, so that a cancelled job can delete it.
         self.folder.update_state(|state| {
@@ -272,14 +270,14 @@ impl Backup<'_> {
             &self.seen.chosen,
         )?;
         notes.extend(Training::of(states).notes());
-        notes.extend(self.note_if_all_members_declared()?);
+        notes.extend(self.all_members_declared_note()?);
         notes.extend(assurance);
         let tenants = facts
             .tenants
             .clone()
             .unwrap_or_else(|| self.tenant_states_at_start());
         if !self.request.schema_only {
-            notes.extend(encode_left_out_tenants_note(
+            notes.extend(encode_omitted_tenants_note(
                 &self.seen.skipped,
                 &tenants.states,
             ));
@@ -290,12 +288,7 @@ impl Backup<'_> {
                 .clone()
                 .map_or_else(|| self.definition_at_start(), Ok)?;
             let is_complete = doubts.is_empty() && census.lost + job.tally.rejected == 0;
-            notes.extend(self.restore_point_notes_for_trailer(
-                job,
-                &tenants,
-                &definition,
-                is_complete,
-            )?);
+            notes.extend(self.restore_point_notes(job, &tenants, &definition, is_complete)?);
         }
         Ok(Ending {
             // The clock may have been set back during the backup.
@@ -362,7 +355,7 @@ impl Backup<'_> {
 
     /// Saves two things of a sealed archive of version 2.0 before the job's workspace is deleted: its trailer, for the
     /// report, and the local copy of its index, for later differentials.
-    fn save_trailer_and_index_locally(&self) -> Result<()> {
+    fn save_trailer_and_index(&self) -> Result<()> {
         let workspace = archive_workspace_of_job(&self.folder);
         let mut state = workspace.sealed_state()?;
         state.integrity.frames.clear();
@@ -422,7 +415,7 @@ impl Backup<'_> {
         // If the lease is lost, the process that took over may be deleting the archive.
         self.check_lease_not_lost()?;
         if self.lineage.needs_archive_version_2() {
-            self.save_trailer_and_index_locally()?;
+            self.save_trailer_and_index()?;
         }
         let opened = self.open_unfinished_archive(facts)?.publish_and_open()?;
         if let Some(archive) = opened.filter(|_| !self.lineage.needs_archive_version_2()) {

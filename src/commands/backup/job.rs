@@ -107,7 +107,7 @@ pub(in crate::commands) fn complete_killed_backup_records(
                 new_archives: None,
                 is_catalogued_by_run: false,
             };
-            finished.write_report_and_catalogue(&report::read_summary_of_finished_job(folder)?)?;
+            finished.write_report_and_catalogue(&report::read_finished_job_summary(folder)?)?;
         }
         lease::remove_lease_files(storage, collection, id)
     };
@@ -204,7 +204,7 @@ impl FinishedBackup<'_> {
         if let Some((base, changes)) = features.base.zip(changes) {
             report::add_to_report(self.folder, "differential", base.members(&changes))?;
         }
-        report::add_archive_details_to_report(self.folder, &account)
+        report::add_archive_details(self.folder, &account)
     }
 }
 

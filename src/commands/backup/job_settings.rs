@@ -83,7 +83,7 @@ pub(in crate::commands) fn backup_job_identity(request: &BackupOptions) -> Resul
         format: format.name().to_owned(),
         compression: codec.name().to_owned(),
         settings: inactive
-            .to_setting_name_and_value()
+            .to_identity_setting()
             // The job records which tenants are due, so a later attempt may have another time.
             .map(|(name, word)| (name, word + activate_every.map_or("", |_| " when due")))
             .into_iter()
@@ -97,7 +97,7 @@ pub(in crate::commands) fn backup_job_identity(request: &BackupOptions) -> Resul
             .collect(),
         ..Identity::of(JobKind::Backup, collection.as_str(), &destination)
     };
-    Ok(subset.add_selection_to_job_identity(identity))
+    Ok(subset.add_to_job_identity(identity))
 }
 
 /// Opens the destination of the job with this `identity`. It retries only briefly, because the user sees no progress
@@ -157,7 +157,7 @@ pub(super) fn record_options_for_resume(request: &BackupOptions, state: &mut Sta
 }
 
 /// Adds to `request` the `--verify`, `--keep-last` and limit of a write block that an attempt of the job has recorded.
-pub(in crate::commands) fn apply_options_recorded_for_resume(
+pub(in crate::commands) fn apply_recorded_options(
     request: &mut BackupOptions,
     state: &State,
 ) -> Result<()> {

@@ -47,10 +47,8 @@ impl Backup<'_> {
         let source = source.with_earlier_read_counts(&listed.counts);
         let rest = Vec::from_iter(walk.remaining_keys().cloned());
         let mut keys = Keys::within(&self.seen.live.policy, &source, rest);
-        let (earliest, mut recorded) = (
-            self.job_start_in_server_millis()? - SLOWEST_WRITE,
-            recent.len(),
-        );
+        let (earliest, mut recorded) =
+            (self.server_millis_at_start()? - SLOWEST_WRITE, recent.len());
         while walk.remaining_keys().is_some() {
             self.session.stop.check()?;
             let next = keys.next().await?;
@@ -61,7 +59,7 @@ impl Backup<'_> {
                     continue;
                 }
             }
-            let listed = ListedObjects::from_counts_and_replica_evidence(
+            let listed = ListedObjects::from_counts_and_evidence(
                 keys.take_counts_by_tenant(),
                 &self.client,
                 &self.request.collection,
@@ -77,21 +75,21 @@ impl Backup<'_> {
 
     /// Returns the facts that a comparison needs to decide whether a difference is a change since the start of the
     /// backup, or an object that the backup has missed.
-    pub(super) fn evidence_of_changes_since_start(&self) -> Result<SinceBackup> {
+    pub(super) fn change_evidence_since_start(&self) -> Result<SinceBackup> {
         let recent = RECENT_OBJECTS.in_folder(&self.folder).read()?;
         Ok(SinceBackup {
             ids: self.selection.ids.clone(),
             is_filtered: !self.selection.filters.is_empty(),
             rejected: reconcile::read_rejected_keys(&self.folder, 0)?,
-            started: self.job_start_in_server_millis()?,
-            has_true_versions: self.is_safe_from_stale_replicas(),
+            started: self.server_millis_at_start()?,
+            has_true_versions: self.reads_avoid_stale_replicas(),
             lacking: LackingObjects::new(recent.map(HashSet::from_iter)),
             presence: Some(self.seen.presence.clone()),
         })
     }
 
     /// True if every read returns the newest version of an object; false if a page may come from a stale replica.
-    fn is_safe_from_stale_replicas(&self) -> bool {
+    fn reads_avoid_stale_replicas(&self) -> bool {
         let name = &self.request.collection;
         self.client.replication(name).is_none() || self.client.checks_replicas(name)
     }
@@ -107,7 +105,7 @@ impl Backup<'_> {
     ) -> Result<bool> {
         let undecided = match since
             .lacking
-            .tenants_with_possibly_late_writes()
+            .tenants_possibly_written_late()
             .filter(|_| since.has_true_versions)
         {
             Some(undecided) if !undecided.is_empty() => undecided,

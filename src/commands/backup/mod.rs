@@ -43,7 +43,7 @@ use super::earlier::{Earlier, Fate};
 use super::inventory::new_archives::NewArchives;
 use super::inventory::read_marks::ArchivesInUse;
 use super::live::identity::{
-    IdentityGuard, check_server_address_unchanged, unfinished_jobs_writing_to_collection,
+    IdentityGuard, check_server_address_unchanged, unfinished_jobs_writing_to,
     warn_of_unfinished_writers,
 };
 use super::live::lookup::{self, LiveCollection};
@@ -71,12 +71,10 @@ pub(super) use discard::{cancel_unfinished_backup, discard_backup_of_deleted_col
 pub(super) use job::complete_killed_backup_records;
 use job::{Backup, FinishedBackup, SEALED_STATE};
 pub use job_settings::put_beside_archive;
-pub(super) use job_settings::{
-    apply_options_recorded_for_resume, backup_job_identity, is_backup_to_pipe,
-};
+pub(super) use job_settings::{apply_recorded_options, backup_job_identity, is_backup_to_pipe};
 use lease::{Lease, LeaseRequest};
 pub(super) use next_backup::{FollowUpBackup, is_recent_enough_to_reuse};
-use plan::{add_size_estimate_to_plan, build_backup_plan};
+use plan::{add_size_estimate, build_backup_plan};
 use point::EarlierArchives;
 use point_start::PointStart;
 use second_attempt::READ_AGAIN;
@@ -264,17 +262,13 @@ impl BackupOperation<'_> {
 
     /// True if the user has selected tenants for the backup, and every unfinished job that writes to the collection is
     /// a restore of other tenants only.
-    async fn do_writers_avoid_selected_tenants(&self, seen: &InspectedSource) -> Result<bool> {
+    async fn writers_avoid_selected_tenants(&self, seen: &InspectedSource) -> Result<bool> {
         let Some(selected) = &seen.selected else {
             return Ok(false);
         };
-        let writers = unfinished_jobs_writing_to_collection(
-            self.session,
-            &self.client,
-            &self.request.collection,
-            None,
-        )
-        .await?;
+        let writers =
+            unfinished_jobs_writing_to(self.session, &self.client, &self.request.collection, None)
+                .await?;
         let is_selected =
             |pattern: &String| selected.iter().any(|name| matches_glob(pattern, name));
         Ok(writers.iter().map(|it| &it.spec.identity).all(|job| {
@@ -351,7 +345,7 @@ impl BackupOperation<'_> {
     fn new_identity_guard(&self, claimed: &ClaimedJob) -> Result<IdentityGuard> {
         let (client, name) = (self.client.clone(), self.request.collection.clone());
         let guard = IdentityGuard::new(client, name, claimed.folder.clone(), &claimed.state)?;
-        let renewal = second_attempt::choose_rule_for_rewritten_witnesses(
+        let renewal = second_attempt::choose_witness_renewal_rule(
             self.request,
             &claimed.state,
             self.is_before_clear,
@@ -441,7 +435,7 @@ impl Operation for BackupOperation<'_> {
         let reads = request.to_read_scope(ranges.as_deref());
         let continued = earlier.filter(|it| it.will_be_resumed() && !session.is_dry_run);
         let definition =
-            (request.subset).schema_with_only_selected_properties(found.definition.clone())?;
+            (request.subset).schema_with_selected_properties(found.definition.clone())?;
         let is_first_look = roster.is_none();
         let mut marks = None;
         if is_first_look && request.records_restore_point(&definition)? {
@@ -475,7 +469,7 @@ impl Operation for BackupOperation<'_> {
             seen = inspect(ReadScope { inactive, ..reads }).await?;
         }
         let is_spared =
-            filler.is_some() && Box::pin(self.do_writers_avoid_selected_tenants(&seen)).await?;
+            filler.is_some() && Box::pin(self.writers_avoid_selected_tenants(&seen)).await?;
         Ok(BackupPlan {
             seen,
             lineage,
@@ -510,7 +504,7 @@ impl Operation for BackupOperation<'_> {
         super::live::source::add_aliases_to_plan(session, client, name, fate, &mut plan).await?;
         let stored = differential::add_changes_to_plan(self, planned, &mut plan).await?;
         let sampled = (stored.or(selected), selection.of_each_object());
-        add_size_estimate_to_plan(session, request, seen, sampled, &mut plan).await;
+        add_size_estimate(session, request, seen, sampled, &mut plan).await;
         session.show_plan(&plan);
         map_destination_error(self.storage.check_permitted(), self.destination_flag)
     }
@@ -575,12 +569,12 @@ impl Operation for BackupOperation<'_> {
         let Some(earlier) = earlier else {
             return Ok(Vec::new());
         };
-        self.record_if_tenant_activation_dropped(earlier)?;
+        self.record_dropped_tenant_activation(earlier)?;
         earlier.folder.obligations()
     }
 
     fn delete_earlier_job(&self, folder: JobFolder, state: &State) -> Result<()> {
-        discard::discard_backup_and_tell_user(self.session, folder, state)
+        discard::discard_backup_and_notify(self.session, folder, state)
     }
 
     fn options_to_record(&self) -> Work {
@@ -713,7 +707,7 @@ impl Operation for BackupOperation<'_> {
                 return Err(error);
             }
             Err(error) if request.delivery.is_some() => {
-                return Err(close_job_after_pipe_failure(&folder, error)?);
+                return Err(close_failed_pipe_job(&folder, error)?);
             }
             Err(error) => {
                 return Err(session.discard_refused_job(folder, error, discard_unfinished_backup));
@@ -739,7 +733,7 @@ fn error_requests_repeat_backup(folder: &JobFolder, error: &Error) -> Result<boo
 
 /// Marks a backup to a pipe as finished with `error`, and deletes its journal: the reader of the pipe is gone, so
 /// nobody can resume the job. Returns the error with a hint.
-fn close_job_after_pipe_failure(folder: &JobFolder, error: Error) -> Result<Error> {
+fn close_failed_pipe_job(folder: &JobFolder, error: Error) -> Result<Error> {
     folder.update_state(|state| {
         state.is_done = true;
         state.exit_code = Some(error.kind().exit_code());

@@ -40,13 +40,10 @@ pub(super) fn build_backup_plan(
     }
     .field("format", request.format.name());
     plan.field("compression", request.codec.name());
-    request.subset.add_object_count_to_plan(
-        &mut plan,
-        seen.count,
-        selected,
-        seen.to_activate.len(),
-    );
-    lookup::add_schema_summary_to_plan(&mut plan, &found.definition);
+    request
+        .subset
+        .add_count_to_plan(&mut plan, seen.count, selected, seen.to_activate.len());
+    lookup::add_schema_summary(&mut plan, &found.definition);
     if !seen.tenants.is_empty() {
         let all = seen.tenants.len() as u64;
         let selected = seen
@@ -102,7 +99,7 @@ pub(super) async fn warn_of_missing_reference_targets(
 
 /// Adds the estimated size of the archive and the number of requests to `plan`. The estimate comes from the selected
 /// `parts` of a few objects.
-pub(super) async fn add_size_estimate_to_plan(
+pub(super) async fn add_size_estimate(
     session: &Session,
     request: &BackupOptions,
     seen: &InspectedSource,
@@ -119,7 +116,7 @@ pub(super) async fn add_size_estimate_to_plan(
         codec: request.codec,
     };
     if !request.schema_only && seen.is_size_unknown() {
-        return estimate::add_unknown_size_to_plan(plan);
+        return estimate::add_unknown_size_line(plan);
     }
     let objects = if !request.schema_only {
         selected.unwrap_or(seen.count)

@@ -24,8 +24,7 @@ use crate::catalog::{
 use crate::commands::inventory::new_archives::NewArchives;
 use crate::commands::inventory::points::HistoryKey;
 use crate::commands::inventory::{
-    DestinationContents, describe_backup_filters, encode_restore_point_notes,
-    tenants_not_read_by_backup,
+    DestinationContents, describe_backup_filters, encode_restore_point_notes, unread_tenant_names,
 };
 use crate::commands::live::source::InspectedSource;
 use crate::commands::request::BackupOptions;
@@ -241,7 +240,7 @@ impl Backup<'_> {
 
     /// Returns the notes for the archive's trailer that hold the summary and the record of its restore point. There are
     /// none if an earlier release has started the job. `definition` is the last schema of the collection.
-    pub(super) fn restore_point_notes_for_trailer(
+    pub(super) fn restore_point_notes(
         &self,
         job: &Job,
         tenants: &ArchivedTenants,
@@ -303,7 +302,7 @@ impl Backup<'_> {
         tenants: &ArchivedTenants,
     ) -> Result<(BTreeMap<TenantHash, ReadTenant>, BTreeMap<TenantHash, bool>)> {
         let offloaded = BTreeSet::from_iter(self.seen.offloaded.iter().map(String::as_str));
-        let left_out = tenants_not_read_by_backup(&self.seen.skipped, &tenants.states).into_iter();
+        let left_out = unread_tenant_names(&self.seen.skipped, &tenants.states).into_iter();
         let left_out = left_out.map(|it| (TenantHash::from_name(it), offloaded.contains(it)));
         let left_out = BTreeMap::from_iter(left_out);
         let counts = self.archived_counts_by_tenant(job)?;

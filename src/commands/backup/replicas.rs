@@ -4,7 +4,7 @@
 use crate::archive::Assurance;
 use crate::commands::backup::job::Backup;
 use crate::commands::listing::reconcile;
-use crate::commands::live::assurance::{AssuranceRecord, list_ids_until_replicas_agree};
+use crate::commands::live::assurance::{AssuranceRecord, list_until_replicas_agree};
 use crate::commands::live::handle::Fields;
 use crate::commands::live::obligations::blocked_writes::is_write_block;
 use crate::error::Result;
@@ -39,7 +39,7 @@ impl Backup<'_> {
         }
         let list = || async move {
             let active = self.seen.active_tenants().cloned().collect();
-            list_ids_until_replicas_agree(
+            list_until_replicas_agree(
                 self.session,
                 client,
                 name,
@@ -48,10 +48,7 @@ impl Backup<'_> {
             )
             .await
         };
-        self.seen
-            .presence
-            .retry_request_if_tenants_changed(list)
-            .await
+        self.seen.presence.retry_if_tenants_changed(list).await
     }
 
     /// A source that lists the ids of all objects in the active tenants, selected or not.
@@ -64,15 +61,14 @@ impl Backup<'_> {
     /// True if this attempt has listed the ids of all objects that the job has `read`, as a first attempt always has. A
     /// resumed attempt with blocked writes lists the ids again if the server's count, `counted`, differs from `read`,
     /// because that count may include deletions that replicas have missed. Any other resumed attempt returns false.
-    async fn has_attempt_listed_all_ids(&self, counted: Option<u64>, read: u64) -> Result<bool> {
+    async fn attempt_listed_all_ids(&self, counted: Option<u64>, read: u64) -> Result<bool> {
         if self.resumed == 0 || self.request.block_writes.is_none() || counted == Some(read) {
             return Ok(self.resumed == 0);
         }
         self.client.clear_evidence(&self.request.collection);
         let policy = self.session.context().policy.apart();
         let (listed, _) =
-            reconcile::count_objects_and_list_first(&policy, &self.active_tenants_id_source(), 0)
-                .await?;
+            reconcile::count_and_list_first(&policy, &self.active_tenants_id_source(), 0).await?;
         Ok(listed == read)
     }
 
@@ -116,12 +112,12 @@ impl Backup<'_> {
         if CHECKED.of(&self.folder.state()?)? != Some(true) {
             return record.record_and_warn_if_unproven(Some(Assurance::OneReplica));
         }
-        let has_listed_all = Box::pin(self.has_attempt_listed_all_ids(counted, read)).await?;
+        let has_listed_all = Box::pin(self.attempt_listed_all_ids(counted, read)).await?;
         let evidence = client.evidence(name);
         let misses_a_node = counted.is_some_and(|count| evidence.misses_a_node(read, count));
         let has_all_ids = !evidence.needs_count && has_listed_all && !misses_a_node;
         let is_old = self.request.block_writes.is_some()
-            || self.resumed == 0 && evidence.newest < self.job_start_in_server_millis()?;
+            || self.resumed == 0 && evidence.newest < self.server_millis_at_start()?;
         let is_counted = counted == Some(read)
             && is_old
             && client.counts_majority()

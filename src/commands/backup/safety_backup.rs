@@ -6,7 +6,7 @@ use crate::archive::{Archive, Assurance, Format};
 use crate::commands::backup::{FollowUpBackup, back_up, map_destination_error};
 use crate::commands::driver::Driver;
 use crate::commands::listing::reconcile;
-use crate::commands::live::assurance::check_complete_read_is_provable;
+use crate::commands::live::assurance::check_completeness_provable;
 use crate::commands::request::BackupOptions;
 use crate::commands::session::Session;
 use crate::commands::session::server::Server;
@@ -46,7 +46,7 @@ impl SafetyBackup {
             Format::Json
         };
         wanted.verify = true;
-        check_complete_read_is_provable(session, client, &wanted.collection, "--backup-to").await?;
+        check_completeness_provable(session, client, &wanted.collection, "--backup-to").await?;
         let storage = wanted.open_destination_storage(session).map_err(unsaved)?;
         let outcome = back_up(driver, server, &wanted, storage, FollowUpBackup::Always).await;
         let outcome = outcome.map_err(unsaved)?;

@@ -40,18 +40,18 @@ fn missed_objects_reason(lost: u64) -> String {
 
 /// True if another job can repeat this backup. A backup to a pipe cannot be repeated, because what was sent cannot be
 /// taken back; nor can a partitioned backup, whose tasks have ended.
-fn is_repeatable_kind_of_backup(request: &BackupOptions, state: &State) -> bool {
+fn is_repeatable_backup(request: &BackupOptions, state: &State) -> bool {
     request.delivery.is_none() && !SHARES.is_in(state)
 }
 
 /// Chooses whether the backup continues after all witnesses of its collection were rewritten. A backup before a clear
 /// never does, because a clear is confirmed for one collection only.
-pub(super) fn choose_rule_for_rewritten_witnesses(
+pub(super) fn choose_witness_renewal_rule(
     request: &BackupOptions,
     state: &State,
     is_before_clear: bool,
 ) -> WitnessRenewalRule {
-    if is_before_clear || !is_repeatable_kind_of_backup(request, state) {
+    if is_before_clear || !is_repeatable_backup(request, state) {
         WitnessRenewalRule::Never
     } else if READ_AGAIN.is_in(state) {
         WitnessRenewalRule::IfAllExist
@@ -63,7 +63,7 @@ pub(super) fn choose_rule_for_rewritten_witnesses(
 impl Backup<'_> {
     /// True if another job can repeat this backup, and this job is not itself a repetition.
     pub(super) fn is_repeat_still_allowed(&self) -> bool {
-        is_repeatable_kind_of_backup(&self.request, &self.state) && !READ_AGAIN.is_in(&self.state)
+        is_repeatable_backup(&self.request, &self.state) && !READ_AGAIN.is_in(&self.state)
     }
 
     /// Returns an error that ends the job and makes another backup follow, for the reason `why`. Does nothing if this

@@ -29,20 +29,18 @@ impl Backup<'_> {
         self.session.reporter.event(&Event::Stage { doing });
         let ranges = match wanted {
             _ if self.request.schema_only => vec![Bounds::ALL_KEYS],
-            Some(wanted) => self.divide_changed_keys_into_ranges(wanted, numbers.0)?,
+            Some(wanted) => self.split_changed_keys(wanted, numbers.0)?,
             None => {
                 let seen = &self.seen;
-                let ranges = seen
-                    .presence
-                    .retry_request_if_tenants_changed(|| async move {
-                        let mut counts = seen.counts.clone();
-                        counts.retain(|it| seen.presence.is_active(&it.0));
-                        let source = seen
-                            .live
-                            .new_object_source(Fields::Keys, seen.chosen.clone())
-                            .counted(counts);
-                        source.even_ranges(&seen.live.policy, numbers).await
-                    });
+                let ranges = seen.presence.retry_if_tenants_changed(|| async move {
+                    let mut counts = seen.counts.clone();
+                    counts.retain(|it| seen.presence.is_active(&it.0));
+                    let source = seen
+                        .live
+                        .new_object_source(Fields::Keys, seen.chosen.clone())
+                        .counted(counts);
+                    source.even_ranges(&seen.live.policy, numbers).await
+                });
                 self.session.stop.cuts_short(ranges).await?
             }
         };
@@ -50,7 +48,7 @@ impl Backup<'_> {
     }
 
     /// Divides the `count` objects that a differential reads into about `lanes` ranges of equal size.
-    fn divide_changed_keys_into_ranges(&self, count: u64, lanes: u32) -> Result<Vec<Bounds>> {
+    fn split_changed_keys(&self, count: u64, lanes: u32) -> Result<Vec<Bounds>> {
         let lane_of = |at: u64| u128::from(at) * u128::from(lanes) / u128::from(count.max(1));
         let mut cuts = Vec::new();
         for (at, entry) in (0..).zip(

@@ -93,7 +93,7 @@ fn skipped_due_tenants<'a>(
 impl Backup<'_> {
     /// Activates up to two inactive tenants for a moment, and takes further witnesses from them. It does so only if the
     /// present witnesses are in at most one tenant, whose owner may rewrite or delete it.
-    pub(super) async fn add_witnesses_from_inactive_tenants(&self) -> Result<()> {
+    pub(super) async fn add_inactive_tenant_witnesses(&self) -> Result<()> {
         let some = Vec::from_iter(self.seen.to_activate.iter().rev().take(2).cloned());
         let is_needed = self.seen.chosen.len() > 1
             && self
@@ -112,13 +112,8 @@ impl Backup<'_> {
         temporary_activation::record_and_activate_tenants(&self.folder, &self.client, name, &names)
             .await?;
         let witnesses = read_witnesses_across_tenants(&self.seen.live, &some).await?;
-        temporary_activation::undo_tenant_activations_of_job(
-            &self.folder,
-            &self.client,
-            name,
-            &names,
-        )
-        .await?;
+        temporary_activation::undo_tenant_activations(&self.folder, &self.client, name, &names)
+            .await?;
         // The witnesses may be from a collection that has just replaced this one.
         self.guard.require_same_collection().await?;
         self.guard
@@ -176,7 +171,7 @@ impl Backup<'_> {
         for TenantState { name, status } in self.seen.selected_tenants_and_unselected_count().0 {
             let (tenant, now) = (Tenant::named(name), now.remove(name).unwrap_or(*status));
             let objects = held.remove(&tenant).unwrap_or(0);
-            let expected = self.expected_object_count_of_tenant(roster.as_ref(), &tenant);
+            let expected = self.expected_objects_in_tenant(roster.as_ref(), &tenant);
             // A tenant that was read is archived as active or inactive, because one that an archive calls offloaded is
             // not restored.
             let mut state = to_archived_tenant_state(
@@ -193,7 +188,7 @@ impl Backup<'_> {
                     state = self.state_of_unread_tenant(name, *status)
                 }
                 Some(TenantObstacle::Deleted) => {
-                    self.fail_if_deleted_tenant_requested(name)?;
+                    self.refuse_requested_deleted_tenant(name)?;
                     deleted.push(name.as_str());
                     // With --tenant, even an empty deleted tenant stays listed, because the header has a hash of the
                     // selected names.
@@ -255,11 +250,7 @@ impl Backup<'_> {
 
     /// The number of objects that the archive must hold of a tenant which has become unreadable, if it is to count as
     /// complete. One object is expected if the tenant was not counted, and at most one if a filter selects objects.
-    fn expected_object_count_of_tenant(
-        &self,
-        roster: Option<&TenantRoster>,
-        tenant: &Tenant,
-    ) -> u64 {
+    fn expected_objects_in_tenant(&self, roster: Option<&TenantRoster>, tenant: &Tenant) -> u64 {
         let counted = roster.and_then(|it| it.object_count_at_start(tenant));
         let expected = counted.unwrap_or(1);
         match self.selection.selects_objects() {
@@ -325,7 +316,7 @@ impl Backup<'_> {
     }
 
     /// Fails if the user has asked by its exact name for this `tenant`, which was deleted during the backup.
-    fn fail_if_deleted_tenant_requested(&self, tenant: &String) -> Result<()> {
+    fn refuse_requested_deleted_tenant(&self, tenant: &String) -> Result<()> {
         if !self.request.tenants.contains(tenant) {
             return Ok(());
         }

@@ -11,7 +11,7 @@ use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::identity::{
     self, CollectionAge, IdentityDoubt, IdentityMarks, IsSameCollection, Resumption,
     decide_whether_job_resumes, identify_collection, identify_collection_activating_tenants,
-    moved_flag_vouches_for_collection, record_server_address_if_moved, user_vouches_at_job_address,
+    moved_flag_vouches, record_moved_server_address, user_vouches_at_job_address,
 };
 use crate::commands::live::obligations;
 use crate::commands::live::obligations::blocked_writes::mark_blocks_as_temporary;
@@ -74,7 +74,7 @@ impl BackupOperation<'_> {
                 ));
             } else if resume_needs_write_block(request, state) {
                 if is_still_blocked(session, request, client, folder).await? {
-                    return record_server_address_if_moved(
+                    return record_moved_server_address(
                         session, folder, state, client, name, &same,
                     )
                     .await;
@@ -91,7 +91,7 @@ impl BackupOperation<'_> {
         if self.is_confirmed_step && starts_anew && !is_known {
             let may_activate = request.inactive == Inactive::Activate;
             let look = || {
-                Box::pin(identity::compare_collection_age_with_job(
+                Box::pin(identity::compare_age_with_job(
                     client,
                     name,
                     &earlier.folder,
@@ -138,7 +138,7 @@ impl BackupOperation<'_> {
 
     /// Writes a file at the destination that tells `status` that the `earlier` job was discarded. It does so only if
     /// that job was to activate tenants, and this backup activates none.
-    pub(super) fn record_if_tenant_activation_dropped(&self, earlier: &Earlier) -> Result<()> {
+    pub(super) fn record_dropped_tenant_activation(&self, earlier: &Earlier) -> Result<()> {
         let is_dropped = earlier.fate != Fate::Restarts
             && Inactive::job_activates_tenants(&earlier.state.spec.identity)
             && self.request.inactive != Inactive::Activate;
@@ -227,7 +227,7 @@ impl BackupOperation<'_> {
             let why = "the job belongs to another server";
             return Err(obligations::cannot_undo_error(state, folder, why));
         }
-        if moved_flag_vouches_for_collection(session, state, client, same)
+        if moved_flag_vouches(session, state, client, same)
             || obligations::identity_allows_undoing_changes(
                 session,
                 (folder, state),
@@ -237,8 +237,7 @@ impl BackupOperation<'_> {
             .await?
         {
             obligations::undo_changes_without_identity_check(session, folder, client, name).await?;
-            return record_server_address_if_moved(session, folder, state, client, name, same)
-                .await;
+            return record_moved_server_address(session, folder, state, client, name, same).await;
         }
         match same {
             IsSameCollection::No(why)

@@ -144,7 +144,7 @@ impl Backup<'_> {
 
     /// Returns the note for the archive's trailer that says that the schema declares all properties and vectors of the
     /// objects. Returns `None` if an undeclared one was found, or if this job has not seen all objects of the archive.
-    pub(super) fn note_if_all_members_declared(&self) -> Result<Option<String>> {
+    pub(super) fn all_members_declared_note(&self) -> Result<Option<String>> {
         let state = self.folder.state()?;
         let has_seen_all = !self.request.schema_only
             && !SHARES.is_in(&state)

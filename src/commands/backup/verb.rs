@@ -44,7 +44,7 @@ impl Verb for Backup<'_> {
     async fn run(&self, stage: Stage, job: &Job, mut facts: BackupFacts) -> Result<BackupFacts> {
         match stage {
             Stage::Create => {
-                Box::pin(self.add_witnesses_from_inactive_tenants()).await?;
+                Box::pin(self.add_inactive_tenant_witnesses()).await?;
                 self.await_replica_repair().await?;
                 Box::pin(self.record_recent_objects()).await?;
                 if !self.request.schema_only {
@@ -58,7 +58,7 @@ impl Verb for Backup<'_> {
                 }
                 if self.request.block_writes.is_some() {
                     self.write_block_handle()
-                        .warn_if_blocked_by_others(&self.session.context().policy)
+                        .warn_of_foreign_block(&self.session.context().policy)
                         .await?;
                 }
                 self.block_writes_if_requested().await?;
@@ -115,8 +115,7 @@ impl Verb for Backup<'_> {
         };
         let source = self.tenant_activating_source(tenants, self.seen.fields, &self.seen.counts);
         let source = source.with_unselected_object_counter(self.unselected.clone());
-        let source =
-            source.with_read_counts_from_receipts(&job.receipts_in_order(), &self.selection);
+        let source = source.with_counts_from_receipts(&job.receipts_in_order(), &self.selection);
         let source = self.wrap_with_block_watch(source);
         let unfinished = self.open_unfinished_archive(facts)?;
         let sink = unfinished.reopen(&job.receipts_in_order(), self.sink_options())?;

@@ -131,7 +131,7 @@ impl Backup<'_> {
                     continue;
                 }
             }
-            step.listed = pairs.streams_mut().1.take_object_counts_per_tenant();
+            step.listed = pairs.streams_mut().1.take_tenant_object_counts();
             let lacking = since
                 .lacking
                 .findings_for_tenants(step.listed.counts.keys());
@@ -151,7 +151,7 @@ impl Backup<'_> {
         job: &Job,
         progress: &StageProgress,
     ) -> Result<Verification> {
-        let since = self.evidence_of_changes_since_start()?;
+        let since = self.change_evidence_since_start()?;
         let ComparedHashes {
             digests,
             objects,

@@ -58,7 +58,7 @@ impl Backup<'_> {
         walk: &KeyWalk,
         listed: &ListedObjects,
     ) -> Result<LiveVersions<'_>> {
-        listed.set_replica_evidence_in_client(&self.client, &self.request.collection);
+        listed.copy_evidence_to_client(&self.client, &self.request.collection);
         let fields = shape.as_ref().map_or(Fields::Keys, |_| self.seen.fields);
         let keys = self
             .selected_objects_source(Vec::new(), fields)
@@ -95,8 +95,8 @@ pub(super) fn hash_objects(page: &Page, shape: &Arc<Shape>) -> Result<Vec<Indexe
 impl LiveVersions<'_> {
     /// Returns the number of objects in each tenant that the stream has listed since the last call, up to the object
     /// that it has handed out last.
-    pub fn take_object_counts_per_tenant(&mut self) -> ListedObjects {
-        ListedObjects::from_counts_and_replica_evidence(
+    pub fn take_tenant_object_counts(&mut self) -> ListedObjects {
+        ListedObjects::from_counts_and_evidence(
             self.page.take_counts_by_tenant(),
             &self.live.client,
             &self.live.name,

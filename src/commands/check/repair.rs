@@ -16,8 +16,8 @@ use crate::commands::driver::{Driver, NewJob, Operation};
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::identity::check_server_address_unchanged;
 use crate::commands::live::indexes::{
-    CheckGaps, RepairRounds, UNSTABLE_INDEX_MESSAGE, has_nudged_vectors_to_undo,
-    new_mender_with_recorded_doubts, undo_nudges,
+    CheckGaps, RepairRounds, UNSTABLE_INDEX_MESSAGE, has_nudges_to_undo,
+    mender_with_recorded_doubts, undo_nudges,
 };
 use crate::commands::live::obligations;
 use crate::commands::live::permissions::{self, StepNeedingPermission};
@@ -81,7 +81,7 @@ pub(in crate::commands) async fn cancel_repair(
     let (client, state) = (server.new_client(Role::Target)?, folder.state()?);
     check_server_address_unchanged(session, &state, &client)?;
     undo_temporary_changes(session, &client, &folder).await?;
-    session::cancel::delete_job_and_tell_user(session, folder, &state)
+    session::cancel::delete_job_and_notify(session, folder, &state)
 }
 
 /// Restores the vectors that the repair has left changed by one bit, and deactivates the tenants that it has activated.
@@ -114,7 +114,7 @@ impl RepairOperation<'_> {
         let activates =
             (!plan.to_activate.is_empty()).then_some(StepNeedingPermission::ActivateTenants);
         let steps = [Some(StepNeedingPermission::UpdateObjects), activates];
-        permissions::check_api_key_has_permissions(
+        permissions::check_api_key_permissions(
             self.session,
             &self.client,
             plan.name.as_str(),
@@ -227,7 +227,7 @@ impl Operation for RepairOperation<'_> {
     async fn run_job(&mut self, plan: ScanPlan, claimed: ClaimedJob) -> Result<Outcome> {
         let (session, folder) = (self.session, claimed.folder.clone());
         let mending = Mending {
-            mender: new_mender_with_recorded_doubts(&self.client, &folder, &plan.definition)?,
+            mender: mender_with_recorded_doubts(&self.client, &folder, &plan.definition)?,
             folder: folder.clone(),
             standby: self.standby.take(),
             follows_another: self.follows_another,
@@ -241,9 +241,7 @@ impl Operation for RepairOperation<'_> {
         let outcome = session
             .run_job(&verb, claimed, verb.plan.name.as_str())
             .await;
-        if outcome.is_err()
-            && (has_nudged_vectors_to_undo(&folder)? || !folder.obligations()?.is_empty())
-        {
+        if outcome.is_err() && (has_nudges_to_undo(&folder)? || !folder.obligations()?.is_empty()) {
             let is_undone = self.client.is_ready().await
                 && undo_temporary_changes(&session.with_short_retries(), &self.client, &folder)
                     .await

@@ -30,7 +30,7 @@ impl Mending<'_> {
         tenants: &BTreeSet<Tenant>,
     ) -> Result<()> {
         if self.repair_doubted_writes(check, tenants).await? || self.follows_another {
-            check.await_indexing_queue_and_flush(tenants).await?;
+            check.await_queue_and_flush(tenants).await?;
         }
         Ok(())
     }
@@ -50,8 +50,8 @@ impl Mending<'_> {
             .reindex_until_found(&self.mender, misses, is_first)
             .await?;
         self.repair_doubted_writes(check, &tenants).await?;
-        check.await_indexing_queue_and_flush(&tenants).await?;
-        check.await_indexing_and_search_again(&keys).await
+        check.await_queue_and_flush(&tenants).await?;
+        check.search_again_after_indexing(&keys).await
     }
 
     /// Repairs the objects in these `tenants` whose last write has an unknown outcome. Returns true if there were any.

@@ -51,7 +51,7 @@ impl CheckReport {
     pub const LIMIT: &str = "keyword searches and filters on properties are not checked";
 
     /// Counts the objects that searches have missed, and keeps the first ids of each tenant and index as examples.
-    pub(super) fn add_objects_missed_by_search(&mut self, misses: &[Miss]) {
+    pub(super) fn add_search_misses(&mut self, misses: &[Miss]) {
         self.unfindable += keys_of_misses(misses).len() as u64;
         let count = |is_counted: fn(&Miss) -> bool| {
             let counted = misses.iter().filter(|it| is_counted(it));

@@ -140,7 +140,7 @@ impl<'a> Scan<'a> {
             scope.activate_tenants(names).await?;
             let window = names.iter().map(|it| Tenant::named(it)).collect();
             self.search_window_with_restarts(window).await?;
-            scope.deactivate_tenants_activated_by_job(names).await?;
+            scope.undo_tenant_activations(names).await?;
         }
         Ok(self.report)
     }
@@ -150,7 +150,7 @@ impl<'a> Scan<'a> {
     async fn search_window_with_restarts(&mut self, mut window: Vec<Tenant>) -> Result<()> {
         self.reported = None;
         // A request could activate a tenant that was deactivated since the plan.
-        self.remove_no_longer_active_tenants(&mut window).await?;
+        self.retain_active_tenants(&mut window).await?;
         while !window.is_empty() {
             match Box::pin(self.search_window_once(&mut window)).await {
                 Ok(true) => break,
@@ -159,7 +159,7 @@ impl<'a> Scan<'a> {
                 Err(error) => {
                     let is_away =
                         error.kind() == Kind::Exhausted && !self.plan.client.is_ready().await;
-                    if is_away || !self.remove_no_longer_active_tenants(&mut window).await? {
+                    if is_away || !self.retain_active_tenants(&mut window).await? {
                         return Err(error);
                     }
                 }
@@ -202,19 +202,18 @@ impl<'a> Scan<'a> {
             let is_last = found.is_none();
             let mut misses = found.unwrap_or_default().misses;
             misses.retain(|it| Some(&it.key) > self.reported.as_ref());
-            misses = Box::pin(self.check.confirm_misses_by_searching_again(misses, GRACE)).await?;
+            misses = Box::pin(self.check.confirm_misses(misses, GRACE)).await?;
             if let Some(mending) = self.mending.filter(|_| !misses.is_empty()) {
                 let missed = keys_of_misses(&misses).len();
                 let left = Box::pin(mending.reindex_missed_objects(&self.check, misses)).await?;
-                misses =
-                    Box::pin(self.check.confirm_misses_by_searching_again(left, GRACE)).await?;
+                misses = Box::pin(self.check.confirm_misses(left, GRACE)).await?;
                 self.report.mended += missed.saturating_sub(keys_of_misses(&misses).len()) as u64;
             }
             let has_failures = !self.check.describe_unchecked_parts().failures.is_empty();
-            if has_failures && self.remove_no_longer_active_tenants(window).await? {
+            if has_failures && self.retain_active_tenants(window).await? {
                 return Ok(false);
             }
-            self.report.add_objects_missed_by_search(&misses);
+            self.report.add_search_misses(&misses);
             for miss in misses {
                 (self.on_miss)(&miss)?;
                 self.reported = Some(miss.key);
@@ -224,7 +223,7 @@ impl<'a> Scan<'a> {
             }
         }
         // The listing skips a tenant that was deleted.
-        self.remove_no_longer_active_tenants(window).await?;
+        self.retain_active_tenants(window).await?;
         self.report.objects += self.check.checked_key_count() - before;
         self.report
             .add_unchecked_parts(self.check.describe_unchecked_parts());
@@ -232,7 +231,7 @@ impl<'a> Scan<'a> {
     }
 
     /// Removes the tenants that are no longer active from `window`. Returns true if there was one.
-    async fn remove_no_longer_active_tenants(&mut self, window: &mut Vec<Tenant>) -> Result<bool> {
+    async fn retain_active_tenants(&mut self, window: &mut Vec<Tenant>) -> Result<bool> {
         let mut names: Vec<String> = window
             .iter()
             .filter_map(Tenant::name)

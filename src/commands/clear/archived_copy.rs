@@ -101,7 +101,7 @@ impl ArchivedCopy {
             return Err(changed_since_backup_error(unarchived.count, &self.path));
         }
         counts
-            .require_proof_of_complete_read()
+            .require_proven_complete_read()
             .await
             .map_err(|error| {
                 error.with_kept(format!("nothing was deleted; the archive is {}", self.path))

@@ -8,7 +8,7 @@ use crate::commands::clear::plan::ClearPlan;
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions};
 use crate::commands::driver::Driver;
 use crate::commands::live::obligations;
-use crate::commands::live::obligations::blocked_writes::open_backups_still_blocking_writes;
+use crate::commands::live::obligations::blocked_writes::open_still_blocking_backups;
 use crate::commands::live::source::Inactive;
 use crate::commands::request::{BackupOptions, BlockedUntil};
 use crate::commands::session::Session;
@@ -41,10 +41,7 @@ pub(super) async fn back_up_before_clear(
             return Err(changed_since_backup_error(saved.unarchived, &saved.path));
         }
         saved
-            .lower_cutoff_before_unarchived_changes(
-                session,
-                &plan.source_of_ids_to_delete(request)?,
-            )
+            .lower_cutoff_before_unarchived_changes(session, &plan.deletion_id_source(request)?)
             .await?;
     }
     saved.announce_archive_path(session);
@@ -90,11 +87,9 @@ pub(super) async fn unblock_writes_after_failure(
         return error;
     }
     let unblock = async || {
-        for folder in
-            open_backups_still_blocking_writes(session, &plan.client, &request.collection)?
-        {
+        for folder in open_still_blocking_backups(session, &plan.client, &request.collection)? {
             let state = folder.state()?;
-            obligations::undo_changes_of_cancelled_job(session, (&folder, &state), &plan.client)
+            obligations::undo_cancelled_job_changes(session, (&folder, &state), &plan.client)
                 .await?;
         }
         Ok::<_, Error>(())
@@ -136,7 +131,7 @@ fn backup_options_for_clear(request: &ClearOptions, destination: &Path) -> Resul
 
 /// Builds the error for `--backup-to` on a resumed clear that began without it. A backup would now lack the objects
 /// that are already deleted.
-pub(super) fn backup_requested_too_late_error(request: &ClearOptions, state: &State) -> Error {
+pub(super) fn late_backup_request_error(request: &ClearOptions, state: &State) -> Error {
     Error::new(
         Kind::Mismatch,
         format!(

@@ -6,7 +6,7 @@ use crate::commands::clear::recreate::{Recreation, UndoOutcome};
 use crate::commands::live::identity::check_server_address_unchanged;
 use crate::commands::live::obligations;
 use crate::commands::session::Session;
-use crate::commands::session::cancel::{delete_job_and_tell_user, drop_obligations_and_delete_job};
+use crate::commands::session::cancel::{delete_job_and_notify, drop_obligations_and_delete_job};
 use crate::commands::session::server::Server;
 use crate::error::{Kind, Result};
 use crate::event::Event;
@@ -70,13 +70,13 @@ pub(in crate::commands) async fn cancel_unfinished_clear(
         check_server_address_unchanged(session, state, &client)?;
         let undone =
             delete_scratch_and_recreate_collection(session, (&folder, state), &client).await?;
-        obligations::undo_changes_of_cancelled_job(session, (&folder, state), &client).await?;
+        obligations::undo_cancelled_job_changes(session, (&folder, state), &client).await?;
         if undone == UndoOutcome::Replaced {
             close_job_keeping_schema(session, &folder)?;
         }
     }
     let state = &folder.state()?;
     drop_obligations_and_delete_job(folder, state, |folder| {
-        delete_job_and_tell_user(session, folder, state)
+        delete_job_and_notify(session, folder, state)
     })
 }

@@ -3,8 +3,8 @@
 use crate::commands::clear::recreate::may_have_deleted_collection;
 use crate::commands::clear::{ClearInactive, ClearOptions};
 use crate::commands::live::identity::{
-    CollectionAge, IdentityDoubt, IdentityMarks, IsSameCollection, Proof,
-    compare_collection_age_with_job, identify_collection, identify_collection_activating_tenants,
+    CollectionAge, IdentityDoubt, IdentityMarks, IsSameCollection, Proof, compare_age_with_job,
+    identify_collection, identify_collection_activating_tenants,
 };
 use crate::commands::session::Session;
 use crate::error::Result;
@@ -33,14 +33,7 @@ pub(super) async fn identify_cleared_collection(
         return Ok(same);
     }
     let deletes_unseen = request.delete_schema || request.inactive == ClearInactive::Delete;
-    let look = || {
-        Box::pin(compare_collection_age_with_job(
-            client,
-            name,
-            folder,
-            may_activate,
-        ))
-    };
+    let look = || Box::pin(compare_age_with_job(client, name, folder, may_activate));
     match policy.run("check the collection", look).await? {
         CollectionAge::OlderThanJob => Ok(IsSameCollection::Yes(Proof::Age)),
         CollectionAge::Empty if !deletes_unseen => Ok(IsSameCollection::Yes(Proof::Age)),

@@ -27,10 +27,10 @@ use super::backup::safety_backup::SafetyBackup;
 use super::driver::{Driver, NewJob, Operation};
 use super::earlier::{Earlier, Fate};
 use super::live::identity::{IdentityGuard, check_server_address_unchanged};
-use super::live::obligations::blocked_writes::{self, open_backups_still_blocking_writes};
+use super::live::obligations::blocked_writes::{self, open_still_blocking_backups};
 use super::live::obligations::definition::SavedSchema;
 use super::request::{ClearInactive, ClearMethod, ClearOptions, Work};
-use super::session::cancel::delete_job_and_tell_user;
+use super::session::cancel::delete_job_and_notify;
 use super::session::notes::SERVER_START_TIME;
 use super::session::question::{Question, Risk};
 use super::session::server::Server;
@@ -116,7 +116,7 @@ pub(super) fn job_identity_of_clear(request: &ClearOptions, method: ClearMethod)
     if *block_writes {
         settings.push((WRITES.to_owned(), "blocked".to_owned()));
     }
-    subset.add_selection_to_job_identity(Identity {
+    subset.add_to_job_identity(Identity {
         tenants: tenants.clone(),
         settings,
         ..Identity::of(JobKind::Clear, collection.as_str(), "")
@@ -195,7 +195,7 @@ impl Operation for ClearOperation<'_> {
             return Ok(());
         }
         let collection = (&*self.client, &self.request.collection);
-        unfinished_job::deactivate_tenants_activated_for_count(
+        unfinished_job::undo_activation_for_count(
             self.session,
             collection,
             earlier.folder_and_state(),
@@ -279,7 +279,7 @@ impl Operation for ClearOperation<'_> {
     ) -> Result<()> {
         let lacks_backup = self.request.backup_to.is_some() && plan.archived.is_none();
         match earlier.filter(|it| it.will_be_resumed() && lacks_backup) {
-            Some(earlier) => Err(backup_first::backup_requested_too_late_error(
+            Some(earlier) => Err(backup_first::late_backup_request_error(
                 self.request,
                 &earlier.state,
             )),
@@ -324,7 +324,7 @@ impl Operation for ClearOperation<'_> {
         if folder.state()?.is_done {
             return Ok(());
         }
-        delete_job_and_tell_user(self.session, folder, state)
+        delete_job_and_notify(self.session, folder, state)
     }
 
     fn options_to_record(&self) -> Work {
@@ -352,9 +352,8 @@ impl Operation for ClearOperation<'_> {
     async fn run_job(&mut self, plan: ClearPlan, claimed: ClaimedJob) -> Result<Outcome> {
         let (session, request) = (self.session, self.request);
         if request.block_writes {
-            let left =
-                open_backups_still_blocking_writes(session, &plan.client, &request.collection)?;
-            blocked_writes::take_over_blocks_from_backups(&claimed.folder, &left)?;
+            let left = open_still_blocking_backups(session, &plan.client, &request.collection)?;
+            blocked_writes::take_over_backup_blocks(&claimed.folder, &left)?;
         }
         let mut verb = build_clear_verb(session, request, plan, &claimed)?;
         verb.is_unloaded = self.is_unloaded;

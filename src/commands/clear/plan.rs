@@ -12,7 +12,7 @@ use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions, LAST_UPDA
 use crate::commands::earlier::Earlier;
 use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::identity::{
-    IdentityMarks, IsSameCollection, read_first_objects_as_witnesses, user_vouches_at_job_address,
+    IdentityMarks, IsSameCollection, read_first_witnesses, user_vouches_at_job_address,
 };
 use crate::commands::live::lookup::{self, LiveCollection};
 use crate::commands::live::obligations::definition::{self, SavedSchema};
@@ -71,10 +71,7 @@ impl ClearPlan {
     }
 
     /// Returns a source that lists the ids of the objects to delete in the active tenants.
-    pub(super) fn source_of_ids_to_delete(
-        &self,
-        request: &ClearOptions,
-    ) -> Result<CollectionSource> {
+    pub(super) fn deletion_id_source(&self, request: &ClearOptions) -> Result<CollectionSource> {
         let chosen = active_selected_tenants(request, &self.found, &self.tenants)?;
         let source = self.live.new_object_source(Fields::Keys, chosen);
         Ok(source.only(self.selected.selection.clone()))
@@ -162,14 +159,14 @@ pub(in crate::commands) async fn plan_clear(
         (&tenants, &inactive),
         objects,
     );
-    lookup::add_referring_collections_to_plan(session, &client, name, &mut plan).await?;
+    lookup::add_referring_collections(session, &client, name, &mut plan).await?;
     if request.delete_schema && found.is_there {
         let fate = "will lead to no collection";
         source::add_aliases_to_plan(session, &client, name, fate, &mut plan).await?;
     }
     if session.is_dry_run {
         let what = (&live, &found, method);
-        add_size_and_time_estimates(session, request, what, &tenants, count, &mut plan).await?;
+        add_dry_run_estimates(session, request, what, &tenants, count, &mut plan).await?;
     }
     let mut marks = IdentityMarks::from_shard_names(incarnation.shards.clone());
     if selected.count.is_some() && marks.relies_on_witnesses() {
@@ -177,7 +174,7 @@ pub(in crate::commands) async fn plan_clear(
     } else if found.is_there && marks.relies_on_witnesses() {
         let chosen = active_selected_tenants(request, &found, &tenants)?;
         let source = live.new_object_source(Fields::Keys, chosen);
-        marks.add_witnesses(read_first_objects_as_witnesses(&policy, &source).await?);
+        marks.add_witnesses(read_first_witnesses(&policy, &source).await?);
     }
     let mut plan = ClearPlan {
         plan,
@@ -219,7 +216,7 @@ async fn list_tenants(
     let name = &request.collection;
     lookup::check_all_tenants_visible(session, client, name, &request.tenants).await?;
     let list = session.server_handle(client).tenants(name);
-    list.await.or_else(empty_list_on_permanent_error)
+    list.await.or_else(empty_on_permanent_error)
 }
 
 /// Fails if the API key lacks a permission that a clear with this `method` needs.
@@ -242,7 +239,7 @@ async fn check_permissions(
             .block_writes
             .then_some(StepNeedingPermission::BlockWrites),
     ];
-    permissions::check_api_key_has_permissions(session, client, request.collection.as_str(), &steps)
+    permissions::check_api_key_permissions(session, client, request.collection.as_str(), &steps)
         .await
 }
 
@@ -288,8 +285,8 @@ fn build_displayed_plan(
     };
     request
         .subset
-        .add_object_count_to_plan(&mut plan, all, selected, uncounted);
-    lookup::add_schema_summary_to_plan(&mut plan, &found.definition);
+        .add_count_to_plan(&mut plan, all, selected, uncounted);
+    lookup::add_schema_summary(&mut plan, &found.definition);
     plan.typed(
         "tenants",
         if tenants.is_empty() {
@@ -347,7 +344,7 @@ fn build_displayed_plan(
 }
 
 /// Adds to the plan of a dry run the estimated size of the objects to delete, and the estimated duration of the clear.
-async fn add_size_and_time_estimates(
+async fn add_dry_run_estimates(
     session: &Session,
     request: &ClearOptions,
     (live, found, method): (&CollectionHandle, &LiveCollection, ClearMethod),
@@ -357,7 +354,7 @@ async fn add_size_and_time_estimates(
 ) -> Result<()> {
     let is_inactive = |it: &TenantState| it.status != TenantStatus::Hot;
     if count == 0 && request.inactive != ClearInactive::Skip && tenants.iter().any(is_inactive) {
-        estimate::add_unknown_size_to_plan(plan);
+        estimate::add_unknown_size_line(plan);
         return Ok(());
     }
     let chosen = active_selected_tenants(request, found, tenants)?;
@@ -383,7 +380,7 @@ async fn add_size_and_time_estimates(
 }
 
 /// Turns a permanent `error` into an empty list of tenants. A transient error is returned, so that it can be retried.
-fn empty_list_on_permanent_error(error: Error) -> Result<Vec<TenantState>> {
+fn empty_on_permanent_error(error: Error) -> Result<Vec<TenantState>> {
     match error.is_transient() {
         true => Err(error),
         false => Ok(Vec::new()),

@@ -57,7 +57,7 @@ impl CountedSelection {
             session.context().policy,
             source.only(selected.selection.clone()),
         );
-        let count = reconcile::count_objects_and_list_first(&policy, &source, MAX_FIRST_WITNESSES);
+        let count = reconcile::count_and_list_first(&policy, &source, MAX_FIRST_WITNESSES);
         let (count, first) = session.stop.cuts_short(count).await?;
         selected.count = Some(count);
         let witness = |(key, times): (_, crate::model::Times)| Witness {

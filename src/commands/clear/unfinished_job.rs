@@ -14,7 +14,7 @@ use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions, confirm_n
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::identity::{
     IdentityDoubt, IdentityMarks, IsSameCollection, Resumption, decide_whether_job_resumes,
-    identify_collection, record_server_address_if_moved, user_vouches_at_job_address,
+    identify_collection, record_moved_server_address, user_vouches_at_job_address,
 };
 use crate::commands::live::obligations;
 use crate::commands::live::obligations::definition::SavedSchema;
@@ -56,7 +56,7 @@ pub(super) async fn undo_unfinished_clear(
 
 /// Deactivates the tenants that an interrupted attempt has activated to count them, so that the plan sees them as the
 /// user has confirmed them. A clear by id continues with its activated tenants.
-pub(super) async fn deactivate_tenants_activated_for_count(
+pub(super) async fn undo_activation_for_count(
     session: &Session,
     (client, name): (&Client, &CollectionName),
     (folder, state): (&JobFolder, &State),
@@ -177,7 +177,7 @@ pub(super) async fn decide_earlier_job_fate(
     };
     match decide_whether_job_resumes(session, (state, client), &same, has_committed)? {
         Resumption::AsItIs => {
-            record_server_address_if_moved(session, folder, state, client, name, &same).await?;
+            record_moved_server_address(session, folder, state, client, name, &same).await?;
             Ok(Fate::Continues)
         }
         // The job has deleted nothing, and nothing identifies its collection. The user has confirmed a new plan.

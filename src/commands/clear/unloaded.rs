@@ -34,7 +34,7 @@ pub(super) async fn plan_unloaded_collection_removal(
     if found.definition.has_tenants()? {
         tenants = session.server_handle(client).tenants(name).await?;
     }
-    permissions::check_api_key_has_permissions(
+    permissions::check_api_key_permissions(
         session,
         client,
         name.as_str(),
@@ -47,7 +47,7 @@ pub(super) async fn plan_unloaded_collection_removal(
         .field("type", "objects and definition")
         .typed("objects", "could not be counted", Value::Null)
         .field("not loaded", error.message());
-    lookup::add_schema_summary_to_plan(&mut plan, &found.definition);
+    lookup::add_schema_summary(&mut plan, &found.definition);
     plan.number("tenants", tenants.len() as u64)
         .member("deletes_collection", true)
         .field("method", "delete the collection");
@@ -59,7 +59,7 @@ pub(super) async fn plan_unloaded_collection_removal(
         "later writes",
         "what no archive holds is lost, unless you have copied the server's data folder",
     );
-    lookup::add_referring_collections_to_plan(session, client, name, &mut plan).await?;
+    lookup::add_referring_collections(session, client, name, &mut plan).await?;
     source::add_aliases_to_plan(
         session,
         client,

@@ -13,12 +13,10 @@ use crate::commands::live::assurance;
 use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::identity::IdentityGuard;
 use crate::commands::live::identity::replicas;
-use crate::commands::live::identity::{LastDeletion, read_first_objects_as_witnesses};
+use crate::commands::live::identity::{LastDeletion, read_first_witnesses};
 use crate::commands::live::obligations;
 use crate::commands::live::obligations::definition;
-use crate::commands::live::progress::{
-    is_progress_not_worth_recording, progress_valid_until_server_restart,
-};
+use crate::commands::live::progress::{is_not_worth_recording, valid_until_server_restart};
 use crate::commands::live::tenants::TENANTS_PER_WINDOW;
 use crate::commands::live::tenants::temporary_activation;
 use crate::commands::session::Session;
@@ -111,7 +109,7 @@ impl Clear<'_> {
         Ok(SchemaCheck::Failed(error.message().to_owned()))
     }
 
-    fn source_of_objects_to_delete(&self, facts: &ClearFacts, fields: Fields) -> CollectionSource {
+    fn deletion_source(&self, facts: &ClearFacts, fields: Fields) -> CollectionSource {
         let tenants = match self.deletes_by_id(facts) {
             true => self.tenants_to_clear(),
             false => Vec::new(),
@@ -125,7 +123,7 @@ impl Clear<'_> {
 
     /// True if the clear still selects the object with this key. With `--where` or `--ids`, the object is read again
     /// and must exist and match; otherwise the answer is always true.
-    async fn does_object_still_match_selection(&self, key: &Key) -> Result<bool> {
+    async fn is_object_still_selected(&self, key: &Key) -> Result<bool> {
         if !self.selection.selects_objects() {
             return Ok(true);
         }
@@ -169,7 +167,7 @@ impl Clear<'_> {
             let policy = self.session.context().policy;
             let began = job_start_millis(&self.folder.state()?)?;
             // The ids are listed over REST, because the gRPC address may lead to a stale copy that shows other objects.
-            let source = self.source_of_objects_to_delete(facts, Fields::KeysOverRest);
+            let source = self.deletion_source(facts, Fields::KeysOverRest);
             self.wait_until_replicas_agree(facts).await?;
             let times = (began, self.updated_until);
             let progress = self.open_final_count_progress(all).await?;
@@ -193,24 +191,21 @@ impl Clear<'_> {
     async fn open_final_count_progress(&self, objects: u64) -> Result<StageProgress> {
         let tenants = BTreeSet::from_iter(self.tenants_to_clear());
         let is_resumed = RESUME_COUNT.is_in(&self.folder.state()?);
-        if !is_resumed
-            && is_progress_not_worth_recording(&self.session.tuning, objects, tenants.len())
-        {
+        if !is_resumed && is_not_worth_recording(&self.session.tuning, objects, tenants.len()) {
             return Ok(StageProgress::unrecorded());
         }
         let name = self.request.collection.as_str();
         let progress = StageProgress::for_collection(&self.folder, name, Stage::CountLeft.name());
-        let progress =
-            progress_valid_until_server_restart(self.session, &self.client, progress).await?;
+        let progress = valid_until_server_restart(self.session, &self.client, progress).await?;
         progress.with_basis(&tenants)
     }
 
     /// Lists the ids to delete until the replicas agree on them. Objects that the answering replica lacks would neither
     /// be deleted nor reported.
     async fn wait_until_replicas_agree(&self, facts: &ClearFacts) -> Result<()> {
-        let source = self.source_of_objects_to_delete(facts, Fields::KeysOverRest);
+        let source = self.deletion_source(facts, Fields::KeysOverRest);
         let (name, tenants) = (&self.request.collection, self.tenants_to_clear());
-        assurance::list_ids_until_replicas_agree(self.session, &self.client, name, tenants, &source)
+        assurance::list_until_replicas_agree(self.session, &self.client, name, tenants, &source)
             .await
     }
 
@@ -246,7 +241,7 @@ impl Clear<'_> {
                     .is_none_or(|until| times.updated <= until);
                 times.created == witness.created && is_archived
             });
-            if is_it && self.does_object_still_match_selection(&witness.key).await? {
+            if is_it && self.is_object_still_selected(&witness.key).await? {
                 self.client.delete_object(name, &witness.key).await?;
             }
             let is_left = self.client.created(name, &witness.key).await?.is_some();
@@ -320,13 +315,8 @@ impl Clear<'_> {
         .await?;
         let named: Vec<Tenant> = tenants.iter().map(|name| Tenant::named(name)).collect();
         let count = self.client.count_in(name, &named).await?;
-        temporary_activation::undo_tenant_activations_of_job(
-            &self.folder,
-            &self.client,
-            name,
-            tenants,
-        )
-        .await?;
+        temporary_activation::undo_tenant_activations(&self.folder, &self.client, name, tenants)
+            .await?;
         Ok(count)
     }
 
@@ -360,7 +350,7 @@ impl Clear<'_> {
             .new_object_source(Fields::Keys, self.tenants_to_clear())
             .only(self.selection.clone());
         let policy = self.session.context().policy.apart();
-        let first = read_first_objects_as_witnesses(&policy, &source).await?;
+        let first = read_first_witnesses(&policy, &source).await?;
         self.guard
             .update_and_save_marks(|marks| marks.add_witnesses(first))
     }
@@ -464,7 +454,7 @@ impl Verb for Clear<'_> {
         let (client, name) = (self.client.clone(), self.request.collection.clone());
         let eraser = CollectionEraser::new(client, name, self.guard.clone())
             .sparing_updated_since(self.updated_until);
-        let source = self.source_of_objects_to_delete(facts, Fields::Keys);
+        let source = self.deletion_source(facts, Fields::Keys);
         let source = source.counted(self.counts.iter().cloned());
         let witnesses = self.guard.current_identity_marks().witnesses.into_iter();
         let source = IdSource::new(source)

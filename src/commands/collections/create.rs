@@ -12,8 +12,8 @@ use crate::archive::{Archive, Told};
 use crate::commands::live::lookup;
 use crate::commands::live::obligations::definition;
 use crate::commands::receiver::{
-    check_handwritten_schema, find_missing_modules, find_node_shortage_for_replication,
-    find_reference_property_server_refuses,
+    check_handwritten_schema, find_missing_modules, find_replication_node_shortage,
+    find_unacceptable_reference_property,
 };
 use crate::commands::session::Session;
 use crate::error::{Error, IoContext, Kind, Remedy, Result};
@@ -94,7 +94,7 @@ async fn check_schemas_creatable(
         check_handwritten_schema(definition)?;
         check_modules_and_nodes(session, client, definition, Some(file)).await?;
         let bad =
-            find_reference_property_server_refuses(session, client, definition, &together).await?;
+            find_unacceptable_reference_property(session, client, definition, &together).await?;
         if let Some((target, message)) = bad {
             let hint =
                 format!("create `{target}` first, or create both from one file without --name");
@@ -122,7 +122,7 @@ async fn check_modules_and_nodes(
         Error::new(Kind::TargetRefused, lacking.message)
             .with_hint(format!("enable the module on the server, or {remedy}"))
     } else if let Some((nodes, error)) =
-        find_node_shortage_for_replication(session, client, definition).await?
+        find_replication_node_shortage(session, client, definition).await?
     {
         let edit = format!("set `replicationConfig.factor` to {nodes} in the file");
         error.with_hint(remedy(Flag::ReplicationFactor(nodes as u64), &edit))
@@ -214,7 +214,7 @@ pub(crate) async fn create_from_schema(
     if let Some(file) = file {
         plan.field("from", file.display());
     }
-    lookup::add_schema_summary_to_plan(&mut plan, &wanted);
+    lookup::add_schema_summary(&mut plan, &wanted);
     session.show_plan(&plan);
     refuse_existing_collection(session, &client, &name).await?;
     // The definitions of a file were checked together, before the first one was created.

@@ -137,6 +137,6 @@ async fn count_differences(
 }
 
 fn changed_target_error(planned: &CollectionPlan, state: &State, why: &str) -> Error {
-    let in_use = planned.refuse_if_alias_already_switched().err();
+    let in_use = planned.refuse_already_switched_alias().err();
     in_use.unwrap_or_else(|| planned.target.changed_since_job_error(state, why))
 }

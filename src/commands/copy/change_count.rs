@@ -53,7 +53,7 @@ impl ChangeCount {
             if let Some(end) = end {
                 let step = CountedStep {
                     changes: std::mem::take(&mut changes),
-                    listed: ListedObjects::from_counts_and_replica_evidence(
+                    listed: ListedObjects::from_counts_and_evidence(
                         differences.take_listed_object_counts(),
                         &source.client,
                         &source.name,
@@ -83,7 +83,7 @@ impl CollectionCopy<'_> {
             changes.add_object_counts(step.changes);
             listed.merge_later_listing(step.listed);
         })?;
-        listed.set_replica_evidence_in_client(&self.source, &self.request.collection);
+        listed.copy_evidence_to_client(&self.source, &self.request.collection);
         Ok(ChangeCount { changes, walk })
     }
 

@@ -301,13 +301,13 @@ impl Comparison {
     /// Counts the differences between source and target among the objects with these keys, which must be sorted.
     pub async fn count_differences_among(&self, keys: &[Key]) -> Result<Changes> {
         let mut changes = Changes::default();
-        let (ours, theirs) = self.read_hashes_from_both_ends(keys).await?;
+        let (ours, theirs) = self.read_both_ends_hashes(keys).await?;
         for key in keys {
             match (ours.get(key), theirs.get(key)) {
                 (Some(ours), Some(theirs)) if ours.equals_existing_object(theirs) => {}
                 (Some(_), Some(_)) => changes.count_change(Change::Changed),
                 (Some(ours), None) => {
-                    changes.count_change(self.classify_as_lost_or_added(ours.times))
+                    changes.count_change(self.classify_source_only_object(ours.times))
                 }
                 (None, Some(_)) => changes.count_change(Change::Removed),
                 (None, None) => {}
@@ -357,7 +357,7 @@ impl Comparison {
 
     /// Decides from its times whether an object that only the source has was lost by the copy or added since its start.
     /// With a filter, the update time decides, because an old object may match only since it was changed.
-    fn classify_as_lost_or_added(&self, times: Times) -> Change {
+    fn classify_source_only_object(&self, times: Times) -> Change {
         let then = match self.is_filtered {
             true => times.updated,
             false => times.created,
@@ -371,7 +371,7 @@ impl Comparison {
     /// Reads these objects from source and target, and adds each to `found`, either as changed or as equal with its
     /// update time.
     async fn compare_objects(&self, keys: &[Key], found: &mut ComparedGroup) -> Result<()> {
-        let (ours, theirs) = self.read_hashes_from_both_ends(keys).await?;
+        let (ours, theirs) = self.read_both_ends_hashes(keys).await?;
         for key in keys {
             let Some(content) = ours.get(key) else {
                 // The object was deleted from the source after it was listed.
@@ -391,7 +391,7 @@ impl Comparison {
     }
 
     /// Reads these objects from source and target at the same time, and returns their hashed contents in that order.
-    async fn read_hashes_from_both_ends(&self, keys: &[Key]) -> Result<(Contents, Contents)> {
+    async fn read_both_ends_hashes(&self, keys: &[Key]) -> Result<(Contents, Contents)> {
         if keys.is_empty() {
             return Ok(Default::default());
         }
@@ -416,7 +416,7 @@ impl Comparison {
 
     /// Reads the `written` objects of a page back from the target, and returns the keys of those that have other
     /// contents there. A missing object counts too, unless it `may_expire`. The keys must be sorted.
-    pub async fn read_back_and_find_mismatches(
+    pub async fn find_mismatches_after_write(
         &self,
         page: &Page,
         written: &[Key],
@@ -520,7 +520,7 @@ impl Differences<'_> {
                 }
                 Pair::First(times) => found
                     .changed
-                    .push((key, self.of.classify_as_lost_or_added(times))),
+                    .push((key, self.of.classify_source_only_object(times))),
                 Pair::Both(times, _) if !self.is_current_version_copied(&key, times)? => {
                     doubtful.push(key)
                 }

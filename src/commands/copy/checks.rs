@@ -33,9 +33,8 @@ const MAX_LOOKED_UP: usize = 1_000;
 
 impl CollectionCopy<'_> {
     /// True if `--ids` selects objects in a source with tenants, where several tenants may have the same id.
-    pub fn has_id_selection_and_tenants(&self) -> bool {
-        self.request.subset.selected_ids_that_must_exist().is_some()
-            && !self.seen.tenants.is_empty()
+    pub fn selects_ids_across_tenants(&self) -> bool {
+        self.request.subset.ids_that_must_exist().is_some() && !self.seen.tenants.is_empty()
     }
 
     /// Counts the ids of `--ids` that exist in at least one copied tenant.
@@ -136,7 +135,7 @@ impl CollectionCopy<'_> {
         self.target.guard.require_same_collection().await?;
         replicas::record_missing_replicas(self.session, &self.source, &self.target.folder)?;
         replicas::record_missing_replicas(self.session, &self.target.client, &self.target.folder)?;
-        let followed = facts.tenant_changes_of_catch_up();
+        let followed = facts.followed_tenant_changes();
         let mut tenants = self.compare_and_activate_tenants(facts, &followed).await?;
         let now = self.read_both_schemas().await?;
         let mut changes = loop {
@@ -172,7 +171,7 @@ impl CollectionCopy<'_> {
             .names()
             .len() as u64;
         self.target.count_objects_and_record().await?;
-        if !self.is_target_created_by_job(facts)? && !CATCH_UP.is_in(&self.target.folder.state()?) {
+        if !self.job_created_target(facts)? && !CATCH_UP.is_in(&self.target.folder.state()?) {
             // The target of a merge may hold other objects, unless `--catch-up` is meant to make it equal to the
             // source.
             changes.removed = 0;
@@ -190,7 +189,7 @@ impl CollectionCopy<'_> {
         tenants.store_changed_tenant_counts(&mut changes);
         if facts.catch_up_result().is_none() {
             changes.gone = self
-                .count_rejects_gone_from_source(&self.rejected_keys(facts)?, &tenants)
+                .count_rejects_since_deleted(&self.rejected_keys(facts)?, &tenants)
                 .await?;
         }
         Ok(changes)
@@ -206,11 +205,11 @@ impl CollectionCopy<'_> {
         tenants: &[Tenant],
     ) -> Result<Changes> {
         let versions = Arc::new(self.open_source_versions_file()?);
-        let has_other_vectors = now.source_vector_names_differ_from(&self.source_definition)?;
+        let has_other_vectors = now.source_vector_names_changed(&self.source_definition)?;
         if has_other_vectors {
             versions.clear()?;
         }
-        let is_in_use = !self.is_target_created_by_job(facts)?;
+        let is_in_use = !self.job_created_target(facts)?;
         let mut tenants = tenants.to_vec();
         tenants.retain(|it| {
             !facts
@@ -246,14 +245,14 @@ impl CollectionCopy<'_> {
             StaleReplicaCheck::new(self.session, &policy, &self.source, name, tenants.to_vec())
                 .with_recorded_read_start(progress.clone());
         if !self.source.counts_majority() {
-            check.wait_for_replica_repair_round().await?;
+            check.await_replica_repair_round().await?;
         }
         loop {
             check.record_counts_before_read().await?;
             let mut count = self.load_difference_count_progress(&progress, &tenants)?;
             self.count_differences_by_window(&mut count, &tenants, &comparison)
                 .await?;
-            let ControlFlow::Break(assurance) = check.decide_whether_to_read_again().await? else {
+            let ControlFlow::Break(assurance) = check.decide_whether_to_reread().await? else {
                 progress.start_over()?;
                 continue;
             };
@@ -278,7 +277,7 @@ impl CollectionCopy<'_> {
     }
 
     /// Counts the rejected objects that the source has deleted since. Only the first [`MAX_LOOKED_UP`] are looked up.
-    async fn count_rejects_gone_from_source(
+    async fn count_rejects_since_deleted(
         &self,
         rejected: &BTreeSet<Key>,
         tenants: &SourceTenants,
@@ -318,7 +317,7 @@ impl CollectionCopy<'_> {
         }
         let mut excused = self.rejected_keys(facts)?;
         if facts.compare_stage_result().is_ok_and(|it| it.vanished > 0) {
-            self.target.add_missing_object_keys_to(&mut excused).await?;
+            self.target.add_missing_keys_to(&mut excused).await?;
         }
         let part = CopiedPart {
             source: &self.source,
@@ -335,7 +334,7 @@ impl CollectionCopy<'_> {
             moved: self.request.moved.clone(),
             conversion: self.conversion.clone(),
             rejected: excused,
-            merged: !self.is_target_created_by_job(facts)?,
+            merged: !self.job_created_target(facts)?,
             keeps: self.target.rules.may_keep_existing(),
             began: self.began,
             progress: self.open_stage_progress("verify", facts).await?,

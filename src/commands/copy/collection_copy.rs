@@ -53,7 +53,7 @@ impl Definitions {
     ) -> Result<MissingProperties> {
         let source = request
             .subset
-            .schema_with_only_selected_properties(with_names(&self.source, renames)?)?;
+            .schema_with_selected_properties(with_names(&self.source, renames)?)?;
         let mut wanted = source.properties()?;
         wanted.retain(|it| {
             !(removed.contains(&it.name) || request.skip_references && it.is_reference())
@@ -66,15 +66,15 @@ impl Definitions {
         }
         // The new properties take the target's vectorizer settings, because the target may have another vectorizer.
         let whole = inherit_vectorizer_settings(
-            &request.reshape.schema_with_new_property_names(&source)?,
-            &new.schema_with_these_properties_added(&self.target)?,
+            &request.reshape.schema_with_renames_applied(&source)?,
+            &new.add_to_schema(&self.target)?,
         )?;
         MissingProperties::between_schemas(&whole, &self.target)
     }
 
     /// True if the source has gained or dropped a named vector since it had the schema `before`. Dropping a vector
     /// changes objects without giving them a new update time.
-    pub fn source_vector_names_differ_from(&self, before: &Definition) -> Result<bool> {
+    pub fn source_vector_names_changed(&self, before: &Definition) -> Result<bool> {
         let names = |it: &Definition| Ok::<_, Error>((it.vectors()?.named, dropped_vectors(it)?));
         Ok(names(&self.source)? != names(before)?)
     }
@@ -128,8 +128,7 @@ impl CollectionCopy<'_> {
     pub async fn read_both_schemas(&self) -> Result<Definitions> {
         let (name, version) = (&self.request.collection, self.source_version.clone());
         let source =
-            lookup::read_schema_of_required_collection(self.session, &self.source, name, version)
-                .await?;
+            lookup::read_required_schema(self.session, &self.source, name, version).await?;
         let policy = self.session.context().policy;
         let target = policy.run("find the collection", || self.target.fetch_current_schema());
         Ok(Definitions {
@@ -237,7 +236,7 @@ impl CollectionCopy<'_> {
     }
 
     /// True if the job has created the collection or the tenant that it writes, so that every object there is its own.
-    pub fn is_target_created_by_job(&self, facts: &MemberFacts) -> Result<bool> {
+    pub fn job_created_target(&self, facts: &MemberFacts) -> Result<bool> {
         let existing =
             &facts.result_of_create_stage()?.active | &facts.result_of_create_stage()?.inactive;
         let tenant = self.request.single_target_tenant();
@@ -252,7 +251,7 @@ impl CollectionCopy<'_> {
         }
         let (tenants, followed) = (
             &facts.full_create_stage_result()?.tenants,
-            facts.tenant_changes_of_catch_up(),
+            facts.followed_tenant_changes(),
         );
         let created: BTreeSet<&str> = tenants.iter().map(|it| it.name.as_str()).collect();
         let is_copied = |tenant: &&Tenant| {
@@ -324,12 +323,12 @@ impl CollectionCopy<'_> {
         facts: &MemberFacts,
     ) -> Result<(PassSource, ConflictSink)> {
         let target = &self.target;
-        target.confirm_grpc_reaches_same_server().await?;
+        target.confirm_same_grpc_server().await?;
         let source = self.open_source(&self.copied_tenants(facts)?, self.seen.fields);
         let is_own = |lane: &Lane| lane.member == self.number;
         let mut receipts = job.receipts_in_order();
         receipts.retain(|receipt| job.lane(receipt.lane).is_some_and(is_own));
-        let source = source.with_read_counts_from_receipts(&receipts, &self.selection);
+        let source = source.with_counts_from_receipts(&receipts, &self.selection);
         let versions = self.version_recorder()?;
         let sink = self.open_objects_pass_sink(job, facts, versions.file.clone())?;
         let now = Definitions {
@@ -367,7 +366,7 @@ impl CollectionCopy<'_> {
 
     /// Gives up copying a collection whose source was deleted: undoes the job's temporary changes in the target, and
     /// marks the collection as finished. The target keeps the objects that were copied so far.
-    pub async fn give_up_after_source_deletion(&self, facts: &mut MemberFacts) -> Result<()> {
+    pub async fn abandon_after_source_deletion(&self, facts: &mut MemberFacts) -> Result<()> {
         let (target, name) = (&self.target, &self.request.collection);
         for owed in obligations::obligations_in_collection(&target.folder, &self.source, name)? {
             target.folder.discharge(&owed)?;
@@ -380,7 +379,7 @@ impl CollectionCopy<'_> {
         )
         .await?;
         target.deactivate_and_list_inactive_tenants().await?;
-        target.inactive.clear_record_of_created_tenants()?;
+        target.inactive.clear_created_tenants_record()?;
         (facts.shared.is_released, facts.is_source_deleted) = (true, true);
         target.forget_obligations_for_collection()
     }
@@ -446,7 +445,7 @@ impl CollectionCopy<'_> {
                 .to_checked_selection(&self.source_definition)?,
         )?;
         let tenants = self
-            .compare_source_and_target_tenants(facts, &facts.tenant_changes_of_catch_up())
+            .compare_tenants(facts, &facts.followed_tenant_changes())
             .await?
             .active;
         let source = self
@@ -455,8 +454,7 @@ impl CollectionCopy<'_> {
             .new_object_source(Fields::Properties, tenants)
             .only(selection);
         let (count, _) =
-            reconcile::count_objects_and_list_first(&self.session.context().policy, &source, 0)
-                .await?;
+            reconcile::count_and_list_first(&self.session.context().policy, &source, 0).await?;
         Ok(count)
     }
 

@@ -13,8 +13,8 @@ use crate::commands::live::lookup::{self, LiveCollection};
 use crate::commands::live::permissions::{self, StepNeedingPermission};
 use crate::commands::live::source::InspectedSource;
 use crate::commands::receiver::{
-    TargetPlan, WantedSchema, adapt_schema_to_server_version, alias_in_use_error,
-    incompatible_error, refuse_unconfirmed_vectorization,
+    TargetPlan, WantedSchema, adapt_schema_to_version, alias_in_use_error, incompatible_error,
+    refuse_unconfirmed_vectorization,
 };
 use crate::commands::session::Session;
 use crate::commands::session::server::Server;
@@ -69,13 +69,8 @@ impl Ends {
         let mut sources = Vec::new();
         for CopyOptions { collection, .. } in requests {
             sources.push(
-                lookup::read_schema_of_required_collection(
-                    session,
-                    &source,
-                    collection,
-                    source_version.clone(),
-                )
-                .await?,
+                lookup::read_required_schema(session, &source, collection, source_version.clone())
+                    .await?,
             );
         }
         let version = lookup::connect_rest_and_grpc(session, &target).await?;
@@ -161,7 +156,7 @@ impl CollectionPlan {
             .subset
             .to_checked_selection(&ends.found.definition)?;
         let activated = &earlier.activated;
-        let reads = request.what_to_read_from_source();
+        let reads = request.source_read_scope();
         let seen =
             InspectedSource::inspect(session, &ends.source, &ends.found, reads, activated).await?;
         if let Some(tenant) = request
@@ -200,7 +195,7 @@ impl CollectionPlan {
             version: ends.version.clone(),
             name: request.name.clone(),
             rules: request.rules_for_writing_target(),
-            fitted: adapt_schema_to_server_version(&wanted.definition, &ends.version)?,
+            fitted: adapt_schema_to_version(&wanted.definition, &ends.version)?,
             compares_schema: true,
             filled: BTreeSet::new(),
             aliased: None,
@@ -236,7 +231,7 @@ impl CollectionPlan {
 
     /// Fails if the alias of `--switch-alias` already leads to the target, because applications then use that
     /// collection.
-    pub fn refuse_if_alias_already_switched(&self) -> Result<()> {
+    pub fn refuse_already_switched_alias(&self) -> Result<()> {
         let alias = self
             .request
             .switch_alias
@@ -293,7 +288,7 @@ impl CollectionPlan {
 
     /// Fails if the target is one of the job's sources, reached under another address. The copy would overwrite new
     /// writes with what it has read before.
-    async fn check_target_is_not_source(
+    async fn refuse_source_as_target(
         &self,
         session: &Session,
         group: &[CollectionPlan],
@@ -378,7 +373,7 @@ impl CollectionPlan {
         earlier: Option<&Earlier>,
     ) -> Result<()> {
         let (request, Ends { source, target, .. }) = (&self.request, &self.ends);
-        self.check_block_time_within_limit()?;
+        self.check_block_time_limit()?;
         self.warn_if_aliasing_partial_copy(session);
         identity::warn_of_unfinished_writers(session, source, &request.collection).await?;
         self.check_multi_tenancy_matches()?;
@@ -391,7 +386,7 @@ impl CollectionPlan {
         let block = request
             .block_writes
             .map(|_| StepNeedingPermission::BlockWrites);
-        permissions::check_api_key_has_permissions(
+        permissions::check_api_key_permissions(
             session,
             source,
             request.collection.as_str(),
@@ -411,7 +406,7 @@ impl CollectionPlan {
             record::warn_if_source_was_standby(session, request, [source, target])?;
         }
         if request.merge || request.adopts {
-            self.check_target_is_not_source(session, group).await?;
+            self.refuse_source_as_target(session, group).await?;
         }
         if follows || !earlier.is_some_and(Earlier::will_be_resumed) {
             let active = self.seen.counts.iter().map(|it| it.0.clone());
@@ -429,7 +424,7 @@ impl CollectionPlan {
             .await?;
         }
         if earlier.is_none() {
-            self.refuse_if_alias_already_switched()?;
+            self.refuse_already_switched_alias()?;
             refuse_unconfirmed_vectorization(self.describe_unconfirmed_vector_cost()?)?;
         }
         Ok(())
@@ -447,22 +442,17 @@ fn derive_wanted_schema(
     // concern any property, so the selection comes after it.
     let is_by_name = !reshape.property_patches().is_empty();
     if !is_by_name {
-        definition = request
-            .subset
-            .schema_with_only_selected_properties(definition)?;
+        definition = request.subset.schema_with_selected_properties(definition)?;
     }
     if request.tenant_for_all.is_some() {
         definition = with_tenants(definition)?;
     }
     let mut wanted = reshape.derive_target_schema(&definition, &request.name, renames)?;
     if is_by_name {
-        wanted.definition = reshape.reduce_schema_to_selected_properties(
-            &request.subset,
-            source,
-            wanted.definition,
-        )?;
+        wanted.definition =
+            reshape.keep_selected_properties(&request.subset, source, wanted.definition)?;
     }
-    reshape.complete_and_validate_wanted_schema(source, &mut wanted)?;
+    reshape.complete_and_validate_schema(source, &mut wanted)?;
     if request.skip_references {
         wanted.definition = without_references(&wanted.definition)?;
     }

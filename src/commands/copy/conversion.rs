@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::live::handle::Fields;
 use crate::commands::receiver::{
-    Caution, implicitly_dropped_properties, incompatible_error, possible_source_names_of_vector,
+    Caution, implicitly_dropped_properties, incompatible_error, possible_source_vector_names,
     vector_names,
 };
 use crate::commands::request::CopyOptions;
@@ -40,7 +40,7 @@ impl CollectionPlan {
     /// Fails if the changed schema lacks a property or vector that objects have, or if its types fit no object. It
     /// reads the source only until that is decided. A dry run reads all of it, to count the objects that would be
     /// rejected.
-    pub(super) async fn check_objects_fit_new_schema(&mut self, session: &Session) -> Result<()> {
+    pub(super) async fn check_objects_fit_schema(&mut self, session: &Session) -> Result<()> {
         let (request, source) = (&self.request, &self.ends.found.definition);
         let (reshape, target) = (&request.reshape, &self.target.wanted.definition);
         if self.is_standby || reshape.patch.is_none() && reshape.schema.is_none() {
@@ -48,7 +48,7 @@ impl CollectionPlan {
         }
         reshape.check_references_stay_references(source, target)?;
         let conversion = request.object_conversion(source, target)?;
-        self.check_target_has_source_vectors(conversion.as_deref())?;
+        self.check_vectors_have_counterparts(conversion.as_deref())?;
         let mut selected = source.properties()?;
         selected.retain(|it| {
             self.selection.has_property(&it.name) && !(request.skip_references && it.is_reference())
@@ -118,11 +118,11 @@ impl CollectionPlan {
 
     /// Fails if the source has a vector for which the target's schema has no counterpart, unless `--skip-vectors` is
     /// given.
-    fn check_target_has_source_vectors(&self, conversion: Option<&Conversion>) -> Result<()> {
+    fn check_vectors_have_counterparts(&self, conversion: Option<&Conversion>) -> Result<()> {
         let (source, target) = (&self.ends.found.definition, &self.target.wanted.definition);
         let mut known = Vec::from_iter(conversion.iter().flat_map(|it| it.vectors.keys().cloned()));
         for vector in vector_names(target)? {
-            known.extend(possible_source_names_of_vector(target, &vector)?);
+            known.extend(possible_source_vector_names(target, &vector)?);
         }
         let mut names = vector_names(source)?
             .into_iter()

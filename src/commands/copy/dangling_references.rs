@@ -8,7 +8,7 @@ use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::MemberFacts;
 use crate::commands::live::tenants::presence::TenantObstacle;
 use crate::commands::live::tenants::temporary_activation::{
-    record_and_activate_tenants, undo_tenant_activations_of_job,
+    record_and_activate_tenants, undo_tenant_activations,
 };
 use crate::commands::receiver::{ContentHasher, DanglingReferenceFinder, Supplier};
 use crate::error::Result;
@@ -17,7 +17,7 @@ use crate::model::{Key, Renames};
 impl CollectionCopy<'_> {
     /// Returns the keys of this collection's rejected objects that lack only dangling references. `group` has all
     /// collections of the job.
-    pub(super) async fn find_rejects_with_dangling_references(
+    pub(super) async fn find_dangling_reference_rejects(
         &self,
         facts: &MemberFacts,
         group: &[CollectionCopy<'_>],
@@ -78,7 +78,7 @@ impl CollectionCopy<'_> {
                     .await?,
             );
             for name in inactive {
-                undo_tenant_activations_of_job(&target.folder, &self.source, name, &names).await?;
+                undo_tenant_activations(&target.folder, &self.source, name, &names).await?;
             }
         }
         Ok(found)

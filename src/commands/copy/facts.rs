@@ -182,7 +182,7 @@ impl MemberFacts {
     }
 
     /// The tenants that `--catch-up` has created and deleted in the target.
-    pub fn tenant_changes_of_catch_up(&self) -> FollowedTenants {
+    pub fn followed_tenant_changes(&self) -> FollowedTenants {
         let done = self.caught_up.as_ref();
         done.map(|done| done.tenants.clone()).unwrap_or_default()
     }

@@ -76,8 +76,7 @@ pub(super) fn job_identity_of_copy(requests: &[CopyOptions]) -> Result<Identity>
         .collect();
     let targets: Vec<&str> = requests.iter().map(|it| it.name.as_str()).collect();
     let plain = Identity::of(JobKind::Copy, &sources.join(", "), &targets.join(", "));
-    let mut settings: Vec<(String, String)> =
-        inactive.to_setting_name_and_value().into_iter().collect();
+    let mut settings: Vec<(String, String)> = inactive.to_identity_setting().into_iter().collect();
     let is_reshaped = requests.iter().any(|it| !it.reshape.is_empty());
     // Each collection may get a different part of the schema patch, so each has its own hash.
     let mut hashes = Vec::from_iter(requests.iter().map(|it| hash_schema_changes(&it.reshape)));
@@ -97,7 +96,7 @@ pub(super) fn job_identity_of_copy(requests: &[CopyOptions]) -> Result<Identity>
     if sync.is_some() {
         settings.push((SYNC.to_owned(), "yes".to_owned()));
     }
-    Ok(subset.add_selection_to_job_identity(Identity {
+    Ok(subset.add_to_job_identity(Identity {
         collections: if sources.len() > 1 {
             sources
         } else {
@@ -201,7 +200,7 @@ pub(super) fn recorded_write_block_settings(state: &State) -> Result<Option<Bloc
 }
 
 /// Adds to a request the options that any attempt of the job was given, such as `--verify` and `--switch-alias`.
-pub(in crate::commands) fn add_recorded_options_to_request(
+pub(in crate::commands) fn apply_recorded_options(
     request: &mut CopyOptions,
     member: Member,
     state: &State,

@@ -39,8 +39,7 @@ use super::live::identity::{
 };
 use super::live::source::ReadScope;
 use super::receiver::{
-    self, CreatedCollection, RestoreOrCopyWording, Target, TargetRules,
-    join_collection_names_for_display,
+    self, CreatedCollection, RestoreOrCopyWording, Target, TargetRules, join_names_for_display,
 };
 use super::request::{BlockWrites, CopyOptions, Work};
 use super::session::notes::SERVER_START_TIME;
@@ -57,7 +56,7 @@ use crate::model::{CollectionName, matches_glob};
 pub(super) use cancel::cancel;
 use collection_copy::CollectionCopy;
 use collection_plan::{CollectionPlan, Ends};
-pub(super) use job_settings::add_recorded_options_to_request;
+pub(super) use job_settings::apply_recorded_options;
 use job_settings::first_entry_or_error;
 use plan::build_displayed_plan;
 pub(super) use sync::index_repair::RepairedStandby;
@@ -68,7 +67,7 @@ use verb::Copy;
 
 impl CopyOptions {
     /// Returns what the copy reads from its source: the collection, the tenants, and whether vectors are included.
-    fn what_to_read_from_source(&self) -> ReadScope<'_> {
+    fn source_read_scope(&self) -> ReadScope<'_> {
         ReadScope {
             within: None,
             collection: &self.collection,
@@ -85,7 +84,7 @@ impl CopyOptions {
     }
 
     /// True if the named collection is neither the source nor the target of this copy.
-    fn is_neither_source_nor_target(&self, name: &CollectionName) -> bool {
+    fn is_third_collection(&self, name: &CollectionName) -> bool {
         *name != self.collection && *name != self.name
     }
 
@@ -227,9 +226,9 @@ impl<'a> CopyOperation<'a> {
         if earlier.is_some_and(|it| it.fate == Fate::Restarts) {
             group
                 .iter()
-                .try_for_each(CollectionPlan::refuse_if_alias_already_switched)?;
+                .try_for_each(CollectionPlan::refuse_already_switched_alias)?;
         }
-        receiver::check_reference_properties_of_targets(self.session, &target_plans(group)).await
+        receiver::check_reference_properties(self.session, &target_plans(group)).await
     }
 }
 
@@ -310,14 +309,14 @@ impl Operation for CopyOperation<'_> {
         for (member, planned) in (0..).zip(&mut group) {
             let recorded =
                 continued.map(|it| job_settings::recorded_skipped_vectors(&it.state, member));
-            let lacking = planned.choose_vectors_to_leave_out(recorded.transpose()?)?;
+            let lacking = planned.choose_omitted_vectors(recorded.transpose()?)?;
             planned
                 .target
                 .add_overwrite_cautions(self.session, lacking)
                 .await?;
             if continued.is_none() {
                 planned.add_expired_objects_caution(self.session).await?;
-                Box::pin(planned.check_objects_fit_new_schema(self.session)).await?;
+                Box::pin(planned.check_objects_fit_schema(self.session)).await?;
             }
         }
         if continued.is_none() {
@@ -350,7 +349,7 @@ impl Operation for CopyOperation<'_> {
         self.refuse_used_or_dangling_targets(group, earlier).await?;
         match earlier.filter(|it| !it.blocks_new_command()) {
             Some(earlier) => {
-                unfinished_job::check_resumability_in_dry_run(self.session, group, earlier).await
+                unfinished_job::check_dry_run_resumable(self.session, group, earlier).await
             }
             None => Ok(()),
         }
@@ -401,13 +400,12 @@ impl Operation for CopyOperation<'_> {
         group: &Vec<CollectionPlan>,
         earlier: &Earlier,
     ) -> Result<Fate> {
-        let fate =
-            unfinished_job::decide_to_continue_or_replace(self.session, group, earlier).await?;
+        let fate = unfinished_job::decide_earlier_job_fate(self.session, group, earlier).await?;
         if fate == Fate::Continues {
             migration::target_in_use::check_targets_unused(self.session, group, &earlier.state)
                 .await?;
             if is_sync_job(&earlier.state) {
-                Box::pin(sync::refuse_targets_written_by_others(
+                Box::pin(sync::refuse_foreign_written_targets(
                     self.session,
                     group,
                     &earlier.folder,
@@ -416,7 +414,7 @@ impl Operation for CopyOperation<'_> {
             }
             earlier
                 .folder
-                .update_state(|state| record_options_of_all_collections(group, state))?;
+                .update_state(|state| record_group_options(group, state))?;
         }
         Ok(fate)
     }
@@ -468,14 +466,14 @@ impl Operation for CopyOperation<'_> {
             !it.is_standby && it.seen.to_activate.is_empty() && !it.request.subset.selects_objects()
         };
         let note_targets =
-            receiver::state_initializer_for_new_job(self.session, target_plans(group)).await?;
+            receiver::job_state_initializer(self.session, target_plans(group)).await?;
         let server_time = first_entry_or_error(group)?.seen.server_time;
         new.create(self.identity.clone(), fill, |state| {
             let total = || group.iter().map(|it| it.seen.count).sum();
             state.total = group.iter().all(is_known).then(total);
             note_targets(state);
             record_source_address(state, &ends.source, self.source.reached.as_ref());
-            record_options_of_all_collections(group, state);
+            record_group_options(group, state);
             if is_sync_job(state) {
                 first_sync_writes::RECORDS_SENT.set(state);
             }
@@ -493,8 +491,7 @@ impl Operation for CopyOperation<'_> {
         group: Vec<CollectionPlan>,
         claimed: ClaimedJob,
     ) -> Result<Outcome> {
-        let subject =
-            join_collection_names_for_display(&self.identity.targets().collect::<Vec<&str>>());
+        let subject = join_names_for_display(&self.identity.targets().collect::<Vec<&str>>());
         let verb = build_copy_verb(self, group, &claimed)?;
         // The last stage may still refuse the sync of standbys, so they get roles and users after the job.
         let only_syncs = verb.receiver.members.iter().all(|it| it.is_standby);
@@ -517,8 +514,7 @@ impl Operation for CopyOperation<'_> {
             Err(error) if verb.is_sync() => {
                 verb.receiver.clean_up_after_failure(&error).await;
                 // A failure is ignored, because the next sync replaces a job that stays unfinished.
-                let _ =
-                    sync::stopped_job::close_job_if_refused_early(&verb.receiver.folder, &error);
+                let _ = sync::stopped_job::close_early_refused_job(&verb.receiver.folder, &error);
                 Err(error)
             }
             Err(error) => Err(verb.receiver.clean_up_and_annotate_error(error).await),
@@ -526,7 +522,7 @@ impl Operation for CopyOperation<'_> {
     }
 }
 
-fn record_options_of_all_collections(group: &[CollectionPlan], state: &mut State) {
+fn record_group_options(group: &[CollectionPlan], state: &mut State) {
     for (member, planned) in (0..).zip(group) {
         job_settings::record_options_in_state(&planned.request, member, state);
     }

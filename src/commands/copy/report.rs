@@ -145,7 +145,7 @@ impl CollectionCopy<'_> {
         }
         notes.extend(done.left_out.iter().cloned());
         Ok(Summary {
-            verdict: verdict.max(self.verdict_on_replicas_and_indexes(&mut notes)?),
+            verdict: verdict.max(self.replica_and_index_verdict(&mut notes)?),
             tally,
             notes,
         })
@@ -153,7 +153,7 @@ impl CollectionCopy<'_> {
 
     /// Returns the verdict on the replicas of source and target and on the target's indexes, and adds the reasons to
     /// `notes`.
-    fn verdict_on_replicas_and_indexes(&self, notes: &mut Vec<String>) -> Result<Verdict> {
+    fn replica_and_index_verdict(&self, notes: &mut Vec<String>) -> Result<Verdict> {
         let verdict = replicas::verdict_on_missing_replicas(&self.target.folder, notes)?
             .max(self.target.search_verdict_with_notes(notes)?);
         notes.extend(self.source_assurance_recorder().unproven_read_message()?);
@@ -199,7 +199,7 @@ impl CollectionCopy<'_> {
         notes.extend(self.target.ttl_and_skipped_reference_notes()?);
         notes.extend(MergeOutcomeCounts::from_receipts(job, self.number).describe_for_report());
         verdict = verdict.max(self.verdict_on_live_migration(job, facts, &mut notes)?);
-        verdict = verdict.max(self.verdict_on_replicas_and_indexes(&mut notes)?);
+        verdict = verdict.max(self.replica_and_index_verdict(&mut notes)?);
         verdict = verdict.max(
             facts
                 .shared
@@ -232,7 +232,7 @@ impl CollectionCopy<'_> {
             ));
         }
         let stays = folder.obligations()?.iter().any(Obligation::may_stay);
-        let doubt = drain::reason_writes_may_be_lost(folder)?
+        let doubt = drain::possible_write_loss_reason(folder)?
             .filter(|_| facts.is_alias_switched() == Some(true));
         if let Some(done) = facts.cut_over_result().filter(|done| done.blocked_ms > 0) {
             let time = humantime::format_duration(Duration::from_millis(done.blocked_ms));

@@ -59,11 +59,11 @@ impl CopiedObjects<'_> {
     /// too few, as after a power failure or on another machine, the source is listed too.
     async fn collect_written_keys(&self) -> Result<Versions> {
         let (member, versions) = (self.member, self.member.open_source_versions_file()?);
-        let keys = member.target.open_emptied_object_keys_file("written")?;
+        let keys = member.target.open_emptied_keys_file("written")?;
         keys.add_versions_from_file(&versions)?;
         if keys.count().await? < self.accepted {
             let now = member
-                .compare_and_activate_tenants(self.facts, &self.facts.tenant_changes_of_catch_up())
+                .compare_and_activate_tenants(self.facts, &self.facts.followed_tenant_changes())
                 .await?;
             let mut tenants = member.copied_tenants(self.facts)?;
             tenants.retain(|it| {
@@ -97,7 +97,7 @@ impl CopiedObjects<'_> {
         );
         let copier = Copier::new(member, &now, member.build_comparison(&now, &[])?)?;
         let active = member
-            .compare_and_activate_tenants(self.facts, &self.facts.tenant_changes_of_catch_up())
+            .compare_and_activate_tenants(self.facts, &self.facts.followed_tenant_changes())
             .await?
             .active;
         let mut readable = keys.to_vec();

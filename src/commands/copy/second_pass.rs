@@ -47,7 +47,7 @@ impl<'a> CollectionCopy<'a> {
             target.rules.may_overwrite_existing(),
         );
         JobFolder::sync_parent_folder(&path)?;
-        Ok(sink.with_callback_for_unwritten_keys(move |keys| {
+        Ok(sink.with_unwritten_keys_callback(move |keys| {
             if overwrites {
                 // The target has the version of the source only once the second pass has read the object, too.
                 versions.set_version_of_keys(keys, Version::Uncertain)?;

@@ -22,7 +22,7 @@ pub(super) struct SourceDeletionDetector(pub Option<CollectionHandle>);
 impl SourceDeletionDetector {
     /// True if `error` came from the deletion of a source that a pattern has selected. It asks the server whether the
     /// collection still exists.
-    pub async fn is_error_from_deleted_source(&self, error: &Error) -> bool {
+    pub async fn is_source_deletion_error(&self, error: &Error) -> bool {
         let Some(live) = self
             .0
             .as_ref()
@@ -44,7 +44,7 @@ impl SourceDeletionDetector {
         cursor: &Cursor,
     ) -> Result<Page> {
         match read {
-            Err(error) if Box::pin(self.is_error_from_deleted_source(&error)).await => Ok(Page {
+            Err(error) if Box::pin(self.is_source_deletion_error(&error)).await => Ok(Page {
                 keys: Vec::new(),
                 unreadable: Vec::new(),
                 unselected: Vec::new(),
@@ -113,9 +113,9 @@ impl PassSource {
                 let tenants = Vec::from_iter(page.keys.iter().map(|key| key.tenant.clone()));
                 let _in_use = Box::pin(inactive.activate_and_hold_tenants(&tenants))
                     .await
-                    .map_err(strip_details_from_transient_error)?;
+                    .map_err(strip_transient_error_details)?;
                 let lacking = Box::pin(existing.keys_lacking_references(&page)).await;
-                let lacking = lacking.map_err(strip_details_from_transient_error)?;
+                let lacking = lacking.map_err(strip_transient_error_details)?;
                 let shown = page.keys.iter().map(|key| lacking.contains(key));
                 page.objects = Arc::new(Masked(page.objects, PropertiesOf(shown.collect())));
             }
@@ -127,7 +127,7 @@ impl PassSource {
 
 /// Replaces a transient error of the target by one that has only its message, so that the engine does not skip an
 /// object of the source as unreadable. Other errors are returned unchanged.
-fn strip_details_from_transient_error(error: Error) -> Error {
+fn strip_transient_error_details(error: Error) -> Error {
     match error.is_transient() {
         true => Error::transient(error.message()),
         false => error,

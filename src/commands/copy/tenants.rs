@@ -65,8 +65,7 @@ impl CollectionCopy<'_> {
         followed: &FollowedTenants,
     ) -> Result<SourceTenants> {
         let (found, inactive) = (
-            self.compare_source_and_target_tenants(facts, followed)
-                .await?,
+            self.compare_tenants(facts, followed).await?,
             &self.target.inactive,
         );
         let (mut needed, is_move) = (
@@ -75,12 +74,12 @@ impl CollectionCopy<'_> {
         );
         needed.retain(|it| is_move || !inactive.is_borrowed_tenant(it));
         inactive
-            .activate_for_rest_of_job(&Vec::from_iter(needed))
+            .activate_until_job_ends(&Vec::from_iter(needed))
             .await?;
         Ok(found)
     }
 
-    pub(super) async fn compare_source_and_target_tenants(
+    pub(super) async fn compare_tenants(
         &self,
         facts: &MemberFacts,
         followed: &FollowedTenants,

@@ -30,17 +30,17 @@ impl CollectionCopy<'_> {
         let (folder, name) = (self.target.folder.clone(), self.request.collection.clone());
         let (tenants, meaning) = (
             self.copied_tenants(facts)?,
-            self.compare_target_quantizers_with_source()?,
+            self.compare_quantizers_with_source()?,
         );
         let in_target = Vec::from_iter(tenants.iter().map(|it| self.request.tenant_in_target(it)));
         Ok(Box::new(move || {
             let states = quantizers::recorded_training_states(&folder, &name, &tenants)?;
             let states = in_target.iter().cloned().zip(states.into_values());
-            Ok(meaning.training_state_applicable_to_target(Training::of(states.collect())))
+            Ok(meaning.applicable_training_state(Training::of(states.collect())))
         }))
     }
 
-    fn compare_target_quantizers_with_source(&self) -> Result<QuantizerLikenessToSource> {
+    fn compare_quantizers_with_source(&self) -> Result<QuantizerLikenessToSource> {
         let is_selection = self.request.subset.selects_objects();
         self.target
             .compare_quantizers_with_source(&self.source_definition, is_selection)
@@ -48,7 +48,7 @@ impl CollectionCopy<'_> {
 
     /// Wraps the sink of the objects pass, so that it has the server train the target's vector compression once a
     /// tenant has enough objects.
-    pub(super) fn wrap_sink_for_compression_training<K: Sink>(
+    pub(super) fn wrap_in_training_sink<K: Sink>(
         &self,
         sink: K,
         job: &Job,
@@ -62,7 +62,7 @@ impl CollectionCopy<'_> {
             self.source_training_state_reader(facts)?,
         );
         self.target
-            .build_activating_and_training_sink(sink, job, made, source, &totals)
+            .build_activating_training_sink(sink, job, made, source, &totals)
     }
 
     /// Trains the vector compression in those of these tenants of a standby in which the source has trained it. They
@@ -84,8 +84,8 @@ impl CollectionCopy<'_> {
         let states = live.policy.run("ask for the state of the indexes", look);
         let states: BTreeMap<Tenant, Option<bool>> = states.await?;
         let source = self
-            .compare_target_quantizers_with_source()?
-            .training_state_applicable_to_target(Training::of(states));
+            .compare_quantizers_with_source()?
+            .applicable_training_state(Training::of(states));
         let outcome =
             trainer.train_compression_where_due(&source, Some(&tenants), FillProgress::Earlier);
         for note in Box::pin(outcome).await?.notes {

@@ -6,9 +6,8 @@ use crate::commands::copy::{CopyOperation, CopyOptions};
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::identity::{
     IdentityMarks, IsSameCollection, Resumption, cannot_continue_error, decide_whether_job_resumes,
-    identify_collection, identify_collection_activating_tenants, moved_flag_vouches_for_collection,
-    record_source_address_if_moved, state_with_source_as_target,
-    target_holds_only_unfinished_batches,
+    holds_only_unfinished_batches, identify_collection, identify_collection_activating_tenants,
+    moved_flag_vouches, record_moved_source_address, state_with_source_as_target,
 };
 use crate::commands::live::obligations::{self, blocked_writes};
 use crate::commands::live::source::Inactive;
@@ -80,13 +79,13 @@ impl CopyOperation<'_> {
             match decide_whether_job_resumes(session, (&at_source, client), &same, has_committed)? {
                 Resumption::AsItIs => {
                     let end = (&**client, self.source.reached.as_ref());
-                    record_source_address_if_moved(session, folder, end, name, &same).await?;
+                    record_moved_source_address(session, folder, end, name, &same).await?;
                 }
                 // Nothing was copied, so everything is read from the collection that is there now.
                 Resumption::PlanAgain => {}
             }
         }
-        if moved_flag_vouches_for_collection(session, &at_source, client, &same)
+        if moved_flag_vouches(session, &at_source, client, &same)
             || obligations::identity_allows_undoing_changes(
                 session,
                 (folder, &at_source),
@@ -119,7 +118,7 @@ impl CopyOperation<'_> {
 
 /// Fails in a dry run, as the real run would, if the collections of the unfinished job were replaced or applications
 /// already use a target.
-pub(super) async fn check_resumability_in_dry_run(
+pub(super) async fn check_dry_run_resumable(
     session: &Session,
     group: &[CollectionPlan],
     earlier: &Earlier,
@@ -128,7 +127,7 @@ pub(super) async fn check_resumability_in_dry_run(
     let (folder, state) = earlier.folder_and_state();
     let check = async |client: &Client, name: &CollectionName, marks: IdentityMarks| {
         match identify_collection(&policy, client, name, &marks).await? {
-            IsSameCollection::No(why) if marks.has_shards_witnesses_or_schema() => {
+            IsSameCollection::No(why) if marks.has_any_mark() => {
                 Err(cannot_continue_error(state, &why))
             }
             _ => Ok(()),
@@ -163,7 +162,7 @@ pub(super) async fn check_resumability_in_dry_run(
 
 /// Checks that each target is still the collection of the unfinished job, and returns whether that job continues or is
 /// replaced.
-pub(super) async fn decide_to_continue_or_replace(
+pub(super) async fn decide_earlier_job_fate(
     session: &Session,
     group: &[CollectionPlan],
     earlier: &Earlier,
@@ -173,13 +172,12 @@ pub(super) async fn decide_to_continue_or_replace(
     for planned in group.iter().filter(|it| !it.is_standby) {
         let holds_nothing_of_others = async |found: &Definition| {
             let live = planned.target.existing_collection_handle(session, found);
-            target_holds_only_unfinished_batches(&live, &earlier.folder, planned.target.member)
-                .await
+            holds_only_unfinished_batches(&live, &earlier.folder, planned.target.member).await
         };
 
         if let replaced @ Fate::Replaced(_) = planned
             .target
-            .decide_whether_earlier_job_continues(session, earlier, holds_nothing_of_others)
+            .decide_earlier_job_fate(session, earlier, holds_nothing_of_others)
             .await?
         {
             fate = replaced;

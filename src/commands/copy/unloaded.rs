@@ -38,12 +38,11 @@ pub(in crate::commands) async fn copy_loaded_collections(
             }
             (outcome, _) => return (outcome, left_out),
         };
-        let more =
-            match find_collections_to_leave_out(&driver, [source, target], &all, &error).await {
-                Ok(more) if (1..all.len()).contains(&more.len()) => more,
-                Ok(_) => return (Err(error), left_out),
-                Err(other) => return (Err(other), left_out),
-            };
+        let more = match find_collections_to_omit(&driver, [source, target], &all, &error).await {
+            Ok(more) if (1..all.len()).contains(&more.len()) => more,
+            Ok(_) => return (Err(error), left_out),
+            Err(other) => return (Err(other), left_out),
+        };
         all.retain(|it| {
             more.iter()
                 .all(|part| part.subject != it.collection.as_str())
@@ -56,7 +55,7 @@ pub(in crate::commands) async fn copy_loaded_collections(
 
 /// Returns the collections to leave out: those that the source's or the target's server has not loaded, preceded by
 /// those that refer to them. `first` is the error that has revealed one of them.
-async fn find_collections_to_leave_out(
+async fn find_collections_to_omit(
     driver: &Driver<'_>,
     [source, target]: [&Server; 2],
     all: &[CopyOptions],

@@ -13,8 +13,8 @@ use crate::commands::copy::migration::{self, Participant};
 use crate::commands::copy::report::CollectionOutcome;
 use crate::commands::copy::sync;
 use crate::commands::receiver::{
-    FinishedTarget, Receiver, Stage, Supplier, Target, create_or_check_targets,
-    second_pass_source_and_sink,
+    FinishedTarget, Receiver, Stage, Supplier, Target, build_source_and_sink,
+    create_or_check_targets,
 };
 use crate::commands::session::notes::CATCH_UP;
 use crate::commands::session::rejects::{self, RejectGroup};
@@ -53,7 +53,7 @@ impl Copy<'_> {
         group.retain(|(_, facts)| !facts.is_source_deleted);
         match stage {
             Stage::Create => create_or_check_target_collections(group).await?,
-            Stage::CheckStandbys => sync::check_standbys_may_be_synced(&group).await?,
+            Stage::CheckStandbys => sync::check_standbys_syncable(&group).await?,
             Stage::Sync => {
                 sync::sync_standbys(&mut group).await?;
                 self.receiver.deactivate_borrowed_tenants().await?;
@@ -82,7 +82,7 @@ impl Copy<'_> {
             | Stage::Release
             | Stage::Switch => {
                 self.receiver
-                    .run_stage_for_each_collection(stage, job, group)
+                    .run_stage_per_collection(stage, job, group)
                     .await?
             }
         }
@@ -111,10 +111,7 @@ impl Copy<'_> {
         Ok(all)
     }
 
-    fn stages_before_and_after_passes(
-        &self,
-        facts: &CopyFacts,
-    ) -> Result<(Vec<Stage>, Vec<Stage>)> {
+    fn stages_around_passes(&self, facts: &CopyFacts) -> Result<(Vec<Stage>, Vec<Stage>)> {
         let (state, is_sync) = (self.receiver.folder.state()?, self.is_sync());
         let any = |is: fn(&CollectionCopy<'_>) -> bool| self.receiver.members.iter().any(is);
         // Once an alias was switched, applications write to the target, and nothing may be copied any more.
@@ -129,9 +126,9 @@ impl Copy<'_> {
             .any(|it| it.is_alias_switched() == Some(true));
         let is_growing = any(|it| it.is_standby) && any(|it| !it.is_standby);
         let catches_up = CATCH_UP.is_in(&state) && !is_blocking && !is_switched;
-        Ok(self.receiver.stages_before_and_after_passes(&[
+        Ok(self.receiver.stages_around_passes(&[
             (Stage::CheckStandbys, is_growing),
-            (Stage::FindIds, any(|it| it.has_id_selection_and_tenants())),
+            (Stage::FindIds, any(|it| it.selects_ids_across_tenants())),
             (Stage::CheckReplicas, any(|it| it.target.has_replicas())),
             (Stage::CatchUp, catches_up),
             (Stage::CutOver, is_blocking),
@@ -172,11 +169,11 @@ impl Verb for Copy<'_> {
     type Facts = CopyFacts;
 
     fn before(&self, facts: &CopyFacts) -> Result<Vec<Stage>> {
-        Ok(self.stages_before_and_after_passes(facts)?.0)
+        Ok(self.stages_around_passes(facts)?.0)
     }
 
     fn after(&self, facts: &CopyFacts) -> Result<Vec<Stage>> {
-        Ok(self.stages_before_and_after_passes(facts)?.1)
+        Ok(self.stages_around_passes(facts)?.1)
     }
 
     fn passes(&self) -> Vec<Pass> {
@@ -204,10 +201,10 @@ impl Verb for Copy<'_> {
                 if !facts.is_source_deleted
                     && member
                         .build_source_deletion_detector()?
-                        .is_error_from_deleted_source(&error)
+                        .is_source_deletion_error(&error)
                         .await
                 {
-                    member.give_up_after_source_deletion(facts).await?;
+                    member.abandon_after_source_deletion(facts).await?;
                     has_lost = true;
                 }
             }
@@ -231,7 +228,7 @@ impl Verb for Copy<'_> {
             for (member, facts) in &open {
                 let opened = member.open_objects_pass(job, facts).await;
                 let (source, sink) = opened.map_err(|error| error.of_member(member.number))?;
-                let sink = member.wrap_sink_for_compression_training(sink, job, facts)?;
+                let sink = member.wrap_in_training_sink(sink, job, facts)?;
 
                 ends.push((member.number, (source, sink)));
             }
@@ -250,7 +247,7 @@ impl Verb for Copy<'_> {
         for (member, facts) in open {
             all.push(member.open_references_pass(facts)?);
         }
-        second_pass_source_and_sink(all).await
+        build_source_and_sink(all).await
     }
 
     fn summary(&self, job: &Job, facts: &CopyFacts) -> Result<Summary> {
@@ -262,7 +259,7 @@ impl Verb for Copy<'_> {
         };
         // A second result is dropped, because it is the same each time.
         let _ = self.judged.set(all);
-        Ok(self.receiver.job_summary_from_finished_collections(tally))
+        Ok(self.receiver.summarize_finished_collections(tally))
     }
 }
 
@@ -305,7 +302,7 @@ impl Supplier for CollectionCopy<'_> {
     fn tenants_to_create(&self, facts: &MemberFacts) -> Result<Vec<TenantState>> {
         let (mut tenants, followed) = (
             facts.full_create_stage_result()?.tenants.clone(),
-            facts.tenant_changes_of_catch_up(),
+            facts.followed_tenant_changes(),
         );
         tenants.retain(|tenant| followed.target_has_tenant(&tenant.name, true));
         Ok(tenants)
@@ -349,7 +346,7 @@ impl Supplier for CollectionCopy<'_> {
                 .any(|it| it == Stage::RecordStandby.name());
             match stage {
                 Stage::CheckConflicts => self.refuse_conflicts(facts).await?,
-                Stage::FindIds if self.has_id_selection_and_tenants() => {
+                Stage::FindIds if self.selects_ids_across_tenants() => {
                     facts.distinct_ids = Some(self.count_existing_selected_ids(facts).await?);
                 }
                 Stage::CheckReplicas if self.target.has_replicas() => {
@@ -362,7 +359,7 @@ impl Supplier for CollectionCopy<'_> {
                     // not listed.
                     self.make_searchable(job, facts).await?;
                     facts.dangling =
-                        Box::pin(self.find_rejects_with_dangling_references(facts, group)).await?;
+                        Box::pin(self.find_dangling_reference_rejects(facts, group)).await?;
                 }
                 Stage::Verify => {
                     facts.shared.verification = Some(self.verify_contents(facts).await?)

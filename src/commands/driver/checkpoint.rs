@@ -136,7 +136,7 @@ pub(crate) fn fetch_checkpoint_logs(
 /// Returns `server` with a check before each write that this process still holds its leases at the checkpoint. Also
 /// gives the checkpoint this process's retry policy, its write timeout and a way to stop it. Without a checkpoint, the
 /// server is returned unchanged.
-pub(crate) fn add_lease_check_to_server(session: &Session, server: &Server) -> Result<Server> {
+pub(crate) fn with_lease_check(session: &Session, server: &Server) -> Result<Server> {
     let Some(checkpoint) = session.state.checkpoint().cloned() else {
         return Ok(server.clone());
     };
@@ -165,7 +165,7 @@ pub(crate) fn add_lease_check_to_server(session: &Session, server: &Server) -> R
         Err(error) if error.kind() == Kind::Exhausted => Err(Error::transient(error.message())),
         checked => checked,
     };
-    Ok(server.with_check_before_each_write(Arc::new(gate)))
+    Ok(server.with_write_gate(Arc::new(gate)))
 }
 
 /// Takes ownership of a checkpoint log from whichever process holds it, and waits until that process can no longer

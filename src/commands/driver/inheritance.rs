@@ -12,7 +12,7 @@ use crate::job::JobKind;
 use crate::journal::{InheritedFile, StageProgress};
 
 /// Reads the files that a new job inherits from the unfinished job that it replaces.
-pub(super) fn files_inherited_from_earlier_job(earlier: &Earlier) -> Result<Vec<InheritedFile>> {
+pub(super) fn read_inherited_files(earlier: &Earlier) -> Result<Vec<InheritedFile>> {
     let folder = &earlier.folder;
     let mut files = Vec::from_iter(
         INACTIVE_TENANTS

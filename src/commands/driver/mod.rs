@@ -195,8 +195,8 @@ impl<'a> Driver<'a> {
         let _claim = self
             .session
             .lock_source_and_target(operation.unfinished_job_lookup_key())?;
-        let _hold = self.take_ownership_of_checkpoint_log(operation).await?;
-        let earlier = self.find_and_lock_unfinished_job(operation);
+        let _hold = self.claim_checkpoint_log(operation).await?;
+        let earlier = self.lock_unfinished_job(operation);
         let unfinished = earlier
             .iter()
             .flatten()
@@ -226,7 +226,7 @@ impl<'a> Driver<'a> {
     /// command that would be refused anyway fails first, so that it takes the job from nobody.
     ///
     /// Returns `None` without a checkpoint, in a dry run, and if this process already holds the log.
-    async fn take_ownership_of_checkpoint_log<O: Operation>(
+    async fn claim_checkpoint_log<O: Operation>(
         &self,
         operation: &mut O,
     ) -> Result<Option<LogOwnership>> {
@@ -319,7 +319,7 @@ impl<'a> Driver<'a> {
             && let Some(outcome) =
                 Box::pin(operation.outcome_if_already_done(&plan, &finished)).await?
         {
-            return self.add_missing_roles_and_users().await.map(|()| outcome);
+            return self.add_missing_access().await.map(|()| outcome);
         }
         if session.is_dry_run {
             Box::pin(operation.dry_run(&plan, earlier.as_ref())).await?;
@@ -351,13 +351,13 @@ impl<'a> Driver<'a> {
             (Err(error), Some(access)) => Err(access.mention_additions_in_error(error)),
             (Err(error), None) => Err(error),
             // Most jobs have already added the roles and users before their first object.
-            (Ok(outcome), _) => self.add_missing_roles_and_users().await.map(|()| outcome),
+            (Ok(outcome), _) => self.add_missing_access().await.map(|()| outcome),
         }
     }
 
     /// Finds and locks the unfinished job with the operation's source and target. If a restart was interrupted after it
     /// had created its new job, two such jobs exist, and the replaced one is deleted first.
-    fn find_and_lock_unfinished_job(&self, operation: &impl Operation) -> Result<Option<Earlier>> {
+    fn lock_unfinished_job(&self, operation: &impl Operation) -> Result<Option<Earlier>> {
         let session = self.session;
         let key = operation.unfinished_job_lookup_key();
         let found = Earlier::find_and_lock(session, key, self.unfinished)?;
@@ -383,7 +383,7 @@ impl<'a> Driver<'a> {
     }
 
     /// Adds the requested roles and users to the target server. Does nothing in a dry run.
-    async fn add_missing_roles_and_users(&self) -> Result<()> {
+    async fn add_missing_access(&self) -> Result<()> {
         match self.access.filter(|_| !self.session.is_dry_run) {
             Some(access) => access.add_missing_items_once().await,
             None => Ok(()),
@@ -459,7 +459,7 @@ impl<'a> Driver<'a> {
     fn reopen_unfinished_job(&self, work: Work, earlier: Earlier) -> Result<ClaimedJob> {
         let folder = earlier.folder;
         let opened = folder.open_store()?;
-        self.save_request_in_job_folder(work, &folder)?;
+        self.save_request(work, &folder)?;
         if JOURNAL_LOST.is_in(&earlier.state) && opened.store.last_number() == 0 {
             self.session.warn(&format!(
                 "the journal of job {} is from an earlier release; its work is repeated",
@@ -499,7 +499,7 @@ impl<'a> Driver<'a> {
             .await?;
         let inherited = earlier
             .as_ref()
-            .map(inheritance::files_inherited_from_earlier_job)
+            .map(inheritance::read_inherited_files)
             .transpose()?;
         let discard = |earlier: Earlier| {
             for owed in earlier.folder.obligations()? {
@@ -552,7 +552,7 @@ impl<'a> Driver<'a> {
 
     /// Saves the request in the job's folder, with `work` as its options. A job that is a step of a larger operation
     /// saves the options of that operation instead.
-    fn save_request_in_job_folder(&self, work: Work, folder: &JobFolder) -> Result<()> {
+    fn save_request(&self, work: Work, folder: &JobFolder) -> Result<()> {
         let work = self.enclosing_work.clone().unwrap_or(work);
         self.request
             .save(work, |name, bytes| folder.save_file(name, bytes))
@@ -618,7 +618,7 @@ impl NewJob<'_> {
         let folder = session
             .state
             .create_job_with_notes(&spec, session.store, note, |folder| {
-                self.driver.save_request_in_job_folder(self.work, folder)?;
+                self.driver.save_request(self.work, folder)?;
                 for owed in self.taken_over {
                     folder.save_obligation(owed)?;
                 }

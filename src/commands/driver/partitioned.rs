@@ -39,7 +39,7 @@ pub(crate) fn whole_job_log_name(run_id: &str) -> String {
 }
 
 /// The names of the logs of all partitioned jobs at the checkpoint, without the logs of their shares.
-pub(crate) fn list_logs_of_partitioned_jobs(checkpoint: &Checkpoint) -> Result<Vec<String>> {
+pub(crate) fn list_partitioned_job_logs(checkpoint: &Checkpoint) -> Result<Vec<String>> {
     let listed = checkpoint.storage().list(PARTITIONED_FOLDER)?;
     Ok(listed
         .iter()
@@ -49,7 +49,7 @@ pub(crate) fn list_logs_of_partitioned_jobs(checkpoint: &Checkpoint) -> Result<V
 
 /// Deletes the fetched checkpoint logs that no longer hold a job. For a partitioned job, the logs of its shares are
 /// deleted too.
-pub(crate) fn delete_checkpoint_logs_without_jobs(checkpoint: &Checkpoint) -> Result<()> {
+pub(crate) fn delete_jobless_logs(checkpoint: &Checkpoint) -> Result<()> {
     let delete = |log: &String| {
         let folder = log.strip_suffix("/whole").unwrap_or(log);
         checkpoint.storage().remove(folder)
@@ -81,19 +81,19 @@ impl<'a> PartitionedJobShares<'a> {
     }
 
     /// The storage key of `name` in the checkpoint folder that holds the shares of this job.
-    fn storage_key_in_shares_folder(&self, name: &str) -> String {
+    fn storage_key(&self, name: &str) -> String {
         format!("{PARTITIONED_FOLDER}/{}/{}/{name}", self.run_id, self.job)
     }
 
     /// The name of the checkpoint log of the share with the number `index`.
-    pub fn checkpoint_log_name_of_share(&self, index: u32) -> String {
-        self.storage_key_in_shares_folder(&format!("share-{index}"))
+    pub fn share_log_name(&self, index: u32) -> String {
+        self.storage_key(&format!("share-{index}"))
     }
 
     /// Lists a subfolder of the job's folder at the checkpoint, and returns the share numbers in the names that consist
     /// of `prefix` and a number. An empty `folder` means the job's folder itself.
-    fn list_share_numbers_in_folder(&self, folder: &str, prefix: &str) -> Result<BTreeSet<u32>> {
-        let key = self.storage_key_in_shares_folder(folder);
+    fn list_share_numbers(&self, folder: &str, prefix: &str) -> Result<BTreeSet<u32>> {
+        let key = self.storage_key(folder);
         let listed = self.checkpoint.storage().list(key.trim_end_matches('/'))?;
         let number = |(name, _): &(String, u64)| name.strip_prefix(prefix)?.parse().ok();
         Ok(listed.iter().filter_map(number).collect())
@@ -101,16 +101,16 @@ impl<'a> PartitionedJobShares<'a> {
 
     /// The numbers of the shares that are not yet marked as done at the checkpoint.
     pub fn numbers_of_unfinished_shares(&self) -> Result<Vec<u32>> {
-        let done = self.list_share_numbers_in_folder("done", "")?;
+        let done = self.list_share_numbers("done", "")?;
         Ok((0..self.count).filter(|it| !done.contains(it)).collect())
     }
 
     /// Marks a share as committed, by creating the object `done/<index>` at the checkpoint. The mark is only a summary:
     /// the share's own log has the proof.
-    pub fn mark_share_done_at_checkpoint(&self, index: u32) -> Result<()> {
+    pub fn mark_share_done(&self, index: u32) -> Result<()> {
         let storage = self.checkpoint.storage();
-        storage.make_folder(&self.storage_key_in_shares_folder("done"))?;
-        let key = self.storage_key_in_shares_folder(&format!("done/{index}"));
+        storage.make_folder(&self.storage_key("done"))?;
+        let key = self.storage_key(&format!("done/{index}"));
         storage.create(&key, b"").map(drop)
     }
 
@@ -118,12 +118,12 @@ impl<'a> PartitionedJobShares<'a> {
     /// begun.
     pub fn read_share_record(&self, index: u32) -> Result<Option<ShareRecord<'a>>> {
         self.checkpoint
-            .read_share_record(&self.checkpoint_log_name_of_share(index))
+            .read_share_record(&self.share_log_name(index))
     }
 
     /// Takes a snapshot of the whole job, from which each share starts. It omits the archive's working files that only
     /// the end of the job reads. The log of the whole job must be in focus.
-    pub fn take_snapshot_of_whole_job(&self) -> JobSnapshot {
+    pub fn snapshot_whole_job(&self) -> JobSnapshot {
         let skipped = Workspace::lists_for_the_end().map(|name| format!("archive/{name}"));
         self.checkpoint.snapshot_job_for_shares(&skipped)
     }
@@ -132,7 +132,7 @@ impl<'a> PartitionedJobShares<'a> {
     /// must be in focus, and held by this process.
     pub fn start_share_from_snapshot(&self, index: u32, seed: &JobSnapshot) -> Result<()> {
         self.checkpoint
-            .start_share(&self.checkpoint_log_name_of_share(index), seed, || {
+            .start_share(&self.share_log_name(index), seed, || {
                 let folder =
                     &StateDir::look(self.checkpoint.scratch_dir_path()).open_job(&self.job)?;
                 // The obligations stay with the whole job, so the share drops its copies of them.
@@ -144,7 +144,7 @@ impl<'a> PartitionedJobShares<'a> {
                     (state.total, state.stopped) = (None, None);
                 })?;
                 // Other shares may overwrite the witness objects, which gives them new times.
-                for name in target_collections_of_restore_job(&state)? {
+                for name in restore_target_collections(&state)? {
                     let mut marks = IdentityMarks::read(folder, &state, &name)?;
                     marks.witnesses.clear();
                     marks.save(folder)?;
@@ -162,7 +162,7 @@ impl<'a> PartitionedJobShares<'a> {
             return Ok(());
         }
         let opened = folder.open_store()?;
-        let names = target_collections_of_restore_job(&before)?;
+        let names = restore_target_collections(&before)?;
         let mut store = opened.store;
         let mut job = opened.job;
         let mut after = before.clone();
@@ -189,8 +189,7 @@ impl<'a> PartitionedJobShares<'a> {
             after.repeats += share.state.repeats;
             for (name, all) in names.iter().zip(&mut witnesses) {
                 let text = share.read_collection_identity(
-                    IdentityMarks::storage_key_in_job_folder(&before.spec.identity, name)
-                        .as_deref(),
+                    IdentityMarks::storage_key(&before.spec.identity, name).as_deref(),
                 )?;
                 let marks = text.as_deref().map(IdentityMarks::parse).transpose()?;
                 all.extend(marks.into_iter().flat_map(|it| it.witnesses).take(4));
@@ -217,12 +216,12 @@ impl<'a> PartitionedJobShares<'a> {
     /// share.
     fn missing_share_error(&self, index: u32) -> Error {
         let storage = self.checkpoint.storage();
-        let log = self.checkpoint_log_name_of_share(index);
+        let log = self.share_log_name(index);
         let message = format!(
             "share {index} is marked as done, but `{}` does not hold it",
             storage.path(&log).display()
         );
-        let mark = storage.path(&self.storage_key_in_shares_folder(&format!("done/{index}")));
+        let mark = storage.path(&self.storage_key(&format!("done/{index}")));
         Error::new(Kind::JournalDamaged, message).with_hint(format!(
             "delete that folder and `{}`, then run the task of that share again",
             mark.display()
@@ -231,13 +230,10 @@ impl<'a> PartitionedJobShares<'a> {
 
     /// Deletes the data files of all shares from the checkpoint, after the partitioned job has ended. The last record
     /// of each share's log stays, because it stops processes that start late.
-    pub fn delete_share_data_from_checkpoint(&self) {
-        for index in self
-            .list_share_numbers_in_folder("", "share-")
-            .unwrap_or_default()
-        {
+    pub fn delete_share_data(&self) {
+        for index in self.list_share_numbers("", "share-").unwrap_or_default() {
             // A failure is ignored: the files only take up space until `jobs prune`.
-            let data = format!("{}/data", self.checkpoint_log_name_of_share(index));
+            let data = format!("{}/data", self.share_log_name(index));
             let _ = self.checkpoint.delete_unless_append_only(&data);
         }
     }
@@ -245,14 +241,14 @@ impl<'a> PartitionedJobShares<'a> {
     /// Takes over the shares that have begun and are not done, which stops their processes, and undoes their temporary
     /// changes on the server. Afterwards the log of the whole job is in focus again.
     pub async fn cancel_unfinished_shares(&self, session: &Session, server: &Server) -> Result<()> {
-        let begun = self.list_share_numbers_in_folder("", "share-")?;
+        let begun = self.list_share_numbers("", "share-")?;
         let checkpoint = self.checkpoint;
         for index in self
             .numbers_of_unfinished_shares()?
             .into_iter()
             .filter(|it| begun.contains(it))
         {
-            let log = self.checkpoint_log_name_of_share(index);
+            let log = self.share_log_name(index);
             checkpoint.switch_to_single_log(&log)?;
             let _hold = take_over_log(session, checkpoint, &log).await?;
             // A share that was killed as it began has no folder.
@@ -263,7 +259,7 @@ impl<'a> PartitionedJobShares<'a> {
             if !session.state.obligations_of(&self.job)?.is_empty() {
                 let folder: JobFolder = session.state.open_job(&self.job)?;
                 let client = server.new_client(Role::Target)?;
-                obligations::undo_changes_of_cancelled_job(
+                obligations::undo_cancelled_job_changes(
                     session,
                     (&folder, &folder.state()?),
                     &client,
@@ -276,7 +272,7 @@ impl<'a> PartitionedJobShares<'a> {
 }
 
 /// The collections that a restore job writes to. Empty for every other kind of job.
-fn target_collections_of_restore_job(state: &State) -> Result<Vec<CollectionName>> {
+fn restore_target_collections(state: &State) -> Result<Vec<CollectionName>> {
     let identity = &state.spec.identity;
     let names = identity
         .targets()
@@ -307,7 +303,7 @@ pub(crate) fn sum_up_share_progress(
         let mut done = 0;
         let mut running = 0;
         let mut holder = None;
-        for index in shares.list_share_numbers_in_folder("", "share-")? {
+        for index in shares.list_share_numbers("", "share-")? {
             let Some(share) = shares.read_share_record(index)? else {
                 continue;
             };

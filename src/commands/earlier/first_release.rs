@@ -19,7 +19,7 @@ use crate::weaviate::Incarnation;
 pub(in crate::commands) fn convert_first_release_job(folder: &JobFolder) -> Result<State> {
     let state = folder.state()?;
     // That release did not record its connection, so the journals of most other jobs need not be opened.
-    if state.is_done || state.reached.is_some() || !folder.has_journal_of_first_release() {
+    if state.is_done || state.reached.is_some() || !folder.has_first_release_journal() {
         return Ok(state);
     }
     let mut marks = IdentityMarks::from_shard_names(read_recorded_shard_names(folder, &state)?);

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use crate::commands::session::notes::JOURNAL_LOST;
 use crate::commands::session::{
-    Session, Unfinished, describe_source_and_target, describe_work_done_so_far,
+    Session, Unfinished, describe_job_progress, describe_source_and_target,
 };
 use crate::error::{Error, Kind, Restart, Result};
 use crate::event::Event;
@@ -152,7 +152,7 @@ impl Earlier {
             _ => "pass --resume to continue, or --restart to start over".to_owned(),
         };
         Error::new(Kind::Mismatch, message)
-            .with_kept(describe_work_done_so_far(&self.state, &tally))
+            .with_kept(describe_job_progress(&self.state, &tally))
             .with_hint(hint)
     }
 

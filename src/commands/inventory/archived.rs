@@ -52,7 +52,7 @@ impl Status {
 
 impl Archived {
     /// The catalogue entry of the archive `name`; `None` for files of other programs and for unfinished archives.
-    pub(super) fn read_catalog_entry_by_name(
+    pub(super) fn read_named_catalog_entry(
         storage: &Arc<dyn Storage>,
         name: &str,
     ) -> Result<Option<Entry>> {
@@ -78,12 +78,12 @@ impl Archived {
 }
 
 /// Opens the archive at `path`, which lies in the root of `storage`, and returns its catalogue entry.
-pub(in crate::commands) fn read_catalog_entry_by_path(
+pub(in crate::commands) fn read_catalog_entry_at(
     storage: &Arc<dyn Storage>,
     path: &Path,
 ) -> Result<Entry> {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let found = match Archived::read_catalog_entry_by_name(storage, &name) {
+    let found = match Archived::read_named_catalog_entry(storage, &name) {
         Err(error) if error.kind() == Kind::NotFound => None,
         found => found?,
     };
@@ -105,7 +105,7 @@ pub(super) fn timestamp_in_archive_name<'a>(file: &'a str, collection: &str) -> 
 }
 
 /// The time `start` as the name of an archive spells it, such as `20260201_103000`.
-pub(super) fn format_time_for_archive_name(start: jiff::Timestamp) -> String {
+pub(super) fn archive_name_timestamp(start: jiff::Timestamp) -> String {
     start.strftime("%Y%m%d_%H%M%S").to_string()
 }
 
@@ -135,7 +135,7 @@ pub(super) fn entry_from_archive(archive: &Archive) -> Entry {
         format: options.format.clone(),
         compression: options.compression.clone(),
         contents: header.contents.name().to_owned(),
-        selection: describe_filters_and_omitted_tenants(archive),
+        selection: describe_archive_scope(archive),
         cluster: options.cluster.clone(),
         is_complete: archive.is_complete() && !is_half_filled,
         tags: options
@@ -192,7 +192,7 @@ pub(in crate::commands) fn describe_backup_filters(options: &Options) -> String 
 }
 
 /// A text that says what the archive is limited to. Two archives with the same text can replace each other.
-fn describe_filters_and_omitted_tenants(archive: &Archive) -> String {
+fn describe_archive_scope(archive: &Archive) -> String {
     let (mut parts, left_out) = (
         phrases_for_backup_filters(&archive.header().options),
         left_out_tenant_names(archive),

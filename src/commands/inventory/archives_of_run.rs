@@ -27,10 +27,10 @@ impl<'a> Chooser<'a> {
                 self.choose_last_ended_run()?
                     .ok_or_else(|| self.no_run_error())?,
             ),
-            WantedState::Run(id) => Some(self.find_run_by_id_prefix(id)?),
+            WantedState::Run(id) => Some(self.find_run_by_prefix(id)?),
             WantedState::At(_) => self
                 .choose_last_ended_run()?
-                .filter(|run| !self.was_collection_saved_after_run(run)),
+                .filter(|run| !self.collection_saved_after_run(run)),
             WantedState::Latest | WantedState::Everything(_) => None,
         })
     }
@@ -42,7 +42,7 @@ impl<'a> Chooser<'a> {
     }
 
     /// The catalogue's choice of archives for the server that `run` has backed up, if there is one.
-    fn archive_choice_for_run_server(&self, run: &RunRecord) -> Option<&Choice<'a>> {
+    fn choice_for_run_server(&self, run: &RunRecord) -> Option<&Choice<'a>> {
         self.choices.iter().find(|it| it.server == run.cluster)
     }
 
@@ -54,7 +54,7 @@ impl<'a> Chooser<'a> {
         (self.selector.all || is_among(&self.selector.names)) && !is_among(&self.selector.exclude)
     }
 
-    fn find_run_by_id_prefix(&self, id: &str) -> Result<&'a RunRecord> {
+    fn find_run_by_prefix(&self, id: &str) -> Result<&'a RunRecord> {
         let is_named = |run: &&RunRecord| !id.is_empty() && run.id.starts_with(id);
         match Vec::from_iter(self.runs_of_wanted_server().filter(is_named))[..] {
             [run] => Ok(run),
@@ -74,7 +74,7 @@ impl<'a> Chooser<'a> {
     fn no_run_error(&self) -> Error {
         if let Err(error) = self
             .stock
-            .require_archives_for_each_pattern(&self.choices, &self.selector.names)
+            .refuse_unmatched_patterns(&self.choices, &self.selector.names)
         {
             return error;
         }
@@ -91,7 +91,7 @@ impl<'a> Chooser<'a> {
     }
 
     /// Returns the first of the user's collection names or patterns that matches no collection of the run.
-    fn first_pattern_missing_from_run(&self, run: &RunRecord) -> Option<&String> {
+    fn first_unmatched_pattern(&self, run: &RunRecord) -> Option<&String> {
         let saved = || {
             run.collections
                 .iter()
@@ -106,7 +106,7 @@ impl<'a> Chooser<'a> {
     fn choose_last_ended_run(&self) -> Result<Option<&'a RunRecord>> {
         let fits = |run: &&RunRecord| {
             !run.is_partial
-                && self.first_pattern_missing_from_run(run).is_none()
+                && self.first_unmatched_pattern(run).is_none()
                 && run
                     .collections
                     .iter()
@@ -164,12 +164,12 @@ impl<'a> Chooser<'a> {
     }
 
     /// True if only one collection is wanted, and that collection was backed up on its own after the run.
-    fn was_collection_saved_after_run(&self, run: &RunRecord) -> bool {
+    fn collection_saved_after_run(&self, run: &RunRecord) -> bool {
         let ([_], false) = (&self.selector.names[..], self.selector.has_pattern()) else {
             return false;
         };
         let selected = self
-            .archive_choice_for_run_server(run)
+            .choice_for_run_server(run)
             .map(|it| it.selected_collections(&self.selector));
         let last = selected.and_then(|it| it.first()?.1.newest);
         last.is_some_and(|at| {
@@ -185,7 +185,7 @@ impl<'a> Chooser<'a> {
         run: &RunRecord,
         chosen: &mut ChosenArchives,
     ) -> Result<Paths> {
-        if let Some(name) = self.first_pattern_missing_from_run(run) {
+        if let Some(name) = self.first_unmatched_pattern(run) {
             let message = format!("{} has no collection `{name}`", describe_run_briefly(run));
             return Err(Error::new(Kind::NotFound, message).with_hint(format!(
                 "run `{}` with this name for the runs that have it",
@@ -235,10 +235,7 @@ impl<'a> Chooser<'a> {
 
     /// Adds warnings to `chosen` that name the selected collections which have archives and are not in the run.
     fn warn_of_collections_outside_run(&self, run: &RunRecord, chosen: &mut ChosenArchives) {
-        let Some(choice) = self
-            .archive_choice_for_run_server(run)
-            .filter(|_| !run.is_partial)
-        else {
+        let Some(choice) = self.choice_for_run_server(run).filter(|_| !run.is_partial) else {
             return;
         };
         let saved = BTreeSet::from_iter(

@@ -197,7 +197,7 @@ impl Chooser<'_> {
             return Err(error);
         }
         self.stock
-            .require_archives_for_each_pattern(&self.choices, &self.selector.names)?;
+            .refuse_unmatched_patterns(&self.choices, &self.selector.names)?;
         if names.is_empty() {
             return Err(match self.selector.exclude.is_empty() {
                 true => no_archives_error(&*self.stock.storage),
@@ -245,7 +245,7 @@ impl Chooser<'_> {
         let (choice, chosen, place) =
             found.map_err(|error| self.add_archive_choice_hint(error, name))?;
         self.stock
-            .check_no_unreadable_newer_archive(choice, chosen, place)?;
+            .refuse_unreadable_newer_archive(choice, chosen, place)?;
         if self.until.is_none() {
             self.note_archive_predating_last_run(choice, chosen, place);
         }

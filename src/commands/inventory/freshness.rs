@@ -118,7 +118,7 @@ pub(crate) fn check_freshness_of_collections(
         .check_cluster_has_archives(scope.cluster.as_deref())
         .map_err(as_stale)?;
     stock
-        .require_archives_for_each_pattern(&choices, &scope.collections)
+        .refuse_unmatched_patterns(&choices, &scope.collections)
         .map_err(as_stale)?;
     let (mut all, mut files) = (BTreeMap::new(), BTreeSet::new());
     for choice in &choices {

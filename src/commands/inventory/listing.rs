@@ -49,7 +49,7 @@ pub(super) type Outlines = BTreeMap<String, Outline>;
 impl Listing {
     /// Opens every archive at the destination.
     pub(super) fn read(storage: &Arc<dyn Storage>) -> Result<Self> {
-        Listing::read_archives_with_matching_names(storage, &[], |_| true)
+        Listing::read_matching_archives(storage, &[], |_| true)
     }
 
     /// Lists the archives of one collection, which are recognised by the names that backups give them. Opens all except
@@ -74,7 +74,7 @@ impl Listing {
     }
 
     /// Lists the archives whose names satisfy `is_wanted`. Opens all except those with a `known` catalogue entry.
-    pub(super) fn read_archives_with_matching_names(
+    pub(super) fn read_matching_archives(
         storage: &Arc<dyn Storage>,
         known: &[Entry],
         is_wanted: impl Fn(&str) -> bool,
@@ -87,7 +87,7 @@ impl Listing {
         )
     }
 
-    /// Like [`Listing::read_archives_with_matching_names`], but takes the `names` and lengths of the files instead of
+    /// Like [`Listing::read_matching_archives`], but takes the `names` and lengths of the files instead of
     /// listing them.
     pub(super) fn read_from_listed_names(
         storage: &Arc<dyn Storage>,
@@ -156,7 +156,7 @@ impl Listing {
     /// Renames the collection in the entries of the archives of `col backup ALIAS` to that alias, so that those
     /// archives form one group, whichever collections the alias has pointed to. An entry stays unchanged if the user's
     /// `names` mean only the collection itself. The changed entries must not be stored.
-    pub(super) fn relabel_entries_with_backup_alias(&mut self, names: &[String]) {
+    pub(super) fn relabel_alias_backups(&mut self, names: &[String]) {
         let is_named = |name: &str| names.iter().any(|it| is_meant(it, name));
         for entry in self.archives.iter_mut().map(|it| &mut it.entry) {
             let alias = entry.alias_used_for_backup();
@@ -432,7 +432,7 @@ pub fn list_archives(session: &Session, from: &Path, scope: &Scope) -> Result<Li
     let mut known = catalog::cached(&*storage)?;
     // Folder archives are always opened, because only that shows whether one has lost a file.
     known.retain(|entry| entry.format == "json");
-    let mut listing = Listing::read_archives_with_matching_names(&storage, &known, |_| true)?;
+    let mut listing = Listing::read_matching_archives(&storage, &known, |_| true)?;
     let mut entries: Vec<Entry> = listing.archives.iter().map(|it| it.entry.clone()).collect();
     // Archives of version 2.0 are not cached, because an entry cannot express their features.
     entries.retain(|entry| !listing.outlines.contains_key(&entry.file));
@@ -448,7 +448,7 @@ pub fn list_archives(session: &Session, from: &Path, scope: &Scope) -> Result<Li
     )?;
     listing.warn_if_empty(session, &*storage);
     if !scope.collections.is_empty() {
-        listing.relabel_entries_with_backup_alias(&scope.collections);
+        listing.relabel_alias_backups(&scope.collections);
     }
     listing.retain_archives_in_scope(scope)?;
     Ok(listing)

@@ -185,7 +185,7 @@ pub(crate) fn accept_losses(
     if session.is_dry_run {
         return Ok(files);
     }
-    stock.listing.relabel_entries_with_backup_alias(&[]);
+    stock.listing.relabel_alias_backups(&[]);
     let (
         DestinationContents {
             storage,
@@ -217,7 +217,7 @@ pub(crate) fn accept_losses(
         );
         let of_source = groups
             .iter()
-            .flat_map(|it| it.source_history_ending_with_archive(file));
+            .flat_map(|it| it.source_history_ending_at(file));
         others.extend(of_source.map(|at| &listing.archives[at].entry.file));
         others.remove(file);
         // The archive that the user has named is marked last, so that an interrupted command can be repeated.

@@ -58,15 +58,15 @@ pub(crate) use loss::{Shrinkage, accept_losses, warn_of_earlier_unaccepted_losse
 pub(super) use older_archives::{next_older_archive, warn_if_shrunk_or_unencrypted};
 pub(super) use overview::Overview;
 pub use prune::{Fate, PrunePlan, PruneRequest, PrunedArchives, Verdict, plan_prune, prune};
-pub(crate) use prune::{plan_prune_of_deleted_collections, plan_removal_of_one_archive};
+pub(crate) use prune::{plan_deleted_collections_prune, plan_single_archive_removal};
 pub(crate) use rekey::rekey;
 pub(crate) use replacement::substitute_user_chosen_archives;
 pub(crate) use runs::{ArchiveFate, ListedRun, list_runs};
 pub(super) use stock::DestinationContents;
 pub use stock::{find_archives, find_exactly, show_archive};
 pub(super) use tenants::{
-    encode_left_out_tenants_note, encode_restore_point_notes, has_readable_tenant_names,
-    left_out_tenant_names, restore_point_summary, tenants_not_read_by_backup,
+    encode_omitted_tenants_note, encode_restore_point_notes, has_readable_tenant_names,
+    left_out_tenant_names, restore_point_summary, unread_tenant_names,
 };
 
 /// Selects archives at a destination by their collections and their cluster.

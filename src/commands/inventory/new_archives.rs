@@ -10,7 +10,7 @@ use std::sync::Arc;
 use crate::archive::Archive;
 use crate::catalog::{self, Entry, RunRecord};
 use crate::commands::inventory::Listing;
-use crate::commands::inventory::archived::{entry_from_archive, read_catalog_entry_by_path};
+use crate::commands::inventory::archived::{entry_from_archive, read_catalog_entry_at};
 use crate::commands::inventory::related::SharedDestinations;
 use crate::commands::inventory::runs::Runs;
 use crate::commands::session::Session;
@@ -86,7 +86,7 @@ impl NewArchives {
     pub fn get_or_read_entry(&self, storage: &Arc<dyn Storage>, path: &Path) -> Result<Entry> {
         match self.cached_entry(path).filter(|_| !storage.can_rename()) {
             Some(entry) if storage.has_file(&format!("{}/{MANIFEST}", entry.file))? => Ok(entry),
-            _ => read_catalog_entry_by_path(storage, path),
+            _ => read_catalog_entry_at(storage, path),
         }
     }
 

@@ -14,7 +14,7 @@ use crate::catalog::{
     summary_file_name,
 };
 use crate::commands::inventory::archived::{
-    Archived, format_time_for_archive_name, timestamp_in_archive_name,
+    Archived, archive_name_timestamp, timestamp_in_archive_name,
 };
 use crate::commands::inventory::description::Description;
 use crate::commands::inventory::loss::Shrinkage;
@@ -63,7 +63,7 @@ impl ArchiveFolder {
 
     /// True if older archives must be opened to decide on a warning about `later`. False if the catalogue file has all
     /// other archives of the collection, so that none is encrypted, and none of them is much larger.
-    fn must_open_archives_for_warning(&self, later: &Entry) -> bool {
+    fn warning_needs_older_archives(&self, later: &Entry) -> bool {
         let read = || -> BTreeMap<String, u64> {
             let entries = catalog::cached(&*self.storage)
                 .unwrap_or_default()
@@ -133,7 +133,7 @@ impl ArchiveFolder {
         later: &Entry,
         most: usize,
     ) -> impl Iterator<Item = Description> + use<'_> {
-        let (start, later) = (format_time_for_archive_name(later.timestamp), later.clone());
+        let (start, later) = (archive_name_timestamp(later.timestamp), later.clone());
         let own = timestamp_in_archive_name(&later.file, &later.collection).unwrap_or(&start);
         let earlier = self.good_archives_before(&later.collection, own, most);
         earlier.filter(move |Description { entry, .. }| {
@@ -158,7 +158,7 @@ pub(in crate::commands) fn warn_if_shrunk_or_unencrypted(
             folder.or_insert_with_key(|path| ArchiveFolder::read(session, path).ok())
             && new
                 .cached_entry(path)
-                .is_none_or(|later| folder.must_open_archives_for_warning(&later))
+                .is_none_or(|later| folder.warning_needs_older_archives(&later))
             && let Some(later) = path
                 .file_name()
                 .and_then(|it| folder.read_description(it.to_str()?))

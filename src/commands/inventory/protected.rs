@@ -14,7 +14,7 @@ pub(super) type Reasons = Vec<(usize, String)>;
 /// Returns the archives of `group` that are kept because an encryption recipient may be mistyped, or its key lost.
 /// Those are the last archive that somebody has decrypted or that is not encrypted, and the last archive for each
 /// earlier set of recipients. `group` has the oldest archive first.
-pub(super) fn archives_kept_against_key_loss(
+pub(super) fn kept_against_key_loss(
     archives: &[Archived],
     group: &[usize],
     outlines: &Outlines,

@@ -91,7 +91,7 @@ pub fn plan_prune(session: &Session, request: &PruneRequest, now: Timestamp) -> 
 
 /// Plans a prune like [`plan_prune`], for collections that no longer exist. No policy applies, so only archives that
 /// are renamed or in use are kept.
-pub(crate) fn plan_prune_of_deleted_collections(
+pub(crate) fn plan_deleted_collections_prune(
     session: &Session,
     request: &PruneRequest,
     now: Timestamp,
@@ -100,7 +100,7 @@ pub(crate) fn plan_prune_of_deleted_collections(
 }
 
 /// Plans to delete only the archive that a user names. Refuses one that a prune with the policy of `request` must keep.
-pub(crate) fn plan_removal_of_one_archive(
+pub(crate) fn plan_single_archive_removal(
     session: &Session,
     request: &PruneRequest,
     wanted: &str,
@@ -132,7 +132,7 @@ pub(crate) fn plan_removal_of_one_archive(
         .clone();
     let needed = archives_needed_for_restore(session, &stock)?;
     let (storage, mut listing) = (stock.storage.clone(), stock.take_listing());
-    listing.relabel_entries_with_backup_alias(&[]);
+    listing.relabel_alias_backups(&[]);
     let named = listing
         .archives
         .iter()
@@ -200,7 +200,7 @@ fn plan_prune_with_policy(
     let (storage, mut listing) = (stock.storage.clone(), stock.take_listing());
     listing.warn_of_unusable_archives(session);
     listing.warn_if_empty(session, &*storage);
-    listing.relabel_entries_with_backup_alias(&request.scope.collections);
+    listing.relabel_alias_backups(&request.scope.collections);
     listing.retain_archives_in_scope(&request.scope)?;
     if !request.groups_of.is_empty() {
         let is_named = |it: &&Archived| request.groups_of.contains(&it.entry.file);
@@ -299,8 +299,8 @@ fn fates_by_policy(
             group.warn_of_shared_cluster_name(session);
             let mut held = group.protected_archives(session);
             for places in group.interchangeable_archive_lists() {
-                mark_archives_kept_by_policy(listing, &places, policy, &mut fates);
-                held.extend(protected::archives_kept_against_key_loss(
+                mark_kept_by_policy(listing, &places, policy, &mut fates);
+                held.extend(protected::kept_against_key_loss(
                     &listing.archives,
                     &places,
                     &listing.outlines,
@@ -401,12 +401,7 @@ fn decide_final_fates(
 
 /// Marks in `fates` those of the archives at the indexes `places` that the retention policy keeps. These archives must
 /// be able to replace each other.
-fn mark_archives_kept_by_policy(
-    listing: &Listing,
-    places: &[usize],
-    policy: &Policy,
-    fates: &mut [Fate],
-) {
+fn mark_kept_by_policy(listing: &Listing, places: &[usize], policy: &Policy, fates: &mut [Fate]) {
     let is_repeat = |it: &Archived| {
         let mark = format!(".{}.{}", it.entry.file, catalog::REPEATED_SUFFIX);
         listing.names.contains_key(&mark)
@@ -571,11 +566,8 @@ pub fn prune(
     let mut outcome = remove_all(&differentials, BTreeMap::new());
     if !others.is_empty() {
         // A differential may have stayed, or may have been made since the plan.
-        let left = Listing::read_archives_with_matching_names(
-            &storage,
-            &[],
-            catalog::is_differential_archive_name,
-        );
+        let left =
+            Listing::read_matching_archives(&storage, &[], catalog::is_differential_archive_name);
         let removed = left.and_then(|it| {
             remove_all(
                 &others,

@@ -56,7 +56,7 @@ pub(in crate::commands) fn mark_failed_verification(archive: &Archive) -> Result
 
 /// Clears the recorded difference of an intact archive that once differed from its collection, and is now found equal
 /// to it.
-pub(in crate::commands) fn clear_differs_from_source_flag(archive: &Archive) -> Result<()> {
+pub(in crate::commands) fn clear_recorded_difference(archive: &Archive) -> Result<()> {
     match last_verification(archive)?.filter(|it| it.is_intact) {
         Some(earlier) => write_verification_file(
             archive,

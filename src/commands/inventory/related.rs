@@ -64,7 +64,7 @@ impl DestinationContents {
     ) -> Result<Self> {
         let wanted = WantedRestorePoints::from_archives(archives)?;
         let Runs(runs) = Runs::read(session, &*wanted.storage, None)?;
-        let listing = Listing::read_archives_with_matching_names(&wanted.storage, &[], |it| {
+        let listing = Listing::read_matching_archives(&wanted.storage, &[], |it| {
             wanted.may_include_archive(it)
         })?;
         DestinationContents::from_listing(wanted.storage, listing, runs)
@@ -122,7 +122,7 @@ impl SharedDestinations {
         let common = Arc::new(CommonContents {
             folder: (!is_remote(&place)).then(|| storage.clone()),
             runs: Runs::read(session, &**storage, None)?.0,
-            unassigned: file_names_showing_no_collection(&storage.list("")?.into_iter().collect()),
+            unassigned: file_names_without_collection(&storage.list("")?.into_iter().collect()),
         });
         all.insert(place, common.clone());
         Ok(common)
@@ -130,7 +130,7 @@ impl SharedDestinations {
 }
 
 /// The file names in `all` that show no collection, such as those of renamed archives, with their hidden files.
-fn file_names_showing_no_collection(all: &BTreeMap<String, u64>) -> BTreeMap<String, u64> {
+fn file_names_without_collection(all: &BTreeMap<String, u64>) -> BTreeMap<String, u64> {
     let mut found = BTreeMap::new();
     for (name, length) in all {
         if !name.starts_with('.') && split_collection_from_archive_name(name).is_none() {
@@ -157,7 +157,7 @@ mod tests {
             "A_full_20260201_103000.json",
         ];
         let all = renamed.iter().chain(&others).map(|it| (it.to_string(), 1));
-        let found = file_names_showing_no_collection(&all.collect());
+        let found = file_names_without_collection(&all.collect());
         assert_eq!(Vec::from_iter(found.keys()), renamed);
     }
 }

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use crate::catalog::Entry;
-use crate::commands::inventory::archived::{read_catalog_entry_by_path, timestamp_in_archive_name};
+use crate::commands::inventory::archived::{read_catalog_entry_at, timestamp_in_archive_name};
 use crate::commands::inventory::parent_folder;
 use crate::commands::inventory::stock::DestinationContents;
 use crate::commands::live::lookup::absolute_path;
@@ -61,7 +61,7 @@ impl Replacement {
 
 fn read_catalog_entry(session: &Session, path: &Path) -> Result<Entry> {
     let storage = storage::open(parent_folder(path), &session.context().policy)?;
-    read_catalog_entry_by_path(&storage, path)
+    read_catalog_entry_at(&storage, path)
 }
 
 /// Replaces each of the `archives` by the archive of the same collection among the `replacements` of `--use-archive`.

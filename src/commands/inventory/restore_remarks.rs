@@ -98,7 +98,7 @@ impl Chooser<'_> {
         self.warn_of_references_across_runs(&taken);
         if is_everything {
             self.warn_of_old_archives(&taken);
-            self.warn_of_missing_run_records(&taken);
+            self.warn_of_unrecorded_runs(&taken);
         }
     }
 
@@ -126,7 +126,7 @@ impl Chooser<'_> {
 
     /// Warns if the archives were made by runs whose records are missing. Only those records tell that a collection was
     /// deleted, and `cp folder/*` leaves them behind.
-    fn warn_of_missing_run_records(&self, taken: &BTreeMap<&str, usize>) {
+    fn warn_of_unrecorded_runs(&self, taken: &BTreeMap<&str, usize>) {
         let origins = &self.stock.listing.origins;
         let mut origins = taken
             .values()

@@ -54,7 +54,7 @@ impl Runs {
 }
 
 /// Returns the `archives`, of which only the names are known, each with the cluster of the run that has made it.
-pub(super) fn fill_in_clusters_from_runs(
+pub(super) fn with_clusters_from_runs(
     mut archives: Vec<CatalogArchive>,
     runs: &[RunRecord],
 ) -> Vec<CatalogArchive> {
@@ -228,7 +228,7 @@ pub(super) fn prune_run_records(session: &Session, storage: &dyn Storage) -> Res
         ))
     });
     let holdings = Holdings::new(
-        fill_in_clusters_from_runs(by_name.collect(), &runs),
+        with_clusters_from_runs(by_name.collect(), &runs),
         runs,
         Timestamp::now(),
     );

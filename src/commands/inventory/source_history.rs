@@ -99,7 +99,7 @@ impl<'a> GroupHistory<'a> {
 
     /// Returns the last good archive of each earlier source collection of the group that may still exist, because its
     /// next backup may be still to come.
-    fn archives_of_sources_awaiting_backup(&self, session: &Session) -> Vec<usize> {
+    fn archives_awaiting_next_backup(&self, session: &Session) -> Vec<usize> {
         let Some(newest) = self.dated.last().copied() else {
             return Vec::new();
         };
@@ -150,7 +150,7 @@ impl<'a> GroupHistory<'a> {
         {
             held.push((at, "it shows that two clusters share its name".to_owned()));
         }
-        for at in self.archives_of_sources_awaiting_backup(session) {
+        for at in self.archives_awaiting_next_backup(session) {
             let why = if self.has_alias_moved() {
                 "the alias now leads to another collection"
             } else {
@@ -199,7 +199,7 @@ impl<'a> GroupHistory<'a> {
 
     /// If the group has source collections that existed side by side, and `file` is the last archive of one of them,
     /// returns the indexes of all archives of that source. Otherwise returns an empty list.
-    pub fn source_history_ending_with_archive(&self, file: &str) -> Vec<usize> {
+    pub fn source_history_ending_at(&self, file: &str) -> Vec<usize> {
         let mut histories = self.interchangeable_archive_lists();
         if histories.len() < 2 {
             return Vec::new();

@@ -18,7 +18,7 @@ use crate::commands::inventory::archived::{
 use crate::commands::inventory::listing::{
     Listing, map_on_threads, no_archives_error, unknown_collection_error,
 };
-use crate::commands::inventory::runs::{Runs, fill_in_clusters_from_runs};
+use crate::commands::inventory::runs::{Runs, with_clusters_from_runs};
 use crate::commands::inventory::tenants::tenants_of_archive;
 use crate::commands::inventory::{accept_loss_command, open_existing_destination, quoted};
 use crate::commands::session::Session;
@@ -91,7 +91,7 @@ impl DestinationContents {
                 };
             }
         }
-        archives.extend(fill_in_clusters_from_runs(
+        archives.extend(with_clusters_from_runs(
             unreadable_archives(&listing),
             &runs,
         ));
@@ -243,7 +243,7 @@ impl DestinationContents {
     fn later_missing_archive_name(&self, entry: &Entry) -> Option<&str> {
         let own = timestamp_in_archive_name(&entry.file, &entry.collection)?;
         let (stamp, file) = self
-            .archives_known_only_from_reports(&entry.collection)
+            .report_only_archives(&entry.collection)
             .filter_map(|it| Some((timestamp_in_archive_name(it, &entry.collection)?, it)))
             .max()?;
         // A report does not show its server, so it counts only if the destination has archives of a single one.
@@ -252,7 +252,7 @@ impl DestinationContents {
 
     /// The names of the archives with objects of which only the report is left, among those that begin with the name of
     /// this `collection`.
-    pub(super) fn archives_known_only_from_reports(
+    pub(super) fn report_only_archives(
         &self,
         collection: &str,
     ) -> impl Iterator<Item = &str> + use<'_> {
@@ -339,7 +339,7 @@ impl DestinationContents {
         if wanted.starts_with("latest") && wanted != entry.file {
             let choice = catalog::choose_archives_to_restore(&self.holdings, &entry.cluster);
             if let Some(chosen) = choice.collections.get(entry.collection.as_str()) {
-                self.check_no_unreadable_newer_archive(&choice, chosen, place)?;
+                self.refuse_unreadable_newer_archive(&choice, chosen, place)?;
                 let missing = self.missing_newer_archive_warning(&choice, chosen, place);
                 for warning in missing.into_iter().chain(skipped_newer_archive_warnings(
                     &choice,
@@ -356,7 +356,7 @@ impl DestinationContents {
 
     /// Fails if using the archive at index `taken` would pass over a newer archive that may be intact, because only
     /// this process cannot read that archive.
-    pub(super) fn check_no_unreadable_newer_archive(
+    pub(super) fn refuse_unreadable_newer_archive(
         &self,
         choice: &Choice<'_>,
         chosen: &CollectionChoice<'_>,
@@ -383,7 +383,7 @@ impl DestinationContents {
     }
 
     /// Refuses a name or a pattern that matches no archive.
-    pub(super) fn require_archives_for_each_pattern(
+    pub(super) fn refuse_unmatched_patterns(
         &self,
         choices: &[Choice<'_>],
         names: &[String],

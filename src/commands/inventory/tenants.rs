@@ -17,7 +17,7 @@ fn is_active_or_inactive(tenant: &TenantState) -> bool {
 
 /// The names of the tenants whose objects a backup has not read. `skipped` is the list in the header of its archive,
 /// and `states` that in the table of contents.
-pub(in crate::commands) fn tenants_not_read_by_backup<'a>(
+pub(in crate::commands) fn unread_tenant_names<'a>(
     skipped: &'a [String],
     states: &'a [TenantState],
 ) -> Vec<&'a str> {
@@ -32,20 +32,18 @@ pub(in crate::commands) fn left_out_tenant_names(archive: &Archive) -> Vec<&str>
     let header = archive.header();
     match header.contents {
         Contents::SchemaOnly => Vec::new(),
-        Contents::Full => {
-            tenants_not_read_by_backup(&header.options.skipped_tenants, archive.tenants())
-        }
+        Contents::Full => unread_tenant_names(&header.options.skipped_tenants, archive.tenants()),
     }
 }
 
 /// The note with the hashes of the left-out tenants, by which a new archive shows them to readers without a key; `None`
 /// if no tenant is left out.
-pub(in crate::commands) fn encode_left_out_tenants_note(
+pub(in crate::commands) fn encode_omitted_tenants_note(
     skipped: &[String],
     states: &[TenantState],
 ) -> Option<String> {
     let hashes = BTreeSet::from_iter(
-        tenants_not_read_by_backup(skipped, states)
+        unread_tenant_names(skipped, states)
             .into_iter()
             .map(TenantHash::from_name),
     );
@@ -54,7 +52,7 @@ pub(in crate::commands) fn encode_left_out_tenants_note(
 }
 
 /// The hashes in the archive's note of left-out tenants. Archives of earlier releases have no such note.
-fn left_out_tenants_from_note(archive: &Archive) -> Option<BTreeSet<TenantHash>> {
+fn decode_omitted_tenants_note(archive: &Archive) -> Option<BTreeSet<TenantHash>> {
     let words = archive.trailer()?.note_after(Trailer::LEFT_OUT)?;
     words.split(' ').map(TenantHash::parse).collect()
 }
@@ -99,7 +97,7 @@ pub(super) fn tenants_of_archive(archive: &Archive) -> TenantsOfArchive {
         Some(record) if !has_readable_tenant_names(archive) => TenantsOfArchive::of_record(record),
         record => TenantsOfArchive {
             record,
-            ..tenants_from_table_of_contents(archive)
+            ..tenants_listed_in_contents(archive)
         },
     };
     TenantsOfArchive {
@@ -109,7 +107,7 @@ pub(super) fn tenants_of_archive(archive: &Archive) -> TenantsOfArchive {
 }
 
 /// The tenants of an archive according to its header and its table of contents.
-fn tenants_from_table_of_contents(archive: &Archive) -> TenantsOfArchive {
+fn tenants_listed_in_contents(archive: &Archive) -> TenantsOfArchive {
     let (names, states) = (
         BTreeSet::from_iter(left_out_tenant_names(archive)),
         archive.tenants(),
@@ -134,7 +132,7 @@ fn tenants_from_table_of_contents(archive: &Archive) -> TenantsOfArchive {
         left_out: if has_readable_tenant_names(archive) || names.is_empty() {
             Some(names.iter().copied().map(TenantHash::from_name).collect())
         } else {
-            left_out_tenants_from_note(archive)
+            decode_omitted_tenants_note(archive)
         },
         held: has_readable_tenant_names(archive).then(|| held.collect()),
         ..TenantsOfArchive::default()

@@ -169,11 +169,7 @@ impl<'a> Chooser<'a> {
     /// Returns the indexes of the archives from before and after a loss, for the collection whose two archives are
     /// `own` and for each shrunk collection that references tie to it. The user decides about all these collections
     /// with one command.
-    fn archive_pairs_around_linked_losses(
-        &self,
-        choice: &Choice<'_>,
-        own: [usize; 2],
-    ) -> Vec<[usize; 2]> {
+    fn pairs_around_linked_losses(&self, choice: &Choice<'_>, own: [usize; 2]) -> Vec<[usize; 2]> {
         let selected = choice.selected_collections(&self.selector).into_iter();
         let mut others = Vec::from_iter(selected.filter_map(|(_, it)| {
             let obstacle = choice.obstacle_to_restore(it);
@@ -218,7 +214,7 @@ impl<'a> Chooser<'a> {
         }
         let error = match obstacle {
             Obstacle::Shrunk { intact, chosen } => {
-                let linked = self.archive_pairs_around_linked_losses(choice, [intact, chosen]);
+                let linked = self.pairs_around_linked_losses(choice, [intact, chosen]);
                 let take = |side: usize| {
                     let flags = linked
                         .iter()
@@ -255,7 +251,7 @@ impl<'a> Chooser<'a> {
             Obstacle::Refused(_) | Obstacle::NoArchive => {
                 let newer = chosen.archive.map(|at| {
                     self.stock
-                        .check_no_unreadable_newer_archive(choice, chosen, at)
+                        .refuse_unreadable_newer_archive(choice, chosen, at)
                 });
                 match newer
                     .unwrap_or_else(|| self.stock.check_any_archive_readable(holdings, chosen))

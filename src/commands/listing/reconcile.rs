@@ -32,7 +32,7 @@ pub(crate) async fn count_unarchived_objects(
     archive: &Archive,
 ) -> Result<Unarchived> {
     let archived = archive.source();
-    let archived = Keys::within(policy, &archived, archive_lanes_in_key_order(archive));
+    let archived = Keys::within(policy, &archived, key_ordered_archive_lanes(archive));
     let live = Keys::of(policy, live);
     let (mut keys, mut found) = (KeyMerge::new(archived, live), Unarchived::default());
     while let Some((_, pair)) = keys.next().await? {
@@ -92,7 +92,7 @@ pub(crate) async fn count_distinct_ids(
 
 /// One lane for each frame of the archive, sorted by their first keys. The lanes of a backup do not overlap, so this is
 /// the order of keys.
-pub(crate) fn archive_lanes_in_key_order(archive: &Archive) -> Vec<Bounds> {
+pub(crate) fn key_ordered_archive_lanes(archive: &Archive) -> Vec<Bounds> {
     let frames = archive
         .trailer()
         .map(|trailer| trailer.integrity.frames.as_slice())
@@ -198,7 +198,7 @@ async fn still_exists_after_delete(
 
 /// Counts the readable objects of a collection, and returns that number with the keys and times of the first `most` of
 /// them.
-pub(crate) async fn count_objects_and_list_first(
+pub(crate) async fn count_and_list_first(
     policy: &Policy,
     live: &CollectionSource,
     most: usize,
@@ -215,7 +215,7 @@ pub(crate) async fn count_objects_and_list_first(
 }
 
 /// The first objects of a collection, at most `most`. An unreadable object has the time zero.
-pub(crate) async fn list_first_keys_with_times(
+pub(crate) async fn first_keys_with_times(
     policy: &Policy,
     live: &CollectionSource,
     most: usize,

@@ -102,7 +102,7 @@ impl<'a> ReadCompletenessCheck<'a> {
 
     /// Fails unless the read that has just ended is proven to have seen every object, or needs no proof. The error is
     /// transient, unless writes are blocked: then no replica can be repaired, and applications are waiting.
-    pub async fn require_proof_of_complete_read(&mut self) -> Result<()> {
+    pub async fn require_proven_complete_read(&mut self) -> Result<()> {
         let error = match self.judge_read_completeness().await? {
             ReadFinding::Settled(None | Some(Assurance::Proven)) => return Ok(()),
             ReadFinding::Settled(Some(_)) => {
@@ -135,9 +135,8 @@ impl<'a> ReadCompletenessCheck<'a> {
         if !evidence.needs_count && !evidence.is_unchecked {
             let differs = |listed, count| evidence.misses_a_node(listed, count);
             if evidence.deleted.is_some()
-                && let CountComparison::Differ(why) = self
-                    .recount_and_compare_with_listed(&evidence, differs)
-                    .await?
+                && let CountComparison::Differ(why) =
+                    self.recount_and_compare(&evidence, differs).await?
             {
                 return Ok(self.stale_replica_finding(&format!(
                     "{why}; do two addresses of nodes lead to the same one?"
@@ -146,10 +145,7 @@ impl<'a> ReadCompletenessCheck<'a> {
             return Ok(ReadFinding::Settled(Some(Assurance::Proven)));
         }
         let differs = |listed, count| listed != count;
-        let is_still = match self
-            .recount_and_compare_with_listed(&evidence, differs)
-            .await?
-        {
+        let is_still = match self.recount_and_compare(&evidence, differs).await? {
             CountComparison::Differ(why) => return Ok(self.stale_replica_finding(&why)),
             CountComparison::Equal => true,
             CountComparison::Moved => false,
@@ -181,7 +177,7 @@ impl<'a> ReadCompletenessCheck<'a> {
 
     /// Counts the objects again after a read, and compares the counts with those before the read and with the number of
     /// listed objects. `differs(listed, count)` says whether the two numbers of a tenant contradict each other.
-    async fn recount_and_compare_with_listed(
+    async fn recount_and_compare(
         &mut self,
         evidence: &Evidence,
         differs: impl Fn(u64, u64) -> bool,
@@ -364,7 +360,7 @@ impl<'a> StaleReplicaCheck<'a> {
 
     /// Judges the read that has just ended. Returns `Break` with how certain it is that the read saw every object, or
     /// `Continue` if the caller must read again, after any wait for a stale replica.
-    pub async fn decide_whether_to_read_again(&mut self) -> Result<ControlFlow<Option<Assurance>>> {
+    pub async fn decide_whether_to_reread(&mut self) -> Result<ControlFlow<Option<Assurance>>> {
         let client = self.counts.client;
         let name = self.counts.name;
         match self.counts.judge_read_completeness().await? {
@@ -386,7 +382,7 @@ impl<'a> StaleReplicaCheck<'a> {
                     && !client.is_blocked(name);
                 if may_lack
                     && self
-                        .wait_for_remaining_repair_time(REPAIR_TIME, client.age())
+                        .await_remaining_repair_time(REPAIR_TIME, client.age())
                         .await?
                 {
                     return client.reconnect().map(ControlFlow::Continue);
@@ -409,24 +405,20 @@ impl<'a> StaleReplicaCheck<'a> {
     /// Gives the server time to repair its replicas before a second listing that may prove nothing: waits until one
     /// round of background repairs has passed since the start of the command, and makes new connections. One round
     /// repairs all collections, so they share the wait.
-    pub async fn wait_for_replica_repair_round(&self) -> Result<()> {
+    pub async fn await_replica_repair_round(&self) -> Result<()> {
         let client = self.counts.client;
         let name = self.counts.name;
         if !client.checks_replicas(name) || client.lists_each_node() {
             return Ok(());
         }
-        self.wait_for_remaining_repair_time(REPAIR_ROUND, client.age_of_command())
+        self.await_remaining_repair_time(REPAIR_ROUND, client.age_of_command())
             .await?;
         client.reconnect()
     }
 
     /// Sleeps for `time` minus the time that has already `passed`, if the server repairs the replicas of the collection
     /// in the background. The retry policy limits `time`. Returns true if there was a wait.
-    async fn wait_for_remaining_repair_time(
-        &self,
-        time: Duration,
-        passed: Duration,
-    ) -> Result<bool> {
+    async fn await_remaining_repair_time(&self, time: Duration, passed: Duration) -> Result<bool> {
         let client = self.counts.client;
         let name = self.counts.name;
         let time = time.min(self.counts.policy.patience.unwrap_or(Duration::MAX));
@@ -468,7 +460,7 @@ fn unrepairable_stale_replica_error(stale: &Error) -> Error {
 
 /// Fails if no read of the replicated collection can be proven to see every object. `what` names the operation that
 /// needs the proof, for the error message.
-pub(crate) async fn check_complete_read_is_provable(
+pub(crate) async fn check_completeness_provable(
     session: &Session,
     client: &Client,
     name: &CollectionName,
@@ -564,7 +556,7 @@ impl AssuranceRecord<'_> {
 
 /// Lists the ids of `source` again and again until no replica is seen to be stale. The listing also makes the server
 /// repair the replicas. Does nothing if replicas are not compared, or if every read has the ids of all replicas anyway.
-pub(crate) async fn list_ids_until_replicas_agree(
+pub(crate) async fn list_until_replicas_agree(
     session: &Session,
     client: &Client,
     name: &CollectionName,
@@ -581,8 +573,8 @@ pub(crate) async fn list_ids_until_replicas_agree(
     let mut check = StaleReplicaCheck::new(session, &waiting, client, name, tenants);
     loop {
         check.record_counts_before_read().await?;
-        reconcile::count_objects_and_list_first(&policy, source, 0).await?;
-        if check.decide_whether_to_read_again().await?.is_break() {
+        reconcile::count_and_list_first(&policy, source, 0).await?;
+        if check.decide_whether_to_reread().await?.is_break() {
             return Ok(());
         }
     }

@@ -100,14 +100,13 @@ async fn with_first_contact_timeout<T>(
 /// Checks and returns the server's version like [`connect_and_check_version`], and also connects to gRPC, for commands
 /// that move objects. If gRPC fails, warns and uses REST, unless `--transport` demands gRPC.
 pub(crate) async fn connect_rest_and_grpc(session: &Session, client: &Client) -> Result<String> {
-    let (version, ()) =
-        connect_grpc_concurrently_with_work(session, client, async { Ok(()) }).await?;
+    let (version, ()) = connect_grpc_during(session, client, async { Ok(()) }).await?;
     Ok(version)
 }
 
 /// Checks the server's version, then connects to gRPC while `work` runs over REST. Returns the version and the result
 /// of `work`.
-pub(crate) async fn connect_grpc_concurrently_with_work<T>(
+pub(crate) async fn connect_grpc_during<T>(
     session: &Session,
     client: &Client,
     work: impl Future<Output = Result<T>>,
@@ -288,7 +287,7 @@ pub(crate) async fn find_collection_and_connect_grpc(
     name: &CollectionName,
 ) -> Result<LiveCollection> {
     let version = connect_rest_and_grpc(session, client).await?;
-    read_schema_of_required_collection(session, client, name, version).await
+    read_required_schema(session, client, name, version).await
 }
 
 /// Connects to a server over REST, checks its version, and finds a collection that must exist.
@@ -298,12 +297,12 @@ pub(crate) async fn connect_and_find_collection(
     name: &CollectionName,
 ) -> Result<LiveCollection> {
     let version = connect_and_check_version(session, client).await?;
-    read_schema_of_required_collection(session, client, name, version).await
+    read_required_schema(session, client, name, version).await
 }
 
 /// Reads the schema of a collection that must exist, on a server whose `version` is already checked. The schema of an
 /// old server is translated to the current form. If `name` is an alias, the error names the real collection.
-pub(crate) async fn read_schema_of_required_collection(
+pub(crate) async fn read_required_schema(
     session: &Session,
     client: &Client,
     name: &CollectionName,
@@ -432,7 +431,7 @@ pub(crate) fn tenants_matching_patterns<'a>(
 
 /// Adds a summary of a collection's schema to the plan that the user sees: the numbers of properties and vectors, the
 /// collections that it refers to, and the replication factor.
-pub(crate) fn add_schema_summary_to_plan(plan: &mut Plan, definition: &Definition) {
+pub(crate) fn add_schema_summary(plan: &mut Plan, definition: &Definition) {
     if let Ok(properties) = definition.properties() {
         plan.number("properties", properties.len() as u64);
     }
@@ -461,7 +460,7 @@ pub(crate) fn add_schema_summary_to_plan(plan: &mut Plan, definition: &Definitio
 
 /// Adds to a plan the other collections that refer to the collection `name`, with the warning that their references
 /// will point to objects that no longer exist.
-pub(crate) async fn add_referring_collections_to_plan(
+pub(crate) async fn add_referring_collections(
     session: &Session,
     client: &Client,
     name: &CollectionName,
@@ -497,10 +496,10 @@ pub(crate) async fn add_referring_collections_to_plan(
 
 /// Resolves the symbolic links in the part of `path` that exists, so that a destination has the same name before and
 /// after it is created.
-fn resolve_symlinks_in_existing_part(path: &Path) -> PathBuf {
+fn resolve_existing_symlinks(path: &Path) -> PathBuf {
     match (path.canonicalize(), path.parent(), path.file_name()) {
         (Ok(real), ..) => real,
-        (Err(_), Some(parent), Some(name)) => resolve_symlinks_in_existing_part(parent).join(name),
+        (Err(_), Some(parent), Some(name)) => resolve_existing_symlinks(parent).join(name),
         _ => path.to_owned(),
     }
 }
@@ -513,9 +512,7 @@ pub(crate) fn absolute_path(path: &Path) -> Result<String> {
     }
     let absolute =
         std::path::absolute(path).doing(|| format!("cannot use `{}`", path.display()))?;
-    Ok(resolve_symlinks_in_existing_part(&absolute)
-        .display()
-        .to_string())
+    Ok(resolve_existing_symlinks(&absolute).display().to_string())
 }
 
 /// Sorts items by the absolute form of the path that `path` returns for each. Fails if a path cannot be made absolute.

@@ -46,7 +46,7 @@ impl StepNeedingPermission {
 
 /// Fails if the API key lacks a permission for one of the `steps` on the collection `name`; a dry run only warns.
 /// `None` in the list stands for a step that the job does not take.
-pub(crate) async fn check_api_key_has_permissions(
+pub(crate) async fn check_api_key_permissions(
     session: &Session,
     client: &Client,
     name: &str,

@@ -22,11 +22,7 @@ const FEW_OBJECTS: u64 = 4_000;
 
 /// True if a stage with about this many objects and tenants, and without a rate limit, is too short for recording its
 /// progress to be worthwhile. The caller must record the progress anyway if the job was interrupted before.
-pub(crate) fn is_progress_not_worth_recording(
-    tuning: &Tuning,
-    objects: u64,
-    tenants: usize,
-) -> bool {
+pub(crate) fn is_not_worth_recording(tuning: &Tuning, objects: u64, tenants: usize) -> bool {
     let rate = tuning.objects_per_second.or(tuning.bytes_per_second);
     rate.is_none() && objects <= FEW_OBJECTS && tenants <= TENANTS_PER_WINDOW
 }
@@ -34,7 +30,7 @@ pub(crate) fn is_progress_not_worth_recording(
 /// Returns `progress` tied to the server's current uptime, so that recorded steps become invalid when the server
 /// restarts: a restart may undo the job's last changes. If a restart could go unnoticed, the returned progress records
 /// nothing.
-pub(crate) async fn progress_valid_until_server_restart(
+pub(crate) async fn valid_until_server_restart(
     session: &Session,
     client: &Client,
     progress: StageProgress,
@@ -60,14 +56,14 @@ pub(crate) struct ListedObjects {
 impl ListedObjects {
     /// Builds the value from the numbers of listed objects per tenant, and from what the client's pages of the
     /// collection have shown about its replicas so far. The numbers of a tenant that appears several times are summed.
-    pub fn from_counts_and_replica_evidence(
+    pub fn from_counts_and_evidence(
         counts: Vec<(Tenant, u64)>,
         client: &Client,
         name: &CollectionName,
     ) -> Self {
         let mut listed = ListedObjects::default();
         listed.add_counts(counts);
-        listed.copy_replica_evidence_from_client(client, name);
+        listed.copy_evidence_from_client(client, name);
         listed
     }
 
@@ -91,7 +87,7 @@ impl ListedObjects {
     }
 
     /// Replaces the stored evidence about the replicas by what the client's pages of the collection have shown so far.
-    pub fn copy_replica_evidence_from_client(&mut self, client: &Client, name: &CollectionName) {
+    pub fn copy_evidence_from_client(&mut self, client: &Client, name: &CollectionName) {
         self.evidence = client.evidence_without_counts(name);
     }
 
@@ -103,7 +99,7 @@ impl ListedObjects {
 
     /// Gives the client these object counts and this evidence about the replicas, so that its next pages of the
     /// collection count as a continuation of the same read.
-    pub fn set_replica_evidence_in_client(&self, client: &Client, name: &CollectionName) {
+    pub fn copy_evidence_to_client(&self, client: &Client, name: &CollectionName) {
         if self.counts.is_empty() && self.evidence.is_none() {
             return;
         }

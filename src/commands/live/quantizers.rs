@@ -100,7 +100,7 @@ pub(crate) async fn record_training_states(
     let new = states
         .iter()
         .filter(|it| record.is_tenant_trained(it.0).is_none());
-    let new = new.filter_map(|it| Some((short_hash_of_tenant_name(it.0), (*it.1)?)));
+    let new = new.filter_map(|it| Some((short_tenant_hash(it.0), (*it.1)?)));
     let mut all = TrainedByTenant::from_iter(new);
     if all.is_empty() && !record.0.is_empty() {
         return Ok(());
@@ -116,7 +116,7 @@ pub(crate) async fn record_training_states(
 
 /// Records whether the vector compression is trained in tenants that the job has just activated. Does nothing unless
 /// the job already keeps such a record for this collection.
-pub(crate) async fn record_training_of_activated_tenants(
+pub(crate) async fn record_activated_tenants_training(
     live: &CollectionHandle,
     folder: &JobFolder,
     tenants: &[Tenant],
@@ -173,7 +173,7 @@ impl TrainingRecord {
     /// Whether the tenant's vector compression is trained, according to the first answer that was recorded; `None` if
     /// no answer is recorded.
     fn is_tenant_trained(&self, tenant: &Tenant) -> Option<bool> {
-        let key = short_hash_of_tenant_name(tenant);
+        let key = short_tenant_hash(tenant);
         self.training_states_per_file()
             .find_map(|it| it.get(&key).copied())
     }
@@ -198,6 +198,6 @@ fn training_file_name_suffix(name: &CollectionName, number: usize) -> String {
 }
 
 /// The short hash that stands for a tenant's name in the record of trained quantizers.
-fn short_hash_of_tenant_name(tenant: &Tenant) -> String {
+fn short_tenant_hash(tenant: &Tenant) -> String {
     tenants_hash([tenant.as_str()]).chars().take(16).collect()
 }

@@ -24,10 +24,8 @@ pub(crate) async fn list_read_only_shards(client: &Client) -> Result<ReadOnlySha
         Some(found) => found,
         None => {
             let all = client.collections().await?;
-            let looks = Vec::from_iter(
-                all.iter()
-                    .map(|it| read_only_shards_of_collection(client, it)),
-            );
+            let looks =
+                Vec::from_iter(all.iter().map(|it| collection_read_only_shards(client, it)));
             stream::iter(looks)
                 .buffer_unordered(CONCURRENT_COLLECTIONS)
                 .try_concat()
@@ -43,7 +41,7 @@ pub(crate) async fn list_read_only_shards(client: &Client) -> Result<ReadOnlySha
 
 /// Lists the shards of one collection that have a read-only replica, as pairs of collection name and shard name. A
 /// collection that the server has not loaded has none.
-async fn read_only_shards_of_collection(
+async fn collection_read_only_shards(
     client: &Client,
     definition: &Definition,
 ) -> Result<Vec<(String, String)>> {

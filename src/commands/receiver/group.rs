@@ -63,7 +63,7 @@ pub(in crate::commands) trait Supplier: Send + Sync + Sized {
 
 /// Joins the names of a job's collections for the progress display and the summary; of four or more, only the first and
 /// the last are shown. The caller adds the opening and the closing backtick.
-pub(in crate::commands) fn join_collection_names_for_display(names: &[&str]) -> String {
+pub(in crate::commands) fn join_names_for_display(names: &[&str]) -> String {
     match names {
         [first, _, _, .., last] => format!("{first}`, … `{last}"),
         _ => names.join("`, `"),
@@ -105,10 +105,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
 
     /// Lists the stages that the job runs before its passes, and those that it runs after them. `own` has the stages
     /// that are special to the restore or the copy, each with whether the job needs it.
-    pub fn stages_before_and_after_passes(
-        &self,
-        own: &[(Stage, bool)],
-    ) -> (Vec<Stage>, Vec<Stage>) {
+    pub fn stages_around_passes(&self, own: &[(Stage, bool)]) -> (Vec<Stage>, Vec<Stage>) {
         let fails = |it: TargetRules| it.merge && it.on_conflict == ConflictPolicy::Fail;
         let checks = self.targets().any(|it| fails(it.rules));
         let mut all = BTreeSet::from([Stage::Create, Stage::CreateTenants]);
@@ -149,7 +146,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
     ) -> Vec<(&'s M, &'s M::Facts)> {
         let mut all = Vec::from_iter(self.members.iter().zip(facts));
         all.retain(|(it, facts)| {
-            !facts.common_facts().is_released && !it.target().is_set_aside_after_failure(job)
+            !facts.common_facts().is_released && !it.target().is_set_aside(job)
         });
         all
     }
@@ -161,8 +158,8 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         for (member, facts) in self.members.iter().zip(facts) {
             let target = member.target();
             if facts.result_of_create_stage().is_ok()
-                && !target.is_set_aside_after_failure(job)
-                && target.may_need_to_borrow_tenants()?
+                && !target.is_set_aside(job)
+                && target.may_borrow_tenants()?
             {
                 let found = target
                     .inactive
@@ -216,23 +213,21 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         }
         let mut due = Vec::from_iter(self.members.iter().zip(facts));
         due.retain(|(it, facts)| {
-            facts.common_facts().target_still_needs_stage(stage)
-                && !it.target().is_set_aside_after_failure(job)
+            facts.common_facts().target_still_needs_stage(stage) && !it.target().is_set_aside(job)
         });
         Ok(due)
     }
 
     /// Runs a stage for each collection in `due`, one after the other; the stage must not make them depend on each
     /// other. From the stage `Verify` on, borrowed tenants are deactivated afterwards.
-    pub async fn run_stage_for_each_collection(
+    pub async fn run_stage_per_collection(
         &self,
         stage: Stage,
         job: &Job,
         due: Vec<(&M, &mut M::Facts)>,
     ) -> Result<()> {
         for (member, facts) in due {
-            let outcome =
-                Box::pin(self.run_stage_for_one_collection(stage, job, member, facts)).await;
+            let outcome = Box::pin(self.run_collection_stage(stage, job, member, facts)).await;
             outcome.map_err(|error| error.of_member(member.target().member))?;
         }
         if stage >= Stage::Verify {
@@ -243,7 +238,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
 
     /// Runs a stage for one collection: first the work that restore and copy share, then the part that needs the
     /// source.
-    async fn run_stage_for_one_collection(
+    async fn run_collection_stage(
         &self,
         stage: Stage,
         job: &Job,
@@ -335,7 +330,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
 
     /// Combines the verdicts and notes of the [finished](Receiver::finished) collections into the result of the job.
     /// The worst verdict counts.
-    pub fn job_summary_from_finished_collections(&self, tally: Tally) -> Summary {
+    pub fn summarize_finished_collections(&self, tally: Tally) -> Summary {
         let mut verdict = Verdict::Complete;
         let mut notes = Vec::new();
         for one in &*self.finished.lock() {
@@ -368,7 +363,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
             && self.finished.lock().is_empty()
         {
             for member in &self.members {
-                if let Err(failed) = member.target().undo_setup_of_refused_job(error).await {
+                if let Err(failed) = member.target().undo_setup_after_refusal(error).await {
                     let why = format!("the new collection could not be deleted: {failed}");
                     self.session.warn(&why);
                 }

@@ -37,17 +37,17 @@ pub(super) use conflicts::lookup::TargetObjectReader;
 pub(super) use conflicts::policy::{LACKS_REFERENCES, STAYS_DELETED};
 pub(super) use conflicts::{
     ConflictSink, MergeOutcomeCounts, OTHER_WRITERS_PLAN_LINE, compared_update_times_path,
-    conflict_error, seen_target_keys_file_path,
+    conflict_error, seen_keys_path,
 };
 pub(super) use group::{
-    FinishedTarget, Receiver, Supplier, create_or_check_targets, join_collection_names_for_display,
+    FinishedTarget, Receiver, Supplier, create_or_check_targets, join_names_for_display,
 };
 pub(super) use indexes::searchable::IndexStageJob;
 pub(super) use indexes::state::IndexingState;
 pub(super) use indexes::training::QuantizerLikenessToSource;
 pub(super) use plan::checks::{
-    check_reference_properties_of_targets, find_node_shortage_for_replication,
-    find_reference_property_server_refuses, plan_all_tenant_activations,
+    check_reference_properties, find_replication_node_shortage,
+    find_unacceptable_reference_property, plan_all_tenant_activations,
     refuse_unconfirmed_vectorization, vectorization_cost_question,
 };
 pub(super) use plan::curl_command::curl_put_command;
@@ -55,12 +55,10 @@ pub(super) use plan::description::ConflictCounts;
 pub(super) use plan::missing_modules::{
     find_missing_modules, non_vectorizer_modules, patch_removing_module_settings,
 };
-pub(super) use plan::server_compatibility::{
-    adapt_schema_to_server_version, empty_blob_hashes_warning,
-};
+pub(super) use plan::server_compatibility::{adapt_schema_to_version, empty_blob_hashes_warning};
 pub(super) use plan::time_to_live::TimeToLiveRule;
 pub(super) use schema::computed_vectors::{
-    VectorComputation, VectorModelChange, possible_source_names_of_vector, vector_names,
+    VectorComputation, VectorModelChange, possible_source_vector_names, vector_names,
     vectors_missing_in_source,
 };
 pub(super) use schema::merge_compatibility::MissingProperties;
@@ -77,18 +75,16 @@ pub(super) use target_setup::finished_target::{
 };
 pub(super) use target_setup::life_cycle::{
     are_all_written_targets_gone, cancel_restore_or_copy, check_cancellable_and_create_client,
-    check_targets_new_or_mergeable, delete_created_targets_on_restart,
+    check_targets_new_or_mergeable, delete_created_targets_on_restart, job_state_initializer,
     refuse_targets_used_through_alias, restart_confirmation_questions,
-    state_initializer_for_new_job, undo_earlier_nudges_and_activations,
+    undo_earlier_nudges_and_activations,
 };
 pub(super) use target_setup::tenants::{
     SkippedAliases, refuse_collection_named_like_alias, version_supports_aliases,
 };
 pub(super) use writing::dangling_references::{DanglingReferenceFinder, dangling_references_note};
 pub(super) use writing::direct_batch::{IncompleteObjects, write_page_with_retries};
-pub(super) use writing::second_pass::{
-    FirstPassOutcome, SecondPassMember, second_pass_source_and_sink,
-};
+pub(super) use writing::second_pass::{FirstPassOutcome, SecondPassMember, build_source_and_sink};
 pub(super) use writing::sinks::SinkFactory;
 
 /// The phrases in which the messages and hints of a restore differ from those of a copy.
@@ -165,13 +161,13 @@ impl Caution {
 
     /// True if the caution describes an effect that the user has asked for: converted or dropped data, or vectors that
     /// are computed.
-    fn is_effect_requested_by_user(&self) -> bool {
+    fn is_requested_by_user(&self) -> bool {
         [Caution::CONVERTED, Caution::DROPPED, Caution::COMPUTED].contains(&self.topic)
     }
 
     /// Adds the caution as a line to the plan that the user sees.
     pub fn add_to_plan(&self, plan: &mut Plan) {
-        if self.is_effect_requested_by_user() {
+        if self.is_requested_by_user() {
             plan.field(self.topic, &self.text);
         } else {
             plan.words(self.topic, &self.text);
@@ -181,7 +177,7 @@ impl Caution {
     /// Reports the caution as a warning. An effect that the user has asked for is only a note, which a dry run leaves
     /// out.
     pub fn emit_warning_or_note(&self, session: &Session) {
-        if !self.is_effect_requested_by_user() {
+        if !self.is_requested_by_user() {
             session.warn(&self.text);
         } else if !session.is_dry_run {
             session.reporter.event(&Event::Note(&self.text));

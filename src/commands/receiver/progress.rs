@@ -3,9 +3,7 @@
 //! What a stage has found in a target holds only until the server restarts, or until the job writes there again. A job
 //! that switches an alias checks everything in each attempt, because applications may have written meanwhile.
 
-use crate::commands::live::progress::{
-    is_progress_not_worth_recording, progress_valid_until_server_restart,
-};
+use crate::commands::live::progress::{is_not_worth_recording, valid_until_server_restart};
 use crate::commands::receiver::Target;
 use crate::commands::receiver::aliases::switch::AliasSwitch;
 use crate::commands::session::notes::REPLACES_A_JOB;
@@ -30,7 +28,7 @@ impl Target<'_> {
             return Ok(StageProgress::unrecorded());
         }
         let progress = StageProgress::for_collection(&self.folder, self.name.as_str(), stage);
-        progress_valid_until_server_restart(self.session, &self.client, progress).await
+        valid_until_server_restart(self.session, &self.client, progress).await
     }
 
     /// Opens the record of how far the named stage has come, for a stage that reads only the archive. Unlike with
@@ -55,7 +53,7 @@ impl Target<'_> {
     }
 
     fn is_progress_not_worth_recording(&self, objects: u64, tenants: usize) -> bool {
-        !self.is_resumed && is_progress_not_worth_recording(&self.session.tuning, objects, tenants)
+        !self.is_resumed && is_not_worth_recording(&self.session.tuning, objects, tenants)
     }
 
     /// Deletes the recorded progress of all stages in this target, so that each stage starts from its beginning. Call

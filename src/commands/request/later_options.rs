@@ -22,7 +22,7 @@ const DRILL: &str = "collection destination archives settings settings.min_recal
 
 /// Removes from the `options` of this verb each one that was added after release `91d56b5f` and has its default value,
 /// so that it does not change their hash.
-pub(super) fn remove_newer_options_at_default(verb: &str, options: &mut Value) -> Result<()> {
+pub(super) fn remove_defaulted_later_options(verb: &str, options: &mut Value) -> Result<()> {
     let any = CollectionName::parse("Any")?;
     let (released, defaults) = match verb {
         "backup" => {
@@ -35,13 +35,13 @@ pub(super) fn remove_newer_options_at_default(verb: &str, options: &mut Value) -
         // Restores and copies are one job each and form no run, so their options are not hashed.
         _ => return Ok(()),
     };
-    remove_newer_members_at_default(options, &defaults, released, "");
+    remove_defaulted_later_members(options, &defaults, released, "");
     Ok(())
 }
 
 /// Removes each member of the JSON object `options` that equals its value in `defaults`, unless its path is in the
 /// space-separated list `released`. `prefix` is the path of `options` with a trailing dot, or empty at the top level.
-fn remove_newer_members_at_default(
+fn remove_defaulted_later_members(
     options: &mut Value,
     defaults: &Value,
     released: &str,
@@ -53,7 +53,7 @@ fn remove_newer_members_at_default(
     members.retain(|name, value| {
         let (path, below) = (format!("{prefix}{name}"), format!("{prefix}{name}."));
         if released.split(' ').any(|it| it.starts_with(&below)) {
-            remove_newer_members_at_default(value, &defaults[name], released, &below);
+            remove_defaulted_later_members(value, &defaults[name], released, &below);
         }
         released.split(' ').any(|it| it == path) || *value != defaults[name]
     });
@@ -68,7 +68,7 @@ mod tests {
         let defaults = json!({"old": 0, "new": true, "part": {"old": 0, "new": 5, "set": 0}});
         let mut options = defaults.clone();
         options["part"]["set"] = json!(1);
-        remove_newer_members_at_default(&mut options, &defaults, "old part part.old", "");
+        remove_defaulted_later_members(&mut options, &defaults, "old part part.old", "");
         assert_eq!(options, json!({"old": 0, "part": {"old": 0, "set": 1}}));
     }
 }

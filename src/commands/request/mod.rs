@@ -242,7 +242,7 @@ impl Work {
         for (verb, members) in by_verb.as_object_mut().into_iter().flatten() {
             for options in members.as_array_mut().into_iter().flatten() {
                 options["collection"].take();
-                later_options::remove_newer_options_at_default(verb, options)?;
+                later_options::remove_defaulted_later_options(verb, options)?;
                 all.insert(options.to_string());
             }
         }

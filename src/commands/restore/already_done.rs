@@ -19,7 +19,7 @@ use crate::weaviate::Collection;
 /// The outcome of the finished job with this `state`, or `None` if the restore must run again because a target has
 /// changed. Unlike a live source, an archive never changes, so the driver does not simply repeat a merge over what
 /// applications have written since.
-pub(super) async fn earlier_outcome_if_targets_unchanged(
+pub(super) async fn earlier_outcome_if_unchanged(
     session: &Session,
 
     group: &[ArchivePlan],

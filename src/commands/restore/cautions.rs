@@ -53,7 +53,7 @@ impl ArchivePlan {
         {
             let source = request
                 .reshape
-                .schema_with_new_property_names(archive.last_definition())?;
+                .schema_with_renames_applied(archive.last_definition())?;
             let computing = self.target.schemas_for_vector_computation(&source);
             let objects =
                 |names: &[String]| contents.describe_count_needing_vector(names, &computed);
@@ -64,7 +64,7 @@ impl ArchivePlan {
             )?);
         }
         if precheck.vectors_archive_may_lack(there)?.is_empty()
-            && !TimeToLiveRule::lifetime_starts_at_date_property(target)?
+            && !TimeToLiveRule::expires_by_date_property(target)?
         {
             return Ok(all);
         }

@@ -83,7 +83,7 @@ impl CollectionRestore<'_> {
         let units = archive.trailer().map(|it| &it.integrity);
         // A recorded `Selection` lacks the ids and filters, which the identity of a job describes.
         let blank = job::Identity::of(job::JobKind::Restore, "", "");
-        let subset = request.subset.add_selection_to_job_identity(blank);
+        let subset = request.subset.add_to_job_identity(blank);
         let options = (subset, &request.tenants, &request.reshape, &request.reading);
         let progress = self
             .target
@@ -107,7 +107,7 @@ impl CollectionRestore<'_> {
         if !self.has_objects() {
             source = source.without_objects();
         }
-        self.target.confirm_grpc_reaches_same_server().await?;
+        self.target.confirm_same_grpc_server().await?;
         Ok(source.only(self.archive_selection(facts)?))
     }
 
@@ -149,7 +149,7 @@ impl CollectionRestore<'_> {
 
     /// The tenants that the restore of the part `taken` changes. With `--replace`, these include the tenants without
     /// archived objects, which it empties.
-    pub fn tenants_to_write_or_empty(&self, taken: &SelectedPart) -> Result<BTreeSet<Tenant>> {
+    pub fn tenants_to_change(&self, taken: &SelectedPart) -> Result<BTreeSet<Tenant>> {
         if self.request.replace {
             return selected_backed_up_tenants(&self.archive, &taken.selection);
         }
@@ -208,7 +208,7 @@ impl CollectionRestore<'_> {
             Some(counts) => counts,
             None => target.count_objects_and_record().await?,
         });
-        counts.extend(target.count_objects_per_inactive_tenant(&inactive).await?);
+        counts.extend(target.inactive_tenant_object_counts(&inactive).await?);
         lookup::warn_if_counting_by_listing(self.session, &target.client);
         let restored =
             selected_backed_up_tenants(&self.archive, &facts.selected_archive_part()?.selection)?;
@@ -235,7 +235,7 @@ impl CollectionRestore<'_> {
 
     pub async fn verify_against_archive(&self, facts: &MemberFacts) -> Result<Verification> {
         let comparison = async {
-            match self.target.take_comparison_from_search_stage().await? {
+            match self.target.take_search_stage_comparison().await? {
                 Some(early) => Ok(early),
                 None => Box::pin(self.compare_with_archive(facts, VERIFY_STAGE, None)).await,
             }
@@ -278,9 +278,7 @@ impl CollectionRestore<'_> {
         if missing > 0 {
             // An earlier comparison has taken the objects that are now excused for differences.
             progress = progress.with_basis(&missing)?;
-            self.target
-                .add_missing_object_keys_to(&mut rejected)
-                .await?;
+            self.target.add_missing_keys_to(&mut rejected).await?;
         }
         let mut selection = self.archive_selection(facts)?;
         if !self.request.replace {
@@ -288,8 +286,8 @@ impl CollectionRestore<'_> {
                 .left_out_properties
                 .extend(target.target_only_properties(facts.result_of_create_stage()?)?);
         }
-        let unread = &target.inactive.inactive_tenants_receiving_no_objects()
-            | &facts.shared.deleted_tenants;
+        let unread =
+            &target.inactive.tenants_receiving_no_objects() | &facts.shared.deleted_tenants;
         if !unread.is_empty() {
             selection.tenants = Some(&self.tenants_with_objects(facts)? - &unread);
         }

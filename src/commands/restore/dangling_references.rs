@@ -41,8 +41,7 @@ pub(super) async fn count_dangling_rejects(
         .filter(|it| it.has_objects() && it.request.retry.is_none())
     {
         let (archive, target) = (&it.archive, &it.target);
-        let is_stored =
-            job.tally_of(it.number).rejected == 0 && !target.is_set_aside_after_failure(job);
+        let is_stored = job.tally_of(it.number).rejected == 0 && !target.is_set_aside(job);
         if archive.is_ours() && archive.is_complete() && !target.rules.is_selection && is_stored {
             let mut read = selected_backed_up_tenants(archive, &it.selection)?;
             for older in it
@@ -101,9 +100,7 @@ pub(super) async fn count_provably_dangling_rejects(
                 .await?;
             let part = page.only(|key| tenant.contains(&key.tenant));
             let (ours, theirs) = policy
-                .run("read objects", || {
-                    existing.hash_source_and_target_objects(&part)
-                })
+                .run("read objects", || existing.hash_source_and_target(&part))
                 .await?;
             count += dangling
                 .objects_lacking_only_dangling_references(&ours, &theirs)

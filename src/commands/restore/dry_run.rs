@@ -37,11 +37,9 @@ pub(super) async fn dry_run(
     let mut plan = plan::build_plan_with_counts(planned, &conflicts, selected);
     let (archive, selection) = (&planned.archive, &planned.selection);
     let objects = selected.unwrap_or_else(|| planned.expected_object_count());
-    estimate::add_restore_estimate_to_plan(session, &mut plan, archive, selection, objects).await;
+    estimate::add_restore_estimate(session, &mut plan, archive, selection, objects).await;
     session.show_plan(&plan);
-    decided?.map_or(Ok(()), |it| {
-        it.fail_if_policy_forbids_conflicts(&planned.target)
-    })
+    decided?.map_or(Ok(()), |it| it.fail_on_forbidden_conflicts(&planned.target))
 }
 
 /// Refuses what the real run would refuse before its first write. Returns the counts of conflicts for a merge of

@@ -79,10 +79,7 @@ impl EarlierRestore {
 
     /// The options with which the earlier job restored the collection of `planned`. `None` if the job had another
     /// archive for that collection, or has failed to restore that archive.
-    pub(super) fn recorded_options_if_same_archive(
-        &self,
-        planned: &ArchivePlan,
-    ) -> Option<&RestoreOptions> {
+    pub(super) fn options_if_same_archive(&self, planned: &ArchivePlan) -> Option<&RestoreOptions> {
         let identity = &self.job.spec.identity;
         let mut pairs = identity.targets().zip(identity.archive_hash.split(", "));
         let place =

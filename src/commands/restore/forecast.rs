@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use crate::archive::Archive;
 use crate::commands::receiver::{
-    TargetPlan, adapt_schema_to_server_version, empty_blob_hashes_warning,
-    find_reference_property_server_refuses, incompatible_error,
+    TargetPlan, adapt_schema_to_version, empty_blob_hashes_warning,
+    find_unacceptable_reference_property, incompatible_error,
 };
 use crate::commands::request::RestoreOptions;
 use crate::commands::restore::group::Group;
@@ -89,7 +89,7 @@ impl<'a> Forecaster<'a> {
             group.plan_each_archive(&requests, &self.client, self.version, nothing)?
         {
             if let Some(live) = live {
-                planned.target.fitted = adapt_schema_to_server_version(live, self.version)?;
+                planned.target.fitted = adapt_schema_to_version(live, self.version)?;
             }
             planned
                 .target
@@ -127,7 +127,7 @@ impl<'a> Forecaster<'a> {
                     .insert(name.to_string(), target.to_string());
             } else if first_missing_reference_target(definition, |it| !planned.contains(it))?
                 .is_none()
-                && let Some((target, why)) = find_reference_property_server_refuses(
+                && let Some((target, why)) = find_unacceptable_reference_property(
                     &self.session,
                     &self.client,
                     definition,

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use crate::archive::Archive;
-use crate::commands::receiver::check_reference_properties_of_targets;
+use crate::commands::receiver::check_reference_properties;
 use crate::commands::restore::job_identity::{ArchiveToRestore, build_restore_job_identity};
 use crate::commands::restore::replacement_checks::require_whole_archive;
-use crate::commands::restore::tenant_move::archive_view_of_renamed_tenant;
+use crate::commands::restore::tenant_move::renamed_tenant_view;
 use crate::commands::restore::{ArchivePlan, RestoreOperation, RestoreOptions};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
@@ -63,7 +63,7 @@ impl Group {
         let mut parts = Vec::new();
         for (request, (archive, name)) in requests.iter().zip(archives) {
             let mut definition = with_names(archive.last_definition(), &renames)?;
-            let archive = archive_view_of_renamed_tenant(request, archive)?;
+            let archive = renamed_tenant_view(request, archive)?;
             if request.reading.tenant_for_all.is_some() {
                 definition = with_tenants(definition)?;
             }
@@ -76,15 +76,13 @@ impl Group {
             let lacks_definition = archive.foreign().is_some_and(|it| it.lacks_definition);
             if lacks_definition && let Some(schema) = &request.reshape.schema {
                 let is_renamed = !request.reshape.property_patches().is_empty();
-                request
-                    .subset
-                    .check_selected_properties_against_schema(if is_renamed {
-                        schema
-                    } else {
-                        &wanted.definition
-                    })?;
+                request.subset.check_selected_properties(if is_renamed {
+                    schema
+                } else {
+                    &wanted.definition
+                })?;
             }
-            wanted.definition = request.reshape.reduce_schema_to_selected_properties(
+            wanted.definition = request.reshape.keep_selected_properties(
                 &request.subset,
                 &definition,
                 wanted.definition,
@@ -134,9 +132,9 @@ impl RestoreOperation<'_> {
     /// on the server. Each is returned as its index in the job, with the error. Such archives are left out if other
     /// archives of the same command cannot be read.
     pub async fn archives_lacking_reference_targets(&self) -> Result<Vec<(usize, Error)>> {
-        let (mut group, mut found) = (self.look_up_and_plan_targets().await?, Vec::new());
+        let (mut group, mut found) = (self.plan_targets().await?, Vec::new());
         while let Err(error) =
-            check_reference_properties_of_targets(self.session, &super::target_plans(&group)).await
+            check_reference_properties(self.session, &super::target_plans(&group)).await
         {
             let Some(member) = error.member() else {
                 return Err(error);

@@ -284,7 +284,7 @@ impl PendingHolderSearch {
         let (mut sources, parts) =
             new_holder_search(session, stock, &self.archive, self.check).find_holders(&wanted)?;
         sources.merged = merged;
-        sources.is_recovery = self.existing.may_be_recovering_from_loss();
+        sources.is_recovery = self.existing.may_be_loss_recovery();
         let counted =
             BTreeMap::from_iter(self.existing.tenants_to_check_for_shrinkage().map(by_hash));
         if !counted.is_empty() {
@@ -341,9 +341,9 @@ fn describe_schema_mismatch(holder: &Definition, newest: &Definition) -> Result<
     {
         return Ok(Some(format!("{} is gone", words(gone))));
     }
-    let changed = VectorModelChange::outdated_vector_names(
-        &VectorModelChange::find_between_source_and_target(holder, newest, None, false)?,
-    );
+    let changed = VectorModelChange::outdated_vector_names(&VectorModelChange::find_all(
+        holder, newest, None, false,
+    )?);
     Ok(changed
         .first()
         .map(|it| format!("{} has another model", words(it))))

@@ -45,7 +45,7 @@ impl ArchiveToRestore {
     ) -> Result<ArchiveToRestore> {
         let mut part = self.clone();
         let (archived, reshape) = (self.archive.last_definition(), &request.reshape);
-        reshape.complete_and_validate_wanted_schema(archived, &mut part.wanted)?;
+        reshape.complete_and_validate_schema(archived, &mut part.wanted)?;
         let (wanted, coerce_dates) = (&part.wanted.definition, request.reading.coerce_dates);
         if !self.archive.is_ours() || reshape.schema.is_some() {
             check_all_distance_metrics(wanted)?;
@@ -99,7 +99,7 @@ impl ArchiveToRestore {
         part.archive = self.archive.defined_by(&told)?;
         let mut definition = definition.clone();
         if request.force_schema
-            && let Some(wider) = add_undeclared_columns_to_schema(&definition, &part.archive)?
+            && let Some(wider) = schema_with_undeclared_columns(&definition, &part.archive)?
         {
             told.reading.definitions = vec![wider.clone()];
             (part.archive, definition) = (self.archive.defined_by(&told)?, wider);
@@ -107,18 +107,14 @@ impl ArchiveToRestore {
         if let Some(moved) = self.archive.tenant_move() {
             part.archive = part.archive.moved(moved.clone());
         }
-        request
-            .subset
-            .check_selected_properties_against_schema(&definition)?;
-        part.wanted.definition = request
-            .subset
-            .schema_with_only_selected_properties(definition)?;
+        request.subset.check_selected_properties(&definition)?;
+        part.wanted.definition = request.subset.schema_with_selected_properties(definition)?;
         Ok(part)
     }
 }
 
 /// The `definition` with a new property for each column of `file` that it lacks; `None` if there is nothing to add.
-fn add_undeclared_columns_to_schema(
+fn schema_with_undeclared_columns(
     definition: &Definition,
     file: &Archive,
 ) -> Result<Option<Definition>> {
@@ -220,8 +216,8 @@ pub(super) fn build_restore_job_identity(
     }
     let names: Vec<&str> = parts.iter().map(|part| part.name.as_str()).collect();
     let archived = parts.iter().map(|part| &part.archive.header().collection);
-    let mut settings = Vec::from_iter(identity_setting_for_changed_schemas(requests, parts));
-    settings.extend(identity_settings_for_foreign_files(reading, columns)?);
+    let mut settings = Vec::from_iter(setting_for_changed_schemas(requests, parts));
+    settings.extend(settings_for_foreign_files(reading, columns)?);
     if *skip_references {
         settings.push((REFERENCES.to_owned(), "no".to_owned()));
     }
@@ -233,7 +229,7 @@ pub(super) fn build_restore_job_identity(
     let yes = |name: &str| (name.to_owned(), "yes".to_owned());
     settings.extend(replace.then(|| yes("replace")));
     settings.extend(backup_to.as_ref().map(|_| yes("backup first")));
-    settings.extend(identity_settings_for_switched_aliases(requests, &names));
+    settings.extend(settings_for_switched_aliases(requests, &names));
     settings.extend(retry.iter().map(Retry::job_identity_setting));
     let retry = retry.as_ref();
     settings.extend(
@@ -248,7 +244,7 @@ pub(super) fn build_restore_job_identity(
         true => (false, ConflictPolicy::default()),
         false => (*merge, *on_conflict),
     };
-    Ok(subset.add_selection_to_job_identity(Identity {
+    Ok(subset.add_to_job_identity(Identity {
         settings,
         tenants: tenants.clone(),
         with_vectors: !*skip_vectors,
@@ -262,7 +258,7 @@ pub(super) fn build_restore_job_identity(
 }
 
 /// The settings for the job's identity that name the alias which is switched to each of the `targets`.
-fn identity_settings_for_switched_aliases(
+fn settings_for_switched_aliases(
     requests: &[RestoreOptions],
     targets: &[&str],
 ) -> Vec<(String, String)> {
@@ -274,7 +270,7 @@ fn identity_settings_for_switched_aliases(
 
 /// The setting for the job's identity that holds a hash of the schemas of all targets. `None` if the user has changed
 /// none of the schemas.
-fn identity_setting_for_changed_schemas(
+fn setting_for_changed_schemas(
     requests: &[RestoreOptions],
     parts: &[ArchiveToRestore],
 ) -> Option<(String, String)> {
@@ -288,7 +284,7 @@ fn identity_setting_for_changed_schemas(
 
 /// The settings for the job's identity that say how files of other programs are read. Options at their defaults add no
 /// setting.
-fn identity_settings_for_foreign_files(
+fn settings_for_foreign_files(
     reading: &Reading,
     columns: &ColumnOptions,
 ) -> Result<Vec<(String, String)>> {

@@ -106,7 +106,7 @@ impl ExistingTenants {
 
     /// True if the merge may be a recovery from a loss: the server lacks half of the tenants, all collections are
     /// restored, or no backup has read some inactive tenants since a loss.
-    pub fn may_be_recovering_from_loss(&self) -> bool {
+    pub fn may_be_loss_recovery(&self) -> bool {
         self.lacks_half || self.is_of_everything || !self.unread.is_empty()
     }
 

@@ -44,7 +44,7 @@ impl RestoreOptions {
     }
 
     /// The part of a printed command that restores these `tenants` of `archive` into `target`.
-    fn printed_arguments_to_restore_tenants(
+    fn printed_tenant_restore_arguments(
         &self,
         archive: &Archive,
         target: &CollectionName,
@@ -211,7 +211,7 @@ impl CollectionRestore<'_> {
             let own = tenants(it);
             let mut listed = it.archive.tenants().iter();
             if !own.is_empty() || listed.any(|tenant| wanted.contains(&tenant.name)) {
-                all.push(it.request.printed_arguments_to_restore_tenants(
+                all.push(it.request.printed_tenant_restore_arguments(
                     &it.archive,
                     &it.target.name,
                     own,
@@ -356,7 +356,7 @@ fn missing_tenant_warnings(
             tenants,
         }));
     }
-    let mut restores = stock.plan_restores_of_awaited_tenants(&awaited);
+    let mut restores = stock.plan_awaited_tenant_restores(&awaited);
     for it in &mut restores {
         let renamed = target_of(&it.collection).filter(|name| *name != it.collection);
         it.new_name = renamed.map(str::to_owned);

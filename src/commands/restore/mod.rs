@@ -53,7 +53,7 @@ use super::live::identity::check_server_address_unchanged;
 use super::live::lookup;
 use super::receiver::{
     self, MissingProperties, RestoreOrCopyWording, Target, TargetRules, VectorModelChange,
-    adapt_schema_to_server_version, join_collection_names_for_display,
+    adapt_schema_to_version, join_names_for_display,
 };
 use super::request::{RestoreOptions, Work};
 use super::session::question::{Question, Risk};
@@ -64,7 +64,7 @@ use crate::archive::{Archive, Contents, Selection};
 use crate::commands::compare::diff::RestoredPart;
 use crate::commands::inventory::read_marks;
 use crate::commands::receiver::{
-    Receiver, TargetPlan, check_reference_properties_of_targets, refuse_unconfirmed_vectorization,
+    Receiver, TargetPlan, check_reference_properties, refuse_unconfirmed_vectorization,
 };
 use crate::error::{Restart, Result};
 use crate::job::{self, Identity};
@@ -451,7 +451,7 @@ impl<'a> RestoreOperation<'a> {
     }
 
     /// Looks up the target collection of every archive on the server, and returns a plan for each archive.
-    pub(super) async fn look_up_and_plan_targets(&self) -> Result<Vec<ArchivePlan>> {
+    pub(super) async fn plan_targets(&self) -> Result<Vec<ArchivePlan>> {
         let (client, group) = (&self.client, &self.group);
         let policy = self.session.context().policy;
         let find_all = Box::pin(async {
@@ -465,8 +465,7 @@ impl<'a> RestoreOperation<'a> {
             }
             Ok(found)
         });
-        let (version, found) =
-            lookup::connect_grpc_concurrently_with_work(self.session, client, find_all).await?;
+        let (version, found) = lookup::connect_grpc_during(self.session, client, find_all).await?;
         group.plan_each_archive(&self.requests, client, &version, found)
     }
 }
@@ -484,12 +483,12 @@ impl Group {
         let (mut all, parts) = (Vec::new(), requests.iter().zip(&self.parts));
         for (member, ((request, part), (there, readable))) in (0..).zip(parts.zip(found)) {
             let part = part.converted_to_target_schema(request, &there)?;
-            let request = &request.with_new_tenant_name_selected(&part.archive);
-            let mut fitted = adapt_schema_to_server_version(&part.wanted.definition, version)?;
+            let request = &request.with_renamed_tenant_selected(&part.archive);
+            let mut fitted = adapt_schema_to_version(&part.wanted.definition, version)?;
             if let (Collection::Found(found), true) = (&there, request.replace) {
                 // An import may have added properties, and the server cannot remove one.
                 let later = MissingProperties::between_schemas(found, &fitted.definition)?;
-                fitted.definition = later.schema_with_these_properties_added(&fitted.definition)?;
+                fitted.definition = later.add_to_schema(&fitted.definition)?;
             }
             let selection =
                 selection::build_archive_selection(request, &part.archive, &fitted.definition)?;
@@ -529,7 +528,7 @@ impl Group {
 impl RestoreOperation<'_> {
     /// Compares each collection that `--replace` changes with its archive, unless the `earlier` job has done so and the
     /// user has confirmed the result.
-    async fn compare_replace_targets_with_archives(
+    async fn compare_targets_to_replace(
         &self,
         group: &mut [ArchivePlan],
         earlier: Option<&Earlier>,
@@ -589,24 +588,23 @@ impl Operation for RestoreOperation<'_> {
 
     async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<Vec<ArchivePlan>> {
         Box::pin(self.add_holders_to_archives(earlier)).await?;
-        let mut group = self.look_up_and_plan_targets().await?;
+        let mut group = self.plan_targets().await?;
         for warning in group.iter().flat_map(|planned| planned.archive.warnings()) {
             self.session.warn(&warning);
         }
         group
             .iter()
-            .try_for_each(questions::refuse_objects_without_properties_key)?;
+            .try_for_each(questions::refuse_missing_properties_key)?;
         if !earlier.is_some_and(|it| it.will_be_resumed() || it.blocks_new_command()) {
             for planned in &mut group {
                 Box::pin(planned.add_cautions(self.session)).await?;
-                Box::pin(planned.plan_and_check_alias_switch(self.session)).await?;
+                Box::pin(planned.plan_alias_switch(self.session)).await?;
                 planned.target.filled = Box::pin(planned.tenants_to_write(self.session)).await?;
             }
             let targets = group.iter_mut().map(|it| &mut it.target).collect();
             Box::pin(receiver::plan_all_tenant_activations(self.session, targets)).await?;
         }
-        self.compare_replace_targets_with_archives(&mut group, earlier)
-            .await?;
+        self.compare_targets_to_replace(&mut group, earlier).await?;
         Ok(group)
     }
 
@@ -625,7 +623,7 @@ impl Operation for RestoreOperation<'_> {
         {
             return Ok(None);
         }
-        already_done::earlier_outcome_if_targets_unchanged(self.session, group, finished).await
+        already_done::earlier_outcome_if_unchanged(self.session, group, finished).await
     }
 
     async fn dry_run(&self, group: &Vec<ArchivePlan>, earlier: Option<&Earlier>) -> Result<()> {
@@ -640,7 +638,7 @@ impl Operation for RestoreOperation<'_> {
             .await;
             shown.map_err(|error| error.of_member(planned.target.member))?;
         }
-        check_reference_properties_of_targets(self.session, &target_plans(group)).await
+        check_reference_properties(self.session, &target_plans(group)).await
     }
 
     async fn questions_to_confirm(
@@ -694,7 +692,7 @@ impl Operation for RestoreOperation<'_> {
                 .check_permissions_and_vector_cost(session, earlier)
                 .await?;
         }
-        check_reference_properties_of_targets(session, &target_plans(group)).await
+        check_reference_properties(session, &target_plans(group)).await
     }
 
     async fn decide_fate_of_earlier_job(
@@ -791,7 +789,7 @@ impl Operation for RestoreOperation<'_> {
             );
         }
         let note_targets =
-            receiver::state_initializer_for_new_job(self.session, target_plans(group)).await?;
+            receiver::job_state_initializer(self.session, target_plans(group)).await?;
         group.iter().for_each(ArchivePlan::mark_tenants_as_awaited);
         let fill = |folder: &JobFolder| {
             starts
@@ -834,7 +832,7 @@ impl Operation for RestoreOperation<'_> {
         let names: Vec<&str> = plans_with_anything_to_restore(&group)
             .map(|planned| planned.target.name.as_str())
             .collect();
-        let subject = join_collection_names_for_display(&names);
+        let subject = join_names_for_display(&names);
         let verb = build_restore_verb(session, group, &claimed)?;
         // In a partitioned job, the task that has planned it has already marked the tenants, so a share does not.
         for member in verb

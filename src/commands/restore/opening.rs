@@ -54,10 +54,7 @@ impl CommonRestoreOptions<'_> {
         }
         self.refuse_one_name_for_many(&files)?;
         let open = |file: &PathBuf| {
-            let (found, file) = (
-                self.open_each_collection_in_file(session, file),
-                file.clone(),
-            );
+            let (found, file) = (self.open_collections_in_file(session, file), file.clone());
             found.into_iter().map(move |found| (file.clone(), found))
         };
         let opened = Vec::from_iter(files.iter().flat_map(open));
@@ -74,12 +71,12 @@ impl CommonRestoreOptions<'_> {
                 }
                 Err(error) => all
                     .left_out
-                    .push(self.skip_unreadable_archive_or_fail(session, &file, error, count)?),
+                    .push(self.skip_archive_or_fail(session, &file, error, count)?),
             }
         }
         if all.left_out.is_empty() {
             self.refuse_unknown_old_names(&archived)?;
-            assign_switch_aliases_to_requests(self.switch_aliases, &archived, &mut all.requests)?;
+            assign_switch_aliases(self.switch_aliases, &archived, &mut all.requests)?;
             rename_references_in_schemas(&archived, &mut all.requests)?;
         }
         divide_schema_patch(&mut all.requests)?;
@@ -88,7 +85,7 @@ impl CommonRestoreOptions<'_> {
 
     /// Builds the record which says that `file` is left out of the restore because of `error`. Fails instead if the
     /// restore, which has `count` collections in all, cannot go on without that file.
-    fn skip_unreadable_archive_or_fail(
+    fn skip_archive_or_fail(
         &self,
         session: &Session,
         file: &Path,
@@ -120,7 +117,7 @@ impl CommonRestoreOptions<'_> {
     }
 
     /// Opens `file`, and returns one result for it, or one for each collection if it is a document with several.
-    fn open_each_collection_in_file(&self, session: &Session, file: &Path) -> Vec<OpenedArchive> {
+    fn open_collections_in_file(&self, session: &Session, file: &Path) -> Vec<OpenedArchive> {
         let request = RestoreOptions {
             archive: file.to_owned(),
             ..self.options.clone()
@@ -330,7 +327,7 @@ fn archived_collection_name(request: &RestoreOptions) -> Option<&CollectionName>
 
 /// Gives each alias of `--switch-alias` to the request of its collection, which the user names by its archived name or
 /// its new one.
-fn assign_switch_aliases_to_requests(
+fn assign_switch_aliases(
     typed: &[String],
     archived: &[CollectionName],
     requests: &mut [RestoreOptions],

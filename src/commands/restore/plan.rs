@@ -56,7 +56,7 @@ pub(super) fn build_plan_with_counts(
     }
     let subset = &request.subset;
     subset.add_selection_to_plan(&mut plan, planned.expected_object_count(), selected);
-    planned.target.add_schema_lines_to_plan(&mut plan);
+    planned.target.add_schema_lines(&mut plan);
     plan.typed(
         "tenants",
         describe_tenants(request, planned),

@@ -29,7 +29,7 @@ pub(super) async fn undo_provisional_job(
     }
     earlier.fate = Fate::Replaced(None);
     let folder = &earlier.folder;
-    for name in obligations::collections_with_changes_to_undo(&folder.obligations()?)? {
+    for name in obligations::collections_with_temporary_changes(&folder.obligations()?)? {
         let guard = IdentityGuard::new(client.clone(), name, folder.clone(), &earlier.state)?;
         obligations::check_identity_and_undo_changes(session, folder, client, &guard).await?;
     }

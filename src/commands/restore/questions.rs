@@ -39,7 +39,7 @@ pub(in crate::commands) async fn overwrite_confirmation_questions(
         {
             let mut plan = plan(planned);
             if planned.survey.as_ref().is_some_and(|it| it.extra > 0) {
-                lookup::add_referring_collections_to_plan(
+                lookup::add_referring_collections(
                     session,
                     &planned.target.client,
                     &planned.target.name,
@@ -129,10 +129,10 @@ pub(super) async fn describe_unconfirmed_vector_cost(
     let precheck = planned.new_precheck(session);
     let source = request
         .reshape
-        .schema_with_new_property_names(planned.archive.last_definition())?;
+        .schema_with_renames_applied(planned.archive.last_definition())?;
     let computing = planned.target.schemas_for_vector_computation(&source);
     let cost = |contents: &Contents, outdated| {
-        computing.describe_vectors_server_will_compute("would compute", |names| {
+        computing.describe_computed_vectors("would compute", |names| {
             contents.describe_count_needing_vector(names, &outdated)
         })
     };
@@ -156,7 +156,7 @@ pub(super) async fn describe_unconfirmed_vector_cost(
 
 /// A text with the number of objects without `properties` in a file of another program. `None` if there are none, or if
 /// the user has passed `--flat`.
-fn describe_objects_without_properties_key(planned: &ArchivePlan) -> Option<String> {
+fn describe_missing_properties_key(planned: &ArchivePlan) -> Option<String> {
     let (request, count) = (&planned.request, planned.archive.foreign()?.flat);
     let is_open = count > 0 && !request.reading.flat && request.restores_objects(&planned.archive);
     is_open.then(|| format!("{} without `properties`", counted(count, "object")))
@@ -164,8 +164,8 @@ fn describe_objects_without_properties_key(planned: &ArchivePlan) -> Option<Stri
 
 /// Refuses objects without `properties` unless the user has confirmed that their other members are their properties,
 /// because they might be anything.
-pub(super) fn refuse_objects_without_properties_key(planned: &ArchivePlan) -> Result<()> {
-    let Some(objects) = describe_objects_without_properties_key(planned) else {
+pub(super) fn refuse_missing_properties_key(planned: &ArchivePlan) -> Result<()> {
+    let Some(objects) = describe_missing_properties_key(planned) else {
         return Ok(());
     };
     let flat = "pass --flat if their other members are their properties";
@@ -200,12 +200,12 @@ impl RestoreOperation<'_> {
         let question = |planned: &ArchivePlan| {
             let text = format!(
                 "{}: their other members are restored as properties",
-                describe_objects_without_properties_key(planned)?
+                describe_missing_properties_key(planned)?
             );
             Some(Risk::FlatObjects(text).into_question(plan(planned)))
         };
         Ok(self
-            .look_up_and_plan_targets()
+            .plan_targets()
             .await?
             .iter()
             .filter_map(question)

@@ -11,7 +11,7 @@ use crate::job::ConflictPolicy;
 use crate::printed;
 
 /// The text `--replace` or `--switch-alias`, whichever flag the request has; `None` if it has neither.
-fn replace_or_switch_flag_name(request: &RestoreOptions) -> Option<&'static str> {
+fn replace_or_switch_flag(request: &RestoreOptions) -> Option<&'static str> {
     let switch = request.switch_alias.as_ref().map(|_| "--switch-alias");
     request.replace.then_some("--replace").or(switch)
 }
@@ -70,7 +70,7 @@ fn is_advised_option_refused(request: &RestoreOptions, option: AdvisedOption) ->
 /// restore and copy.
 pub(super) fn extend_hint_for_refused_options(request: &RestoreOptions, error: Error) -> Error {
     let (Some(_), Some(Remedy::UseOptions(advised))) =
-        (replace_or_switch_flag_name(request), error.remedy())
+        (replace_or_switch_flag(request), error.remedy())
     else {
         return error;
     };
@@ -105,7 +105,7 @@ pub(super) fn refuse_incompatible_options(request: &RestoreOptions) -> Result<()
         return refuse("--backup-to needs --replace".to_owned());
     }
     let excluded = incompatible_options(request);
-    match replace_or_switch_flag_name(request).zip(excluded.iter().find(|(is_set, _)| *is_set)) {
+    match replace_or_switch_flag(request).zip(excluded.iter().find(|(is_set, _)| *is_set)) {
         Some((flag, (_, other))) => {
             let refused = refuse(format!("{flag} cannot be used with {other}"));
             refused.map_err(|error| match *other == RESHAPING {
@@ -121,7 +121,7 @@ pub(super) fn refuse_incompatible_options(request: &RestoreOptions) -> Result<()
 }
 
 pub(super) fn require_whole_archive(request: &RestoreOptions, archive: &Archive) -> Result<()> {
-    let Some(flag) = replace_or_switch_flag_name(request) else {
+    let Some(flag) = replace_or_switch_flag(request) else {
         return Ok(());
     };
     let (header, (storage, name)) = (archive.header(), archive.place());

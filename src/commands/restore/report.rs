@@ -98,17 +98,13 @@ impl CollectionRestore<'_> {
         let with_tenants = verdict
             .max(self.verdict_on_inactive_tenants(group, notes)?)
             .max(self.verdict_on_shrunken_tenants(&facts.dwindled, group, notes)?);
-        self.record_whether_objects_are_complete(verdict, with_tenants)?;
+        self.record_object_completeness(verdict, with_tenants)?;
         Ok(with_tenants)
     }
 
     /// Notes in the state of an incomplete `--all` job whether the objects of this collection are complete. A repeated
     /// command learns from that whether the collection lacks more than inactive tenants.
-    fn record_whether_objects_are_complete(
-        &self,
-        of_objects: Verdict,
-        with_tenants: Verdict,
-    ) -> Result<()> {
+    fn record_object_completeness(&self, of_objects: Verdict, with_tenants: Verdict) -> Result<()> {
         let request = &self.request;
         if request.everything.is_none()
             || request.retry.is_some()
@@ -297,7 +293,7 @@ impl CollectionRestore<'_> {
         let selection =
             build_archive_selection(&self.request, &self.archive, &self.target.definition)?;
         let account = ArchiveDetails::from_archive(&self.archive, &selection, notes.to_vec());
-        report::add_archive_details_to_report(folder, &account)
+        report::add_archive_details(folder, &account)
     }
 
     /// One sentence for each thing that was not restored although the server did not refuse it, such as a skipped

@@ -12,7 +12,7 @@ use crate::commands::earlier::Earlier;
 use crate::commands::listing::reconcile;
 use crate::commands::live::identity::{
     CollectionAge, IdentityMarks, IsSameCollection, check_server_address_unchanged,
-    compare_collection_age_with_job, identify_collection, moved_flag_vouches_for_collection,
+    compare_age_with_job, identify_collection, moved_flag_vouches,
 };
 use crate::commands::live::tenants::scope::TenantScope;
 use crate::commands::live::tenants::writes::OwnWritesFile;
@@ -192,10 +192,10 @@ pub(super) async fn check_retry_target_identity(
             .with_kept("nothing was changed")
             .with_hint("put the earlier one back, or restore the new one with --merge"));
     }
-    let (marks, refusal) = identify_target_by_active_tenants(session, folder, planned).await?;
+    let (marks, refusal) = identify_by_active_tenants(session, folder, planned).await?;
     let mut tenants_to_activate = Vec::new();
     if let Some(refusal) = refusal {
-        tenants_to_activate = inactive_tenants_for_identity_check(session, planned, &marks).await?;
+        tenants_to_activate = inactive_tenants_for_identification(session, planned, &marks).await?;
         if tenants_to_activate.is_empty() {
             return Err(refusal);
         }
@@ -208,7 +208,7 @@ pub(super) async fn check_retry_target_identity(
 
 /// Returns the marks of the target for the new job, and the refusal of the target if its identity is unknown. Fails for
 /// a different collection. `folder` is that of the earlier job.
-async fn identify_target_by_active_tenants(
+async fn identify_by_active_tenants(
     session: &Session,
     folder: &JobFolder,
     planned: &ArchivePlan,
@@ -234,8 +234,8 @@ async fn identify_target_by_active_tenants(
         IsSameCollection::Unknown(doubt) => doubt,
     };
     // A merge that has written nothing has no witnesses, but its target has objects that are older than the merge.
-    let read_age = || Box::pin(compare_collection_age_with_job(client, name, folder, false));
-    if moved_flag_vouches_for_collection(session, state, client, &same) {
+    let read_age = || Box::pin(compare_age_with_job(client, name, folder, false));
+    if moved_flag_vouches(session, state, client, &same) {
         session.warn(&format!("{doubt}; continuing because of --moved"));
         marks.shards.clear();
     } else if !state.spec.identity.merge
@@ -249,7 +249,7 @@ async fn identify_target_by_active_tenants(
 }
 
 /// A few inactive tenants of the target that may identify it: those with witnesses, and then those with rejects.
-async fn inactive_tenants_for_identity_check(
+async fn inactive_tenants_for_identification(
     session: &Session,
     planned: &ArchivePlan,
     marks: &IdentityMarks,
@@ -351,8 +351,7 @@ impl InheritedRejects {
             return Ok(claimed);
         };
         let checked =
-            Box::pin(self.activate_tenants_to_identify_targets(session, group, &claimed.folder))
-                .await;
+            Box::pin(self.activate_to_identify_targets(session, group, &claimed.folder)).await;
         undo::deactivate_borrowed_tenants(session, &first.target.client, &claimed.folder).await?;
         if let Err(error) = checked {
             let ClaimedJob { folder, opened, .. } = claimed;
@@ -369,7 +368,7 @@ impl InheritedRejects {
 
     /// Identifies the targets that only inactive tenants can identify, by activating those tenants for a while. Saves
     /// the identity marks in the new job's `folder`.
-    async fn activate_tenants_to_identify_targets(
+    async fn activate_to_identify_targets(
         &self,
         session: &Session,
         group: &[ArchivePlan],
@@ -385,9 +384,7 @@ impl InheritedRejects {
             let (client, name) = (&planned.target.client, &planned.target.name);
             // With this file, a tenant stays active if an application writes to it meanwhile.
             OwnWritesFile::open(folder, name)?;
-            let check = Box::pin(identify_target_by_active_tenants(
-                session, &earlier, planned,
-            ));
+            let check = Box::pin(identify_by_active_tenants(session, &earlier, planned));
             let scope = TenantScope::new(&policy, folder, client, name);
             match scope
                 .with_tenants_active(&target.tenants_to_activate, check)
@@ -403,7 +400,7 @@ impl InheritedRejects {
 
 /// Fails if the number of rejected objects that were `found` in the archive is less than `retry` lists, because the job
 /// could not send the others and would still succeed.
-pub(super) fn check_archive_has_all_rejects(retry: &Retry, found: u64) -> Result<()> {
+pub(super) fn require_all_rejects_found(retry: &Retry, found: u64) -> Result<()> {
     let listed = retry.objects.len() as u64;
     if found >= listed {
         return Ok(());

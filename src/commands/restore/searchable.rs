@@ -39,7 +39,7 @@ impl CollectionRestore<'_> {
             let state = recorded.is_trained(&moved.from);
             recorded = Training::of([(moved.to.clone(), state)].into());
         }
-        Ok(likeness.training_state_applicable_to_target(recorded))
+        Ok(likeness.applicable_training_state(recorded))
     }
 
     /// A note which says that the target's vectors are not compressed like those of the archived collection. It applies
@@ -88,8 +88,8 @@ impl CollectionRestore<'_> {
         let source = Box::new(move || Ok(source.clone()));
         Ok(self
             .target
-            .build_activating_and_training_sink(sink, job, sinks.made, source, totals)?
-            .with_expected_objects_per_tenant(totals))
+            .build_activating_training_sink(sink, job, sinks.made, source, totals)?
+            .with_expected_object_counts(totals))
     }
 
     /// Runs the stage `MakeSearchable` for this collection. Returns once every replica has the restored objects, and
@@ -187,7 +187,7 @@ struct RestoredObjects<'a> {
 
 impl RestoredObjects<'_> {
     /// The keys that the job has written. The archive is read once more only if the stored list lacks some of them.
-    async fn load_or_rebuild_written_keys(&self) -> Result<Versions> {
+    async fn load_or_rebuild_keys(&self) -> Result<Versions> {
         let (member, policy) = (self.member, self.member.session.context().policy);
         let rejected = reconcile::read_rejected_keys(&member.target.folder, member.number)?;
         let (keys, taken) = (
@@ -213,10 +213,7 @@ impl RestoredObjects<'_> {
 
 impl IndexStageJob for RestoredObjects<'_> {
     fn written_keys(&self) -> OperationFuture<'_, &Versions> {
-        Box::pin(
-            self.keys
-                .get_or_try_init(|| self.load_or_rebuild_written_keys()),
-        )
+        Box::pin(self.keys.get_or_try_init(|| self.load_or_rebuild_keys()))
     }
 
     fn source_training_state(&self) -> Result<Option<Training>> {
@@ -256,7 +253,7 @@ impl IndexStageJob for RestoredObjects<'_> {
             });
             let sinks = member.sink_factory(self.facts)?;
             let (objects, references) = (
-                sinks.sink_for_objects_without_references()?,
+                sinks.object_sink_without_references()?,
                 sinks.reference_sink()?,
             );
             // All objects come first, because they may refer to each other.

@@ -23,7 +23,7 @@ use crate::weaviate::TenantStatus;
 impl ArchivePlan {
     /// Looks up the collection that the alias of `--switch-alias` leads to now, and stores it in the plan of the
     /// target. Refuses an alias that cannot be switched.
-    pub(super) async fn plan_and_check_alias_switch(&mut self, session: &Session) -> Result<()> {
+    pub(super) async fn plan_alias_switch(&mut self, session: &Session) -> Result<()> {
         let (Some(alias), target) = (&self.request.switch_alias, &mut self.target) else {
             return Ok(());
         };
@@ -110,7 +110,7 @@ impl CollectionRestore<'_> {
         change::set_tenant_states(
             &target.client,
             &target.name,
-            &change::pair_tenant_names_with_status(&due, TenantStatus::Hot),
+            &change::pair_tenants_with_status(&due, TenantStatus::Hot),
         )
         .await?;
         // Counting the tenants waits until they are loaded.

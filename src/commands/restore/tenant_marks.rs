@@ -211,18 +211,13 @@ impl TenantChanges {
                 places.push(storage::open(backups, &self.session.context().policy)?);
             }
         }
-        let each = places
-            .into_iter()
-            .map(|it| self.tenants_to_mark_at_destination(it));
+        let each = places.into_iter().map(|it| self.tenants_to_mark(it));
         each.filter_map(Result::transpose).collect()
     }
 
     /// The tenants that may differ from their holders at the destination `storage`, or `None` if no tenant needs a mark
     /// there.
-    fn tenants_to_mark_at_destination(
-        &self,
-        storage: Arc<dyn Storage>,
-    ) -> Result<Option<Differences>> {
+    fn tenants_to_mark(&self, storage: Arc<dyn Storage>) -> Result<Option<Differences>> {
         let short_name = short_name(&self.target);
         let all = RestoreMark::read_all(&*storage, &short_name)?.into_iter();
         let (replaced, others): (Vec<_>, Vec<_>) = all.partition(|it| it.job() == self.job);

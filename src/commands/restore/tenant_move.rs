@@ -12,10 +12,7 @@ use crate::printed;
 
 /// A view of `archive` that has only the tenant which the request moves, under its new name. If the request moves no
 /// tenant, the archive is returned as it is.
-pub(super) fn archive_view_of_renamed_tenant(
-    request: &RestoreOptions,
-    archive: Archive,
-) -> Result<Archive> {
+pub(super) fn renamed_tenant_view(request: &RestoreOptions, archive: Archive) -> Result<Archive> {
     let (definition, name) = (
         archive.last_definition(),
         request.reading.tenant_for_all.as_deref(),
@@ -62,7 +59,7 @@ pub(super) fn archive_view_of_renamed_tenant(
 
 impl RestoreOptions {
     /// These options with the new name of the moved tenant in `tenants`, because `archive` shows it under that name.
-    pub(super) fn with_new_tenant_name_selected(&self, archive: &Archive) -> RestoreOptions {
+    pub(super) fn with_renamed_tenant_selected(&self, archive: &Archive) -> RestoreOptions {
         let mut request = self.clone();
         if let Some(moved) = archive.tenant_move().filter(|it| it.from != Tenant::NONE) {
             request.tenants = Vec::from_iter(moved.to.name().map(str::to_owned));

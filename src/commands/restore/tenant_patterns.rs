@@ -45,7 +45,7 @@ impl OpenedArchives {
     /// Gives each request the values of `--tenant` that match tenants in its archive, and refuses a value that matches
     /// none. `is_continued` is true if these are the archives of an unfinished job, whose first attempt has checked the
     /// values.
-    pub async fn match_tenant_patterns_to_archives(
+    pub async fn match_tenant_patterns(
         &mut self,
         session: &Session,
         is_continued: bool,
@@ -82,7 +82,7 @@ impl OpenedArchives {
         }
         if !is_continued && !misfits.is_empty() {
             let own = session.clone();
-            let search = move || Ok((find_tenants_in_older_archives(&own, &misfits)?, misfits));
+            let search = move || Ok((find_in_older_archives(&own, &misfits)?, misfits));
             let (older, searched) = run_on_blocking_thread(search).await?;
             misfits = searched;
             let mut words = misfits.iter().flat_map(|it| &it.words);
@@ -234,7 +234,7 @@ impl MatchInOlderArchive {
 }
 
 /// Finds the values of `--tenant` that match tenants in an archive older than the chosen one. It does blocking I/O.
-fn find_tenants_in_older_archives(
+fn find_in_older_archives(
     session: &Session,
     misfits: &[UnmatchedPatterns],
 ) -> Result<Vec<MatchInOlderArchive>> {
@@ -260,7 +260,7 @@ fn find_tenants_in_older_archives(
             .map(|at| &stock.holdings.archives[*at])
         {
             session.stop.check()?;
-            if words.iter().all(|it| is_known_to_lack_tenant(holding, it)) {
+            if words.iter().all(|it| certainly_lacks_tenant(holding, it)) {
                 continue;
             }
             let read = match stock.open_archive(&holding.entry) {
@@ -281,14 +281,14 @@ fn find_tenants_in_older_archives(
             found.extend(
                 words
                     .extract_if(.., has_it)
-                    .map(|word| misfit.suggest_restore_from_older_archive(holding, word)),
+                    .map(|word| misfit.suggest_older_archive_restore(holding, word)),
             );
         }
     }
     Ok(found)
 }
 
-fn is_known_to_lack_tenant(holding: &CatalogArchive, word: &str) -> bool {
+fn certainly_lacks_tenant(holding: &CatalogArchive, word: &str) -> bool {
     !word.contains(['*', '?'])
         && !holding
             .tenants
@@ -304,7 +304,7 @@ fn backed_up_tenant_names(archive: &Archive) -> Vec<String> {
 impl UnmatchedPatterns {
     /// Builds the message and the suggested restore for `word`, a value of `--tenant` that matches a tenant only in the
     /// `older` archive.
-    fn suggest_restore_from_older_archive(
+    fn suggest_older_archive_restore(
         &self,
         older: &CatalogArchive,
         word: String,

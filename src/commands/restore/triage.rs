@@ -7,9 +7,9 @@ use crate::commands::inventory::points::{
     GapCause, TenantSources, restore_command_for_archive, restore_command_for_points,
 };
 use crate::commands::live::handle::{CollectionHandle, Fields};
-use crate::commands::live::identity::read_first_objects_as_witnesses;
+use crate::commands::live::identity::read_first_witnesses;
 use crate::commands::receiver::{
-    CreatedCollection, MissingProperties, VectorModelChange, check_reference_properties_of_targets,
+    CreatedCollection, MissingProperties, VectorModelChange, check_reference_properties,
     refuse_collection_named_like_alias, refuse_unconfirmed_vectorization, vector_names,
 };
 use crate::commands::request::RestoreOptions;
@@ -52,7 +52,7 @@ impl RestoreOperation<'_> {
         mut held: BTreeSet<String>,
         restarted: Option<&EarlierRestore>,
     ) -> Result<Triaged> {
-        let (mut group, mut all) = (self.look_up_and_plan_targets().await?, Vec::new());
+        let (mut group, mut all) = (self.plan_targets().await?, Vec::new());
         let finished = self.finished_restore_all_jobs()?;
         for planned in &group {
             all.push(
@@ -80,11 +80,7 @@ impl RestoreOperation<'_> {
                 .try_for_each(|it| refuse_references_to_held_back(it, &held))
             {
                 Ok(()) => {
-                    check_reference_properties_of_targets(
-                        self.session,
-                        &super::target_plans(&group),
-                    )
-                    .await
+                    check_reference_properties(self.session, &super::target_plans(&group)).await
                 }
                 waits => waits,
             };
@@ -144,7 +140,7 @@ impl RestoreOperation<'_> {
             {
                 there = &Collection::Missing;
             } else if earlier
-                .recorded_options_if_same_archive(planned)
+                .options_if_same_archive(planned)
                 .is_some_and(|it| it.fills)
                 && matches!(there, Collection::Found(_))
             {
@@ -182,7 +178,7 @@ impl RestoreOperation<'_> {
             "`{}`",
             PrintedCommand::same().with([Flag::Exclude(archived)])
         );
-        let merge = restore_command_for_linked_archives(planned, group)?
+        let merge = linked_archives_restore_command(planned, group)?
             .with([Flag::Merge, Flag::on_conflict("newer"), Flag::Verify])
             .with(planned.request.object_changing_flags());
         let removal = PrintedCommand::of(Verb::Remove, name);
@@ -217,7 +213,7 @@ impl RestoreOperation<'_> {
         for job in finished {
             if let Some(earlier) = EarlierRestore::load_for_job(self.session, job.clone())?
                 && earlier
-                    .recorded_options_if_same_archive(planned)
+                    .options_if_same_archive(planned)
                     .is_some_and(|it| has_same_selection_and_schema(it, &planned.request))
                 && planned
                     .target
@@ -325,7 +321,7 @@ impl RestoreOperation<'_> {
         if tenants.is_empty() {
             return Ok(None);
         }
-        let first = read_first_objects_as_witnesses(
+        let first = read_first_witnesses(
             &live.policy,
             &live.new_object_source(Fields::KeysOverRest, tenants),
         )
@@ -349,7 +345,7 @@ impl RestoreOperation<'_> {
     /// The indexes of the collections without tenants that a restore of some tenants has no reason to write to. A
     /// collection that the others refer to must be restored only if it is missing on the server.
     pub async fn collections_needing_no_write(&self) -> Result<BTreeSet<usize>> {
-        let (group, mut needed) = (self.look_up_and_plan_targets().await?, BTreeSet::new());
+        let (group, mut needed) = (self.plan_targets().await?, BTreeSet::new());
         let mut waiting = Vec::new();
         for planned in &group {
             if planned.target.wanted.definition.has_tenants()? {
@@ -392,13 +388,13 @@ pub(super) fn describe_possible_vector_cost(planned: &ArchivePlan) -> Result<Opt
     planned
         .target
         .schemas_for_vector_computation(archive.last_definition())
-        .describe_vectors_server_will_compute("would compute", objects)
+        .describe_computed_vectors("would compute", objects)
 }
 
 /// The printed command that restores the `planned` archive, together with the archives of the `group` that are linked
 /// to it by references. A reference can be written only if its target exists, so one command must restore all these
 /// collections.
-fn restore_command_for_linked_archives(
+fn linked_archives_restore_command(
     planned: &ArchivePlan,
     group: &[ArchivePlan],
 ) -> Result<PrintedCommand> {
@@ -490,15 +486,17 @@ fn describe_schema_incompatibility(
     } else if vector_names(wanted)? != vector_names(found)? {
         "its vectors have other names than in the archive"
     } else if wanted.vectorizers()? != found.vectorizers()?
-        || !VectorModelChange::outdated_vector_names(
-            &VectorModelChange::find_between_source_and_target(wanted, wanted, Some(found), false)?,
-        )
+        || !VectorModelChange::outdated_vector_names(&VectorModelChange::find_all(
+            wanted,
+            wanted,
+            Some(found),
+            false,
+        )?)
         .is_empty()
     {
         "it has another vectorizer or model than in the archive"
     } else {
-        let completed = MissingProperties::between_schemas(wanted, found)?
-            .schema_with_these_properties_added(found)?;
+        let completed = MissingProperties::between_schemas(wanted, found)?.add_to_schema(found)?;
         let mut all = definition_holds(wanted, &completed)?.into_iter();
         let serious = all.find(SettingDifference::changes_results_for_good);
         return Ok(serious.map(|it| format!("it differs from the archive: {it}")));

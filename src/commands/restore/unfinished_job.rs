@@ -42,7 +42,7 @@ pub(super) async fn decide_whether_job_continues(
     };
     planned
         .target
-        .decide_whether_earlier_job_continues(session, earlier, holds_nothing_of_others)
+        .decide_earlier_job_fate(session, earlier, holds_nothing_of_others)
         .await
 }
 

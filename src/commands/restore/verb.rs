@@ -10,7 +10,7 @@ use crate::commands::compare::verify::stage;
 use crate::commands::inventory::points::restore_command_for_archive;
 use crate::commands::receiver::{
     FinishedTarget, MergeOutcomeCounts, Receiver, Stage, Supplier, Target, TargetFacts,
-    create_or_check_targets, second_pass_source_and_sink,
+    build_source_and_sink, create_or_check_targets,
 };
 use crate::commands::request::RestoreOptions;
 use crate::commands::restore::collection_restore::CollectionRestore;
@@ -49,12 +49,12 @@ pub(super) struct Restore<'a> {
 
 impl Restore<'_> {
     /// Returns the stages of this restore that run before its passes, and those that run after them.
-    fn stages_before_and_after_passes(&self) -> Result<(Vec<Stage>, Vec<Stage>)> {
+    fn stages_around_passes(&self) -> Result<(Vec<Stage>, Vec<Stage>)> {
         let any = |is: fn(&RestoreOptions) -> bool| {
             self.receiver.members.iter().any(|it| is(&it.request))
         };
         let verifies = stage::WANTED.is_in(&self.receiver.folder.state()?);
-        Ok(self.receiver.stages_before_and_after_passes(&[
+        Ok(self.receiver.stages_around_passes(&[
             (Stage::Delete, any(|it| it.replace)),
             (Stage::Count, true),
             (Stage::Verify, verifies && any(|it| !it.skip_data)),
@@ -71,10 +71,10 @@ impl Restore<'_> {
                 expected += facts.selected_archive_part()?.expected;
             } else if !job.set_aside.contains_key(&member.number) {
                 let taken = member.check_archive_and_select().await;
-                self.record_whether_archive_is_damaged(member, taken.as_ref().err())?;
+                self.record_archive_damage_status(member, taken.as_ref().err())?;
                 let taken = taken.map_err(|error| attribute_error_to_collection(member, error))?;
                 expected += taken.expected;
-                targets.push((&member.target, member.tenants_to_write_or_empty(&taken)?));
+                targets.push((&member.target, member.tenants_to_change(&taken)?));
                 all.push((facts, taken));
             }
         }
@@ -89,7 +89,7 @@ impl Restore<'_> {
 
     /// Records in the job's state whether the check of the archive of `member` has found damage. If it has, the job may
     /// continue with another archive.
-    fn record_whether_archive_is_damaged(
+    fn record_archive_damage_status(
         &self,
         member: &CollectionRestore<'_>,
         error: Option<&Error>,
@@ -218,7 +218,7 @@ impl Restore<'_> {
         for failed in judged.iter_mut().filter(|it| it["exit_code"].is_null()) {
             failed["exit_code"] = error.kind().exit_code().into();
         }
-        report::write_report_of_unfinished_job(&self.receiver.folder, error, judged.into())
+        report::write_provisional_report(&self.receiver.folder, error, judged.into())
     }
 
     /// Adds the results for the archives and their collections to the report.
@@ -246,11 +246,11 @@ impl Verb for Restore<'_> {
     type Facts = RestoreFacts;
 
     fn before(&self, _: &RestoreFacts) -> Result<Vec<Stage>> {
-        Ok(self.stages_before_and_after_passes()?.0)
+        Ok(self.stages_around_passes()?.0)
     }
 
     fn after(&self, _: &RestoreFacts) -> Result<Vec<Stage>> {
-        Ok(self.stages_before_and_after_passes()?.1)
+        Ok(self.stages_around_passes()?.1)
     }
 
     fn passes(&self) -> Vec<Pass> {
@@ -290,11 +290,7 @@ impl Verb for Restore<'_> {
             | Stage::Settle
             | Stage::SwitchAlias
             | Stage::Release
-            | Stage::Sync => {
-                receiver
-                    .run_stage_for_each_collection(stage, job, due)
-                    .await?
-            }
+            | Stage::Sync => receiver.run_stage_per_collection(stage, job, due).await?,
         }
         if stage == Stage::Release {
             self.record_verdicts(job, &facts)?;
@@ -318,9 +314,7 @@ impl Verb for Restore<'_> {
                 expected += facts.selected_archive_part()?.expected;
                 all.push(member.build_second_pass_inputs(job, facts)?);
             }
-            return Ok(second_pass_source_and_sink(all)
-                .await?
-                .expecting(Some(expected)));
+            return Ok(build_source_and_sink(all).await?.expecting(Some(expected)));
         }
         let (state, mut of_shares) = (self.receiver.folder.state()?, None::<Vec<_>>);
         for (member, facts) in open {
@@ -386,9 +380,7 @@ impl Verb for Restore<'_> {
 
     fn summary(&self, job: &Job, facts: &RestoreFacts) -> Result<Summary> {
         self.record_verdicts(job, facts)?;
-        Ok(self
-            .receiver
-            .job_summary_from_finished_collections(job.tally))
+        Ok(self.receiver.summarize_finished_collections(job.tally))
     }
 }
 
@@ -442,7 +434,7 @@ impl Supplier for CollectionRestore<'_> {
     }
 
     fn tenants_with_objects(&self, facts: &MemberFacts) -> Result<BTreeSet<Tenant>> {
-        self.tenants_to_write_or_empty(facts.selected_archive_part()?)
+        self.tenants_to_change(facts.selected_archive_part()?)
     }
 
     fn merge_command_for_hint(&self, tenant: &Tenant) -> PrintedCommand {

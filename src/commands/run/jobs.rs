@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::recorded_request::RecordedCommand;
 use super::{RunState, RunStatus, is_verdict_exit_code};
-use crate::commands::driver::checkpoint::{add_lease_check_to_server, take_over_log};
+use crate::commands::driver::checkpoint::{take_over_log, with_lease_check};
 use crate::commands::driver::partitioned::PartitionedJobShares;
 use crate::commands::earlier::first_release;
 use crate::commands::request::{RestoreOptions, Work};
@@ -35,7 +35,7 @@ pub fn list_jobs(state: &StateDir) -> Result<Vec<Listed>> {
 /// The job whose id starts with `id`; a few letters are usually enough.
 pub fn find_job(state: &StateDir, id: &str) -> Result<JobId> {
     let all = state.jobs()?;
-    let has_run_id = |job: &State| run_id_of_partitioned_job(job).as_deref() == Some(id);
+    let has_run_id = |job: &State| partitioned_run_id(job).as_deref() == Some(id);
     if let Some(job) = all
         .iter()
         .find(|it| it.state.as_ref().is_ok_and(has_run_id))
@@ -135,7 +135,7 @@ pub(crate) fn describe_run(jobs: &StateDir, run: &RunState, listed: &[Listed]) -
         members.push(json!({"collection": name, "job": job, "status": status, "exit_code": code}));
     }
     plan.member("members", members)
-        .field("folder", run_folder_or_log_path(jobs, run).display());
+        .field("folder", run_storage_path(jobs, run).display());
     Ok(plan)
 }
 
@@ -223,7 +223,7 @@ pub fn describe_job(jobs: &StateDir, listed: &Listed) -> Result<Plan> {
         plan.field("unfinished change", change);
     }
     plan.member("unfinished_changes", owed);
-    plan.field("folder", job_folder_or_log_path(jobs, &state.job).display());
+    plan.field("folder", job_storage_path(jobs, &state.job).display());
     Ok(plan)
 }
 
@@ -335,7 +335,7 @@ async fn take_over_job(
         return Ok(None);
     };
     let (server, job) = (
-        add_lease_check_to_server(session, server)?,
+        with_lease_check(session, server)?,
         state_of_job(&session.state, id)?,
     );
     if job.is_done && session.state.obligations_of(id)?.is_empty() {
@@ -443,14 +443,14 @@ fn remove_job(state: &StateDir, id: &JobId) -> Result<()> {
 }
 
 /// The path at which a job is kept: its folder, or its log in the checkpoint.
-fn job_folder_or_log_path(jobs: &StateDir, id: &JobId) -> PathBuf {
+fn job_storage_path(jobs: &StateDir, id: &JobId) -> PathBuf {
     let in_checkpoint = |it: &Arc<Checkpoint>| Some(it.storage().path(&it.log_name_of_job(id)?));
     let log = jobs.checkpoint().and_then(in_checkpoint);
     log.unwrap_or_else(|| jobs.folder(id))
 }
 
 /// The path at which a run is kept: its folder, or its log in the checkpoint.
-fn run_folder_or_log_path(jobs: &StateDir, run: &RunState) -> PathBuf {
+fn run_storage_path(jobs: &StateDir, run: &RunState) -> PathBuf {
     match jobs.checkpoint() {
         Some(checkpoint) => checkpoint.storage().path(&checkpoint.log_name(&run.key)),
         None => jobs.run_folder_path(&run.id),
@@ -458,6 +458,6 @@ fn run_folder_or_log_path(jobs: &StateDir, run: &RunState) -> PathBuf {
 }
 
 /// The value of `--run-id`, if the job is partitioned.
-pub(crate) fn run_id_of_partitioned_job(job: &State) -> Option<String> {
+pub(crate) fn partitioned_run_id(job: &State) -> Option<String> {
     RUN_ID.of(job).ok().flatten()
 }

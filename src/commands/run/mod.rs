@@ -122,7 +122,7 @@ impl Caller {
     ) -> Result<()> {
         let (session, request) = (driver.session, driver.request);
         let limited = |server: &Server| {
-            let mut server = checkpoint::add_lease_check_to_server(session, server)?;
+            let mut server = checkpoint::with_lease_check(session, server)?;
             server.connection.allow_degraded |= request.limits.allow_degraded;
             server.replicas = request.limits.replicas.clone();
             Ok::<_, Error>(server)
@@ -251,7 +251,7 @@ impl Caller {
             warn_if_shrunk_or_unencrypted(session, &archives.collect::<Vec<_>>(), new);
         }
         let marked = run.as_ref().map_or(Ok(()), |run| {
-            retention::mark_extra_archives_of_run(session, &run.state)
+            retention::mark_repeated_archives(session, &run.state)
         });
         match (marked, &request.work) {
             (Err(error), _) => {

@@ -63,7 +63,7 @@ impl<'a> Run<'a> {
         );
         let key = match named {
             Some(run) => run.key.clone(),
-            None => run_key_with_cluster_label(driver, key, &options)?,
+            None => key_with_cluster_label(driver, key, &options)?,
         };
         named.map_or(Ok(()), |run| {
             check_server_address_matches(session, run, &address)
@@ -249,7 +249,7 @@ impl<'a> Run<'a> {
             return self.folder.remove();
         }
         if !is_resumable_exit_code(code) {
-            outcomes.add_finished_collections_to_error();
+            outcomes.mention_finished_in_error();
         }
         let has_job = |name: &str| {
             self.state
@@ -313,7 +313,7 @@ fn recent_runs_with_key(session: &Session, key: &str) -> Result<Vec<RunState>> {
         runs.extend((run.key == key).then_some(run));
         None
     })?;
-    let settled = jobs.run_index.finished_ids_with_search_term(key)?;
+    let settled = jobs.run_index.finished_ids_with_term(key)?;
     for run in settled.iter().filter_map(read).filter(|run| run.key == key) {
         let is_last = run.exit_code == Some(0) || time_since(run.started) > session.resume_within;
         runs.push(run);
@@ -391,7 +391,7 @@ fn hash_of_command(request: &Request, address: &str) -> Result<String> {
 
 /// The `key` of a run with its cluster label mixed in, which keeps the runs of two clusters with one address apart. An
 /// unfinished run of an earlier release keeps its key.
-fn run_key_with_cluster_label(driver: &Driver<'_>, key: String, options: &str) -> Result<String> {
+fn key_with_cluster_label(driver: &Driver<'_>, key: String, options: &str) -> Result<String> {
     let label = match &driver.request.work {
         Work::Backup(all) => all.first().map_or("", |it| it.labels.cluster.as_str()),
         _ => "",

@@ -71,7 +71,7 @@ impl Outcomes {
     }
 
     /// Empty outcomes for a process that only plans a partitioned job or runs one of its shares.
-    pub(super) fn new_for_planning_or_share() -> Self {
+    pub(super) fn for_planning_or_share() -> Self {
         Outcomes {
             is_step: true,
             ..Outcomes::default()
@@ -111,7 +111,7 @@ impl Outcomes {
 
     /// Adds the names of the finished collections to the last error's text about what is kept. That text would
     /// otherwise speak only of the collection that has failed.
-    pub(super) fn add_finished_collections_to_error(&mut self) {
+    pub(super) fn mention_finished_in_error(&mut self) {
         let names: Vec<&str> = self.finished.iter().map(|(name, _)| &**name).collect();
         if let Some((subject, error)) = self.error.take_if(|_| !names.is_empty()) {
             let own = error.kept().map(|kept| format!("{kept} (`{subject}`); "));

@@ -10,7 +10,7 @@ use super::{Caller, NamedBy, Outcomes};
 use crate::commands::backup;
 use crate::commands::driver::Driver;
 use crate::commands::driver::checkpoint::{
-    add_lease_check_to_server, take_over_log, wait_for_previous_owner,
+    take_over_log, wait_for_previous_owner, with_lease_check,
 };
 use crate::commands::driver::partitioned::{PartitionedJobShares, whole_job_log_name};
 use crate::commands::live::identity::check_server_address_unchanged;
@@ -91,18 +91,18 @@ impl<'a> PartitionTask<'a> {
     pub async fn run(&self, outcomes: &mut Outcomes) -> Result<()> {
         let (session, task) = (self.session(), self.partition.task);
         outcomes.is_step = true;
-        add_lease_check_to_server(session, &self.caller.servers.main)?;
-        let whole = self.plan_or_wait_for_plan().await?;
+        with_lease_check(session, &self.caller.servers.main)?;
+        let whole = self.make_or_await_plan().await?;
         if whole.is_done {
             return match task {
                 Task::Share(_) => Err(self.already_finished_error(&whole)),
-                Task::Rest | Task::Finish => self.add_outcome_of_finished_job(&whole, outcomes),
+                Task::Rest | Task::Finish => self.add_finished_job_outcome(&whole, outcomes),
             };
         }
         let shares = PartitionedJobShares::of_job(self.checkpoint, &whole)?
             .ok_or_else(|| self.cancelled_error())?;
         let (seed, mut missing) = (
-            shares.take_snapshot_of_whole_job(),
+            shares.snapshot_whole_job(),
             shares.numbers_of_unfinished_shares()?,
         );
         let mut own = missing.clone();
@@ -135,7 +135,7 @@ impl<'a> PartitionTask<'a> {
             }
             Task::Rest | Task::Finish => {
                 outcomes.is_step = false;
-                self.print_status_of_missing_shares(&shares, &missing)?;
+                self.print_missing_share_status(&shares, &missing)?;
                 let message = format!("job {} is not finished: ", whole.job);
                 Err(Error::new(
                     Kind::Exhausted,
@@ -152,7 +152,7 @@ impl<'a> PartitionTask<'a> {
     }
 
     /// Says what the first missing shares are doing, or why they have stopped.
-    fn print_status_of_missing_shares(
+    fn print_missing_share_status(
         &self,
         shares: &PartitionedJobShares<'_>,
         missing: &[u32],
@@ -216,7 +216,7 @@ impl<'a> PartitionTask<'a> {
     }
 
     /// Returns the state of the whole job once the job is planned. This task makes the plan if no other task has.
-    async fn plan_or_wait_for_plan(&self) -> Result<State> {
+    async fn make_or_await_plan(&self) -> Result<State> {
         let is_planned = |job: &State| PLANNED.is_in(job);
         match self
             .wait_for_whole_job(is_planned, "makes the plan")
@@ -269,7 +269,7 @@ impl<'a> PartitionTask<'a> {
     /// Runs the job of the current checkpoint log through one part of its work (the planning or a share), and returns
     /// the job's state. Fails unless the job then has the `flag` that marks this part as done.
     async fn run_planning_or_share(&self, driver: &Driver<'_>, flag: &Flag) -> Result<State> {
-        let mut own = Outcomes::new_for_planning_or_share();
+        let mut own = Outcomes::for_planning_or_share();
         let driven = self.caller.run_jobs(driver, self.named, &mut own).await;
         let error = driven.err().or(own.error.map(|(_, error)| error));
         match self.read_job_state()? {
@@ -289,7 +289,7 @@ impl<'a> PartitionTask<'a> {
         index: u32,
         seed: &JobSnapshot,
     ) -> Result<()> {
-        let (session, log) = (self.session(), shares.checkpoint_log_name_of_share(index));
+        let (session, log) = (self.session(), shares.share_log_name(index));
         self.checkpoint.switch_to_single_log(&log)?;
         let hold = take_over_log(session, self.checkpoint, &log).await?;
         if self.read_job_state()?.is_none() {
@@ -312,7 +312,7 @@ impl<'a> PartitionTask<'a> {
         // The flag is only known to be in the log once a record has followed it.
         self.checkpoint.upload_held_logs()?;
         drop(hold);
-        shares.mark_share_done_at_checkpoint(index)
+        shares.mark_share_done(index)
     }
 
     async fn merge_shares_and_finish(
@@ -322,7 +322,7 @@ impl<'a> PartitionTask<'a> {
     ) -> Result<()> {
         let is_done = |job: &State| job.is_done;
         let _hold = match self.wait_for_whole_job(is_done, "finishes the job").await? {
-            WholeJobState::Ready(job) => return self.add_outcome_of_finished_job(&job, outcomes),
+            WholeJobState::Ready(job) => return self.add_finished_job_outcome(&job, outcomes),
             WholeJobState::Held(hold) => hold,
         };
         outcomes.is_step = false;
@@ -335,7 +335,7 @@ impl<'a> PartitionTask<'a> {
             .run_jobs(&self.driver, self.named, outcomes)
             .await;
         if self.read_job_state()?.is_some_and(|job| job.is_done) {
-            shares.delete_share_data_from_checkpoint();
+            shares.delete_share_data();
         }
         let explain = |error| with_restart_hint(error, self.partition);
         outcomes.error = outcomes
@@ -346,7 +346,7 @@ impl<'a> PartitionTask<'a> {
     }
 
     /// Adds the result of a `job` that another process has finished to `outcomes`.
-    fn add_outcome_of_finished_job(&self, job: &State, outcomes: &mut Outcomes) -> Result<()> {
+    fn add_finished_job_outcome(&self, job: &State, outcomes: &mut Outcomes) -> Result<()> {
         let (session, mut archive) = (self.session(), None);
         if let Work::Backup(all) = &self.driver.request.work {
             let log = whole_job_log_name(&self.partition.run_id);

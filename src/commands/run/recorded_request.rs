@@ -122,7 +122,7 @@ impl RecordedCommand {
         match &mut request.work {
             Work::Backup(all) => all
                 .iter_mut()
-                .try_for_each(|it| backup::apply_options_recorded_for_resume(it, job))?,
+                .try_for_each(|it| backup::apply_recorded_options(it, job))?,
             Work::Restore(all) => {
                 all.iter_mut()
                     .for_each(|it| restore::inherit_verify_flag(it, job));
@@ -132,9 +132,9 @@ impl RecordedCommand {
                         time_since(job.started_at()?) <= request.limits.resume_within;
                 }
             }
-            Work::Copy(all) => (0..).zip(all).try_for_each(|(member, it)| {
-                copy::add_recorded_options_to_request(it, member, job)
-            })?,
+            Work::Copy(all) => (0..)
+                .zip(all)
+                .try_for_each(|(member, it)| copy::apply_recorded_options(it, member, job))?,
             Work::Drill(_) | Work::Repair(_) => {}
             Work::Clear(_) => {
                 request.is_forced &= time_since(job.started_at()?) <= request.limits.resume_within

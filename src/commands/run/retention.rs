@@ -19,7 +19,7 @@ use crate::job::JobKind;
 /// Marks every complete archive of a run as repeated, except the first one of each collection, so that retention counts
 /// the run once. If the run is the restart of a failed one, all its complete archives are marked, because the earlier
 /// run has made the first ones.
-pub(super) fn mark_extra_archives_of_run(session: &Session, run: &RunState) -> Result<()> {
+pub(super) fn mark_repeated_archives(session: &Session, run: &RunState) -> Result<()> {
     let (jobs, mut counted) = (
         session.state.candidate_jobs_for_run(&run.id)?,
         BTreeSet::new(),

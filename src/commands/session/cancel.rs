@@ -33,7 +33,7 @@ pub(in crate::commands) fn drop_obligations_and_delete_job(
 }
 
 /// Deletes the folder of a job, and tells the user that the job is deleted.
-pub(in crate::commands) fn delete_job_and_tell_user(
+pub(in crate::commands) fn delete_job_and_notify(
     session: &Session,
     folder: JobFolder,
     state: &State,

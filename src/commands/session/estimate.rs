@@ -107,7 +107,7 @@ pub(in crate::commands) async fn add_estimates_to_plan<S: Source>(
 
 /// Adds to a plan that its size cannot be estimated, because the objects are in inactive tenants, which the server does
 /// not count.
-pub(in crate::commands) fn add_unknown_size_to_plan(plan: &mut Plan) {
+pub(in crate::commands) fn add_unknown_size_line(plan: &mut Plan) {
     plan.words(
         "size estimate",
         "unknown: inactive tenants cannot be counted",
@@ -150,7 +150,7 @@ pub(in crate::commands) fn round_up_to_seconds(time: Duration) -> (String, u64) 
 
 /// Adds the estimated size and number of requests to the plan of a restore, from a sample of the selected objects in
 /// the archive.
-pub(in crate::commands) async fn add_restore_estimate_to_plan(
+pub(in crate::commands) async fn add_restore_estimate(
     session: &Session,
     plan: &mut Plan,
     archive: &Archive,
@@ -285,7 +285,7 @@ fn approximate_size_text(bytes: u64) -> String {
 
 /// Fails if the estimated `time` for which writes to the collection would be blocked exceeds `limit`, the value of
 /// `--block-writes-at-most`.
-pub(in crate::commands) fn check_write_block_within_limit(
+pub(in crate::commands) fn check_write_block_limit(
     name: &CollectionName,
     time: Duration,
     limit: Duration,

@@ -307,7 +307,7 @@ impl Session {
         let context = self.context();
         let is_own = part.map(|part| move |lane| part.owns_lane(lane));
         let own = is_own.as_ref().map(|it| it as _);
-        let outcome = Box::pin(engine::run_whole_job_or_share(
+        let outcome = Box::pin(engine::run_job_or_share(
             verb,
             (folder.clone(), opened),
             &context,
@@ -381,7 +381,7 @@ impl Session {
         // writes.
         let error = match error.kept() {
             Some(_) if !error.denies_writes() || state.tally.accepted == 0 => error,
-            _ => error.with_kept(describe_work_done_so_far(&state, &state.tally)),
+            _ => error.with_kept(describe_job_progress(&state, &state.tally)),
         };
         match error.kind() {
             Kind::Interrupted | Kind::Exhausted if SHARE.is_in(&state) => {
@@ -432,7 +432,7 @@ pub(super) fn describe_source_and_target(identity: &Identity) -> String {
 
 /// Describes for an error message what an unfinished job has done so far, such as the number of objects in the target
 /// collection.
-pub(super) fn describe_work_done_so_far(state: &State, tally: &Tally) -> String {
+pub(super) fn describe_job_progress(state: &State, tally: &Tally) -> String {
     if has_published_archive(state) {
         let archive = state.archives.first().map_or("", String::as_str);
         return format!("the archive `{archive}` is finished");

@@ -22,10 +22,10 @@ const UNUSED_FILE_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 /// Copies an archive from `input` into the state directory. The same archive always gets the same path, so that its job
 /// can be resumed with the same command.
 pub fn receive(session: &Session, input: &mut dyn Read) -> Result<PathBuf> {
-    let folder = create_and_tidy_pipes_folder(session)?;
+    let folder = prepare_pipes_folder(session)?;
     session.state.check_space()?;
     let unfinished = folder.join(format!("copy-{}", JobId::random()));
-    let hash = copy_to_file_and_hash(input, &unfinished).inspect_err(|_| {
+    let hash = save_and_hash_input(input, &unfinished).inspect_err(|_| {
         // The error of the copy is the one to report. A later command deletes a file that stays behind.
         let _ = fs::remove_file(&unfinished);
     })?;
@@ -43,7 +43,7 @@ const COPY_FAILED_MESSAGE: &str = "cannot copy standard input into the state dir
 
 /// Copies `input` to a new file at `path`, makes the file durable, and returns the hash of its content. Fails if
 /// `input` is empty.
-fn copy_to_file_and_hash(input: &mut dyn Read, path: &Path) -> Result<blake3::Hash> {
+fn save_and_hash_input(input: &mut dyn Read, path: &Path) -> Result<blake3::Hash> {
     let doing = || COPY_FAILED_MESSAGE.to_owned();
     let mut copy = disk::new_temporary(path).doing(doing)?;
     let mut hasher = blake3::Hasher::new();
@@ -107,7 +107,7 @@ pub fn outgoing(session: &Session) -> Result<PathBuf> {
     if session.is_dry_run {
         return Ok(session.state.pipes().join(name));
     }
-    let folder = create_and_tidy_pipes_folder(session)?.join(name);
+    let folder = prepare_pipes_folder(session)?.join(name);
     disk::make_folders(&folder).doing(|| format!("cannot create `{}`", folder.display()))?;
     Ok(folder)
 }
@@ -115,7 +115,7 @@ pub fn outgoing(session: &Session) -> Result<PathBuf> {
 /// Deletes the folder of an archive from standard input or for standard output, unless an unfinished job still needs
 /// that folder to resume.
 pub fn release(session: &Session, folder: &Path) -> Result<()> {
-    match is_needed_by_unfinished_job(session, folder)? {
+    match unfinished_job_needs_path(session, folder)? {
         true => Ok(()),
         false => match fs::remove_dir_all(folder) {
             // Another command with the same archive has already deleted the folder.
@@ -127,7 +127,7 @@ pub fn release(session: &Session, folder: &Path) -> Result<()> {
 
 /// Creates the folder of the state directory that holds the archives from standard input and for standard output, and
 /// returns its path. Also deletes the old entries that killed commands have left there and that no job needs.
-fn create_and_tidy_pipes_folder(session: &Session) -> Result<PathBuf> {
+fn prepare_pipes_folder(session: &Session) -> Result<PathBuf> {
     let folder = session.state.pipes();
     let doing = || format!("cannot create `{}`", folder.display());
     disk::make_folders(&folder).doing(doing)?;
@@ -136,7 +136,7 @@ fn create_and_tidy_pipes_folder(session: &Session) -> Result<PathBuf> {
         let is_old =
             age.is_ok_and(|time| time.elapsed().is_ok_and(|age| age > UNUSED_FILE_LIFETIME));
         let path = entry.path();
-        if is_old && !is_needed_by_unfinished_job(session, &path)? {
+        if is_old && !unfinished_job_needs_path(session, &path)? {
             // An entry that cannot be deleted does no harm.
             let _ = match path.is_dir() {
                 true => fs::remove_dir_all(path),
@@ -149,7 +149,7 @@ fn create_and_tidy_pipes_folder(session: &Session) -> Result<PathBuf> {
 
 /// True if an unfinished job reads or writes the file or folder at `path`, or may do so because its state is
 /// unreadable.
-fn is_needed_by_unfinished_job(session: &Session, path: &Path) -> Result<bool> {
+fn unfinished_job_needs_path(session: &Session, path: &Path) -> Result<bool> {
     let path = path.display().to_string();
     let jobs = session.state.jobs_with_work_left()?;
     Ok(jobs.iter().any(|job| match &job.state {

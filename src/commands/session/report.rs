@@ -85,13 +85,13 @@ impl RejectSummary {
         let mut rejects = RejectSummary::default();
         for line in std::io::BufReader::new(file).lines() {
             let line = line.doing(|| format!("cannot read `{}`", path.display()))?;
-            rejects.count_reject_from_json_line(&line);
+            rejects.count_reject_line(&line);
         }
         Ok(rejects)
     }
 
     /// Counts one line of `rejects.jsonl` as a rejected object, and keeps it in full if it is one of the first few.
-    fn count_reject_from_json_line(&mut self, line: &str) {
+    fn count_reject_line(&mut self, line: &str) {
         let reject: Value = serde_json::from_str(line).unwrap_or_else(|_| line.into());
         self.count += 1;
         let tenant = reject["tenant"].as_str().unwrap_or_default().to_owned();
@@ -104,7 +104,7 @@ impl RejectSummary {
 
 /// Adds the details about an archive to the job's `report.json`: its tenants, the rejected objects, what is not
 /// restored, and the archive's checksums. Does nothing if the job has no report.
-pub(in crate::commands) fn add_archive_details_to_report(
+pub(in crate::commands) fn add_archive_details(
     folder: &JobFolder,
     account: &ArchiveDetails<'_>,
 ) -> Result<()> {
@@ -217,7 +217,7 @@ fn unrestorable_items_json(account: &ArchiveDetails<'_>) -> Value {
 
 /// Writes a provisional report for a job over several collections, some of which have failed with `error`. The attempt
 /// that finishes the job replaces that report.
-pub(in crate::commands) fn write_report_of_unfinished_job(
+pub(in crate::commands) fn write_provisional_report(
     folder: &JobFolder,
     error: &Error,
     collections: Value,
@@ -244,7 +244,7 @@ pub(super) fn write_report_and_delete_journal(folder: &JobFolder, summary: &Summ
 /// Reads the verdict and the notes of a finished job from its report, and the counts from its state. If the job was
 /// killed before it wrote its report, all are read from its journal, and the report is written now. Either way, the
 /// journal is deleted.
-pub(in crate::commands) fn read_summary_of_finished_job(folder: &JobFolder) -> Result<Summary> {
+pub(in crate::commands) fn read_finished_job_summary(folder: &JobFolder) -> Result<Summary> {
     /// The members of `report.json` from which the summary of a finished job is rebuilt.
     #[derive(serde::Deserialize)]
     struct StoredReport {

@@ -42,7 +42,7 @@ impl Server {
     }
 
     /// Returns a copy of the server whose clients ask `gate` for permission before each write.
-    pub fn with_check_before_each_write(&self, gate: Gate) -> Self {
+    pub fn with_write_gate(&self, gate: Gate) -> Self {
         Server {
             gate: Some(gate),
             ..self.clone()

@@ -41,7 +41,7 @@ impl Subset {
     /// Checks the selected properties and the filter against the definition of a collection, and returns the
     /// `Selection` that applies them to pages of objects.
     pub(crate) fn to_checked_selection(&self, definition: &Definition) -> Result<Selection> {
-        self.check_selected_properties_against_schema(definition)?;
+        self.check_selected_properties(definition)?;
         let filter = self.filter.as_ref().map(|text| {
             let filter = Filter::new(text, definition);
             filter.map_err(|error| error.within("--where"))
@@ -62,10 +62,7 @@ impl Subset {
 
     /// Fails if `--property` names a property that the definition lacks, or leaves out the property that determines
     /// when the objects expire.
-    pub(crate) fn check_selected_properties_against_schema(
-        &self,
-        definition: &Definition,
-    ) -> Result<()> {
+    pub(crate) fn check_selected_properties(&self, definition: &Definition) -> Result<()> {
         let there = definition.properties()?;
         let names = || there.iter().map(|property| property.name.as_str());
         let is_missing = |name: &&String| !names().any(|there| there == name.as_str());
@@ -104,7 +101,7 @@ impl Subset {
 
     /// Returns the definition of a collection with only the properties that `--property` selects, or unchanged if all
     /// are selected.
-    pub(crate) fn schema_with_only_selected_properties(
+    pub(crate) fn schema_with_selected_properties(
         &self,
         definition: Definition,
     ) -> Result<Definition> {
@@ -116,7 +113,7 @@ impl Subset {
 
     /// Adds the filter, the ids and the properties of this selection to the identity of a job, so that a resume must
     /// select the same.
-    pub(crate) fn add_selection_to_job_identity(&self, identity: Identity) -> Identity {
+    pub(crate) fn add_to_job_identity(&self, identity: Identity) -> Identity {
         let Subset {
             filter,
             ids,
@@ -138,13 +135,13 @@ impl Subset {
     /// Adds the selection and its number of objects to the plan that the user sees. The job reads `all` objects, and
     /// `selected` is the number of those that match, if they were counted.
     pub(crate) fn add_selection_to_plan(&self, plan: &mut Plan, all: u64, selected: Option<u64>) {
-        self.add_object_count_to_plan(plan, all, selected, 0);
+        self.add_count_to_plan(plan, all, selected, 0);
     }
 
     /// Adds the selection and its number of objects to the plan of a job that also handles `uncounted` inactive
     /// tenants, whose objects the server does not count. The job reads `all` other objects, and `selected` is the
     /// number of those that match, if they were counted.
-    pub(crate) fn add_object_count_to_plan(
+    pub(crate) fn add_count_to_plan(
         &self,
         plan: &mut Plan,
         all: u64,
@@ -208,7 +205,7 @@ impl Subset {
 
     /// The ids of `--ids`, if an object is expected for each of them. `None` if missing ids are allowed, and also with
     /// a filter, because an object may then exist without being selected.
-    pub(crate) fn selected_ids_that_must_exist(&self) -> Option<&IdSet> {
+    pub(crate) fn ids_that_must_exist(&self) -> Option<&IdSet> {
         self.ids
             .as_ref()
             .filter(|_| self.filter.is_none() && !self.may_lack_ids)
@@ -222,7 +219,7 @@ impl Subset {
         objects: Tally,
         distinct: Option<u64>,
     ) -> Option<String> {
-        let ids = self.selected_ids_that_must_exist()?;
+        let ids = self.ids_that_must_exist()?;
         let found = (objects.accepted + objects.rejected).min(distinct.unwrap_or(u64::MAX));
         let missing = (ids.len() as u64).checked_sub(found)?;
         (missing > 0).then(|| {

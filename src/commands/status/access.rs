@@ -2,7 +2,7 @@
 
 use super::context::StatusContext;
 use super::finding::Finding;
-use super::recovery::last_run_with_saved_roles;
+use super::recovery::last_run_with_roles;
 use crate::catalog::RunRecord;
 use crate::commands::access::{self, losses, stored};
 use crate::commands::session::Session;
@@ -14,7 +14,7 @@ impl StatusContext<'_> {
     /// Returns a problem for each backup run whose saved roles and users have all vanished from the server, unless that
     /// loss was accepted. Returns nothing for a server without collections or with an unfinished restore: such a server
     /// has a problem of its own, whose remedy also restores the roles and users.
-    pub async fn vanished_roles_and_users_findings(
+    pub async fn vanished_access_findings(
         &self,
         session: &Session,
         client: &Client,
@@ -26,10 +26,7 @@ impl StatusContext<'_> {
         if self.request.is_narrowed || is_recovering {
             return Vec::new();
         }
-        let (storage, last) = (
-            &*overview.stock.storage,
-            last_run_with_saved_roles(self.choice),
-        );
+        let (storage, last) = (&*overview.stock.storage, last_run_with_roles(self.choice));
         let watched = self.choice.holdings.runs.iter().filter(|run| {
             let is_last = last.is_some_and(|it| it.id == run.id) && !run.is_access_settled();
             is_last || run.cluster == self.choice.server && run.has_vanished_access()

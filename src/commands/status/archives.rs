@@ -32,15 +32,15 @@ impl StatusContext<'_> {
         all.extend(self.vanished_tenants_note(&all));
         let obstacles = [
             self.restore_obstacle_findings(&expected),
-            self.problems_for_unsaved_alias_targets(&expected),
+            self.unsaved_alias_target_problems(&expected),
         ]
         .concat();
-        expected.retain(|it| !self.is_target_of_unfinished_job(it) && !to_restore.contains(it));
+        expected.retain(|it| !self.is_unfinished_job_target(it) && !to_restore.contains(it));
         all.extend(self.backup_freshness_findings(&checked, &expected));
         all.extend(obstacles);
-        let cold = self.archives_in_cold_storage_problem();
+        let cold = self.cold_storage_problem();
         all.extend(cold.clone());
-        all.extend(self.aliases_changed_since_backup_note());
+        all.extend(self.changed_aliases_note());
         all.extend(
             self.restorable_collections_findings(
                 &cold.map(|it| it.collections).unwrap_or_default(),
@@ -71,13 +71,13 @@ impl StatusContext<'_> {
 
     /// The problem, if there is one, that archives which `col restore --all` needs are in cold storage, from where the
     /// object store does not serve them.
-    fn archives_in_cold_storage_problem(&self) -> Option<Finding> {
+    fn cold_storage_problem(&self) -> Option<Finding> {
         let stock = &self.overview?.stock;
         let restored = self
             .collections_to_check_for_restore()
             .into_iter()
             .filter(|it| it.is_included_in_restore());
-        let needed = restored.filter_map(|it| Some(self.catalog_entry_of_archive_at(it.archive?)));
+        let needed = restored.filter_map(|it| Some(self.catalog_entry_at(it.archive?)));
         let needed =
             BTreeMap::from_iter(needed.map(|it| (it.file.as_str(), it.collection.as_str())));
         let cold = stock
@@ -125,9 +125,9 @@ impl StatusContext<'_> {
                         && listed
                             .get(at)
                             .is_some_and(|it| it.status() == Status::Verified)
-                        && self.request.is_backup_within_max_age(
-                            self.catalog_entry_of_archive_at(at).timestamp,
-                        )
+                        && self
+                            .request
+                            .is_within_max_age(self.catalog_entry_at(at).timestamp)
                 })
         };
         // The collection is on the server again, but a restore would leave it out, because a backup run has found it
@@ -219,7 +219,7 @@ impl StatusContext<'_> {
         });
         let last: Vec<&Entry> = restored
             .iter()
-            .filter_map(|it| Some(self.catalog_entry_of_archive_at(it.archive?)))
+            .filter_map(|it| Some(self.catalog_entry_at(it.archive?)))
             .collect();
         let names = Vec::from_iter(last.iter().map(|it| {
             let is_own =

@@ -50,7 +50,7 @@ impl BackupTrial {
 
     /// Checks that the server answers by REST and gRPC, that the API key has the permissions for a backup, and whether
     /// roles can be backed up. If REST fails, the other checks are skipped.
-    pub async fn check_connection_and_key_permissions(
+    pub async fn check_connection_and_permissions(
         &mut self,
         session: &Session,
         connection: Result<Connection>,

@@ -102,13 +102,13 @@ impl<'a> StatusContext<'a> {
     }
 
     /// The catalog entry of the archive at index `place` in the destination's `Holdings`.
-    pub fn catalog_entry_of_archive_at(&self, place: usize) -> &'a Entry {
+    pub fn catalog_entry_at(&self, place: usize) -> &'a Entry {
         self.choice.holdings.entry_of_archive(place)
     }
 
     /// True if an unfinished restore or copy writes to the collection `name`, or to the collection behind the alias
     /// `name`.
-    pub fn is_target_of_unfinished_job(&self, name: &str) -> bool {
+    pub fn is_unfinished_job_target(&self, name: &str) -> bool {
         let behind = self.server.and_then(|it| it.aliases.get(name));
         self.unfinished_targets
             .contains(behind.map_or(name, String::as_str))
@@ -145,8 +145,7 @@ impl<'a> StatusContext<'a> {
     /// archive is not encrypted, or if the destination is the one of the user's profile.
     fn encryption_flags_like_newest_archive(&self) -> Option<Vec<Flag>> {
         let newest = self.choice.newest_chosen_archive();
-        let entry =
-            self.catalog_entry_of_archive_at(newest.filter(|_| !self.request.is_of_profile)?);
+        let entry = self.catalog_entry_at(newest.filter(|_| !self.request.is_of_profile)?);
         let recipients = self.overview?.stock.encryption_recipients(entry)?;
         let mut flags = vec![Flag::Repeated(
             "format".to_owned(),

@@ -31,7 +31,7 @@ pub(super) struct LiveCount {
 /// Counts the objects of the collection `name` on the server, and compares the count with its newest restore point.
 /// `tenants` are the collection's tenants, if it is multi-tenant. `place` is the index of its newest archive in the
 /// holdings of `stock`.
-pub(super) async fn count_and_compare_with_archive(
+pub(super) async fn compare_count_with_archive(
     client: &Client,
     name: &CollectionName,
     tenants: Option<&TenantStates>,
@@ -44,7 +44,7 @@ pub(super) async fn count_and_compare_with_archive(
             let active =
                 count_objects_in_active_tenants(client, name, tenants, point.at_most).await?;
             active
-                .map(|it| add_archived_inactive_tenant_objects(it, tenants, stock, place))
+                .map(|it| add_inactive_tenant_estimate(it, tenants, stock, place))
                 .transpose()?
         }
     };
@@ -82,7 +82,7 @@ async fn count_objects_in_active_tenants(
 
 /// Adds an estimate for the `tenants` that are not active to `size`: the number of objects that these tenants have in
 /// the restore point of the archive at index `place`.
-fn add_archived_inactive_tenant_objects(
+fn add_inactive_tenant_estimate(
     mut size: PointSize,
     tenants: &TenantStates,
     stock: &DestinationContents,
@@ -92,9 +92,8 @@ fn add_archived_inactive_tenant_objects(
     let inactive = tenants.iter().filter(|it| *it.1 != TenantStatus::Hot);
     let inactive = inactive.map(|it| TenantHash::from_name(it.0));
     let history = holdings.history_until(place);
-    let saved = holdings.last_saved_tenants(&history, inactive, &|at| {
-        stock.read_archive_tenants_with_key(at)
-    })?;
+    let saved =
+        holdings.last_saved_tenants(&history, inactive, &|at| stock.read_tenants_with_key(at))?;
     let counts = saved.tenants.values().map(|it| it.restored_objects());
     size.at_least = counts
         .clone()

@@ -34,7 +34,7 @@ impl StatusContext<'_> {
 
     /// The `col backup` command, between backticks, that reads the tenants that are due. It saves all collections in one
     /// run, so that the archives of those that refer to each other fit together.
-    pub fn backup_command_for_due_tenants(&self) -> String {
+    pub fn due_tenants_backup_command(&self) -> String {
         format!(
             "`{}`",
             self.make_backup_read_due_tenants(self.suggested_backup_command())
@@ -43,7 +43,7 @@ impl StatusContext<'_> {
 
     /// The findings about the tenants that the next backups of the checked collections should read.
     pub fn due_tenant_findings(&self) -> Vec<Finding> {
-        let mut findings = Vec::from_iter(self.problem_if_activating_backup_dropped());
+        let mut findings = Vec::from_iter(self.dropped_activating_backup_problem());
         for chosen in self.collections_to_check_for_restore() {
             let name = chosen.collection;
             let Some(place) = chosen.newest.filter(|_| chosen.is_included_in_restore()) else {
@@ -51,8 +51,7 @@ impl StatusContext<'_> {
             };
             let newest = &self.choice.holdings.archives[place];
             let mut own = Vec::from_iter(self.overdue_tenants_problem(newest));
-            if self.backups_skip_inactive_tenants(newest) && !self.is_target_of_unfinished_job(name)
-            {
+            if self.backups_skip_inactive_tenants(newest) && !self.is_unfinished_job_target(name) {
                 own.extend(self.restore_mark_findings(newest));
             }
             let lost = self
@@ -61,7 +60,7 @@ impl StatusContext<'_> {
             own.extend(lost.map(|why| {
                 let message =
                     format!("a restore of `{name}` will exit with 3, because the later {why}");
-                Finding::problem("backups", message, self.backup_command_for_due_tenants())
+                Finding::problem("backups", message, self.due_tenants_backup_command())
             }));
             findings.extend(own.into_iter().map(|it| it.with_collections(&[name])));
         }
@@ -130,7 +129,7 @@ impl StatusContext<'_> {
             findings.push(Finding::problem(
                 "backups",
                 message,
-                self.backup_command_for_due_tenants(),
+                self.due_tenants_backup_command(),
             ));
         }
         let counts = |mark: &&RestoreMark| {
@@ -146,7 +145,7 @@ impl StatusContext<'_> {
                 "a restore has changed tenants of `{name}` at {}",
                 other.address
             );
-            let backup = self.backup_command_for_due_tenants();
+            let backup = self.due_tenants_backup_command();
             findings.push(Finding {
                 remedy: Some(format!(
                     "only if that is another address of this server, run {backup}"
@@ -195,7 +194,7 @@ impl StatusContext<'_> {
     }
 
     /// The problem, if there is one, that a backup which was to activate tenants was replaced by one that does not.
-    fn problem_if_activating_backup_dropped(&self) -> Option<Finding> {
+    fn dropped_activating_backup_problem(&self) -> Option<Finding> {
         let dropped = &self.overview?.dropped;
         let needing = self.collections_expected_in_backups();
         let was_dropped = |name: &&str| {

@@ -30,7 +30,7 @@ impl StatusContext<'_> {
         for chosen in self.collections_to_check_for_restore() {
             let name = chosen.collection;
             let is_replaced = matches!(chosen.absence, Some(Absence::Replaced { .. }));
-            if reported.contains(name) || self.is_target_of_unfinished_job(name) || is_replaced {
+            if reported.contains(name) || self.is_unfinished_job_target(name) || is_replaced {
                 continue;
             }
             let held = self.history.held_back.get(name);
@@ -39,10 +39,10 @@ impl StatusContext<'_> {
                 self.server,
             ) {
                 (Some(place), Some(server)) if server.has_collection_or_alias(name) => {
-                    findings.extend(self.problem_if_recreated_without_objects(place, storage))
+                    findings.extend(self.recreated_without_objects_problem(place, storage))
                 }
                 (Some(place), Some(_)) if chosen.newest == Some(place) => {
-                    gone.push(self.catalog_entry_of_archive_at(place))
+                    gone.push(self.catalog_entry_at(place))
                 }
                 _ => {}
             }
@@ -73,7 +73,7 @@ impl StatusContext<'_> {
                 && archive.finished <= restore.second
                 && !self
                     .history
-                    .did_backup_start_after_restore(&archive.entry, restore)
+                    .backup_started_after_restore(&archive.entry, restore)
         })?;
         (!archives[last].is_accepted).then_some(last)
     }
@@ -81,13 +81,13 @@ impl StatusContext<'_> {
     /// The problem, if there is one, that a collection which a restore has held back seems to have been created again
     /// without its archived objects. `place` is the index of the archive that was held back. The signs are fewer
     /// objects on the server, or a newer archive whose source has another identity.
-    fn problem_if_recreated_without_objects(
+    fn recreated_without_objects_problem(
         &self,
         place: usize,
         storage: &dyn Storage,
     ) -> Option<Finding> {
         let archives = &self.choice.holdings.archives;
-        let entry = self.catalog_entry_of_archive_at(place);
+        let entry = self.catalog_entry_at(place);
         let name = entry.collection.as_str();
         let traits = &archives[place].traits;
         let last = &archives[self.choice.collections.get(name)?.newest?];
@@ -107,7 +107,7 @@ impl StatusContext<'_> {
                  since",
                 entry.file
             );
-            let merge = self.suggested_merge_command_for_archive(place);
+            let merge = self.merge_command_for_archive(place);
             let accept = accept_loss_command(storage, [entry]);
             let remedy = format!(
                 "{merge} adds the archived objects; or, to do without them, run `{accept}`"

@@ -54,7 +54,7 @@ struct ReplacingRestore {
 impl JobHistory {
     /// Reads the history of the server at `address` from the finished restores and copies in the state directory. Jobs
     /// that cannot be read are skipped.
-    pub fn read_finished_restores_and_copies(state: &StateDir, address: &str) -> Self {
+    pub fn read_from_finished_jobs(state: &StateDir, address: &str) -> Self {
         let all = state.jobs().into_iter().flatten().flat_map(|it| it.state);
         let (backups, others): (Vec<_>, Vec<_>) =
             all.partition(|job| job.spec.identity.kind == JobKind::Backup);
@@ -83,7 +83,7 @@ impl JobHistory {
             };
             match request.work {
                 Work::Restore(all) => {
-                    past.add_effects_of_finished_restore(&job, started, all, &request.left_out)
+                    past.add_finished_restore(&job, started, all, &request.left_out)
                 }
                 Work::Copy(all) if job.exit_code == Some(0) => past.switched_aliases.extend(
                     all.into_iter()
@@ -97,7 +97,7 @@ impl JobHistory {
 
     /// Adds one finished restore to the history: the collections that it held back or restored, the objects that it
     /// deleted with `--replace`, and the aliases that it switched.
-    fn add_effects_of_finished_restore(
+    fn add_finished_restore(
         &mut self,
         job: &State,
         started: JobStart,
@@ -135,7 +135,7 @@ impl JobHistory {
         let jobs = self.replacements.iter().filter(|it| {
             it.collection == archive.collection
                 && (archive.timestamp..=until).contains(&it.started.second)
-                && !self.did_backup_start_after_restore(archive, it.started)
+                && !self.backup_started_after_restore(archive, it.started)
         });
         let deleted = jobs
             .clone()
@@ -147,7 +147,7 @@ impl JobHistory {
 
     /// True if the backup that made `archive` is known to have started after a restore did. An archive records its
     /// times only to the second, so within one second only the backup's job can tell.
-    pub fn did_backup_start_after_restore(&self, archive: &Entry, restore: JobStart) -> bool {
+    pub fn backup_started_after_restore(&self, archive: &Entry, restore: JobStart) -> bool {
         let starts = self.backup_starts.get(&archive.id).zip(restore.millisecond);
         starts.is_some_and(|(backup, restore)| *backup > restore)
     }
@@ -175,7 +175,7 @@ mod tests {
                 millisecond,
             };
             assert_eq!(
-                history.did_backup_start_after_restore(&archive, restore),
+                history.backup_started_after_restore(&archive, restore),
                 is_later
             );
         }

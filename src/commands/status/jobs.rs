@@ -208,10 +208,7 @@ impl StateDirFindings {
         let own = all
             .iter()
             .filter(|it| it.source_address == address || it.address == address);
-        for it in own.filter(|it| {
-            !all.iter()
-                .any(|other| it.is_superseded_by_reverse_sync(other))
-        }) {
+        for it in own.filter(|it| !all.iter().any(|other| it.is_reversed_by(other))) {
             let lag = it.synced.map(time_since);
             let what = format!("`{}` at {}", it.name, it.address);
             let message = match lag {
@@ -251,14 +248,9 @@ fn find_deleted_target_collection<'a>(
 ) -> Option<&'a str> {
     let identity = &job.spec.identity;
     let was_seen = |name: &str| {
-        let key =
-            IdentityMarks::storage_key_in_job_folder(identity, &CollectionName::parse(name).ok()?);
+        let key = IdentityMarks::storage_key(identity, &CollectionName::parse(name).ok()?);
         let marks = state.identity_of(&job.job, key.as_deref()).ok()??;
-        Some(
-            IdentityMarks::parse(&marks)
-                .ok()?
-                .has_shards_witnesses_or_schema(),
-        )
+        Some(IdentityMarks::parse(&marks).ok()?.has_any_mark())
     };
     let mut targets = identity.targets();
     targets.find(|name| !server.has_collection_or_alias(name) && was_seen(name) == Some(true))

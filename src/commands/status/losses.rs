@@ -57,14 +57,13 @@ impl<'a> StatusContext<'a> {
             .selected_collections(&self.request.selector)
             .into_iter();
         let all = all.filter(|it| {
-            !self.is_target_of_unfinished_job(it.0)
-                && !self.is_target_of_unfinished_job(it.1.collection)
+            !self.is_unfinished_job_target(it.0) && !self.is_unfinished_job_target(it.1.collection)
         });
         all.filter_map(with_archive).collect()
     }
 
     /// True if the archives of the collection show a loss of half of its objects or more, which nobody has accepted.
-    fn archives_show_unaccepted_object_loss(&self, chosen: &CollectionChoice<'_>) -> bool {
+    fn archives_show_unaccepted_loss(&self, chosen: &CollectionChoice<'_>) -> bool {
         matches!(
             self.choice.obstacle_to_restore(chosen),
             Some(Obstacle::Shrunk { .. })
@@ -97,9 +96,9 @@ impl<'a> StatusContext<'a> {
                 names.into_iter().map(str::to_owned).collect(),
             );
         }
-        let is_large = there.is_empty() || self.is_half_of_server_lost(server, &there, &lost);
+        let is_large = there.is_empty() || self.is_server_half_lost(server, &there, &lost);
         // A collection that had shrunk before it disappeared gets its commands in the finding about that earlier loss.
-        missing.retain(|it| !self.archives_show_unaccepted_object_loss(it.chosen));
+        missing.retain(|it| !self.archives_show_unaccepted_loss(it.chosen));
         // Applications delete collections routinely. That is a problem only if the request names the collection, or if
         // half of all objects are gone.
         let (wanted, routine): (Vec<_>, Vec<_>) = missing
@@ -115,9 +114,9 @@ impl<'a> StatusContext<'a> {
         };
         let mut findings = Vec::new();
         if !wanted.is_empty() {
-            let restore = self.restore_commands_for_missing_collections(&wanted);
+            let restore = self.commands_to_restore_missing(&wanted);
             let is_named = wanted.iter().any(|it| named.contains(*it));
-            findings.push(self.build_finding_that_advises_backup(|backup| {
+            findings.push(self.build_finding_advising_backup(|backup| {
                 let otherwise = if is_named {
                     "take it out of the backups"
                 } else {
@@ -146,12 +145,12 @@ impl<'a> StatusContext<'a> {
                     counted(halving.after, halving.noun),
                     grouped(halving.before)
                 );
-                let loss = self.count_lost_objects_by_cause(
+                let loss = self.count_loss_by_cause(
                     it.place,
                     it.object_count_on_server(server),
                     Timestamp::MAX,
                 );
-                findings.push(self.build_finding_that_advises_backup(|backup| {
+                findings.push(self.build_finding_advising_backup(|backup| {
                     self.shrunk_collection_problem(name, &loss, message.clone(), backup)
                 }));
                 to_restore.insert(name.to_owned());
@@ -204,7 +203,7 @@ impl<'a> StatusContext<'a> {
             join_first_few_names(names)
         );
         let restore = self.recovery.suggested_restore_all_command();
-        self.build_finding_that_advises_backup(|backup| {
+        self.build_finding_advising_backup(|backup| {
             let mut remedy = restore.clone();
             if !are_all_missing || !server.collections.is_empty() {
                 remedy += &format!("; or, if the loss is intended, {backup}");
@@ -215,7 +214,7 @@ impl<'a> StatusContext<'a> {
 
     /// True if half of the archived objects or more are gone, counted over the collections that are still `there` and
     /// those that are `lost`.
-    fn is_half_of_server_lost(
+    fn is_server_half_lost(
         &self,
         server: &ServerState,
         there: &[&ArchivedCollection<'_>],
@@ -242,8 +241,8 @@ impl<'a> StatusContext<'a> {
 
     /// Builds a finding whose remedy advises a backup. `build` is called twice: with the backup command, which gives
     /// the finding, and with a phrase that postpones the backup, which gives its `remedy_without_backup`.
-    fn build_finding_that_advises_backup(&self, build: impl Fn(&str) -> Finding) -> Finding {
-        let mut finding = build(&format!("`{}`", self.backup_command_after_loss_repair()));
+    fn build_finding_advising_backup(&self, build: impl Fn(&str) -> Finding) -> Finding {
+        let mut finding = build(&format!("`{}`", self.backup_command_after_repair()));
         let deferred = build("a backup once the other losses are solved");
         if deferred.remedy != finding.remedy {
             finding.remedy_without_backup = deferred.remedy;
@@ -253,7 +252,7 @@ impl<'a> StatusContext<'a> {
 
     /// The `col backup` command that the user should run after repairing a loss. If the profile skips inactive tenants,
     /// the command gets flags to read the inactive tenants that a merge has changed.
-    fn backup_command_after_loss_repair(&self) -> PrintedCommand {
+    fn backup_command_after_repair(&self) -> PrintedCommand {
         let has_tenants = self.server.is_none_or(|it| !it.tenants.is_empty());
         match self.suggested_backup_command() {
             backup if self.request.skips_inactive && has_tenants => {
@@ -266,10 +265,7 @@ impl<'a> StatusContext<'a> {
     /// The number of objects that a collection still had in the archive that shows the `loss`; `None` if that is
     /// unknown. The growth of one tenant does not make up for the loss in another.
     fn object_count_after_loss(&self, loss: OpenLoss) -> Option<u64> {
-        let (stock, earlier) = (
-            &self.overview?.stock,
-            self.catalog_entry_of_archive_at(loss.before),
-        );
+        let (stock, earlier) = (&self.overview?.stock, self.catalog_entry_at(loss.before));
         // The tenant counts of one archive say nothing about the tenants that it has left to older archives.
         let by_tenant = || {
             let then = stock
@@ -291,8 +287,8 @@ impl<'a> StatusContext<'a> {
         };
         let losses = self.unaccepted_losses_between_archives();
         let problem = |loss: &ArchivedLoss| match loss.is_on_server {
-            true => self.problem_for_loss_between_archives(storage, loss, &losses),
-            false => self.problem_for_shrunk_deleted_collection(storage, loss),
+            true => self.loss_between_archives_problem(storage, loss, &losses),
+            false => self.shrunk_then_deleted_problem(storage, loss),
         };
         losses.iter().map(problem).collect()
     }
@@ -305,9 +301,7 @@ impl<'a> StatusContext<'a> {
         let counting = BTreeSet::from_iter(
             restored
                 .iter()
-                .filter(|it| {
-                    it.is_included_in_restore() || self.archives_show_unaccepted_object_loss(it)
-                })
+                .filter(|it| it.is_included_in_restore() || self.archives_show_unaccepted_loss(it))
                 .map(|it| it.collection),
         );
         let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
@@ -320,7 +314,7 @@ impl<'a> StatusContext<'a> {
                 || counting.contains(later.collection.as_str());
             if !["", self.choice.server].contains(&later.cluster.as_str())
                 || !is_checked
-                || self.is_target_of_unfinished_job(name)
+                || self.is_unfinished_job_target(name)
                 || !seen.insert(loss.before)
             {
                 continue;
@@ -331,7 +325,7 @@ impl<'a> StatusContext<'a> {
             });
             found.push(ArchivedLoss {
                 name: name.to_owned(),
-                objects: self.count_lost_objects_by_cause(
+                objects: self.count_loss_by_cause(
                     loss.before,
                     self.object_count_after_loss(loss),
                     until,
@@ -345,20 +339,16 @@ impl<'a> StatusContext<'a> {
     }
 
     /// The problem for a `loss` in a collection that has since disappeared from the server.
-    fn problem_for_shrunk_deleted_collection(
-        &self,
-        storage: &dyn Storage,
-        loss: &ArchivedLoss,
-    ) -> Finding {
+    fn shrunk_then_deleted_problem(&self, storage: &dyn Storage, loss: &ArchivedLoss) -> Finding {
         let (name, shrinkage) = (loss.name.as_str(), &loss.shrinkage);
-        let newest = loss.newest.map(|at| self.catalog_entry_of_archive_at(at));
+        let newest = loss.newest.map(|at| self.catalog_entry_at(at));
         let accept = accept_loss_command(storage, [&shrinkage.earlier].into_iter().chain(newest));
         let mut remedy = self.recovery.suggested_restore_command_for(&[name])
             + " brings it back as it was last saved";
         if loss.objects.deleted == 0 && shrinkage.earlier.collection == shrinkage.later.collection {
             remedy += &format!(
                 ", and then {} adds the objects that it had lost",
-                self.suggested_merge_command_for_archive(loss.objects.before)
+                self.merge_command_for_archive(loss.objects.before)
             );
         }
         remedy += &format!("; or, to do without it, run `{accept}`");
@@ -369,7 +359,7 @@ impl<'a> StatusContext<'a> {
     /// Builds the problem for one `loss` between two archives of a collection that is still on the server. `all` are
     /// all such losses. Losses that one merge repairs are accepted together, in the fix for the last of them, because
     /// the merge treats the tenants of a collection differently once its loss is accepted.
-    fn problem_for_loss_between_archives(
+    fn loss_between_archives_problem(
         &self,
         storage: &dyn Storage,
         loss: &ArchivedLoss,
@@ -377,19 +367,19 @@ impl<'a> StatusContext<'a> {
     ) -> Finding {
         let merged = self.archives_to_merge_together(loss.objects.before);
         let is_linked = |it: &&ArchivedLoss| {
-            it.can_be_repaired_by_merge()
+            it.is_repairable_by_merge()
                 && merged.contains(&it.objects.before)
                 && self
                     .archives_to_merge_together(it.objects.before)
                     .contains(&loss.objects.before)
         };
-        let linked = match loss.can_be_repaired_by_merge() {
+        let linked = match loss.is_repairable_by_merge() {
             true => Vec::from_iter(all.iter().filter(is_linked)),
             false => vec![loss],
         };
         let problem = |steps: &str| {
             let (name, objects) = (&loss.name, &loss.objects);
-            self.problem_if_regrown_after_loss(name, objects, steps)
+            self.regrown_after_loss_problem(name, objects, steps)
                 .unwrap_or_else(|| {
                     self.shrunk_collection_problem(name, objects, loss.shrinkage.to_string(), steps)
                 })
@@ -415,7 +405,7 @@ impl<'a> StatusContext<'a> {
             it.objects.unexplained > 0 && it.newest.is_some_and(is_small)
         });
         match needs_backup {
-            true => self.build_finding_that_advises_backup(|backup| {
+            true => self.build_finding_advising_backup(|backup| {
                 problem(&format!("{backup}, and {accept}"))
             }),
             false => problem(&accept),
@@ -425,7 +415,7 @@ impl<'a> StatusContext<'a> {
     /// The problem for an unaccepted loss whose collection again has at least as many objects as before it;
     /// otherwise `None`. Only the number of objects is known, not whether they are the lost ones. So the remedy still
     /// offers the merge, after the commands in `accept` that end the alarm.
-    fn problem_if_regrown_after_loss(
+    fn regrown_after_loss_problem(
         &self,
         name: &str,
         loss: &LossBreakdown,
@@ -435,14 +425,14 @@ impl<'a> StatusContext<'a> {
         let now = *server.counts.get(name)?.as_ref().ok()?.as_ref()?;
         let behind = server.aliases.get(name).map_or(name, String::as_str);
         let is_back = now >= self.choice.holdings.point_size(loss.before).at_most
-            && behind == self.catalog_entry_of_archive_at(loss.before).collection
+            && behind == self.catalog_entry_at(loss.before).collection
             && loss.unexplained > 0;
         is_back.then(|| {
             let message = format!("`{name}` has its size again: {}", counted(now, "object"));
             let remedy = format!(
                 "to end this alarm, run {accept}; if the lost objects are not among these, \
                  first run {}",
-                self.suggested_merge_command_for_archive(loss.before)
+                self.merge_command_for_archive(loss.before)
             );
             Finding::problem("shrunk", message, remedy).with_collections(&[name])
         })
@@ -468,7 +458,7 @@ impl<'a> StatusContext<'a> {
                 self.choice
                     .archives_of_collections_deleted_together(last)
                     .into_iter()
-                    .map(|at| self.catalog_entry_of_archive_at(at).collection.as_str()),
+                    .map(|at| self.catalog_entry_at(at).collection.as_str()),
             );
             reported.extend(names.iter().copied());
             let mut gone = names.clone();
@@ -476,12 +466,12 @@ impl<'a> StatusContext<'a> {
                 self.server
                     .is_none_or(|server| !server.has_collection_or_alias(it))
             });
-            if gone.is_empty() || names.iter().any(|it| self.is_target_of_unfinished_job(it)) {
+            if gone.is_empty() || names.iter().any(|it| self.is_unfinished_job_target(it)) {
                 // The collections are back or are being restored, which the next backup will record.
                 continue;
             }
-            let restore = self.restore_commands_for_missing_collections(&gone);
-            let accept = accept_loss_command(storage, [self.catalog_entry_of_archive_at(last)]);
+            let restore = self.commands_to_restore_missing(&gone);
+            let accept = accept_loss_command(storage, [self.catalog_entry_at(last)]);
             let message = format!(
                 "half of the server's objects or more were lost with {}",
                 join_first_few_names(&names)
@@ -495,7 +485,7 @@ impl<'a> StatusContext<'a> {
     /// Works out how many objects were lost since the archive at index `before`, and how many of those were deleted by
     /// restores with `--replace`. `left` is the number of objects that remained at the time `until`; `None` counts as
     /// zero.
-    fn count_lost_objects_by_cause(
+    fn count_loss_by_cause(
         &self,
         before: usize,
         left: Option<u64>,
@@ -527,7 +517,7 @@ impl<'a> StatusContext<'a> {
         message: String,
         accept: &str,
     ) -> Finding {
-        let before = self.catalog_entry_of_archive_at(loss.before);
+        let before = self.catalog_entry_at(loss.before);
         let behind = self
             .server
             .and_then(|it| it.aliases.get(name).map(String::as_str));
@@ -544,10 +534,7 @@ impl<'a> StatusContext<'a> {
                 before.collection
             )
         } else {
-            loss.remedy_offering_merge_or_accept(
-                &self.suggested_merge_command_for_archive(loss.before),
-                accept,
-            )
+            loss.merge_or_accept_remedy(&self.merge_command_for_archive(loss.before), accept)
         };
         Finding::problem("shrunk", message, remedy).with_collections(&[name])
     }
@@ -578,7 +565,7 @@ struct ArchivedLoss {
 
 impl ArchivedLoss {
     /// True if a merge is the first thing to do, because the collection exists and no job explains the loss.
-    fn can_be_repaired_by_merge(&self) -> bool {
+    fn is_repairable_by_merge(&self) -> bool {
         let Shrinkage { earlier, later, .. } = &self.shrinkage;
         self.is_on_server
             && self.objects.deleted == 0
@@ -604,7 +591,7 @@ impl LossBreakdown {
     /// The remedy for a loss, which offers two choices and says what each does: the `merge` command that brings the
     /// objects back, and the `accept` command that gives them up. The merge comes first, unless it would mostly undo a
     /// `--replace`.
-    fn remedy_offering_merge_or_accept(&self, merge: &str, accept: &str) -> String {
+    fn merge_or_accept_remedy(&self, merge: &str, accept: &str) -> String {
         let afterwards = format!(
             "after it has exited with 0, or if the loss is intended, clear this problem with {accept}"
         );

@@ -4,7 +4,7 @@
 //! have all lost something, return with one command.
 
 use super::context::StatusContext;
-use super::recovery::format_command_with_decryption_hint;
+use super::recovery::format_with_decryption_hint;
 use crate::catalog::{Absence, Entry, is_half_or_more_lost};
 use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::weaviate::definitions_match;
@@ -12,15 +12,11 @@ use crate::weaviate::definitions_match;
 impl StatusContext<'_> {
     /// The `col restore --merge` command, between backticks, that adds the objects of the archive at index `place` and
     /// of its restore point to the existing collection.
-    pub fn suggested_merge_command_for_archive(&self, place: usize) -> String {
+    pub fn merge_command_for_archive(&self, place: usize) -> String {
         let last_whole = |at: usize| self.choice.holdings.last_point_before_loss(at);
         let places = self.archives_to_merge_together(last_whole(place));
         let places = Vec::from_iter(places.into_iter().map(last_whole));
-        let mut entries = Vec::from_iter(
-            places
-                .iter()
-                .map(|at| self.catalog_entry_of_archive_at(*at)),
-        );
+        let mut entries = Vec::from_iter(places.iter().map(|at| self.catalog_entry_at(*at)));
         entries.sort_by_key(|it| &it.collection);
         let restore = match entries[..] {
             [entry] if !entry.has_left_out_tenants() => {
@@ -41,25 +37,23 @@ impl StatusContext<'_> {
             .with((!has_same_schemas).then_some(Flag::ForceSchema))
             .with(self.recovery.revectorize_flag_if_needed(names))
             .with(self.request.remedy_flags.from.clone());
-        format_command_with_decryption_hint(&merge, self.choice, places)
+        format_with_decryption_hint(&merge, self.choice, places)
     }
 
     /// The commands, between backticks, that bring back the collections with these `names`, which the server lacks. A
     /// missing collection that is tied by references to a shrunk one is restored by the merge command of the shrunk
     /// one.
-    pub fn restore_commands_for_missing_collections(&self, names: &[&str]) -> String {
+    pub fn commands_to_restore_missing(&self, names: &[&str]) -> String {
         let (mut alone, mut commands) = (names.to_vec(), Vec::new());
         let present = self.server.iter().flat_map(|it| &it.collections);
-        for place in present.filter_map(|it| self.last_archive_before_object_loss(it)) {
+        for place in present.filter_map(|it| self.last_archive_before_loss(it)) {
             let merged = self.archives_to_merge_together(place);
             let is_merged = |name: &mut &str| {
-                let mut entries = merged
-                    .iter()
-                    .map(|at| self.catalog_entry_of_archive_at(*at));
+                let mut entries = merged.iter().map(|at| self.catalog_entry_at(*at));
                 entries.any(|it| it.collection == *name)
             };
             if alone.extract_if(.., is_merged).count() > 0 {
-                commands.push(self.suggested_merge_command_for_archive(place));
+                commands.push(self.merge_command_for_archive(place));
             }
         }
         if !alone.is_empty() {
@@ -71,7 +65,7 @@ impl StatusContext<'_> {
     /// The indexes of the archives that one merge must restore together: `place`, followed by an archive for each
     /// collection that is tied to its collection by references and has also lost data.
     pub(super) fn archives_to_merge_together(&self, place: usize) -> Vec<usize> {
-        let collection_at = |at: &usize| self.catalog_entry_of_archive_at(*at).collection.as_str();
+        let collection_at = |at: &usize| self.catalog_entry_at(*at).collection.as_str();
         let (mut places, mut next) = (vec![place], 0);
         while let Some(own) = places.get(next).map(collection_at) {
             for other in self.choice.collections.keys() {
@@ -103,7 +97,7 @@ impl StatusContext<'_> {
 
     /// The index of the last archive from before the collection `name` lost half of its objects or more. The loss may
     /// show on the server, or in a later archive if nobody has accepted it. `None` if there is no such loss.
-    fn last_archive_before_object_loss(&self, name: &str) -> Option<usize> {
+    fn last_archive_before_loss(&self, name: &str) -> Option<usize> {
         let chosen = self.choice.collections.get(name)?;
         let is_halved = self.server?.halvings.contains_key(name);
         let before = self.choice.last_archive_before_loss(chosen);
@@ -115,7 +109,7 @@ impl StatusContext<'_> {
     /// the archive at index `beside`.
     fn archive_holding_lost_objects(&self, name: &str, beside: usize) -> Option<usize> {
         let (chosen, holdings) = (self.choice.collections.get(name)?, self.choice.holdings);
-        if let Some(before) = self.last_archive_before_object_loss(name) {
+        if let Some(before) = self.last_archive_before_loss(name) {
             return Some(before);
         }
         if !self.server?.has_collection_or_alias(name) {
@@ -136,8 +130,7 @@ impl StatusContext<'_> {
             holdings.point_size(newest).exact().is_none()
                 && is_half_or_more_lost(read(same_run), read(newest))
         });
-        (may_be_halved || !self.archived_tenants_missing_on_server(same_run).is_empty())
-            .then_some(same_run)
+        (may_be_halved || !self.vanished_archived_tenants(same_run).is_empty()).then_some(same_run)
     }
 
     /// True if the collection on the server has the same schema as the archive `entry`, or if the server could not be

@@ -83,7 +83,7 @@ pub(crate) struct StatusRequest {
 
 impl StatusRequest {
     /// True if a backup that started at `start` is at most `max_age` old, and is not dated in the future.
-    fn is_backup_within_max_age(&self, start: Timestamp) -> bool {
+    fn is_within_max_age(&self, start: Timestamp) -> bool {
         is_within_max_age(start, self.max_age, Timestamp::now())
     }
 }
@@ -240,21 +240,14 @@ impl BackupCheck<'_> {
             address: client.address(),
             server,
             unfinished_targets: self.unfinished_targets,
-            history: &JobHistory::read_finished_restores_and_copies(
-                &session.state,
-                client.address(),
-            ),
+            history: &JobHistory::read_from_finished_jobs(&session.state, client.address()),
             recovery: &recovery,
         };
         if let Some(server) = server {
             all.extend(server.unloaded_collection_problems(client, Some(&context)));
         }
         all.extend(context.destination_findings());
-        all.extend(
-            context
-                .vanished_roles_and_users_findings(session, client)
-                .await,
-        );
+        all.extend(context.vanished_access_findings(session, client).await);
         let unmatched = context.unmatched_patterns_problem(all);
         all.extend(unmatched);
         Ok(())
@@ -277,7 +270,7 @@ impl BackupCheck<'_> {
             .run_restore_checks(session, stock, server, target()?)
             .await;
         let mut problems = Vec::new();
-        let others = other_servers_with_restorable_archives(recovery.choice, &request.selector);
+        let others = other_restorable_servers(recovery.choice, &request.selector);
         if !others.is_empty()
             && self.unfinished_targets.is_empty()
             && server.has_no_objects_or_tenants(self.client).await
@@ -303,10 +296,7 @@ impl BackupCheck<'_> {
 
 /// Finds the other servers whose archives a new server could be restored from: those with a restorable archive of a
 /// selected collection, the one with the most objects first. Empty if the checked server, `own`, has an archive itself.
-fn other_servers_with_restorable_archives<'a>(
-    own: &Choice<'a>,
-    selector: &Selector,
-) -> Vec<Choice<'a>> {
+fn other_restorable_servers<'a>(own: &Choice<'a>, selector: &Selector) -> Vec<Choice<'a>> {
     if own.newest_chosen_archive().is_some() {
         return Vec::new();
     }

@@ -120,7 +120,7 @@ impl<'a> RestoreAllForecast<'a> {
     ) -> Result<()> {
         let choice = self.choice;
         let holdings = self.choice.holdings;
-        if let Some(run) = last_run_with_saved_roles(choice) {
+        if let Some(run) = last_run_with_roles(choice) {
             self.access_flags = flags_to_restore_access(run, &*stock.storage);
         }
         let places = Vec::from_iter(choice.collections.values().filter_map(|it| it.archive));
@@ -181,7 +181,7 @@ impl<'a> RestoreAllForecast<'a> {
 
     /// The `col restore --all --dry-run` command, between backticks, which shows what a restore of all collections
     /// would do.
-    pub fn restore_all_dry_run_command(&self) -> String {
+    pub fn dry_run_command(&self) -> String {
         self.format_restore_command(
             vec![Flag::All, Flag::DryRun],
             &self.collections_to_restore(),
@@ -226,7 +226,7 @@ impl<'a> RestoreAllForecast<'a> {
             .with(self.revectorize_flag_if_needed(restored.iter().map(|it| it.collection)))
             .with(from.clone())
             .with(label);
-        format_command_with_decryption_hint(
+        format_with_decryption_hint(
             &restore,
             self.choice,
             restored.iter().filter_map(|it| it.archive),
@@ -236,7 +236,7 @@ impl<'a> RestoreAllForecast<'a> {
 
 /// Formats the command `restore` between backticks. A reminder to pass the key follows if one of the archives at the
 /// indexes `places` is encrypted, and no key was passed.
-pub(super) fn format_command_with_decryption_hint(
+pub(super) fn format_with_decryption_hint(
     restore: &PrintedCommand,
     choice: &Choice<'_>,
     places: impl IntoIterator<Item = usize>,
@@ -277,7 +277,7 @@ pub(super) fn empty_server_problem(other: &RestoreAllForecast<'_>) -> Finding {
 }
 
 /// The backup run whose saved roles and users a restore of the chosen archives would bring back.
-pub(super) fn last_run_with_saved_roles<'a>(choice: &Choice<'a>) -> Option<&'a RunRecord> {
+pub(super) fn last_run_with_roles<'a>(choice: &Choice<'a>) -> Option<&'a RunRecord> {
     let (holdings, newest) = (choice.holdings, choice.newest_chosen_archive()?);
     let cluster = &holdings.entry_of_archive(newest).cluster;
     let found = holdings.runs.iter().enumerate().rfind(|(rank, run)| {

@@ -33,10 +33,10 @@ impl StatusContext<'_> {
                 Some(Obstacle::Refused(at)) => {
                     let error = self.overview.and_then(|it| {
                         it.stock
-                            .error_from_opening_archive(self.catalog_entry_of_archive_at(at))
+                            .error_from_opening_archive(self.catalog_entry_at(at))
                     });
                     let why = error.map_or_else(
-                        || format!("`{}`", self.catalog_entry_of_archive_at(at).file),
+                        || format!("`{}`", self.catalog_entry_at(at).file),
                         Error::to_string,
                     );
                     let default_hint = "check the access to it; if a later release has \
@@ -48,7 +48,7 @@ impl StatusContext<'_> {
                     )
                 }
                 Some(Obstacle::NoArchive)
-                    if !expected.contains(name) && !self.is_target_of_unfinished_job(name) =>
+                    if !expected.contains(name) && !self.is_unfinished_job_target(name) =>
                 {
                     let retire = PrintedCommand::of(Verb::Prune, name)
                         .with([Flag::Retire])
@@ -111,7 +111,7 @@ impl StatusContext<'_> {
 
     /// The problems about backups that still save an old collection, although its alias now points to another
     /// collection that is not backed up. Applications that use the alias write to the unsaved one.
-    pub fn problems_for_unsaved_alias_targets(&self, expected: &BTreeSet<String>) -> Vec<Finding> {
+    pub fn unsaved_alias_target_problems(&self, expected: &BTreeSet<String>) -> Vec<Finding> {
         let Some(server) = self.server else {
             return Vec::new();
         };
@@ -120,7 +120,7 @@ impl StatusContext<'_> {
             expected.contains(name)
                 || newest.is_some_and(|at| {
                     self.request
-                        .is_backup_within_max_age(self.catalog_entry_of_archive_at(at).timestamp)
+                        .is_within_max_age(self.catalog_entry_at(at).timestamp)
                 })
         };
         if server
@@ -160,7 +160,7 @@ impl StatusContext<'_> {
 
     /// A note that lists the aliases of backed-up collections that were created or switched since the last backup, and
     /// which a restore would therefore not set as they are now. `None` if there are none.
-    pub fn aliases_changed_since_backup_note(&self) -> Option<Finding> {
+    pub fn changed_aliases_note(&self) -> Option<Finding> {
         let archives = &self.choice.holdings.archives;
         let is_changed = |(alias, target): &(&String, &String)| {
             let archive = self

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures_util::{StreamExt as _, stream};
 
 use super::StatusRequest;
-use super::counts::{LiveCount, TenantStates, count_and_compare_with_archive};
+use super::counts::{LiveCount, TenantStates, compare_count_with_archive};
 use super::finding::{Finding, join_first_few_names};
 use crate::catalog::Halving;
 use crate::commands::inventory::DestinationContents;
@@ -206,7 +206,7 @@ impl ServerState {
     ) -> Result<(LiveCount, Option<TenantStates>)> {
         let name = CollectionName::parse(self.aliases.get(name).map_or(name, String::as_str))?;
         let tenants = self.read_tenant_states(client, &name).await?;
-        let count = count_and_compare_with_archive(client, &name, tenants.as_ref(), last).await?;
+        let count = compare_count_with_archive(client, &name, tenants.as_ref(), last).await?;
         Ok((count, tenants))
     }
 

@@ -48,7 +48,7 @@ impl StatusContext<'_> {
             findings.push(Finding {
                 remedy: Some(format!(
                     "to save them, run {}",
-                    self.backup_command_for_due_tenants()
+                    self.due_tenants_backup_command()
                 )),
                 is_always_shown: true,
                 ..Finding::neutral_note("destination", message)
@@ -73,7 +73,7 @@ impl StatusContext<'_> {
                 }
             };
             let message = format!("a restore of `{name}` will exit with 3: {fate}");
-            let backup = self.backup_command_for_due_tenants();
+            let backup = self.due_tenants_backup_command();
             findings.push(match cause {
                 GapCause::NoCopy if !self.should_have_saved_any_tenant(name, tenants) => Finding {
                     remedy: Some(format!("to save the inactive ones, run {backup}")),
@@ -128,7 +128,7 @@ impl StatusContext<'_> {
                 .map(|it| it.collection),
         );
         let is_missed_here = |it: &&AwaitedTenants| {
-            let entry = self.catalog_entry_of_archive_at(it.place);
+            let entry = self.catalog_entry_at(it.place);
             let name = entry.collection.as_str();
             // Another machine may have reached the same server by another address.
             let lacks_all = |all: &BTreeMap<String, TenantStatus>| {
@@ -138,7 +138,7 @@ impl StatusContext<'_> {
                         .any(|name| it.tenants.contains(&TenantHash::from_name(name)))
             };
             server.has_collection_or_alias(name)
-                && !self.is_target_of_unfinished_job(name)
+                && !self.is_unfinished_job_target(name)
                 && (counting.contains(name) || !self.request.is_narrowed)
                 && (it.address == self.address || server.tenants.get(name).is_some_and(lacks_all))
         };
@@ -149,11 +149,11 @@ impl StatusContext<'_> {
         let entries = BTreeMap::from_iter(
             awaited
                 .iter()
-                .map(|it| (it.place, self.catalog_entry_of_archive_at(it.place))),
+                .map(|it| (it.place, self.catalog_entry_at(it.place))),
         );
         let names = BTreeSet::from_iter(entries.values().map(|it| it.collection.as_str()));
         let names = Vec::from_iter(names);
-        let restores = stock.plan_restores_of_awaited_tenants(&awaited);
+        let restores = stock.plan_awaited_tenant_restores(&awaited);
         let tenants = BTreeSet::from_iter(restores.iter().flat_map(|it| &it.tenants));
         let mut flags = TenantRestore::flags_for_merging_restore();
         flags.extend(
@@ -167,8 +167,7 @@ impl StatusContext<'_> {
             names.join("`, `")
         );
         if restore.is_empty() {
-            restore =
-                self.recovery.restore_all_dry_run_command() + " prints the command that adds them";
+            restore = self.recovery.dry_run_command() + " prints the command that adds them";
         } else {
             message += &format!(
                 ": {}",

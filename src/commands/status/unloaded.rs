@@ -65,7 +65,7 @@ impl StatusContext<'_> {
             .get(name)
             .filter(|_| unloaded.is_whole)?;
         let place = chosen.archive.filter(|_| chosen.is_included_in_restore())?;
-        let entry = self.catalog_entry_of_archive_at(place);
+        let entry = self.catalog_entry_at(place);
         let stock = &self.overview?.stock;
         let point = self.recovery.points.get(name);
         let has_all_holders = point.is_some_and(|it| it.sources.gaps.is_empty());

@@ -15,8 +15,8 @@ use crate::printed::{Flag, PrintedCommand, Verb};
 impl StatusContext<'_> {
     /// The tenants that the restore point of the archive at index `place` holds, and that are missing from its
     /// collection on the server. Empty if the archive cannot be read; the forecast of the restore reports that archive.
-    pub fn archived_tenants_missing_on_server(&self, place: usize) -> BTreeSet<TenantHash> {
-        let name = &self.catalog_entry_of_archive_at(place).collection;
+    pub fn vanished_archived_tenants(&self, place: usize) -> BTreeSet<TenantHash> {
+        let name = &self.catalog_entry_at(place).collection;
         let lacking = || {
             let (present, stock) = (self.server?.tenants.get(name)?, &self.overview?.stock);
             let mut listed = BTreeSet::from_iter(stock.read_archive_tenants(place).ok()?.listed());
@@ -43,7 +43,7 @@ impl StatusContext<'_> {
             .filter(|at| archives[**at].is_usable_for_restore());
         let mut all = Vec::new();
         for &place in usable.take(2) {
-            let mut tenants = self.archived_tenants_missing_on_server(place);
+            let mut tenants = self.vanished_archived_tenants(place);
             tenants.retain(|it| known.insert(*it));
             all.extend((!tenants.is_empty()).then(|| AwaitedTenants {
                 place,
@@ -56,13 +56,13 @@ impl StatusContext<'_> {
 
     /// The `col restore` command for one of the `vanished` tenants, with the placeholder `--tenant NAME` for the
     /// operator to fill in. It is suggested if encrypted archives hide the names of the tenants.
-    fn tenant_restore_command_with_placeholder(
+    fn restore_command_with_placeholder(
         &self,
         vanished: &[AwaitedTenants],
         flags: Vec<Flag>,
     ) -> PrintedCommand {
         let entries = vanished.iter().rev();
-        let entries = entries.map(|it| self.catalog_entry_of_archive_at(it.place));
+        let entries = entries.map(|it| self.catalog_entry_at(it.place));
         let newest =
             BTreeMap::from_iter(entries.map(|it| (it.collection.clone(), it.file.clone())));
         PrintedCommand::new(Verb::Restore)
@@ -85,7 +85,7 @@ impl StatusContext<'_> {
         );
         let mut checked = self.collections_to_check_for_restore();
         checked.retain(|it| {
-            !self.is_target_of_unfinished_job(it.collection)
+            !self.is_unfinished_job_target(it.collection)
                 && !reported.contains(&it.collection.to_owned())
         });
         let mut vanished = Vec::from_iter(
@@ -95,16 +95,14 @@ impl StatusContext<'_> {
         );
         let all = BTreeSet::from_iter(vanished.iter().flat_map(|it| it.tenants.iter().copied()));
         let last_printed = *all.iter().take(MAX_PRINTED_TENANTS).next_back()?;
-        let entries = vanished
-            .iter()
-            .map(|it| self.catalog_entry_of_archive_at(it.place));
+        let entries = vanished.iter().map(|it| self.catalog_entry_at(it.place));
         let collections = Vec::from_iter(BTreeSet::from_iter(
             entries.map(|it| it.collection.as_str()),
         ));
         vanished
             .iter_mut()
             .for_each(|it| it.tenants.retain(|it| *it <= last_printed));
-        let restores = stock.plan_restores_of_awaited_tenants(&vanished);
+        let restores = stock.plan_awaited_tenant_restores(&vanished);
         let names = restores
             .iter()
             .flat_map(|it| it.tenants.iter().map(String::as_str));
@@ -120,7 +118,7 @@ impl StatusContext<'_> {
                 .revectorize_flag_if_needed(collections.iter().copied()),
         );
         let remedy = if names.is_empty() {
-            let restore = self.tenant_restore_command_with_placeholder(&vanished, flags);
+            let restore = self.restore_command_with_placeholder(&vanished, flags);
             format!(
                 "only if that was not intended, bring one back with `{restore}` and the key of the \
                  archives (--decrypt-with or --passphrase-file)"

@@ -221,7 +221,7 @@ pub async fn merge_questions(
     let (server, options) = restore_options(requests)?;
     let operation = RestoreOperation::open_archives(session, &server, options)?;
     let (group, earlier) = (
-        operation.look_up_and_plan_targets().await?,
+        operation.plan_targets().await?,
         earlier_of(session, &operation)?,
     );
     let questions = restoring::overwrite_confirmation_questions(session, &group, earlier.as_ref());
@@ -236,7 +236,7 @@ pub async fn vectorize_questions(
     let (server, options) = restore_options(requests)?;
     let operation = RestoreOperation::open_archives(session, &server, options)?;
     let (group, earlier) = (
-        operation.look_up_and_plan_targets().await?,
+        operation.plan_targets().await?,
         earlier_of(session, &operation)?,
     );
     let questions = restoring::vector_cost_questions(session, &group, earlier.as_ref());

@@ -97,7 +97,7 @@ impl CommitterThread {
                     Message::Close { stopped, done } => closing = Some((stopped, done)),
                 }
             }
-            self.add_contiguous_batches_to_group(&mut group);
+            self.add_contiguous_batches(&mut group);
             self.commit_group_and_reply(group);
             if let Some((stopped, done)) = closing {
                 self.write_final_state(stopped);
@@ -141,7 +141,7 @@ impl CommitterThread {
 
     /// Moves the waiting batches that continue a single-file archive without a gap into the `group` that is committed
     /// next. If a lane has failed, the batches that still wait are refused.
-    fn add_contiguous_batches_to_group(&mut self, group: &mut Vec<Request>) {
+    fn add_contiguous_batches(&mut self, group: &mut Vec<Request>) {
         let Some(mut next) = self.place else {
             return;
         };

@@ -41,7 +41,7 @@ impl FencedStorage {
 
     /// Deletes a part that this process has written after another one took the job over. The part stays if the finished
     /// archive lists it, if the archive is still being written, or if the destination is append-only.
-    fn remove_part_written_after_takeover(&self, key: &str) -> Result<()> {
+    fn remove_part_after_takeover(&self, key: &str) -> Result<()> {
         let (Some((archive, _)), Some((_, name))) = (key.split_once('/'), key.rsplit_once('/'))
         else {
             return Ok(());
@@ -84,10 +84,8 @@ impl Storage for FencedStorage {
     fn write(&self, key: &str, bytes: &[u8]) -> Result<Box<dyn Written>> {
         self.check_still_owner(false)?;
         let written = self.inner.write(key, bytes);
-        self.check_still_owner(true).or_else(|fenced| {
-            self.remove_part_written_after_takeover(key)
-                .and(Err(fenced))
-        })?;
+        self.check_still_owner(true)
+            .or_else(|fenced| self.remove_part_after_takeover(key).and(Err(fenced)))?;
         written
     }
 

@@ -234,7 +234,7 @@ impl Log {
 
     /// Returns the other process that holds the log, unless that process is presumed dead. It is presumed dead after
     /// [`SILENCE`] without a record by this process's own clock, or if its last record is older than [`CLOCK_ERROR`].
-    pub fn other_holder_if_presumed_alive(&self) -> Option<Holder> {
+    pub fn other_live_holder(&self) -> Option<Holder> {
         let known = self.lock_cached_record();
         let is_silent = known.since.elapsed() > SILENCE || known.head.age() > CLOCK_ERROR;
         let rival = known.head.other_process_holding_log(&self.common.writer);

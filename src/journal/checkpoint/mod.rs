@@ -105,7 +105,7 @@ impl Checkpoint {
 
     /// Keeps the scratch state directory for a week, instead of deleting it at the end, if it contains one of the
     /// `files`.
-    pub fn keep_scratch_dir_for_files(&self, mut files: impl Iterator<Item = PathBuf>) {
+    pub fn keep_scratch_if_containing(&self, mut files: impl Iterator<Item = PathBuf>) {
         if files.any(|file| file.starts_with(self.scratch_dir_path())) {
             self.scratch.mark_as_kept();
         }
@@ -209,7 +209,7 @@ impl Checkpoint {
     }
 
     /// Updates the map from local folders to their logs. Call it after the folders of `log` may have changed.
-    fn update_folder_to_log_map(&self, log: &Arc<Log>) {
+    fn update_folder_map(&self, log: &Arc<Log>) {
         let names = log.recorded_folder_paths();
         let mut homes = self.homes.lock();
         homes.retain(|_, other| other.name != log.name);
@@ -226,7 +226,7 @@ impl Checkpoint {
         let log = self.get_or_create_log(name);
         if !log.is_held_by_us() {
             log.fetch_and_unpack_files()?;
-            self.update_folder_to_log_map(&log);
+            self.update_folder_map(&log);
             let ids = log
                 .recorded_folder_paths()
                 .into_iter()
@@ -283,7 +283,7 @@ impl Checkpoint {
     /// other process seems to work on it. Otherwise returns an inner `Err` with the other process, if that is known.
     pub fn take_log_if_free(&self, name: &str) -> Result<Result<LogOwnership, Option<Holder>>> {
         let log = self.get_or_create_log(name);
-        match log.other_holder_if_presumed_alive() {
+        match log.other_live_holder() {
             None if log.try_take_over()? => self.start_heartbeat_for_log(log).map(Ok),
             holder => Ok(Err(holder)),
         }
@@ -291,7 +291,7 @@ impl Checkpoint {
 
     /// Maps the local folders to a `log` that this process has just taken, and starts the heartbeat of that log.
     fn start_heartbeat_for_log(&self, log: Arc<Log>) -> Result<LogOwnership> {
-        self.update_folder_to_log_map(&log);
+        self.update_folder_map(&log);
         LogOwnership::start_heartbeat(log, self.on_fenced.lock().clone())
     }
 
@@ -373,14 +373,14 @@ impl Checkpoint {
         finished.pop();
         let finished: Vec<String> = finished.into_iter().map(|(_, name)| name).collect();
         let added = log.add_folder(&format!("jobs/{id}"), Some(History::default()), &finished);
-        self.update_folder_to_log_map(&log);
+        self.update_folder_map(&log);
         added
     }
 
     pub(super) fn add_run(&self, key: &str, id: &JobId) -> Result<()> {
         let log = self.get_or_create_log(&self.log_name(key));
         let added = log.add_folder(&format!("runs/{id}"), None, &[]);
-        self.update_folder_to_log_map(&log);
+        self.update_folder_map(&log);
         added
     }
 

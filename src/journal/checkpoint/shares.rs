@@ -55,7 +55,7 @@ impl Checkpoint {
     ) -> Result<()> {
         let log = self.get_or_create_log(name);
         log.replace_folders_and_upload(folders.clone(), prepare)?;
-        self.update_folder_to_log_map(&log);
+        self.update_folder_map(&log);
         log.unpack_files_and_journals()
     }
 

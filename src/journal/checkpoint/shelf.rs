@@ -106,7 +106,7 @@ impl CheckpointStore {
             Ok(plain) => {
                 self.found_keys
                     .lock()
-                    .insert(job_prefix_of_log_name(log), folders.key);
+                    .insert(log_name_job_prefix(log), folders.key);
                 decode(&plain)
             }
         }
@@ -123,7 +123,7 @@ impl CheckpointStore {
         let Some(key) = own.or_else(|| {
             self.found_keys
                 .lock()
-                .get(&job_prefix_of_log_name(log))
+                .get(&log_name_job_prefix(log))
                 .cloned()
         }) else {
             return Ok(None);
@@ -346,6 +346,6 @@ fn record_storage_key(log: &str, number: u64) -> String {
 }
 
 /// Returns the prefix that the names of the logs of a job and of its shares have in common.
-fn job_prefix_of_log_name(log: &str) -> String {
+fn log_name_job_prefix(log: &str) -> String {
     log.split_inclusive('/').take(2).collect()
 }

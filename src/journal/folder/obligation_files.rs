@@ -88,7 +88,7 @@ impl ObligationFiles {
         }
         let home = match &new {
             Obligation::CreatedCollection { .. } => {
-                replaced.unwrap_or_else(|| self.file_number_for_next_obligation())
+                replaced.unwrap_or_else(|| self.next_obligation_file_number())
             }
             _ => 0,
         };
@@ -100,7 +100,7 @@ impl ObligationFiles {
 
     /// Returns the number of the file that gets the obligation for the next created collection: the last file, or a new
     /// one if that is full.
-    fn file_number_for_next_obligation(&self) -> usize {
+    fn next_obligation_file_number(&self) -> usize {
         let held = self.homes.iter().filter(|home| **home == self.last);
         self.last + usize::from(held.count() >= OBLIGATIONS_PER_FILE)
     }

@@ -160,7 +160,7 @@ impl AttemptEnd {
 
 impl ShownPlan {
     /// Adds a shortened copy of a plan to the list, unless the list has [`MAX_PLANS`] already.
-    pub fn append_to_list_unless_full(
+    pub fn append_unless_full(
         plans: &mut Vec<ShownPlan>,
         title: &str,
         fields: &[(String, String)],
@@ -571,7 +571,7 @@ mod tests {
         for number in 0..100 {
             history.add_warning(&format!("{number}{}", "é".repeat(10_000)));
             history.add_warning("again");
-            ShownPlan::append_to_list_unless_full(&mut history.plans, "title", &[]);
+            ShownPlan::append_unless_full(&mut history.plans, "title", &[]);
         }
         assert_eq!(
             (history.warnings.len(), history.plans.len()),

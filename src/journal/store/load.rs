@@ -117,7 +117,7 @@ impl Loader {
 
     /// Checks that the journal is complete and returns it.
     pub(in crate::journal) fn into_checked_journal(mut self) -> Result<Loaded> {
-        let head = self.take_and_check_head_record()?;
+        let head = self.take_checked_head()?;
         let ids = self.lanes.collect_kept_ids(&mut self.found)?;
         if !self.found.is_empty() {
             return Err(damaged_journal_error("some ids belong to no entry"));
@@ -132,7 +132,7 @@ impl Loader {
 
     /// Takes the journal's head record out of the loader. Fails if that record belongs to another job, or does not
     /// match the steps that were read.
-    fn take_and_check_head_record(&mut self) -> Result<Head> {
+    fn take_checked_head(&mut self) -> Result<Head> {
         let Some(head) = self.head.take() else {
             return self.head_of_empty_journal();
         };

@@ -161,7 +161,7 @@ impl Medium for SledMedium {
     }
 
     fn flush(&mut self) -> Result<()> {
-        flush_with_retries_on_hang(FLUSH_PATIENCE, || {
+        flush_retrying_on_hang(FLUSH_PATIENCE, || {
             self.call_sled_catching_panics(|db| db.flush()).map(drop)
         })
     }
@@ -176,7 +176,7 @@ impl Medium for SledMedium {
 /// Calls `flush` on a thread, and returns its first result. While no call has returned, it starts another at growing
 /// intervals. That is needed because sled does not always wake a flush when a background write fails; a later flush
 /// sees the error and wakes it.
-fn flush_with_retries_on_hang(
+fn flush_retrying_on_hang(
     mut patience: Duration,
     flush: impl Fn() -> Result<()> + Sync,
 ) -> Result<()> {
@@ -238,7 +238,7 @@ fn convert_sled_error(error: sled::Error, dir: &Path) -> Error {
 }
 
 fn system_failure_error(cause: std::io::Error, dir: &Path) -> Error {
-    let outcome: std::io::Result<Error> = Err(parse_os_error_from_text(&cause).unwrap_or(cause));
+    let outcome: std::io::Result<Error> = Err(parse_os_error(&cause).unwrap_or(cause));
     outcome
         .doing(|| format!("cannot use the journal in `{}`", dir.display()))
         .unwrap_or_else(|error| error)
@@ -246,7 +246,7 @@ fn system_failure_error(cause: std::io::Error, dir: &Path) -> Error {
 
 /// Recovers the operating system's error from sled's copy of it, which has only a debug text that is not meant for
 /// people.
-fn parse_os_error_from_text(copy: &std::io::Error) -> Option<std::io::Error> {
+fn parse_os_error(copy: &std::io::Error) -> Option<std::io::Error> {
     let text = copy.to_string();
     let (code, _) = text.split_once("Os { code: ")?.1.split_once(',')?;
     Some(std::io::Error::from_raw_os_error(code.parse().ok()?))
@@ -312,7 +312,7 @@ mod tests {
             }
             Err(Error::new(Kind::Exhausted, "the disk is full"))
         };
-        let error = flush_with_retries_on_hang(Duration::from_millis(1), flush).unwrap_err();
+        let error = flush_retrying_on_hang(Duration::from_millis(1), flush).unwrap_err();
         assert_eq!(error.kind(), Kind::Exhausted);
     }
 

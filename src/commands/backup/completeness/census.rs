@@ -41,7 +41,7 @@ impl ComparedIds {
 
     /// Counts an id that only the archive or only the collection has as removed, added or lost. The id of an object
     /// that could not be read does not count as added or lost.
-    fn tally_id_if_one_sided<A>(&mut self, key: &Key, pair: &Pair<A, Times>, since: &SinceBackup) {
+    fn tally_one_sided_id<A>(&mut self, key: &Key, pair: &Pair<A, Times>, since: &SinceBackup) {
         match pair {
             Pair::First(_) => {
                 let why = since.reason_difference_is_harmless(Change::Missing, key, [None; 2]);
@@ -68,7 +68,7 @@ impl Backup<'_> {
         progress: &StageProgress,
     ) -> Result<ComparedIds> {
         let (since, mut found, mut archive) = (
-            self.evidence_of_changes_since_start()?,
+            self.change_evidence_since_start()?,
             ComparedIds::default(),
             None,
         );
@@ -79,9 +79,7 @@ impl Backup<'_> {
             })?;
         found.is_resumed = walk.is_resumed();
         let name = &self.request.collection;
-        found
-            .listed
-            .set_replica_evidence_in_client(&self.client, name);
+        found.listed.copy_evidence_to_client(&self.client, name);
         if self.lineage.needs_archive_version_2() {
             self.compare_remaining_ids(
                 self.archive_index_entries(job)?,
@@ -135,19 +133,19 @@ impl Backup<'_> {
         loop {
             let next = keys.next().await?;
             if let Some((key, pair)) = &next {
-                step.tally_id_if_one_sided(key, pair, since);
+                step.tally_one_sided_id(key, pair, since);
                 walk.count_key_as_work(key);
                 if !(pair.is_in_second_stream() && walk.is_step_due()) {
                     continue;
                 }
             }
             let counts = keys.streams_mut().1.take_counts_by_tenant();
-            step.listed = ListedObjects::from_counts_and_replica_evidence(
+            step.listed = ListedObjects::from_counts_and_evidence(
                 counts,
                 &self.client,
                 &self.request.collection,
             );
-            step.counted = listing.take_server_counts_per_tenant();
+            step.counted = listing.take_server_counts();
             let lacking = since
                 .lacking
                 .findings_for_tenants(step.listed.counts.keys());
@@ -167,7 +165,7 @@ fn archive_lanes_after_cursor(archive: &Archive, cursor: Option<&Key>) -> Vec<Bo
         let frames = &archive.trailer()?.integrity.frames;
         Some(frames.get(frame as usize)?.last.as_ref()?.0 <= *cursor?)
     };
-    let mut lanes = reconcile::archive_lanes_in_key_order(archive);
+    let mut lanes = reconcile::key_ordered_archive_lanes(archive);
     lanes.retain(|it| !matches!(it, Bounds::Frames { from, .. } if is_passed(*from) == Some(true)));
     lanes
 }

@@ -173,7 +173,7 @@ impl Backup<'_> {
         };
         let mut sample = Sample::default();
         let mut offer = |old: &Indexed| {
-            if !by_content && self.is_tenant_active_without_job(&old.key) {
+            if !by_content && self.is_tenant_independently_active(&old.key) {
                 sample.maybe_add_at_random(old);
             }
         };
@@ -212,7 +212,7 @@ impl Backup<'_> {
                 continue;
             }
             let mut step = std::mem::take(&mut lists.step);
-            step.listed = pairs.streams_mut().1.take_object_counts_per_tenant();
+            step.listed = pairs.streams_mut().1.take_tenant_object_counts();
             walk.record_keys_done_through(last.as_ref().map(|it| &it.0), &step)?;
             sums.changes += step.changes;
             sums.listed.merge_later_listing(step.listed);
@@ -257,7 +257,7 @@ impl Backup<'_> {
 
     /// True if the tenant of `key` is active without the help of this job. A tenant that the job has activated may be
     /// inactive again by now.
-    fn is_tenant_active_without_job(&self, key: &Key) -> bool {
+    fn is_tenant_independently_active(&self, key: &Key) -> bool {
         self.seen.presence.is_active(&key.tenant)
     }
 
@@ -268,7 +268,7 @@ impl Backup<'_> {
         mut keys: Vec<Key>,
         shape: &Arc<Shape>,
     ) -> Result<HashMap<Key, Indexed>> {
-        keys.retain(|key| self.is_tenant_active_without_job(key));
+        keys.retain(|key| self.is_tenant_independently_active(key));
         let mut now: HashMap<Key, Indexed> = HashMap::new();
         let source = self.selected_objects_source(Vec::new(), self.seen.fields);
         let most = self.seen.live.rate.max_objects_per_request().min(100);

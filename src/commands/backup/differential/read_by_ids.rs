@@ -39,7 +39,7 @@ impl Backup<'_> {
 impl WantedObjects {
     /// Returns up to `most` keys of the list that follow `cursor` within the lane, and true if the lane has no further
     /// keys.
-    fn keys_after_cursor_in_lane(
+    fn keys_after_cursor(
         &self,
         lane: &Lane,
         cursor: &Cursor,
@@ -74,7 +74,7 @@ impl Source for WantedObjects {
 
     async fn fetch(&self, lane: &Lane, cursor: &Cursor, budget: Budget) -> Result<Page> {
         let (keys, is_last) =
-            self.keys_after_cursor_in_lane(lane, cursor, budget.objects.max(1) as usize)?;
+            self.keys_after_cursor(lane, cursor, budget.objects.max(1) as usize)?;
         let page = self.source.these(&keys).await?;
         let end = keys.last().cloned().map_or(cursor.clone(), Cursor::After);
         Ok(Page {
@@ -103,7 +103,7 @@ impl Source for WantedObjects {
         cursor: &Cursor,
         reason: &str,
     ) -> Result<Option<Page>> {
-        let (keys, is_last) = self.keys_after_cursor_in_lane(lane, cursor, 1)?;
+        let (keys, is_last) = self.keys_after_cursor(lane, cursor, 1)?;
         let Some(key) = keys.into_iter().next() else {
             return Ok(None);
         };

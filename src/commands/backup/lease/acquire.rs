@@ -60,7 +60,7 @@ impl LeaseRequest<'_> {
         let hidden = self.list_hidden_files()?;
         let leases = self.read_leases(&hidden)?;
         for (key, note) in &leases {
-            self.wait_out_lease_or_fail(key, note.clone(), None).await?;
+            self.wait_out_lease(key, note.clone(), None).await?;
         }
         self.warn_of_ownerless_archives(archives, &hidden, &leases)
     }
@@ -71,12 +71,12 @@ impl LeaseRequest<'_> {
         let mut has_neighbour = false;
         for (key, note) in self.read_leases(&self.list_hidden_files()?)? {
             has_neighbour |= note.is_for_other_cluster(self.label);
-            self.wait_out_lease_or_fail(&key, note, own).await?;
+            self.wait_out_lease(&key, note, own).await?;
         }
         Ok(has_neighbour)
     }
 
-    async fn wait_out_lease_or_fail(
+    async fn wait_out_lease(
         &self,
         key: &str,
         mut note: LeaseContent,

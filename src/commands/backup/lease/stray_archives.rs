@@ -32,7 +32,7 @@ impl LeaseRequest<'_> {
             .iter()
             .filter_map(|it| it.0.strip_prefix(dot)?.strip_suffix(ending));
         Ok(names
-            .filter(|it| is_archive_name_of_collection(it, collection))
+            .filter(|it| is_collection_archive_name(it, collection))
             .map(str::to_owned)
             .collect())
     }
@@ -97,7 +97,7 @@ impl LeaseRequest<'_> {
 }
 
 /// True if the name is one that a backup of the collection gives to its archive.
-fn is_archive_name_of_collection(name: &str, collection: &str) -> bool {
+fn is_collection_archive_name(name: &str, collection: &str) -> bool {
     name_suffix_after_timestamp(name, collection)
         .is_some_and(|ending| ending.is_empty() || ending.starts_with(".json"))
 }
@@ -138,8 +138,8 @@ mod tests {
             "A_full_20260201_103000_2",
             "A_full_20260201_103000_12.json.gz",
         ] {
-            assert!(is_archive_name_of_collection(name, "A"), "{name}");
-            assert!(!is_archive_name_of_collection(name, "A_full"), "{name}");
+            assert!(is_collection_archive_name(name, "A"), "{name}");
+            assert!(!is_collection_archive_name(name, "A_full"), "{name}");
         }
         for other in [
             "A_full_full_20260201_103000.json",
@@ -148,7 +148,7 @@ mod tests {
             "AB_full_20260201_103000.json",
             "A_full_20260201-103000.json",
         ] {
-            assert!(!is_archive_name_of_collection(other, "A"), "{other}");
+            assert!(!is_collection_archive_name(other, "A"), "{other}");
         }
     }
 }

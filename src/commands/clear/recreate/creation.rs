@@ -36,7 +36,7 @@ impl Recreation {
                 return Ok(true);
             }
             match self.client.collection(&self.name).await? {
-                Collection::Found(found) if is_made_by_auto_schema(&found)? => {}
+                Collection::Found(found) if is_from_auto_schema(&found)? => {}
                 _ => break,
             }
         }
@@ -189,7 +189,7 @@ impl Recreation {
     }
 }
 
-fn is_made_by_auto_schema(definition: &Definition) -> Result<bool> {
+fn is_from_auto_schema(definition: &Definition) -> Result<bool> {
     let value = definition.value()?;
     let description = value["description"].as_str();
     Ok(description.is_some_and(|text| text.contains(GENERATED)))

@@ -8,7 +8,7 @@ use crate::commands::clear::ClearInactive;
 use crate::commands::clear::compression::requests_to_recreate_collection;
 use crate::commands::clear::recreate::{CREATED, DELETED, Recreation, must_recreate_collection};
 use crate::commands::live::identity::{
-    CollectionAge, IdentityDoubt, IsSameCollection, compare_collection_age_with_job,
+    CollectionAge, IdentityDoubt, IsSameCollection, compare_age_with_job,
     identify_existing_collection,
 };
 use crate::commands::live::obligations::definition::{SavedSchema, active_tenants_among};
@@ -78,11 +78,11 @@ impl Recreation {
                 // No deletion was sent, and the plan of this attempt has seen this collection.
                 IsSameCollection::Unknown(
                     IdentityDoubt::NoMarks(_) | IdentityDoubt::Inactive(_),
-                ) if self.is_first_attempt_to_delete()? => {
+                ) if self.is_first_deletion_attempt()? => {
                     return Ok(Creator::Old);
                 }
                 same if same.has_no_comparable_witness()
-                    && self.is_collection_older_than_job().await? =>
+                    && self.collection_predates_job().await? =>
                 {
                     return Ok(Creator::Old);
                 }
@@ -121,12 +121,12 @@ impl Recreation {
         })
     }
 
-    async fn is_collection_older_than_job(&self) -> Result<bool> {
+    async fn collection_predates_job(&self) -> Result<bool> {
         let settings = self.folder.state()?.spec.identity.settings;
         let may_activate = ClearInactive::Activate
             .to_job_identity_setting()
             .is_some_and(|it| settings.contains(&it));
-        let found = Box::pin(compare_collection_age_with_job(
+        let found = Box::pin(compare_age_with_job(
             &self.client,
             &self.name,
             &self.folder,
@@ -136,7 +136,7 @@ impl Recreation {
     }
 
     /// True if this attempt has planned the clear, and no earlier attempt can have deleted the collection.
-    fn is_first_attempt_to_delete(&self) -> Result<bool> {
+    fn is_first_deletion_attempt(&self) -> Result<bool> {
         let Some(planned) = &self.planned else {
             return Ok(false);
         };

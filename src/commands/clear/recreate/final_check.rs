@@ -12,7 +12,7 @@ use crate::model::Tenant;
 impl Recreation {
     /// Fails if the collection has objects or tenants that the user has not confirmed, or objects that the archive of
     /// `--backup-to` lacks. `--with-new` skips the check.
-    pub(super) async fn check_only_confirmed_data_exists(&self, kept: &SavedSchema) -> Result<()> {
+    pub(super) async fn refuse_unconfirmed_data(&self, kept: &SavedSchema) -> Result<()> {
         let Some(planned) = self.planned.as_ref().filter(|planned| !planned.with_new) else {
             return Ok(());
         };

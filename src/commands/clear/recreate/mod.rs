@@ -105,7 +105,7 @@ impl Recreation {
         kept: &SavedSchema,
         is_recreated: bool,
     ) -> Result<Option<Definition>> {
-        self.check_only_confirmed_data_exists(kept).await?;
+        self.refuse_unconfirmed_data(kept).await?;
         if let Some(planned) = &self.planned {
             planned.is_sent.store(true, Ordering::Relaxed);
         }
@@ -185,7 +185,7 @@ impl Recreation {
             // The collection may be a re-created one, so keep the recorded schema, which may be the only copy.
             true => (kept, false),
             false => {
-                let found = blocked_writes::schema_with_settings_before_block(&self.folder, found)?;
+                let found = blocked_writes::schema_before_block(&self.folder, found)?;
                 self.refresh_saved_schema(kept, found).await?
             }
         };

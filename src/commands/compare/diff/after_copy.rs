@@ -70,7 +70,7 @@ pub(crate) async fn verify_copy(session: &Session, mut part: CopiedPart<'_>) -> 
     two.limit_to_selection(&part.selection);
     if let Some(moved) = part.moved {
         part.selection.tenants = Some([moved.to.clone()].into());
-        two.read_tenant_under_other_name(moved);
+        two.read_tenant_renamed(moved);
     }
     if let Some(conversion) = part.conversion {
         two.set_conversion(conversion);

@@ -83,8 +83,8 @@ fn setting_differences(
 /// True if the schema of `one` may omit settings that the schema of `two` has: `one` is a file of another program and
 /// `two` is not, or `one` comes from an older or unknown server version.
 fn may_omit_settings_of_other(one: &InspectedEnd, two: &InspectedEnd) -> bool {
-    if one.is_live_or_elysiactl_archive() != two.is_live_or_elysiactl_archive() {
-        return !one.is_live_or_elysiactl_archive();
+    if one.is_live_or_native() != two.is_live_or_native() {
+        return !one.is_live_or_native();
     }
     match (
         parse_major_minor_version(&one.version),
@@ -187,7 +187,7 @@ fn alias_differences(
         return Ok(Vec::new());
     }
     let (Some(ours), Some(theirs)) = (&one.aliases, &two.aliases) else {
-        match one.is_live_or_elysiactl_archive() && two.is_live_or_elysiactl_archive() {
+        match one.is_live_or_native() && two.is_live_or_native() {
             true => found
                 .left_out
                 .push("aliases, because the key has no permission to list them".to_owned()),

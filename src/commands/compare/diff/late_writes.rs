@@ -79,7 +79,7 @@ impl LackingObjects {
 
     /// Returns the tenants in which a lacking object may have been either missed or stored late; `None` if an object
     /// was certainly missed.
-    pub fn tenants_with_possibly_late_writes(&self) -> Option<BTreeSet<Tenant>> {
+    pub fn tenants_possibly_written_late(&self) -> Option<BTreeSet<Tenant>> {
         let found = self.found.lock();
         (!found.has_missed).then(|| found.undecided.clone())
     }

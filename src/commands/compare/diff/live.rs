@@ -87,7 +87,7 @@ pub(crate) async fn verify_live_with_replicas(
     if found.exit_code() == 0
         && archive.is_ours()
         && is_source
-        && let Err(error) = record::clear_differs_from_source_flag(&archive)
+        && let Err(error) = record::clear_recorded_difference(&archive)
     {
         session.warn(&format!(
             "the comparison is not recorded beside the archive: {error}"
@@ -122,7 +122,7 @@ pub(crate) async fn verify_backup(
         None => InspectedEnd::from_live_collection(session, client, &name).await?,
     };
     // Undo the block's settings in the schema, because writes may still be blocked for a clear that follows.
-    two.definition = blocked_writes::schema_with_settings_before_block(folder, two.definition)?;
+    two.definition = blocked_writes::schema_before_block(folder, two.definition)?;
     if let Some(presence) = &since.presence {
         two.adapt_to_tenant_changes(presence, folder);
     }
@@ -305,7 +305,7 @@ impl<'a> ReplaceJudge<'a> {
 impl Judge for ReplaceJudge<'_> {
     fn reset_for_new_read(&self) {
         for file in self.key_writers() {
-            file.lock().stash_keys_of_previous_read();
+            file.lock().stash_previous_keys();
         }
     }
 

@@ -88,7 +88,7 @@ impl ComputedVectors {
     const WHY: &str = "objects with a vector that the server has computed";
 
     /// True if the difference is a vector that the target may have computed, and that the other end lacks.
-    fn is_vector_added_by_target(&self, part: &Part) -> bool {
+    fn is_target_added_vector(&self, part: &Part) -> bool {
         let Part::VectorForm { name, one, two } = part else {
             return false;
         };
@@ -251,7 +251,7 @@ impl<'a> Merge<'a> {
             if let Some(key) = page_end {
                 // Finish the objects of this page now, because reading the next object drops it.
                 self.classify_computed_vector_differences()?;
-                self.add_details_to_listed_differences()?;
+                self.add_difference_details()?;
                 let (one, two) = self.sides.streams();
                 let read = [one.tallies.count(), two.tallies.count()];
                 for (end, sum) in self.progress.read.iter().enumerate() {
@@ -337,10 +337,7 @@ impl<'a> Merge<'a> {
         };
         let parts = self.differing_properties_and_vectors(&undecided.keys().cloned().collect())?;
         let are_computed = |parts: &Vec<Part>| {
-            !parts.is_empty()
-                && parts
-                    .iter()
-                    .all(|it| computed.is_vector_added_by_target(it))
+            !parts.is_empty() && parts.iter().all(|it| computed.is_target_added_vector(it))
         };
         for (key, times) in undecided {
             if parts.get(&key).is_some_and(are_computed) {
@@ -407,7 +404,7 @@ impl<'a> Merge<'a> {
     }
 
     /// Adds to each listed difference on the current pages the properties and vectors that differ.
-    fn add_details_to_listed_differences(&mut self) -> Result<()> {
+    fn add_difference_details(&mut self) -> Result<()> {
         if self.pending.is_empty() {
             return Ok(());
         }
@@ -446,7 +443,7 @@ mod tests {
     use super::super::end::{InspectedEnd, Scope};
     use super::super::reading::{Feed, ReadRange};
     use super::super::sort::Sorted;
-    use super::super::steps::load_step_recorder_per_range;
+    use super::super::steps::load_step_recorders;
     use super::*;
     use crate::archive::tests::make;
     use crate::archive::{Archive, Format};
@@ -558,7 +555,7 @@ mod tests {
         steps: &StageProgress,
     ) -> u64 {
         let (mut all, _) =
-            load_step_recorder_per_range(steps, &[Bounds::ALL_KEYS], [seen, seen], None).unwrap();
+            load_step_recorders(steps, &[Bounds::ALL_KEYS], [seen, seen], None).unwrap();
         let recorder = &mut all[0];
         let reach = ReadRange {
             range: recorder.walk.remaining_keys().unwrap().clone(),

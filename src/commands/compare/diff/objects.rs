@@ -9,7 +9,7 @@ use super::end::{InspectedEnd, Scope};
 use super::merge::{Judge, Merge, Progress, Side};
 use super::reading::{ReadRange, ReadTask, Stop};
 use super::report::{Comparison, EndTally};
-use super::steps::{RangeFindings, StepRecorder, load_step_recorder_per_range};
+use super::steps::{RangeFindings, StepRecorder, load_step_recorders};
 use crate::archive::{Assurance, Selection};
 use crate::commands::live::progress::ListedObjects;
 use crate::commands::session::Session;
@@ -50,7 +50,7 @@ impl Ends {
         before: &Comparison,
     ) -> Result<Comparison> {
         let policy = session.context().policy.apart();
-        let progress = self.stage_progress_for_these_ends(&wanted.progress)?;
+        let progress = self.progress_for_these_ends(&wanted.progress)?;
         let round = |is_unsorted| {
             Ok::<_, Error>(Round {
                 session,
@@ -74,7 +74,7 @@ impl Ends {
             let (mut found, mut unproven) = (before.clone(), Vec::new());
             self.compare_sorting_if_needed(&rounds, &mut found).await?;
             for (end, check) in &mut checks {
-                match check.decide_whether_to_read_again().await? {
+                match check.decide_whether_to_reread().await? {
                     ControlFlow::Continue(()) => {
                         judge.note_repeated_read();
                         rounds.iter().try_for_each(|it| it.progress.start_over())?;
@@ -93,7 +93,7 @@ impl Ends {
 
     /// Returns the part of a stage's progress that belongs to a comparison of the same properties and vectors of the
     /// same two ends.
-    fn stage_progress_for_these_ends(&self, of_stage: &StageProgress) -> Result<StageProgress> {
+    fn progress_for_these_ends(&self, of_stage: &StageProgress) -> Result<StageProgress> {
         let parts = Selection {
             tenants: None,
             ..self.scope.selection.clone()
@@ -143,7 +143,7 @@ impl Ends {
                 .progress
                 .record_tenants_of_attempt(&self.scope.compared_tenants(ends))?;
         }
-        let (mut recorders, listed) = load_step_recorder_per_range(
+        let (mut recorders, listed) = load_step_recorders(
             &round.progress,
             &ranges,
             ends,

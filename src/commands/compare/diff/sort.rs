@@ -35,7 +35,7 @@ pub(super) async fn sort_by_key<S: Source, R: Deref<Target = S> + Send + Sync>(
     while let Some(page) = pages.next().await? {
         page.objects.walk(&mut sorter.run)?;
         if sorter.run.writer.text().len() >= sorter.run_bytes {
-            sorter.flush_buffer_to_sorted_file()?;
+            sorter.spill_sorted_buffer()?;
         }
     }
     sorter.into_sorted_objects()
@@ -100,7 +100,7 @@ impl Sorter {
         }
     }
 
-    fn flush_buffer_to_sorted_file(&mut self) -> Result<()> {
+    fn spill_sorted_buffer(&mut self) -> Result<()> {
         if self.run.places.is_empty() {
             return Ok(());
         }
@@ -112,11 +112,11 @@ impl Sorter {
         }
         let file = flush_and_rewind(out)?;
         self.run = SortBuffer::new();
-        self.add_file_merging_full_levels(0, file)
+        self.add_and_merge_levels(0, file)
     }
 
     /// Adds a sorted file to a level. If that fills the level, merges its files into one file of the next level.
-    fn add_file_merging_full_levels(&mut self, level: usize, file: File) -> Result<()> {
+    fn add_and_merge_levels(&mut self, level: usize, file: File) -> Result<()> {
         if self.levels.len() == level {
             self.levels.push(Vec::new());
         }
@@ -131,7 +131,7 @@ impl Sorter {
             write_key_and_line(&mut out, &key, line.as_bytes())?;
         }
         let merged = flush_and_rewind(out)?;
-        self.add_file_merging_full_levels(level + 1, merged)
+        self.add_and_merge_levels(level + 1, merged)
     }
 
     fn create_scratch_file(&self) -> Result<BufWriter<File>> {
@@ -142,7 +142,7 @@ impl Sorter {
     }
 
     fn into_sorted_objects(mut self) -> Result<Sorted> {
-        self.flush_buffer_to_sorted_file()?;
+        self.spill_sorted_buffer()?;
         // Runs that were merged more often are older.
         let runs = self.levels.into_iter().rev().flatten().collect();
         Merge::from_sorted_files(runs).map(Sorted)
@@ -326,7 +326,7 @@ mod tests {
             sorter.run.property("n", &value.to_string()).unwrap();
             sorter.run.end().unwrap();
             if sorter.run.writer.text().len() >= sorter.run_bytes {
-                sorter.flush_buffer_to_sorted_file().unwrap();
+                sorter.spill_sorted_buffer().unwrap();
             }
         }
         assert!(sorter.levels.len() > 3);

@@ -38,7 +38,7 @@ impl SortedTenants {
         let selected =
             entries.filter(|it| selection.has(&it.tenant) && range.may_contain_tenant(&it.tenant));
         SortedTenants {
-            waiting: group_tenants_by_object_count(selected.map(|it| (&it.tenant, it.count))),
+            waiting: group_tenants_by_size(selected.map(|it| (&it.tenant, it.count))),
             session: session.clone(),
             archive: archive.clone(),
             selection,
@@ -70,7 +70,7 @@ impl SortedTenants {
 
 /// Divides sorted tenants into consecutive groups that are each sorted together. A group takes no further tenant once
 /// it has [`OBJECTS_AT_ONCE`] objects.
-fn group_tenants_by_object_count<'a>(
+fn group_tenants_by_size<'a>(
     counts: impl Iterator<Item = (&'a Tenant, u64)>,
 ) -> VecDeque<BTreeSet<Tenant>> {
     let mut groups = VecDeque::<BTreeSet<Tenant>>::new();
@@ -98,7 +98,7 @@ mod tests {
     fn a_group_ends_with_the_tenant_that_fills_it() {
         let tenants = ["a", "b", "c", "d", "e"].map(Tenant::named);
         let counts = [1, OBJECTS_AT_ONCE - 1, u64::MAX, 0, 7];
-        let groups = group_tenants_by_object_count(tenants.iter().zip(counts));
+        let groups = group_tenants_by_size(tenants.iter().zip(counts));
         let names = |it: &BTreeSet<Tenant>| String::from_iter(it.iter().map(Tenant::as_str));
         assert_eq!(Vec::from_iter(groups.iter().map(names)), ["ab", "c", "de"]);
     }

@@ -76,7 +76,7 @@ pub(super) struct StepRecorder<'a> {
 /// Prepares the comparison of these ranges to continue where earlier attempts have stopped. Returns a recorder for each
 /// range, and what those attempts have listed at each end. Their findings about objects that the archive lacks are
 /// added to `lacking`.
-pub(super) fn load_step_recorder_per_range<'a>(
+pub(super) fn load_step_recorders<'a>(
     progress: &StageProgress,
     ranges: &[Bounds],
     ends: [&'a InspectedEnd; 2],

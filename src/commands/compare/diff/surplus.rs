@@ -44,7 +44,7 @@ impl<'a> KeyWriter<'a> {
 
     /// Moves the keys that the previous read has written from the file to a temporary one, from which they are added
     /// again at the end. Call this before each read of the collection.
-    pub fn stash_keys_of_previous_read(&mut self) {
+    pub fn stash_previous_keys(&mut self) {
         let set_aside = |writer: &mut Self| {
             writer.write_remaining_keys()?;
             writer.earlier.clear()?;

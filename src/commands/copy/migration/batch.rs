@@ -46,7 +46,7 @@ impl Copier {
         let references = has_references.then(|| sinks.reference_sink());
         Ok(Copier {
             comparison,
-            objects: sinks.sink_for_objects_without_references()?,
+            objects: sinks.object_sink_without_references()?,
             references: references.transpose()?,
             verifies: member.request.verify || member.is_to_be_verified()?,
             has_ttl: now.target.has_ttl()?,
@@ -91,7 +91,7 @@ impl Copier {
             keys.sort();
             let altered = self
                 .comparison
-                .read_back_and_find_mismatches(&page, &keys, self.has_ttl)
+                .find_mismatches_after_write(&page, &keys, self.has_ttl)
                 .await?;
             written.retain(|(key, _)| altered.binary_search(key).is_err());
             refused.extend(altered.into_iter().map(|key| Reject {

@@ -124,7 +124,7 @@ impl<'a> CatchUp<'a> {
         self.current.writes_blocked = writes_blocked;
         let (began, mut restarts) = (Instant::now(), 0);
         while let Err(error) = self.try_pass_once().await {
-            if restarts == MAX_RESTARTS || !self.is_any_compared_tenant_unavailable().await? {
+            if restarts == MAX_RESTARTS || !self.has_unavailable_compared_tenant().await? {
                 return Err(error);
             }
             restarts += 1;
@@ -178,7 +178,7 @@ impl<'a> CatchUp<'a> {
     }
 
     /// True if a tenant that the last pass compared is gone or inactive.
-    async fn is_any_compared_tenant_unavailable(&self) -> Result<bool> {
+    async fn has_unavailable_compared_tenant(&self) -> Result<bool> {
         if self.compared == [Tenant::NONE] {
             return Ok(false);
         }
@@ -205,7 +205,7 @@ impl<'a> CatchUp<'a> {
             .is_blocked(&self.member.request.collection);
         self.started = if is_still { i64::MAX } else { time };
         let before = self.done.tenants.created.clone();
-        let tenants = self.create_and_delete_target_tenants().await?;
+        let tenants = self.mirror_source_tenants().await?;
         let created = &self.done.tenants.created - &before;
         self.left = Changes::default();
         tenants.store_changed_tenant_counts(&mut self.left);
@@ -223,7 +223,7 @@ impl<'a> CatchUp<'a> {
                 ReadCompletenessCheck::new(&waiting, &member.source, name, self.compared.clone());
             counts.reset_and_count_before_read().await?;
             self.apply_changes_to_target(&copier).await?;
-            self.unproven = match counts.require_proof_of_complete_read().await {
+            self.unproven = match counts.require_proven_complete_read().await {
                 Err(error) if error.kind() != Kind::Exhausted => return Err(error),
                 proof => proof.err(),
             };
@@ -239,7 +239,7 @@ impl<'a> CatchUp<'a> {
         loop {
             check.record_counts_before_read().await?;
             self.apply_changes_to_target(&copier).await?;
-            if check.decide_whether_to_read_again().await?.is_break() {
+            if check.decide_whether_to_reread().await?.is_break() {
                 return Ok(());
             }
         }
@@ -250,11 +250,11 @@ impl<'a> CatchUp<'a> {
         // Nothing else writes to a collection that the job has created, so the source alone shows what was changed.
         if self.current.writes_blocked
             && knew_target
-            && self.member.is_target_created_by_job(self.facts)?
+            && self.member.job_created_target(self.facts)?
         {
-            self.catch_up_from_source_listing(copier).await?;
+            self.apply_changes_listing_source(copier).await?;
         } else {
-            self.catch_up_from_both_listings(copier).await?;
+            self.apply_changes_listing_both(copier).await?;
         }
         self.knows_target = true;
         Ok(())
@@ -264,7 +264,7 @@ impl<'a> CatchUp<'a> {
     async fn update_schema_and_build_copier(&mut self) -> Result<Copier> {
         let member = self.member;
         let mut now = member.read_both_schemas().await?;
-        if now.source_vector_names_differ_from(&self.definition)? {
+        if now.source_vector_names_changed(&self.definition)? {
             self.copied.clear()?;
             self.knows_target = false;
         }
@@ -282,7 +282,7 @@ impl<'a> CatchUp<'a> {
     }
 
     /// Finds the changes by listing both source and target, and applies them to the target.
-    async fn catch_up_from_both_listings(&mut self, copier: &Copier) -> Result<()> {
+    async fn apply_changes_listing_both(&mut self, copier: &Copier) -> Result<()> {
         let mut differences = copier.comparison.difference_reader();
         while let Some(found) = differences.next().await? {
             self.record_copied_versions(found.equal)?;
@@ -302,8 +302,8 @@ impl<'a> CatchUp<'a> {
 
     /// Finds the changes by listing only the source and comparing it with the recorded versions, and applies them to
     /// the target. This takes half the time of listing both, which matters while writes are blocked.
-    async fn catch_up_from_source_listing(&mut self, copier: &Copier) -> Result<()> {
-        let parts = split_keys_for_parallel_listing(&self.compared).into_iter();
+    async fn apply_changes_listing_source(&mut self, copier: &Copier) -> Result<()> {
+        let parts = parallel_listing_ranges(&self.compared).into_iter();
         let lists = parts.map(|part| self.list_changed_and_deleted_keys(&copier.comparison, part));
         let (parts, group) = (
             try_join_all(lists).await?,
@@ -362,7 +362,7 @@ impl<'a> CatchUp<'a> {
 
     /// Creates the source's new tenants in the target, and deletes those that the source no longer has. Returns the
     /// source's tenants as they compare with the target afterwards.
-    async fn create_and_delete_target_tenants(&mut self) -> Result<SourceTenants> {
+    async fn mirror_source_tenants(&mut self) -> Result<SourceTenants> {
         let (member, facts) = (self.member, self.facts);
         let policy = member.session.context().policy;
         let look = || member.compare_and_activate_tenants(facts, &self.done.tenants);
@@ -435,7 +435,7 @@ impl<'a> CatchUp<'a> {
             return Ok(());
         }
         self.copied.set_version_of_keys(keys, Version::Uncertain)?;
-        let deleted = if self.member.is_target_created_by_job(self.facts)? {
+        let deleted = if self.member.job_created_target(self.facts)? {
             copier.delete_if_gone_from_source(self.member, keys).await?
         } else {
             Vec::new()
@@ -485,7 +485,7 @@ struct ChangedKeys {
 
 /// Divides a collection into ranges that are listed in parallel: by ids without tenants, and otherwise into groups of
 /// whole tenants.
-fn split_keys_for_parallel_listing(tenants: &[Tenant]) -> Vec<KeyRange> {
+fn parallel_listing_ranges(tenants: &[Tenant]) -> Vec<KeyRange> {
     let borders: Vec<Key> = if tenants == [Tenant::NONE] {
         let id = |part: u128| ObjectId::from_u128((u128::MAX / PARTS as u128 + 1) * part - 1);
         (1..PARTS as u128).map(|part| Key::of(id(part))).collect()

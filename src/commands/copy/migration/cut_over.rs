@@ -62,10 +62,7 @@ pub(in crate::commands::copy) async fn cut_over(
     }
     let (ending, mut ended) = (Instant::now(), Ok(()));
     for (member, _) in &*group {
-        if let Err(error) = member
-            .report_damage_during_write_block(outcome.is_ok())
-            .await
-        {
+        if let Err(error) = member.report_write_block_damage(outcome.is_ok()).await {
             member
                 .session
                 .warn(&format!("cannot check the schema after the block: {error}"));
@@ -161,10 +158,10 @@ async fn catch_up_and_cut_over(
     for member in &members {
         member
             .source_write_blocker()
-            .warn_if_blocked_by_others(&member.session.context().policy)
+            .warn_of_foreign_block(&member.session.context().policy)
             .await?;
         member.check_ends_and_restore_settings().await?;
-        drain_time = drain_time.max(member.drain_time_after_alias_switch().await?);
+        drain_time = drain_time.max(member.drain_time_after_switch().await?);
     }
     let mut attempts = 0;
     let (source_time, target_time, began) = loop {
@@ -196,7 +193,7 @@ async fn catch_up_and_cut_over(
         let late = |_| {
             block_time_limit_error(&format!(
                 "the last changes were not indexed within {}",
-                format_duration_in_whole_millis(at_most)
+                format_in_whole_millis(at_most)
             ))
         };
         indexed.await.map_err(late)??;
@@ -222,7 +219,7 @@ async fn catch_up_and_cut_over(
     }
     if results.iter().all(CutOver::is_complete) {
         check_aliases_and_record_tenants(&rounds, at_most).await?;
-        drain::record_wait_before_unblocking_source(&first.target.folder, drain_time)?;
+        drain::record_drain_time(&first.target.folder, drain_time)?;
     }
     switch_aliases_if_complete(&members, &mut results, at_most).await?;
     let blocked_ms = whole_millis(began.elapsed());
@@ -250,7 +247,7 @@ async fn catch_up_before_block(
     if rounds.took > at_most {
         return Err(block_time_limit_error(&format!(
             "a pass over the changes takes {}",
-            format_duration_in_whole_millis(rounds.took)
+            format_in_whole_millis(rounds.took)
         )));
     }
     Ok(())
@@ -332,7 +329,7 @@ async fn block_writes_and_copy_changes(
         else {
             return Err(block_time_limit_error(&format!(
                 "the last changes were not copied within {}",
-                format_duration_in_whole_millis(at_most)
+                format_in_whole_millis(at_most)
             )));
         };
         let handled = handled?;
@@ -472,7 +469,7 @@ impl CollectionCopy<'_> {
     }
 
     /// How long the source must stay blocked after its alias is switched.
-    async fn drain_time_after_alias_switch(&self) -> Result<Duration> {
+    async fn drain_time_after_switch(&self) -> Result<Duration> {
         if self.alias_to_switch()?.is_none() {
             return Ok(Duration::ZERO);
         }
@@ -485,7 +482,7 @@ impl CollectionCopy<'_> {
             .is_single_node()
             .await?;
         let may_wait = !is_single || !self.source_definition.vectorizers()?.is_empty();
-        Ok(drain::default_wait_for_inflight_writes(
+        Ok(drain::default_drain_time(
             may_wait,
             version_numbers(&self.source_version),
         ))
@@ -520,7 +517,7 @@ impl CollectionCopy<'_> {
     /// Warns about, and records, what has gone wrong in the source while writes were blocked: new properties without an
     /// index, and tenants that appeared after the last pass. Tenants are checked only if `is_copied` says that no
     /// further pass follows.
-    async fn report_damage_during_write_block(&self, is_copied: bool) -> Result<()> {
+    async fn report_write_block_damage(&self, is_copied: bool) -> Result<()> {
         if !self.target.folder.obligations()?.iter().any(is_write_block) {
             return Ok(());
         }
@@ -607,6 +604,6 @@ fn block_time_limit_error(what: &str) -> Error {
         .with_hint("run the command again with --resume and a higher --block-writes-at-most, or when applications write less")
 }
 
-fn format_duration_in_whole_millis(time: Duration) -> humantime::FormattedDuration {
+fn format_in_whole_millis(time: Duration) -> humantime::FormattedDuration {
     humantime::format_duration(Duration::from_millis(whole_millis(time)))
 }

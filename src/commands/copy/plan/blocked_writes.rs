@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use crate::commands::copy::collection_plan::CollectionPlan;
-use crate::commands::live::assurance::check_complete_read_is_provable;
+use crate::commands::live::assurance::check_completeness_provable;
 use crate::commands::live::handle::Fields;
 use crate::commands::session::Session;
 use crate::commands::session::estimate::{
-    add_write_block_estimate, check_write_block_within_limit, estimate_read_time,
+    add_write_block_estimate, check_write_block_limit, estimate_read_time,
 };
 use crate::error::Result;
 use crate::event::Plan;
@@ -27,7 +27,7 @@ pub(in crate::commands::copy) async fn set_estimated_block_time(
     let mut time = Duration::ZERO;
     for planned in &*group {
         let (source, name) = (&planned.ends.source, &planned.request.collection);
-        check_complete_read_is_provable(session, source, name, "--block-writes").await?;
+        check_completeness_provable(session, source, name, "--block-writes").await?;
         time = time.saturating_add(estimate_last_pass_time(session, planned).await?);
     }
     group.iter_mut().for_each(|it| it.blocked_for = Some(time));
@@ -49,7 +49,7 @@ async fn estimate_last_pass_time(session: &Session, planned: &CollectionPlan) ->
 }
 
 /// Adds to the plan how long writes will be blocked, and the time of `--drain`.
-pub(super) fn add_block_time_to_plan(plan: &mut Plan, planned: &CollectionPlan) {
+pub(super) fn add_block_time(plan: &mut Plan, planned: &CollectionPlan) {
     let request = &planned.request;
     if let (Some(block), Some(time)) = (&request.block_writes, planned.blocked_for) {
         let limit = humantime::format_duration(block.at_most);
@@ -69,12 +69,12 @@ pub(super) fn add_block_time_to_plan(plan: &mut Plan, planned: &CollectionPlan) 
 
 impl CollectionPlan {
     /// Fails if writes are expected to be blocked for longer than `--block-writes-at-most`.
-    pub(in crate::commands::copy) fn check_block_time_within_limit(&self) -> Result<()> {
+    pub(in crate::commands::copy) fn check_block_time_limit(&self) -> Result<()> {
         let request = &self.request;
         let (Some(block), Some(time)) = (&request.block_writes, self.blocked_for) else {
             return Ok(());
         };
-        check_write_block_within_limit(&request.collection, time, block.at_most).map_err(|error| {
+        check_write_block_limit(&request.collection, time, block.at_most).map_err(|error| {
             error.with_hint("pass a higher --block-writes-at-most, or copy with --catch-up alone")
         })
     }

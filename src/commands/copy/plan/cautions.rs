@@ -18,7 +18,7 @@ impl CollectionPlan {
     /// Chooses the vectors that are not copied: those that only the target has, and with `--revectorize` those of an
     /// old model. A resumed job keeps its `recorded` choice, so that a collection never gets vectors of two models.
     /// Returns the names of the vectors that only the target has, each with words for the objects that lack it.
-    pub fn choose_vectors_to_leave_out(
+    pub fn choose_omitted_vectors(
         &mut self,
         recorded: Option<BTreeSet<String>>,
     ) -> Result<Vec<(String, String)>> {
@@ -29,18 +29,14 @@ impl CollectionPlan {
             &self
                 .request
                 .reshape
-                .schema_with_new_property_names(&self.ends.found.definition)?,
+                .schema_with_renames_applied(&self.ends.found.definition)?,
             self.request.rules_for_writing_target(),
         );
         let there = self.target.schema_to_merge_into();
         let target = there.unwrap_or(&self.target.fitted.definition);
         let centroids = rules.lost_ref2vec_warning(target)?;
-        let models = VectorModelChange::find_between_source_and_target(
-            source,
-            &self.target.fitted.definition,
-            there,
-            false,
-        )?;
+        let models =
+            VectorModelChange::find_all(source, &self.target.fitted.definition, there, false)?;
         let lacking = there.map_or(Ok(Vec::new()), |it| vectors_missing_in_source(source, it))?;
         let mut left_out = BTreeSet::from_iter(lacking.clone());
         self.target.cautions.extend(centroids);
@@ -90,7 +86,7 @@ impl CollectionPlan {
             return Ok(None);
         }
         self.with_vectors_to_compute(|it, objects| {
-            it.describe_vectors_server_will_compute("would compute", objects)
+            it.describe_computed_vectors("would compute", objects)
         })
     }
 
@@ -104,7 +100,7 @@ impl CollectionPlan {
         let (request, seen) = (&self.request, &self.seen);
         let source = request
             .reshape
-            .schema_with_new_property_names(&self.ends.found.definition)?;
+            .schema_with_renames_applied(&self.ends.found.definition)?;
         let (known, mut objects) = (vector_names(&source)?, counted(seen.count, "object"));
         if !seen.to_activate.is_empty() {
             objects = format!("at least {objects}");
@@ -132,7 +128,7 @@ impl CollectionPlan {
         let target = &self
             .request
             .reshape
-            .schema_with_old_property_names(source, target)?;
+            .schema_with_renames_undone(source, target)?;
         let is_same = is_same_setting(
             &source.value()?["objectTtlConfig"],
             &target.value()?["objectTtlConfig"],
@@ -144,9 +140,7 @@ impl CollectionPlan {
         let now = self.seen.server_time.unwrap_or(own_time);
         let copied =
             TimeToLiveRule::narrow_selection_to_unexpired(self.selection.clone(), source, now)?;
-        if let Some(expired) =
-            TimeToLiveRule::select_objects_expired_on_arrival(copied, target, now)?
-        {
+        if let Some(expired) = TimeToLiveRule::select_already_expired(copied, target, now)? {
             let count = self.seen.count_matching_objects(session, &expired);
             self.target.cautions.extend(
                 count

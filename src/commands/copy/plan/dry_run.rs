@@ -71,7 +71,7 @@ pub(in crate::commands::copy) async fn dry_run(
     };
     let size = (selected.unwrap_or(seen.count), seen.chosen.len() as u64);
     if seen.is_size_unknown() {
-        estimate::add_unknown_size_to_plan(&mut plan);
+        estimate::add_unknown_size_line(&mut plan);
     } else {
         estimate::add_estimates_to_plan(
             session,
@@ -111,7 +111,7 @@ async fn run_checks_and_describe_conflicts(
         return Ok(None);
     };
 
-    let changes = count_differences_from_existing_target(session, planned, found).await?;
+    let changes = count_differences_from_target(session, planned, found).await?;
 
     let new = changes.added + changes.lost;
     let all = selected.unwrap_or(planned.seen.count);
@@ -120,12 +120,12 @@ async fn run_checks_and_describe_conflicts(
         equal: all.saturating_sub(changes.changed + new),
         new,
     };
-    counts.fail_if_policy_forbids_conflicts(&planned.target)?;
+    counts.fail_on_forbidden_conflicts(&planned.target)?;
     Ok(Some(counts.describe_counts_for_plan(request.on_conflict)))
 }
 
 /// Compares every selected object in the active tenants with the existing target, and counts the differences.
-async fn count_differences_from_existing_target(
+async fn count_differences_from_target(
     session: &Session,
     planned: &CollectionPlan,
     found: &Definition,

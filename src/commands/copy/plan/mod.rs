@@ -39,13 +39,10 @@ pub(in crate::commands::copy) fn build_displayed_plan_with_counts(
     );
     plan.field("source", source);
     planned.target.add_target_to_plan(&mut plan);
-    request.subset.add_object_count_to_plan(
-        &mut plan,
-        seen.count,
-        selected,
-        seen.to_activate.len(),
-    );
-    planned.target.add_schema_lines_to_plan(&mut plan);
+    request
+        .subset
+        .add_count_to_plan(&mut plan, seen.count, selected, seen.to_activate.len());
+    planned.target.add_schema_lines(&mut plan);
     add_tenants_to_plan(&mut plan, planned);
     if request.skip_vectors {
         plan.field("vectors of objects", "left out");
@@ -81,7 +78,7 @@ pub(in crate::commands::copy) fn build_displayed_plan_with_counts(
     if let Some(now) = &planned.target.aliased {
         plan.field("alias leads now to", now);
     }
-    blocked_writes::add_block_time_to_plan(&mut plan, planned);
+    blocked_writes::add_block_time(&mut plan, planned);
     plan.field("protocol", lookup::write_protocol_name(&ends.target));
     plan
 }

@@ -38,13 +38,13 @@ async fn questions_for_collection(
 ) -> Result<Vec<Question>> {
     let (request, mut questions) = (&planned.request, Vec::new());
     if request.merge {
-        planned.refuse_if_alias_already_switched()?;
+        planned.refuse_already_switched_alias()?;
     }
     if let Some(third) = planned
         .target
         .aliased
         .as_ref()
-        .filter(|it| request.is_neither_source_nor_target(it))
+        .filter(|it| request.is_third_collection(it))
     {
         let mut plan = build_displayed_plan(planned);
         plan.field(

@@ -65,9 +65,9 @@ impl Standby<'_> {
     }
 
     /// Activates the given tenants in the source and in the standby, and stores their names in `done`. Call
-    /// [`Standby::deactivate_tenants_at_both_ends`] afterwards, also after an error. The job records the tenants, so
+    /// [`Standby::deactivate_at_both_ends`] afterwards, also after an error. The job records the tenants, so
     /// that `jobs cancel` deactivates them after a kill.
-    pub async fn activate_tenants_at_both_ends(
+    pub async fn activate_at_both_ends(
         &self,
         source: &[Tenant],
         standby: &[Tenant],
@@ -86,14 +86,14 @@ impl Standby<'_> {
             .await
     }
 
-    pub async fn deactivate_tenants_at_both_ends(&self, done: ActivatedNames) -> Result<()> {
+    pub async fn deactivate_at_both_ends(&self, done: ActivatedNames) -> Result<()> {
         if let Some(folder) = self.folder {
             let (policy, name) = (self.session.context().policy, &self.request.collection);
             TenantScope::new(&policy, folder, self.source, name)
-                .deactivate_tenants_activated_by_job(&done.source)
+                .undo_tenant_activations(&done.source)
                 .await?;
             TenantScope::new(&policy, folder, self.target, &self.request.name)
-                .deactivate_tenants_activated_by_job(&done.standby)
+                .undo_tenant_activations(&done.standby)
                 .await?;
         }
         // Deactivate the tenants even if others have used them meanwhile, because the standby must have the tenant
@@ -104,7 +104,7 @@ impl Standby<'_> {
 
     /// Sets the status of tenants of the standby.
     pub async fn set_tenant_status(&self, tenants: &[String], status: TenantStatus) -> Result<()> {
-        let states = change::pair_tenant_names_with_status(tenants, status);
+        let states = change::pair_tenants_with_status(tenants, status);
         let (policy, name) = (self.session.context().policy, &self.request.name);
         let set = || change::set_tenant_states(self.target, name, &states);
         policy.run("set the status of tenants", set).await

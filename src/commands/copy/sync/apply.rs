@@ -108,7 +108,7 @@ async fn activate_and_sync_window(group: &[StandbyUpdater<'_>], window: &Window)
     };
     let mut outcome = outcome.await;
     for (follower, done) in group.iter().zip(activated) {
-        outcome = outcome.and(follower.standby.deactivate_tenants_at_both_ends(done).await);
+        outcome = outcome.and(follower.standby.deactivate_at_both_ends(done).await);
     }
     outcome
 }
@@ -252,7 +252,7 @@ impl<'a> StandbyUpdater<'a> {
             (has_references || changed.contains(tenant)) && it.is_inactive_in_standby()
         });
         standby
-            .activate_tenants_at_both_ends(&source, &inactive, done)
+            .activate_at_both_ends(&source, &inactive, done)
             .await
     }
 
@@ -358,9 +358,7 @@ impl<'a> StandbyUpdater<'a> {
         let theirs = standby
             .read_hashes_refusing_foreign_changes(comparison, keys)
             .await?;
-        let dangling = self
-            .record_objects_with_dangling_references(&ours, &theirs)
-            .await?;
+        let dangling = self.record_dangling_reference_keys(&ours, &theirs).await?;
         ours.retain(|key, _| !dangling.contains(key));
         let mut rejects = page.unreadable.clone();
         rejects.extend(self.write_differing_objects(page, &ours, &theirs).await?);
@@ -397,7 +395,7 @@ impl<'a> StandbyUpdater<'a> {
 
     /// Returns the keys of the objects that the standby has in full, except for references to objects that the source
     /// does not have either. It also records them for the next sync.
-    async fn record_objects_with_dangling_references(
+    async fn record_dangling_reference_keys(
         &self,
         ours: &Contents,
         theirs: &Contents,
@@ -427,7 +425,7 @@ impl<'a> StandbyUpdater<'a> {
 
     /// Returns those of these objects whose centroid vectors an interrupted sync may have left out of the index. They
     /// must be written again in full, because the server would undo a change of the vector alone.
-    fn keys_with_possibly_unindexed_centroids(&self, keys: &[Key]) -> Result<BTreeSet<Key>> {
+    fn possibly_unindexed_centroid_keys(&self, keys: &[Key]) -> Result<BTreeSet<Key>> {
         let mut doubted = BTreeSet::new();
         if !self.has_centroid_vectors() {
             return Ok(doubted);
@@ -451,7 +449,7 @@ impl<'a> StandbyUpdater<'a> {
     ) -> Result<Vec<Reject>> {
         let target = &self.member.target;
         let (mut differing, mut equal, mut intents) = (BTreeSet::new(), Vec::new(), Vec::new());
-        let doubted = self.keys_with_possibly_unindexed_centroids(&page.keys)?;
+        let doubted = self.possibly_unindexed_centroid_keys(&page.keys)?;
         for (key, content) in ours {
             if doubted.contains(key)
                 || theirs
@@ -579,7 +577,7 @@ impl<'a> StandbyUpdater<'a> {
     }
 
     /// True if the standby still has a tenant that the source deleted during this pass.
-    pub fn has_tenant_deleted_in_source(&self) -> bool {
+    pub fn has_source_deleted_tenant(&self) -> bool {
         self.standby.has_stale_tenant
     }
 
@@ -619,9 +617,7 @@ impl<'a> StandbyUpdater<'a> {
         let mut left = policy.run("create aliases", make).await?;
         for alias in std::mem::take(&mut left.taken) {
             match policy
-                .run("move an alias", || {
-                    self.move_alias_from_other_standby(&alias)
-                })
+                .run("move an alias", || self.take_alias_from_standby(&alias))
                 .await
             {
                 Ok(true) => {}
@@ -636,7 +632,7 @@ impl<'a> StandbyUpdater<'a> {
 
     /// Points an alias at this standby if it leads to another standby of the same source server. Returns false if the
     /// name belongs to anything else.
-    async fn move_alias_from_other_standby(&self, alias: &str) -> Result<bool> {
+    async fn take_alias_from_standby(&self, alias: &str) -> Result<bool> {
         let (member, target) = (self.member, &self.member.target);
         let Some(old) = target
             .client
@@ -679,7 +675,7 @@ async fn delete_and_create_tenants(
         // Check the source's identity, because every tenant would look deleted if the source were gone or replaced.
         member.source_guard.require_same_collection().await?;
         target.guard.require_same_collection().await?;
-        Box::pin(standby.refuse_foreign_changes_in_tenants(deleted)).await?;
+        Box::pin(standby.refuse_foreign_tenant_changes(deleted)).await?;
         let deleted = tenant_names(deleted);
         member
             .session

@@ -38,7 +38,7 @@ impl Standby<'_> {
             return Ok(0);
         };
         let record = &self.record;
-        if TimeToLiveRule::lifetime_starts_at_date_property(&record.about.source_definition)? {
+        if TimeToLiveRule::expires_by_date_property(&record.about.source_definition)? {
             let expired = Arc::new(expiry.narrow_selection_to_expired(Selection::default())?);
             let page = comparison.target.read_objects(keys).await?;
             // The standby may have deleted some of them already.

@@ -48,7 +48,7 @@ impl<'a> CheckedStandbyKeys<'a> {
 
     /// Reads the `suspects` from the standby, and fails if another program has changed one. During `--adopt`, their
     /// versions are recorded instead.
-    async fn check_objects_with_unexpected_versions(&mut self) -> Result<()> {
+    async fn check_suspect_objects(&mut self) -> Result<()> {
         let (standby, suspects) = (self.standby, std::mem::take(&mut self.suspects));
         if standby.record.is_adopted {
             return standby.record.standby.add(suspects);
@@ -61,7 +61,7 @@ impl<'a> CheckedStandbyKeys<'a> {
     }
 
     /// True if the standby has the tenant of this object, but that tenant is not being listed.
-    fn is_tenant_skipped_by_listing(&self, key: &Key) -> bool {
+    fn is_in_unlisted_tenant(&self, key: &Key) -> bool {
         let pair = self.standby.tenants.get(&key.tenant);
         pair.is_some_and(|it| it.standby.is_some())
             && self.listed.binary_search(&key.tenant).is_err()
@@ -75,7 +75,7 @@ impl KeyStream for CheckedStandbyKeys<'_> {
     async fn next(&mut self) -> Next<Version, Error> {
         while let Some((key, pair)) = self.keys.next().await? {
             if self.suspects.len() >= self.comparison.objects_per_request() {
-                self.check_objects_with_unexpected_versions().await?;
+                self.check_suspect_objects().await?;
             }
             let version = match pair {
                 Pair::Both(version, times) if version == Version::Updated(times.updated) => version,
@@ -84,7 +84,7 @@ impl KeyStream for CheckedStandbyKeys<'_> {
                     self.suspects.push((key.clone(), version));
                     version
                 }
-                Pair::First(version) if self.is_tenant_skipped_by_listing(&key) => version,
+                Pair::First(version) if self.is_in_unlisted_tenant(&key) => version,
                 Pair::First(_) => {
                     let counts = self.standby.record.about.has_tenant(&key.tenant);
                     self.suspects
@@ -94,22 +94,20 @@ impl KeyStream for CheckedStandbyKeys<'_> {
             };
             return Ok(Some((key, version)));
         }
-        self.check_objects_with_unexpected_versions()
-            .await
-            .map(|()| None)
+        self.check_suspect_objects().await.map(|()| None)
     }
 }
 
 impl Standby<'_> {
     /// Fails unless these tenants of the standby still hold exactly what the syncs have left. Nothing else identifies a
     /// standby with tenants.
-    pub async fn refuse_foreign_changes_in_tenants(&self, tenants: &[Tenant]) -> Result<()> {
+    pub async fn refuse_foreign_tenant_changes(&self, tenants: &[Tenant]) -> Result<()> {
         for window in divide_into_windows(tenants.iter().cloned().collect(), |_| true) {
             let inactive =
                 self.filter_tenants_of_window(&window, |_, it| it.is_inactive_in_standby());
             let mut activated = ActivatedNames::default();
             let outcome = async {
-                self.activate_tenants_at_both_ends(&[], &inactive, &mut activated)
+                self.activate_at_both_ends(&[], &inactive, &mut activated)
                     .await?;
                 let comparison = self.build_comparison(&window.tenants)?;
                 let mut own = CheckedStandbyKeys::new(self, &window, &comparison, &window.tenants);
@@ -117,7 +115,7 @@ impl Standby<'_> {
                 Ok(())
             };
             let outcome = outcome.await;
-            outcome.and(self.deactivate_tenants_at_both_ends(activated).await)?;
+            outcome.and(self.deactivate_at_both_ends(activated).await)?;
         }
         Ok(())
     }

@@ -40,7 +40,7 @@ impl StandbyLag {
     }
 
     /// True if `other` is a later sync from this standby back to the server of its source, as after a failover.
-    pub fn is_superseded_by_reverse_sync(&self, other: &Self) -> bool {
+    pub fn is_reversed_by(&self, other: &Self) -> bool {
         (&other.source, &other.source_address) == (&self.name, &self.address)
             && other.address == self.source_address
             && (self.address != self.source_address || other.name == self.source)

@@ -60,7 +60,7 @@ pub(super) async fn preview_sync_in_plan(
 
 /// Scans the existing standbys without changing their objects, and fails if another program has written to one or if
 /// its sync would exceed `--max-deletes`.
-pub(super) async fn check_standbys_may_be_synced(group: &[Participant<'_>]) -> Result<()> {
+pub(super) async fn check_standbys_syncable(group: &[Participant<'_>]) -> Result<()> {
     for (member, _) in group.iter().filter(|(member, _)| member.is_standby) {
         let mut standby = Standby::open_for_running_job(member).await?;
         let scan = standby.find_differences().await?;
@@ -70,7 +70,7 @@ pub(super) async fn check_standbys_may_be_synced(group: &[Participant<'_>]) -> R
 }
 
 /// Refuses to continue a sync that creates standbys if applications have written to any of its targets since it stopped.
-pub(super) async fn refuse_targets_written_by_others(
+pub(super) async fn refuse_foreign_written_targets(
     session: &Session,
     group: &[CollectionPlan],
     folder: &JobFolder,
@@ -267,7 +267,7 @@ async fn scan_and_update_standbys(
     apply::sync_objects(&mut followers).await?;
     let is_stale = followers
         .iter()
-        .any(StandbyUpdater::has_tenant_deleted_in_source);
+        .any(StandbyUpdater::has_source_deleted_tenant);
     for follower in followers {
         follower.finish_and_save_record().await?;
     }

@@ -77,7 +77,7 @@ impl StandbyDescription {
             version: VERSION,
             source_address: source.address().to_owned(),
             standby_address: standby.address().to_owned(),
-            settings: settings_every_sync_must_share(request)?,
+            settings: fixed_sync_settings(request)?,
             source_definition: source_definition.clone(),
             source_shards: Vec::new(),
             standby_shards: Vec::new(),
@@ -145,7 +145,7 @@ impl StandbyDescription {
 
 /// Returns the options that every sync of a standby must share. The choice of tenants is not among them, because each
 /// sync may select others.
-fn settings_every_sync_must_share(request: &CopyOptions) -> Result<Identity> {
+fn fixed_sync_settings(request: &CopyOptions) -> Result<Identity> {
     job_settings::job_identity_of_copy(&[CopyOptions {
         tenants: Vec::new(),
         inactive: Inactive::Refuse,
@@ -266,9 +266,7 @@ fn find_standby_record(
         ));
     };
     let (folder, about) = all.swap_remove(position);
-    let differences = about
-        .settings
-        .differences(&settings_every_sync_must_share(request)?);
+    let differences = about.settings.differences(&fixed_sync_settings(request)?);
     if !differences.is_empty() {
         session.reporter.event(&Event::Differences(&differences));
         let names: Vec<String> = differences
@@ -389,7 +387,7 @@ impl StandbyRecord {
 
     /// Opens the record of earlier syncs in the opposite direction, from the target of this request to its source;
     /// `None` if there were none.
-    pub fn open_record_of_reverse_sync(
+    pub fn open_for_reverse_sync(
         session: &Session,
         request: &CopyOptions,
         [source, target]: [&Client; 2],

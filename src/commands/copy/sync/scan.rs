@@ -144,13 +144,13 @@ impl Standby<'_> {
                 let standby = self.filter_tenants_of_window(&window, |_, it| wakes_standby(it));
                 let mut activated = ActivatedNames::default();
                 let outcome = async {
-                    self.activate_tenants_at_both_ends(&source, &standby, &mut activated)
+                    self.activate_at_both_ends(&source, &standby, &mut activated)
                         .await?;
                     let scanned = self.scan_window(&window, &mut scan);
                     self.session.stop.cuts_short(scanned).await
                 };
                 let outcome = outcome.await;
-                let deactivated = self.deactivate_tenants_at_both_ends(activated).await;
+                let deactivated = self.deactivate_at_both_ends(activated).await;
                 match outcome {
                     Err(error)
                         if deactivated.is_ok()
@@ -181,8 +181,8 @@ impl Standby<'_> {
             let (mut counts, to_read) = self
                 .compare_window_listings(window, &source, own, scan)
                 .await?;
-            if let ControlFlow::Break(assurance) = check.decide_whether_to_read_again().await? {
-                Box::pin(self.count_losses_by_reading_contents(
+            if let ControlFlow::Break(assurance) = check.decide_whether_to_reread().await? {
+                Box::pin(self.count_losses_from_contents(
                     &source,
                     &to_read,
                     &scan.deleted,
@@ -242,7 +242,7 @@ impl Standby<'_> {
             losses.all += u64::from(version.is_some());
             let is_unsynced = record.is_adopted && sent_back.version_of_key(&key)? != version;
             let Some(times) = times else {
-                if self.count_extra_object_as_deletion(&key, is_unsynced, losses) {
+                if self.count_extra_as_deletion(&key, is_unsynced, losses) {
                     scan.tenants.insert(key.tenant.clone());
                     deleted.push(key, Version::Uncertain)?;
                 }
@@ -301,12 +301,7 @@ impl Standby<'_> {
 
     /// Counts an object that only the standby has among the `losses`, unless the sync leaves its tenant alone. Returns
     /// true if the object must be deleted by its id, because its tenant stays.
-    fn count_extra_object_as_deletion(
-        &self,
-        key: &Key,
-        is_unsynced: bool,
-        losses: &mut Losses,
-    ) -> bool {
+    fn count_extra_as_deletion(&self, key: &Key, is_unsynced: bool, losses: &mut Losses) -> bool {
         let treatment = self.tenants.get(&key.tenant).map(|it| it.treatment);
         match treatment {
             Some(Treatment::Delete) => losses.in_deleted_tenants += 1,
@@ -321,7 +316,7 @@ impl Standby<'_> {
 
     /// Reads the objects in `to_read`, and adds to `counts` how many would be overwritten or have expired. Also adds
     /// the keys of the deleted objects to `to_delete`.
-    async fn count_losses_by_reading_contents(
+    async fn count_losses_from_contents(
         &self,
         comparison: &Comparison,
         to_read: &ObjectsNeedingContentCheck,
@@ -330,10 +325,7 @@ impl Standby<'_> {
     ) -> Result<()> {
         for keys in to_read.sample.chunks(comparison.objects_per_request()) {
             let mut copied = self.record.source.reader_for_keys(keys);
-            for (key, ours) in self
-                .find_objects_with_different_contents(comparison, keys)
-                .await?
-            {
+            for (key, ours) in self.find_differing_objects(comparison, keys).await? {
                 counts.is_sample_different |=
                     copied.version_of_key(&key)? == Some(Version::Updated(ours.times.updated));
             }
@@ -351,7 +343,7 @@ impl Standby<'_> {
             }
         }
         losses.overwritten += self
-            .count_overwrites_in_restored_tenants(comparison, to_read)
+            .count_restored_tenant_overwrites(comparison, to_read)
             .await?;
         let mut deleted = to_read.deleted.reader_for_range(None, None);
         while let Some(keys) =
@@ -365,7 +357,7 @@ impl Standby<'_> {
 
     /// Counts the objects that the sync would overwrite in tenants that were restored in the source. All objects of
     /// such a tenant are new, as after an import, but some have contents that the standby has or has had.
-    async fn count_overwrites_in_restored_tenants(
+    async fn count_restored_tenant_overwrites(
         &self,
         comparison: &Comparison,
         to_read: &ObjectsNeedingContentCheck,
@@ -398,9 +390,7 @@ impl Standby<'_> {
         comparison: &Comparison,
         keys: &[Key],
     ) -> Result<(Vec<Key>, bool)> {
-        let differing = self
-            .find_objects_with_different_contents(comparison, keys)
-            .await?;
+        let differing = self.find_differing_objects(comparison, keys).await?;
         let (mut replaced, mut is_known) = (
             self.record.replaced.reader_for_keys(keys),
             differing.len() < keys.len(),
@@ -417,7 +407,7 @@ impl Standby<'_> {
 
     /// Reads the objects with these keys from source and standby, and returns in order each key that both have with
     /// different contents, together with the hashed contents in the source.
-    async fn find_objects_with_different_contents(
+    async fn find_differing_objects(
         &self,
         comparison: &Comparison,
         keys: &[Key],

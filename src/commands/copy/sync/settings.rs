@@ -20,8 +20,7 @@ pub(super) fn first_changed_source_setting(
     };
     let common = &names(source)? & &names(standby)?;
     // For a property that was added later, the standby shows the settings that the source had at first.
-    let before = MissingProperties::between_schemas(standby, first)?
-        .schema_with_these_properties_added(first)?;
+    let before = MissingProperties::between_schemas(standby, first)?.add_to_schema(first)?;
     let all = definition_holds(
         &with_properties(&before, &common)?,
         &with_properties(source, &common)?,

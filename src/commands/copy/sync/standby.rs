@@ -117,16 +117,12 @@ impl<'a> Standby<'a> {
                 StandbyRecord::create_for_adopted_collection(
                     session,
                     &request.name,
-                    two.fill_in_adopted_standby_description(request, renames, about)?,
+                    two.complete_adopted_description(request, renames, about)?,
                 )?
             }
         };
         let mut standby = Standby {
-            opposite: StandbyRecord::open_record_of_reverse_sync(
-                session,
-                request,
-                [source, target],
-            )?,
+            opposite: StandbyRecord::open_for_reverse_sync(session, request, [source, target])?,
             has_silent_changes: false,
             has_stale_tenant: false,
             selection: TimeToLiveRule::narrow_selection_to_unexpired(
@@ -323,7 +319,7 @@ impl<'a> Standby<'a> {
         let before = &self.record.about.source_definition;
         Ok(self.is_source_new
             || self.has_silent_changes
-            || self.now.source_vector_names_differ_from(before)?)
+            || self.now.source_vector_names_changed(before)?)
     }
 
     /// Saves the current addresses and the source's schema and shards in the standby's record, and deletes the record
@@ -371,7 +367,7 @@ impl<'a> Standby<'a> {
 
     /// Reads an object from the standby, and returns its hash as earlier releases recorded it in an intent, which
     /// includes computed vectors.
-    async fn read_hash_in_old_format(
+    async fn read_legacy_hash(
         &self,
         comparison: &Comparison,
         key: &Key,
@@ -445,8 +441,7 @@ impl<'a> Standby<'a> {
                     expected.intent == Some(Version::Updated(content.checksum_without_references()))
                         || self.request.revectorize
                             && expected.intent.is_some()
-                            && expected.intent
-                                == self.read_hash_in_old_format(comparison, key).await?
+                            && expected.intent == self.read_legacy_hash(comparison, key).await?
                 }
                 None => expected.intent == Some(Version::Uncertain) || expires,
             };
@@ -541,7 +536,7 @@ async fn list_tenants(
 impl LiveEnd {
     /// Fills in `about` for an existing collection that `--adopt` turns into a standby: its shard names, its tenants,
     /// and how its schema relates to that of the source.
-    fn fill_in_adopted_standby_description(
+    fn complete_adopted_description(
         &self,
         request: &CopyOptions,
         renames: &Renames,

@@ -15,7 +15,7 @@ use crate::journal::JobFolder;
 
 /// Marks a sync's job as finished if it was refused before its first write. Any other job stays unfinished, because it
 /// may have left something for the next sync to check.
-pub(in crate::commands::copy) fn close_job_if_refused_early(
+pub(in crate::commands::copy) fn close_early_refused_job(
     folder: &JobFolder,
     error: &Error,
 ) -> Result<()> {

@@ -71,7 +71,7 @@ impl DestinationContents {
         if !archives.iter().any(|it| it.entry.has_left_out_tenants()) {
             return Ok(Vec::new());
         }
-        let mut all = released_merges::tenants_left_by_legacy_restores(self, jobs);
+        let mut all = released_merges::legacy_awaited_tenants(self, jobs);
         for (place, it) in archives.iter().enumerate() {
             let file = &it.entry.file;
             if !self
@@ -127,7 +127,7 @@ impl DestinationContents {
 
     /// Plans the restores that would add `all` these awaited tenants, one for each archive. An encrypted archive whose
     /// tenant names cannot be read is left out.
-    pub fn plan_restores_of_awaited_tenants(&self, all: &[AwaitedTenants]) -> Vec<TenantRestore> {
+    pub fn plan_awaited_tenant_restores(&self, all: &[AwaitedTenants]) -> Vec<TenantRestore> {
         let holdings = &self.holdings;
         let mut by_archive: BTreeMap<usize, BTreeSet<TenantHash>> = BTreeMap::new();
         for it in all {

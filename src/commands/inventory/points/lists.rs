@@ -41,7 +41,7 @@ impl DestinationContents {
 
     /// Like [`DestinationContents::read_archive_tenants`], but opens an archive of version 2.0 fully if its key is at
     /// hand. That shows the names and the counts of its tenants.
-    pub fn read_archive_tenants_with_key(&self, place: usize) -> Result<Arc<TenantsOfArchive>> {
+    pub fn read_tenants_with_key(&self, place: usize) -> Result<Arc<TenantsOfArchive>> {
         let entry = self.holdings.entry_of_archive(place);
         if self.listing.outlines.contains_key(&entry.file)
             && let Some(archive) = none_if_unreadable(self.open_archive(entry))?
@@ -62,7 +62,7 @@ impl DestinationContents {
         let history = holdings.history_of(key.collection, key.cluster, key.selection);
         let lists = |at: usize| match holdings.archives[at].summary {
             Some(_) => self.read_archive_tenants(at),
-            None => self.read_archive_tenants_with_key(at),
+            None => self.read_tenants_with_key(at),
         };
         let mut point = holdings.last_saved_tenants(&history, wanted, &lists)?;
         let mut earlier = history.iter().map(|at| &holdings.archives[*at]);
@@ -77,7 +77,7 @@ impl DestinationContents {
             let holder = line.holder().map(|it| it.file.as_str());
             let lost = unseen
                 .iter()
-                .find(|it| it.may_have_newer_tenant_copy(tenant, holder));
+                .find(|it| it.may_have_newer_copy(tenant, holder));
             if let Some(lost) = lost {
                 line.outdated
                     .get_or_insert_with(|| Outdated::Lost(lost.why.clone()));

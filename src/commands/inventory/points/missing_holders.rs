@@ -52,7 +52,7 @@ impl LostArchive {
     /// True if this lost archive may have had a later copy of the tenant than the archive named `holder`. A tenant
     /// without a holder may never have been saved, so the result is then true only if the lost archive's report lists
     /// the tenant.
-    pub fn may_have_newer_tenant_copy(&self, tenant: &TenantHash, holder: Option<&str>) -> bool {
+    pub fn may_have_newer_copy(&self, tenant: &TenantHash, holder: Option<&str>) -> bool {
         let has_read = self.read.as_ref().map(|it| it.contains(tenant));
         let Some(holder) = holder else {
             return has_read == Some(true);
@@ -121,7 +121,7 @@ impl DestinationContents {
                 Some(it.timestamp) == start && it.collection == collection && !it.has_given_name()
             })
         };
-        let missing = self.archives_known_only_from_reports(collection);
+        let missing = self.report_only_archives(collection);
         let missing =
             missing.filter(|file| pruned.iter().all(|it| it != file) && !is_renamed(file));
         let unreadable = self.listing.unreadable.iter();

@@ -204,8 +204,7 @@ impl HolderSearch<'_> {
         tenants: &BTreeSet<&String>,
     ) -> Result<Candidate> {
         let holding = &self.stock.holdings.archives[place];
-        if self.check == HolderCheck::Summary && self.holder_matches_schema_and_recipients(holding)
-        {
+        if self.check == HolderCheck::Summary && self.is_holder_compatible(holding) {
             return self.judge_holder_usability(holding, Ok(None), tenants);
         }
         let opened = self.open_candidate_archive(holding)?;
@@ -220,7 +219,7 @@ impl HolderSearch<'_> {
     }
 
     /// True if the holder has the recipients of the newest archive, and its summary shows that it fits that schema.
-    fn holder_matches_schema_and_recipients(&self, holding: &CatalogArchive) -> bool {
+    fn is_holder_compatible(&self, holding: &CatalogArchive) -> bool {
         let outline = self.stock.listing.outlines.get(&holding.entry.file);
         let theirs = outline.and_then(|it| it.features.encryption.as_ref());
         let ours = self.newest.outline().features.encryption;
@@ -395,7 +394,7 @@ impl<'a> SearchFindings<'a> {
             let holder = self.holder_of.get(tenant);
             let holder = holder.map(|at| stock.holdings.entry_of_archive(*at).file.as_str());
             let mut unseen = unseen.iter().filter(|_| self.unnamed.contains(tenant));
-            let unseen = unseen.find(|it| it.may_have_newer_tenant_copy(tenant, holder));
+            let unseen = unseen.find(|it| it.may_have_newer_copy(tenant, holder));
             let why = self.passed_over.get(tenant).map(ToString::to_string);
             let cause = match (holder, why.or(unseen.map(|it| it.why.clone()))) {
                 (None, Some(why)) => GapCause::UnusableHolder(why),

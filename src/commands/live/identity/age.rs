@@ -29,7 +29,7 @@ pub(crate) enum CollectionAge {
 /// With `may_activate`, also activates and searches the inactive tenants that the job has selected, a few at a time,
 /// until some of them have objects. The answer is unknown for a collection without tenants or at another address than
 /// the job's.
-pub(crate) async fn compare_collection_age_with_job(
+pub(crate) async fn compare_age_with_job(
     client: &Client,
     name: &CollectionName,
     folder: &JobFolder,
@@ -60,7 +60,7 @@ pub(crate) async fn compare_collection_age_with_job(
     for some in inactive.chunks(TENANTS_PER_WINDOW) {
         temporary_activation::record_and_activate_tenants(folder, client, name, some).await?;
         let found = compare_object_ages_with_job(client, name, some, &state).await;
-        temporary_activation::undo_tenant_activations_of_job(folder, client, name, some).await?;
+        temporary_activation::undo_tenant_activations(folder, client, name, some).await?;
         if !matches!(found, Ok(CollectionAge::Empty)) {
             return found;
         }

@@ -3,7 +3,7 @@
 //! A copy works on two live collections. The job's state records the server of the target, as for a restore. This
 //! module stores the server of the source beside it, and lets the same checks run on the source.
 
-use super::{IdentityMarks, IsSameCollection, save_marks_of_current_collection};
+use super::{IdentityMarks, IsSameCollection, save_current_collection_marks};
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::journal::{JobFolder, Note, Reached, State};
@@ -32,8 +32,8 @@ pub fn state_with_source_as_target(state: &State) -> Result<State> {
 
 /// Records the new address of the source server in a copy that continues because of `--moved`. If the identity of the
 /// source collection is not proven, also records the current collection as the source. This is the counterpart of
-/// [`record_server_address_if_moved`](super::record_server_address_if_moved), which handles the target.
-pub(crate) async fn record_source_address_if_moved(
+/// [`record_moved_server_address`](super::record_server_address_if_moved), which handles the target.
+pub(crate) async fn record_moved_source_address(
     session: &Session,
     folder: &JobFolder,
     (client, reached): (&Client, Option<&Reached>),
@@ -47,7 +47,7 @@ pub(crate) async fn record_source_address_if_moved(
     match same.is_proven() {
         true => Ok(()),
         false => {
-            save_marks_of_current_collection(
+            save_current_collection_marks(
                 session,
                 folder,
                 client,

@@ -155,7 +155,7 @@ impl IdentityGuard {
     /// The tenants that must stay active so that the collection can be identified: the tenant of the first witness from
     /// each of the job's first two writes. If the process is killed while it repeats one of these writes, the witness
     /// from the other write is still valid.
-    pub fn witness_tenants_to_keep_active(&self) -> Vec<Tenant> {
+    pub fn witness_tenants_kept_active(&self) -> Vec<Tenant> {
         let known = self.lock_state();
         let all = known.marks.witnesses.iter().chain(&known.candidates);
         // Each write contributes two witnesses: its first and its last object.
@@ -273,7 +273,7 @@ impl IdentityGuard {
             }
             IsSameCollection::No(why) => {
                 let kind = self.client.role().refused();
-                let first = match self.is_target_created_by_job()? {
+                let first = match self.job_created_target()? {
                     true => {
                         "if somebody deleted it, the server may have re-created it for this \
                          job's writes; if it holds nothing else, delete it and "
@@ -290,7 +290,7 @@ impl IdentityGuard {
 
     /// True if the guarded collection is the target of a restore or a copy that does not merge, so that the job has
     /// created it. If such a collection is deleted, the server creates it again for the job's writes (auto-schema).
-    fn is_target_created_by_job(&self) -> Result<bool> {
+    fn job_created_target(&self) -> Result<bool> {
         let job = self.folder.state()?.spec.identity;
         let writes = matches!(job.kind, JobKind::Restore | JobKind::Copy);
         Ok(self.client.role() == Role::Target && writes && !job.merge)
@@ -363,8 +363,8 @@ impl IdentityGuard {
     /// Saves a few objects of a page as witnesses, for a page from tenants that the job has just activated. After a
     /// kill these tenants may be the only active ones, so their witnesses are valid at once. If the job has earlier
     /// marks, they are checked first, and the call fails if the page may be from another collection.
-    pub async fn save_witnesses_from_activated_tenants(&self, page: &Page) -> Result<()> {
-        if self.lock_state().marks.has_shards_witnesses_or_schema() {
+    pub async fn save_activated_tenant_witnesses(&self, page: &Page) -> Result<()> {
+        if self.lock_state().marks.has_any_mark() {
             self.require_same_collection().await?;
         }
         let witnesses = sample_witnesses_of_page(page)?;
@@ -397,23 +397,21 @@ impl IdentityGuard {
             return Ok(());
         }
         let is_known = |key: &&Key| marks.witnesses.iter().any(|witness| witness.key == **key);
-        let rewritten = self
-            .fetch_creation_times_as_witnesses(keys.iter().filter(is_known))
-            .await?;
+        let rewritten = self.fetch_witnesses(keys.iter().filter(is_known)).await?;
         if !rewritten.is_empty() {
             self.update_and_save_marks(|marks| marks.add_witnesses(rewritten))?;
         }
         match self.needs_more_witnesses() {
             true => {
                 let ends = [keys.first(), keys.last()].into_iter().flatten();
-                self.add_candidate_witnesses(self.fetch_creation_times_as_witnesses(ends).await?)
+                self.add_candidate_witnesses(self.fetch_witnesses(ends).await?)
             }
             false => Ok(()),
         }
     }
 
     /// Reads the current creation time of each object in `keys`, and returns the objects that exist as witnesses.
-    async fn fetch_creation_times_as_witnesses<'k>(
+    async fn fetch_witnesses<'k>(
         &self,
         keys: impl Iterator<Item = &'k Key>,
     ) -> Result<Vec<Witness>> {

@@ -111,7 +111,7 @@ impl IdentityMarks {
     }
 
     /// True if the job has recorded anything about the collection's identity: shard names, a witness or a schema.
-    pub fn has_shards_witnesses_or_schema(&self) -> bool {
+    pub fn has_any_mark(&self) -> bool {
         !self.shards.is_empty() || !self.witnesses.is_empty() || self.definition.is_some()
     }
 
@@ -162,7 +162,7 @@ impl IdentityMarks {
     /// Reads the marks of the collection `name` from the job's folder. Jobs of earlier releases recorded only shard
     /// names, in the job's state; those are used if there is no file.
     pub fn read(folder: &JobFolder, state: &State, name: &CollectionName) -> Result<Self> {
-        let of = IdentityMarks::storage_key_in_job_folder(&state.spec.identity, name);
+        let of = IdentityMarks::storage_key(&state.spec.identity, name);
         let text = folder.identity(of.as_deref())?;
         let marks = match text {
             Some(text) => IdentityMarks::parse(&text)?,
@@ -185,7 +185,7 @@ impl IdentityMarks {
     /// Returns these marks with the storage key of the source collection `name` of a copy, so that saving them does not
     /// overwrite the marks of a target.
     pub fn with_source_storage_key(self, job: &Identity, name: &CollectionName) -> Self {
-        let of = match IdentityMarks::storage_key_in_job_folder(job, name) {
+        let of = match IdentityMarks::storage_key(job, name) {
             Some(name) => format!("{SOURCE_KEY}-{name}"),
             None => SOURCE_KEY.to_owned(),
         };
@@ -197,7 +197,7 @@ impl IdentityMarks {
 
     /// The key under which the marks of the collection `name` are stored in the job's folder; `None` in a job with one
     /// collection.
-    pub fn storage_key_in_job_folder(job: &Identity, name: &CollectionName) -> Option<String> {
+    pub fn storage_key(job: &Identity, name: &CollectionName) -> Option<String> {
         job.is_group().then(|| name.to_string())
     }
 

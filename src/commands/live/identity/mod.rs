@@ -6,7 +6,7 @@
 //!
 //! - *Yes* needs proof: equal shard names, which are random at each creation, or a witness. A witness is an object that
 //!   the job read or wrote and that still has the same creation time. A job without witnesses can look for an object
-//!   that is older than the job; see [`compare_collection_age_with_job`].
+//!   that is older than the job; see [`compare_age_with_job`].
 //! - *No* needs proof, too: other shard names, no such collection, or another schema than the job has recorded.
 //! - Everything else is *Unknown*, which is never treated as yes.
 //!
@@ -37,19 +37,17 @@ use crate::retry::Policy;
 use crate::weaviate::{Client, Collection, Incarnation, TenantStatus, definitions_match};
 pub(crate) use activation::identify_collection_activating_tenants;
 pub(crate) use address::{are_different_clusters, check_server_address_unchanged};
-pub(crate) use age::{
-    CollectionAge, compare_collection_age_with_job, compare_object_ages_with_job,
-};
+pub(crate) use age::{CollectionAge, compare_age_with_job, compare_object_ages_with_job};
 pub use copy_source::state_with_source_as_target;
-pub(crate) use copy_source::{record_source_address, record_source_address_if_moved};
+pub(crate) use copy_source::{record_moved_source_address, record_source_address};
 pub(crate) use guard::IdentityGuard;
 pub(crate) use marks::{FinishedContents, IdentityMarks, LastDeletion, Witness};
-pub(crate) use unfinished_batches::target_holds_only_unfinished_batches;
+pub(crate) use unfinished_batches::holds_only_unfinished_batches;
 pub(crate) use witness::{
-    MAX_FIRST_WITNESSES, read_first_objects_as_witnesses, read_witnesses_across_tenants,
+    MAX_FIRST_WITNESSES, read_first_witnesses, read_witnesses_across_tenants,
 };
 pub(crate) use witness_renewal::WitnessRenewalRule;
-pub(crate) use writers::{unfinished_jobs_writing_to_collection, warn_of_unfinished_writers};
+pub(crate) use writers::{unfinished_jobs_writing_to, warn_of_unfinished_writers};
 
 /// The number of tenants with witnesses whose states are requested together over REST.
 const TENANTS_ASKED_TOGETHER: usize = 16;
@@ -293,7 +291,7 @@ pub(crate) enum Resumption {
 /// True if the user has passed `--moved` to say that the collection is that of the job, and the identity check `same`
 /// does not contradict that. A server that has moved still has the same objects, so at a new address missing witnesses
 /// are a contradiction.
-pub(crate) fn moved_flag_vouches_for_collection(
+pub(crate) fn moved_flag_vouches(
     session: &Session,
     state: &State,
     client: &Client,
@@ -317,7 +315,7 @@ pub(crate) fn is_at_job_address(state: &State, client: &Client) -> bool {
     home.is_none_or(|home| home == client.address())
 }
 
-/// True if the user vouches for the collection with `--moved` (see [`moved_flag_vouches_for_collection`]) and the
+/// True if the user vouches for the collection with `--moved` (see [`moved_flag_vouches`]) and the
 /// server still has the job's address. Callers use this where `--moved` takes the place of a confirmation: at a new
 /// address the user must see the plan.
 pub(crate) fn user_vouches_at_job_address(
@@ -326,8 +324,7 @@ pub(crate) fn user_vouches_at_job_address(
     client: &Client,
     same: &IsSameCollection,
 ) -> bool {
-    is_at_job_address(state, client)
-        && moved_flag_vouches_for_collection(session, state, client, same)
+    is_at_job_address(state, client) && moved_flag_vouches(session, state, client, same)
 }
 
 /// Decides from the identity check `same` whether a resumed job continues, makes a new plan, or is refused with an
@@ -350,9 +347,7 @@ pub(crate) fn decide_whether_job_resumes(
                 .with_restart_hint(restart.followed_by(&otherwise)))
         }
         IsSameCollection::Unknown(_) if !has_committed => Ok(Resumption::PlanAgain),
-        IsSameCollection::Unknown(why)
-            if moved_flag_vouches_for_collection(session, state, client, same) =>
-        {
+        IsSameCollection::Unknown(why) if moved_flag_vouches(session, state, client, same) => {
             session.warn(&format!("{why}; continuing because of --moved"));
             Ok(Resumption::AsItIs)
         }
@@ -370,7 +365,7 @@ pub(crate) fn decide_whether_job_resumes(
 
 /// Records the server's new address in a job that continues because of `--moved`. If the identity of the collection is
 /// not proven, also records the current collection as that of the job. Does nothing without `--moved`.
-pub(crate) async fn record_server_address_if_moved(
+pub(crate) async fn record_moved_server_address(
     session: &Session,
     folder: &JobFolder,
     state: &State,
@@ -390,7 +385,7 @@ pub(crate) async fn record_server_address_if_moved(
     match same.is_proven() {
         true => Ok(()),
         false => {
-            save_marks_of_current_collection(
+            save_current_collection_marks(
                 session,
                 folder,
                 client,
@@ -404,7 +399,7 @@ pub(crate) async fn record_server_address_if_moved(
 
 /// Records the collection that is on the server now as that of the job, because the user vouches for it: saves `marks`
 /// with the current shard names and without the old witnesses.
-async fn save_marks_of_current_collection(
+async fn save_current_collection_marks(
     session: &Session,
     folder: &JobFolder,
     client: &Client,

@@ -16,7 +16,7 @@ use crate::journal::JobFolder;
 
 /// True if a target collection holds only objects of the batches that the job was writing when it was interrupted. The
 /// check covers the active tenants and the tenants of those batches, of which a limited number is activated for it.
-pub(crate) async fn target_holds_only_unfinished_batches(
+pub(crate) async fn holds_only_unfinished_batches(
     live: &CollectionHandle,
     folder: &JobFolder,
     member: Member,
@@ -36,7 +36,7 @@ pub(crate) async fn target_holds_only_unfinished_batches(
     );
     let list = Box::pin(async {
         let source = live.new_object_source(Fields::Keys, live.fetch_active_tenants().await?);
-        reconcile::list_first_keys_with_times(&live.policy, &source, intended.len() + 1).await
+        reconcile::first_keys_with_times(&live.policy, &source, intended.len() + 1).await
     });
     let scope = TenantScope::new(&live.policy, folder, &live.client, &live.name);
     let there = scope.with_tenants_active(&tenants, list).await?;

@@ -20,11 +20,11 @@ pub(crate) const MAX_FIRST_WITNESSES: usize = 16;
 
 /// Reads the first objects of `source`, at most [`MAX_FIRST_WITNESSES`], and returns them as witnesses of its
 /// collection.
-pub(crate) async fn read_first_objects_as_witnesses(
+pub(crate) async fn read_first_witnesses(
     policy: &Policy,
     source: &CollectionSource,
 ) -> Result<Vec<Witness>> {
-    let first = reconcile::list_first_keys_with_times(policy, source, MAX_FIRST_WITNESSES).await?;
+    let first = reconcile::first_keys_with_times(policy, source, MAX_FIRST_WITNESSES).await?;
     Ok(objects_as_witnesses(first).collect())
 }
 
@@ -35,7 +35,7 @@ pub(crate) async fn read_witnesses_across_tenants(
     tenants: &[Tenant],
 ) -> Result<Vec<Witness>> {
     if tenants == [Tenant::NONE] {
-        return read_first_objects_as_witnesses(
+        return read_first_witnesses(
             &live.policy,
             &live.new_object_source(Fields::KeysOverRest, [Tenant::NONE]),
         )

@@ -13,7 +13,7 @@ use crate::weaviate::Client;
 
 /// The unfinished restores and copies that write to the collection `name` on the server of `client`, oldest first. The
 /// caller's job, `own`, is not listed.
-pub(crate) async fn unfinished_jobs_writing_to_collection(
+pub(crate) async fn unfinished_jobs_writing_to(
     session: &Session,
     client: &Client,
     name: &CollectionName,
@@ -45,9 +45,7 @@ pub(crate) async fn warn_of_unfinished_writers(
     name: &CollectionName,
 ) -> Result<Option<JobId>> {
     let mut filler = None;
-    for State { job, spec, .. } in
-        unfinished_jobs_writing_to_collection(session, client, name, None).await?
-    {
+    for State { job, spec, .. } in unfinished_jobs_writing_to(session, client, name, None).await? {
         let is_creation = |it: &Obligation| matches!(it, Obligation::CreatedCollection { .. });
         if spec.identity.kind == JobKind::Restore
             || session.state.obligations_of(&job)?.iter().any(is_creation)
@@ -72,7 +70,7 @@ async fn job_writes_to_collection(
     name: &CollectionName,
 ) -> Result<bool> {
     let is_same_address = state.address.as_deref() == Some(client.address());
-    let key = IdentityMarks::storage_key_in_job_folder(&state.spec.identity, name);
+    let key = IdentityMarks::storage_key(&state.spec.identity, name);
     let text = session.state.identity_of(&state.job, key.as_deref());
     // A damaged job must not stop others; it reports the damage when it is resumed.
     let Ok(Some(marks)) =

@@ -19,7 +19,7 @@ pub(super) const HARMFUL_DUPLICATE_COUNT: usize = 32;
 const NEAR_DUPLICATE_DISTANCE: f32 = 0.05;
 
 /// The largest group of search results that have the same distance. `hits` must be sorted by distance.
-fn largest_group_with_equal_distance(hits: &[Hit]) -> &[Hit] {
+fn largest_equidistant_group(hits: &[Hit]) -> &[Hit] {
     let ties = hits.chunk_by(|one, two| one.distance == two.distance);
     ties.max_by_key(|it| it.len()).unwrap_or_default()
 }
@@ -28,7 +28,7 @@ impl IndexCheck<'_> {
     /// True if near-duplicates of `vector` have taken the place of nearly every candidate in a search of an HFresh
     /// index, whose results are `hits`. `own` is the distance that the server reports for the wanted object itself.
     /// False for other indexes.
-    pub(super) fn are_results_filled_by_duplicates(
+    pub(super) fn duplicates_fill_results(
         &self,
         (index, vector): (&Index, &Embedding),
         own: f32,
@@ -71,7 +71,7 @@ impl IndexCheck<'_> {
             .send_search_to_node(node, wide)
             .await?
             .unwrap_or_default();
-        let tie = largest_group_with_equal_distance(&hits);
+        let tie = largest_equidistant_group(&hits);
         let mut count = 0;
         if tie.len() >= HARMFUL_DUPLICATE_COUNT {
             // Different vectors can have the same distance, above all with `hamming`.

@@ -31,7 +31,7 @@ const OBJECTS_PER_PROGRESS_STEP: usize = 200;
 const MAX_SCANNED_PER_WANTED_OBJECT: usize = 8;
 
 /// True if a single search that is filtered to the ids of a page shows which of those objects the index has.
-fn one_search_can_check_page(index: &VectorIndex) -> bool {
+fn one_search_checks_page(index: &VectorIndex) -> bool {
     index
         .looks_up_below
         .is_some_and(|cutoff| cutoff > IDS_PER_SEARCH as u64)
@@ -97,7 +97,7 @@ impl IndexCheck<'_> {
     ///
     /// In a collection with a time to live, the graphs get no such searches, and objects that are not stored are not
     /// reported.
-    pub(super) async fn collect_objects_missed_by_searches(
+    pub(super) async fn collect_search_misses(
         &self,
         keys: &[Key],
         are_suspects: bool,
@@ -106,7 +106,7 @@ impl IndexCheck<'_> {
         self.wait_after_recent_writes().await?;
         let searches_each_object = are_suspects
             || !self.indexes.geo.is_empty()
-            || !self.indexes.vectors.iter().all(one_search_can_check_page);
+            || !self.indexes.vectors.iter().all(one_search_checks_page);
         // The searches for single objects already run several at a time in each tenant.
         let most = if searches_each_object {
             CONCURRENT_REQUESTS
@@ -118,7 +118,7 @@ impl IndexCheck<'_> {
             self.probes.lock().retain(|key, _| is_examined(&key.0));
             self.reached.lock().retain(|tenant, _| is_examined(tenant));
             let examined = map_with_concurrency_limit(most, &pages, |page| {
-                erased(self.find_missed_objects_in_page(page, are_suspects))
+                erased(self.find_misses_in_page(page, are_suspects))
             });
             for mut of_page in examined.await? {
                 found.misses.append(&mut of_page.misses);
@@ -130,14 +130,11 @@ impl IndexCheck<'_> {
     }
 
     /// Finds those objects of a page of one tenant that searches miss or that are not stored.
-    async fn find_missed_objects_in_page(
-        &self,
-        page: &[Key],
-        are_suspects: bool,
-    ) -> Result<Findings> {
+    async fn find_misses_in_page(&self, page: &[Key], are_suspects: bool) -> Result<Findings> {
         let expires = self.live.definition.has_ttl()?;
         let mut found = Findings::default();
-        let mut stored = self.new_stored_object_reader(self.keys_not_found_by_probes(page).await?);
+        let mut stored =
+            self.new_stored_object_reader(self.keys_unconfirmed_by_probes(page).await?);
         while let Some(objects) = stored.next().await? {
             let mut misses = BTreeSet::new();
             for node in self.live.client.searchers(&self.live.name) {
@@ -154,13 +151,13 @@ impl IndexCheck<'_> {
         let mut suspects = if are_suspects {
             page.iter().cloned().collect()
         } else {
-            Box::pin(self.keys_unreachable_in_small_graphs(page)).await?
+            Box::pin(self.unreachable_in_small_graphs(page)).await?
         };
         for key in found.misses.iter().map(|it| &it.key).chain(&stored.absent) {
             suspects.remove(key);
         }
         let graphs = self.lossless_graph_indexes();
-        let unreachable = Box::pin(self.find_unreachable_objects_in_tenant(suspects, &graphs));
+        let unreachable = Box::pin(self.find_unreachable_in_tenant(suspects, &graphs));
         found.misses.extend(unreachable.await?);
         found.absent = stored.absent;
         Ok(found)
@@ -168,21 +165,17 @@ impl IndexCheck<'_> {
 
     /// The vector with which the check has last searched this index of the tenant; `None` unless the tenant is among
     /// those that were examined most recently.
-    pub(super) fn last_vector_searched_in_index(
-        &self,
-        tenant: &Tenant,
-        index: &Index,
-    ) -> Option<Embedding> {
+    pub(super) fn last_search_vector(&self, tenant: &Tenant, index: &Index) -> Option<Embedding> {
         let key = (tenant.clone(), index.clone());
         self.probes.lock().get(&key).cloned()
     }
 
     /// The keys of a page that need a closer check, because searches with the remembered probe vectors do not show them
     /// to be in every index. Returns all keys if a probe is missing or the collection has a geo index.
-    async fn keys_not_found_by_probes(&self, page: &[Key]) -> Result<BTreeSet<Key>> {
+    async fn keys_unconfirmed_by_probes(&self, page: &[Key]) -> Result<BTreeSet<Key>> {
         let probe = |it: &VectorIndex| {
             let index = Index::Vector(it.name.clone());
-            let probe = self.last_vector_searched_in_index(&page[0].tenant, &index)?;
+            let probe = self.last_search_vector(&page[0].tenant, &index)?;
             Some((index, probe))
         };
         let probes: Option<Vec<_>> = self.indexes.vectors.iter().map(probe).collect();
@@ -219,7 +212,7 @@ impl IndexCheck<'_> {
             let index = Index::Vector(vector.name.clone());
             let values = objects_with_searchable_values(objects, &index);
             let keys = match values.first() {
-                Some((first, probe)) if one_search_can_check_page(vector) => {
+                Some((first, probe)) if one_search_checks_page(vector) => {
                     let place = (first.key.tenant.clone(), index.clone());
                     self.probes.lock().insert(place, (*probe).clone());
                     let keys: Vec<Key> = values.iter().map(|it| it.0.key.clone()).collect();
@@ -276,7 +269,7 @@ impl IndexCheck<'_> {
     ) -> Result<Vec<Key>> {
         let values = objects_with_searchable_values(objects, index);
         let finds = map_concurrently(&values, |(it, value)| {
-            self.is_found_by_own_vector(node, &it.key, (index, value), trusts_ids)
+            self.own_vector_finds_object(node, &it.key, (index, value), trusts_ids)
         });
         let finds = finds.await?;
         let missed = values.iter().zip(finds).filter(|(_, is_found)| !is_found);
@@ -285,7 +278,7 @@ impl IndexCheck<'_> {
 
     /// Searches for each object with its own vector, and returns those that a graph index does not lead to. `keys` must
     /// be sorted. A quantized graph may have some such objects even if it is healthy.
-    pub async fn find_objects_unreachable_in_graphs(&self, keys: &[Key]) -> Result<Vec<Miss>> {
+    pub async fn find_unreachable_objects(&self, keys: &[Key]) -> Result<Vec<Miss>> {
         let graphs = self.indexes.vectors.iter().filter(|it| it.is_metric_graph);
         let graphs: Vec<Index> = graphs.map(|it| Index::Vector(it.name.clone())).collect();
         let mut found = BTreeSet::new();
@@ -296,10 +289,9 @@ impl IndexCheck<'_> {
             .flat_map(|it| it.chunks(OBJECTS_PER_PROGRESS_STEP))
             .collect::<Vec<_>>()
         {
-            let misses = Box::pin(
-                self.find_unreachable_objects_in_tenant(page.iter().cloned().collect(), &graphs),
-            )
-            .await?;
+            let misses =
+                Box::pin(self.find_unreachable_in_tenant(page.iter().cloned().collect(), &graphs))
+                    .await?;
             counter.add_done(page.len());
             found.extend(misses);
         }
@@ -308,7 +300,7 @@ impl IndexCheck<'_> {
 
     /// Searches for each of these objects of one tenant with its own vector, and returns those that one of `graphs`
     /// does not lead to.
-    async fn find_unreachable_objects_in_tenant(
+    async fn find_unreachable_in_tenant(
         &self,
         mut keys: BTreeSet<Key>,
         graphs: &[Index],
@@ -420,7 +412,7 @@ impl StoredObjectReader<'_> {
             && let Some(page) = self.range.next().await?
         {
             self.allowance = self.allowance.saturating_sub(page.objects_read());
-            return self.take_wanted_vectors_from_page(&page).map(Some);
+            return self.take_wanted_vectors(&page).map(Some);
         }
         let most = self
             .by_id
@@ -448,14 +440,14 @@ impl StoredObjectReader<'_> {
             .rate
             .throttle_after_read(&page, &self.check.live.policy)
             .await?;
-        let objects = self.take_wanted_vectors_from_page(&page)?;
+        let objects = self.take_wanted_vectors(&page)?;
         self.absent
             .extend(keys.iter().filter_map(|key| self.wanted.take(key)));
         Ok(Some(objects))
     }
 
     /// Returns the vectors and coordinates of the wanted objects in a page, and marks those objects as read.
-    fn take_wanted_vectors_from_page(&mut self, page: &Page) -> Result<Vec<Points>> {
+    fn take_wanted_vectors(&mut self, page: &Page) -> Result<Vec<Points>> {
         page.unreadable
             .iter()
             .for_each(|it| self.skip_unreadable_object(&it.key));

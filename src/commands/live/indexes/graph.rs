@@ -26,22 +26,19 @@ impl IndexCheck<'_> {
 
     /// Forgets which objects the small graphs were seen to lead to. Call this before the same objects are checked
     /// again.
-    pub fn clear_cache_of_reachable_ids(&self) {
+    pub fn forget_reachable_ids(&self) {
         self.reached.lock().clear();
     }
 
     /// The keys of a page that a small graph index did not lead to when the check first searched their tenant. A graph
     /// is small if one search returns all that it leads to. The page must have been examined, which provides the
     /// vectors to search with.
-    pub(super) async fn keys_unreachable_in_small_graphs(
-        &self,
-        page: &[Key],
-    ) -> Result<BTreeSet<Key>> {
+    pub(super) async fn unreachable_in_small_graphs(&self, page: &[Key]) -> Result<BTreeSet<Key>> {
         let tenant = &page[0].tenant;
         let known = self.reached.lock().remove(tenant);
         let reached = match known {
             Some(reached) => reached,
-            None => self.reachable_ids_per_small_graph(&page[0]).await?,
+            None => self.reachable_ids_per_graph(&page[0]).await?,
         };
         let is_outside = |key: &&Key| reached.iter().any(|ids| !ids.contains(&key.id));
         let outside = page.iter().filter(is_outside).cloned().collect();
@@ -51,10 +48,10 @@ impl IndexCheck<'_> {
 
     /// The ids that each graph index leads to in the tenant of `key`, as one set for each graph and server address. A
     /// graph that is too large for one search to list is left out.
-    async fn reachable_ids_per_small_graph(&self, key: &Key) -> Result<Vec<HashSet<ObjectId>>> {
+    async fn reachable_ids_per_graph(&self, key: &Key) -> Result<Vec<HashSet<ObjectId>>> {
         let mut all = Vec::new();
         for index in self.lossless_graph_indexes() {
-            let Some(probe) = self.last_vector_searched_in_index(&key.tenant, &index) else {
+            let Some(probe) = self.last_search_vector(&key.tenant, &index) else {
                 continue;
             };
             for node in self.live.client.searchers(&self.live.name) {

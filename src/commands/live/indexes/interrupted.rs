@@ -40,7 +40,7 @@ pub(crate) fn read_recorded_doubts(folder: &JobFolder, collection: &str) -> Resu
 
 /// Creates the `Mender` that has objects of one collection indexed again, and that keeps its doubts in the job's
 /// folder. An attempt must have only one for each collection.
-pub(crate) fn new_mender_with_recorded_doubts(
+pub(crate) fn mender_with_recorded_doubts(
     client: &Arc<Client>,
     folder: &Arc<JobFolder>,
     definition: &Definition,
@@ -71,7 +71,7 @@ fn targets_with_nudged_vectors(folder: &JobFolder) -> Result<Vec<(CollectionName
 }
 
 /// True if the job may have left an object with a nudged value, so that `undo_nudges` needs the server.
-pub(crate) fn has_nudged_vectors_to_undo(folder: &JobFolder) -> Result<bool> {
+pub(crate) fn has_nudges_to_undo(folder: &JobFolder) -> Result<bool> {
     Ok(!targets_with_nudged_vectors(folder)?.is_empty())
 }
 

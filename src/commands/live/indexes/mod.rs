@@ -32,8 +32,8 @@ use crate::model::{Definition, Key, ObjectId, Tenant};
 use crate::sync::Mutex;
 use crate::weaviate::{Client, Embedding, Index, Indexes, Mender};
 pub(crate) use interrupted::{
-    DOUBTS, has_nudged_vectors_to_undo, new_mender_with_recorded_doubts, read_recorded_doubts,
-    undo_nudges, warn_of_unindexed_objects,
+    DOUBTS, has_nudges_to_undo, mender_with_recorded_doubts, read_recorded_doubts, undo_nudges,
+    warn_of_unindexed_objects,
 };
 pub(crate) use queue::NoQueueAnswerCache;
 pub(crate) use training::{CompressionTrainer, FillProgress};
@@ -321,8 +321,7 @@ impl<'a> IndexCheck<'a> {
                 self.session.reporter.notice(Notice::Counted(done, total));
             }
             let some = Vec::from_iter(some);
-            self.collect_objects_missed_by_searches(&some, false, &mut found)
-                .await?;
+            self.collect_search_misses(&some, false, &mut found).await?;
             if found.misses.is_empty() && found.absent.is_empty() {
                 on_found(&some)?;
             }
@@ -342,11 +341,11 @@ impl<'a> IndexCheck<'a> {
 
     /// Waits until the server has indexed its queued vectors, searches for the objects with these sorted `keys` again,
     /// and returns the misses, sorted.
-    pub async fn await_indexing_and_search_again(&self, keys: &[Key]) -> Result<Vec<Miss>> {
+    pub async fn search_again_after_indexing(&self, keys: &[Key]) -> Result<Vec<Miss>> {
         let mut found = Findings::default();
         let tenants = keys.iter().map(|it| it.tenant.clone());
         self.wait_for_indexing_queue(&tenants.collect()).await?;
-        Box::pin(self.collect_objects_missed_by_searches(keys, true, &mut found)).await?;
+        Box::pin(self.collect_search_misses(keys, true, &mut found)).await?;
         found.misses.sort();
         Ok(found.misses)
     }
@@ -355,7 +354,7 @@ impl<'a> IndexCheck<'a> {
     ///
     /// Another program's batch is stored before it is indexed. So a miss counts only once the object is older than
     /// `grace`, or has been watched for that long.
-    pub async fn confirm_misses_by_searching_again(
+    pub async fn confirm_misses(
         &self,
         mut misses: Vec<Miss>,
         grace: Duration,
@@ -371,7 +370,7 @@ impl<'a> IndexCheck<'a> {
             }
             misses.sort();
             let again = self
-                .await_indexing_and_search_again(&keys_of_misses(&misses))
+                .search_again_after_indexing(&keys_of_misses(&misses))
                 .await?
                 .into_iter();
             let is_sure = |it: &Miss| it.updated < old && misses.binary_search(it).is_ok();
@@ -407,7 +406,7 @@ impl<'a> IndexCheck<'a> {
             if self.reindex_objects_without_checking(mender, &keys).await? == 0 {
                 break;
             }
-            misses = self.await_indexing_and_search_again(&keys).await?;
+            misses = self.search_again_after_indexing(&keys).await?;
         }
         misses.append(&mut left);
         misses.sort();
@@ -425,7 +424,7 @@ impl<'a> IndexCheck<'a> {
         let mut done = 0;
         let doing = format!("index objects of `{}` again", self.live.name);
         if !keys.is_empty() {
-            self.require_wait_before_next_search();
+            self.delay_next_search();
             self.announce_stage(&doing);
         }
         let mut counter = self.start_progress_counter(&doing, keys.len());
@@ -475,7 +474,7 @@ impl<'a> IndexCheck<'a> {
 
     /// Notes that objects were written, so that the next search waits until the indexes show the lasting effect of the
     /// writes.
-    pub fn require_wait_before_next_search(&self) {
+    pub fn delay_next_search(&self) {
         self.is_unsettled.store(true, Ordering::Relaxed);
     }
 

@@ -194,7 +194,7 @@ impl IndexCheck<'_> {
     /// Flushes the indexes of these tenants, waits for the server's indexing queue, and flushes again if there is a
     /// queue: the server does not flush what the queue adds to a flat index. Returns false if the server does not allow
     /// the flush.
-    pub async fn await_indexing_queue_and_flush(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
+    pub async fn await_queue_and_flush(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
         let is_flushed = self.flush_indexes(tenants).await?;
         if self.wait_for_indexing_queue(tenants).await? {
             return self.flush_indexes(tenants).await;

@@ -76,7 +76,7 @@ impl IndexCheck<'_> {
     /// True if a search for an object's own vector or coordinates finds the object, or if the results prove nothing
     /// because near-duplicates fill them. `trusts_ids` says that a search filtered to one id asks the index, so that a
     /// hit there is enough. Also true if this node cannot search the index, which is recorded as a gap of the check.
-    pub(super) async fn is_found_by_own_vector(
+    pub(super) async fn own_vector_finds_object(
         &self,
         node: &Client,
         key: &Key,
@@ -126,7 +126,7 @@ impl IndexCheck<'_> {
         let twins = nearer.clone().filter(|it| it.distance >= own - tolerance);
         let is_hidden = twins.count() >= HARMFUL_DUPLICATE_COUNT
             || nearer.count() >= self.max_search_results().min(IDS_PER_SEARCH)
-            || self.are_results_filled_by_duplicates(by, own, &others);
+            || self.duplicates_fill_results(by, own, &others);
         if is_hidden {
             self.note_unchecked_part(format!(
                 "some objects could not be checked, because near-duplicates fill the results of \

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use crate::archive::Training;
 use crate::commands::live::handle::{CollectionHandle, Fields};
-use crate::commands::live::identity::{IdentityGuard, read_first_objects_as_witnesses};
+use crate::commands::live::identity::{IdentityGuard, read_first_witnesses};
 use crate::commands::live::indexes::queue::poll_interval;
 use crate::commands::live::obligations::definition::active_tenants_among;
 use crate::commands::live::quantizers::manual_training_hint;
@@ -157,7 +157,7 @@ impl CompressionTrainer {
             let untrained = &self.fetch_active_tenants(None, shards.as_deref()).await? - &trained;
             let spared = Vec::from_iter(&untrained - &due);
             outcome.is_changed = true;
-            match Box::pin(self.train_with_other_tenants_deactivated(&due, spared, filled)).await {
+            match Box::pin(self.train_only_due_tenants(&due, spared, filled)).await {
                 Err(error) if error.reaction() == Reaction::Forbidden => {
                     let why = "because the key may not update the schema or its tenants";
                     outcome
@@ -202,7 +202,7 @@ impl CompressionTrainer {
 
     /// Trains the vector compression of the `due` tenants, while the `spared` tenants are inactive so that they stay
     /// untrained. Returns a note for the user unless all due tenants are seen to be trained.
-    async fn train_with_other_tenants_deactivated(
+    async fn train_only_due_tenants(
         &self,
         due: &BTreeSet<Tenant>,
         mut spared: Vec<Tenant>,
@@ -232,7 +232,7 @@ impl CompressionTrainer {
             })
             .await?;
         if !spared.is_empty() {
-            self.ensure_witness_in_due_tenants(due).await?;
+            self.ensure_due_tenant_witness(due).await?;
         }
         let spared = Vec::from_iter(spared.iter().map(Tenant::to_string));
         let pause = || Box::pin(paused::pause_tenants(&self.folder, client, name, &spared));
@@ -252,7 +252,7 @@ impl CompressionTrainer {
 
     /// Makes sure that one of the `due` tenants, which stay active during the training, holds a witness. After a crash,
     /// the next attempt can identify the collection only by objects in active tenants.
-    async fn ensure_witness_in_due_tenants(&self, due: &BTreeSet<Tenant>) -> Result<()> {
+    async fn ensure_due_tenant_witness(&self, due: &BTreeSet<Tenant>) -> Result<()> {
         let marks = self.guard.current_identity_marks();
         if marks
             .witnesses
@@ -264,7 +264,7 @@ impl CompressionTrainer {
         let source = self
             .live
             .new_object_source(Fields::KeysOverRest, due.first().cloned());
-        let found = read_first_objects_as_witnesses(&self.live.policy, &source).await?;
+        let found = read_first_witnesses(&self.live.policy, &source).await?;
         self.guard
             .update_and_save_marks(|marks| marks.add_witnesses(found.into_iter().take(2)))
     }

@@ -108,21 +108,21 @@ impl TrainingDuringWrites {
 
     /// True if the trainer must run before the next write. It stays true after a training has failed, so that no lane
     /// writes to a tenant that was deactivated for the training.
-    fn must_train_before_next_write(&self) -> bool {
+    fn must_train_before_writing(&self) -> bool {
         let fill = self.fill.lock();
         fill.is_unknown || fill.objects_due >= self.trainer.quantizers.limit()
     }
 
     /// Trains the vector compression if that is due, and returns once a batch may be written. No training starts until
     /// the returned guard is dropped.
-    async fn acquire_write_guard_after_training(&self) -> Result<RwLockReadGuard<'_, ()>> {
+    async fn write_guard_after_training(&self) -> Result<RwLockReadGuard<'_, ()>> {
         let shared = self.gate.read().await;
-        if !self.must_train_before_next_write() {
+        if !self.must_train_before_writing() {
             return Ok(shared);
         }
         drop(shared);
         let alone = self.gate.write().await;
-        if self.must_train_before_next_write() {
+        if self.must_train_before_writing() {
             Box::pin(self.train_compression_where_due()).await?;
         }
         Ok(alone.downgrade())
@@ -182,7 +182,7 @@ impl<K: Sink> Sink for TrainingSink<K> {
 
     async fn apply(&self, (batch, counts): &mut Self::Batch) -> Result<Applied> {
         let _writing = match &self.early {
-            Some(early) => Some(early.acquire_write_guard_after_training().await?),
+            Some(early) => Some(early.write_guard_after_training().await?),
             None => None,
         };
         let applied = self.sink.apply(batch).await?;

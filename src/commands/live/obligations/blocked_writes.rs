@@ -49,7 +49,7 @@ impl WriteBlock<'_> {
     pub async fn block_writes(&self, policy: &Policy) -> Result<()> {
         let block = || self.make_shards_read_only();
         if policy.run("block writes", block).await? {
-            let mut all = self.property_names_recorded_at_block()?;
+            let mut all = self.property_names_at_block()?;
             let names = policy
                 .run("find the collection", || self.fetch_property_names())
                 .await?;
@@ -107,7 +107,7 @@ impl WriteBlock<'_> {
 
     /// The property names that each collection of the job had when its writes were blocked, by the name of the
     /// collection.
-    fn property_names_recorded_at_block(&self) -> Result<BTreeMap<String, BTreeSet<String>>> {
+    fn property_names_at_block(&self) -> Result<BTreeMap<String, BTreeSet<String>>> {
         let text = PROPERTIES_AT_BLOCK.of(&self.folder.state()?)?;
         Ok(text
             .and_then(|text| serde_json::from_str(&text).ok())
@@ -118,10 +118,7 @@ impl WriteBlock<'_> {
     /// a new property still adds that property to the schema, but a read-only shard creates no index for it (Weaviate
     /// 1.40). Call this right before the block ends.
     pub async fn describe_unindexed_new_properties(&self) -> Result<Option<String>> {
-        let Some(before) = self
-            .property_names_recorded_at_block()?
-            .remove(self.name.as_str())
-        else {
+        let Some(before) = self.property_names_at_block()?.remove(self.name.as_str()) else {
             return Ok(None);
         };
         let now = self.fetch_property_names().await?;
@@ -141,13 +138,13 @@ impl WriteBlock<'_> {
 
     /// Warns if the collection has read-only shards that this job has not blocked. Somebody else may have blocked them,
     /// such as a killed job with another state directory.
-    pub async fn warn_if_blocked_by_others(&self, policy: &Policy) -> Result<()> {
+    pub async fn warn_of_foreign_block(&self, policy: &Policy) -> Result<()> {
         let name = self.name;
         let shards = ServerHandle::new(policy, self.client)
             .shard_states(name)
             .await?;
         if shards.iter().any(|it| it.status == ShardStatus::ReadOnly)
-            && !self.is_blocked_by_this_job()?
+            && !self.is_blocked_by_job()?
         {
             let warning = format!(
                 "`{name}` already has read-only shards, and this job will not allow writes to \
@@ -193,7 +190,7 @@ impl WriteBlock<'_> {
     }
 
     /// True if the job's obligations record that it has blocked writes to this collection.
-    fn is_blocked_by_this_job(&self) -> Result<bool> {
+    fn is_blocked_by_job(&self) -> Result<bool> {
         let place = Some((self.client.address(), self.name.as_str()));
         let is_it = |owed: &Obligation| is_write_block(owed) && owed.place() == place;
         Ok(self.folder.obligations()?.iter().any(is_it))
@@ -206,7 +203,7 @@ impl WriteBlock<'_> {
         shards: Vec<String>,
         flags: Vec<(String, bool)>,
     ) -> Result<()> {
-        if !self.is_blocked_by_this_job()? {
+        if !self.is_blocked_by_job()? {
             let name = self.name;
             let job = self.folder.id();
             self.session.reporter.event(&Event::Note(&format!(
@@ -227,7 +224,7 @@ impl WriteBlock<'_> {
     /// Marks the job's blocks of writes to outlast the job, so that the collection stays read-only. Only `jobs cancel`
     /// allows writes again.
     pub fn keep_blocked_after_job(&self) -> Result<()> {
-        if !self.is_blocked_by_this_job()? {
+        if !self.is_blocked_by_job()? {
             let warning = format!(
                 "`{}` refused writes before this job; whoever blocked them may allow them \
                  again at any time",
@@ -252,7 +249,7 @@ pub(crate) fn mark_blocks_as_temporary(folder: &JobFolder) -> Result<()> {
 
 /// Opens the folders of the backups that have ended with writes to the collection `name` still blocked, so that a clear
 /// can follow without losing a write.
-pub(crate) fn open_backups_still_blocking_writes(
+pub(crate) fn open_still_blocking_backups(
     session: &Session,
     client: &Client,
     name: &CollectionName,
@@ -279,7 +276,7 @@ pub(crate) fn open_backups_still_blocking_writes(
 
 /// Moves the obligations for blocked writes from the folders of backups into the `folder` of the clear that follows
 /// them. The blocks become temporary, so the clear must undo them.
-pub(crate) fn take_over_blocks_from_backups(folder: &JobFolder, left: &[JobFolder]) -> Result<()> {
+pub(crate) fn take_over_backup_blocks(folder: &JobFolder, left: &[JobFolder]) -> Result<()> {
     for backup in left {
         for owed in backup
             .obligations()?
@@ -308,10 +305,7 @@ pub(crate) fn remove_write_block_records(folder: &JobFolder) -> Result<()> {
 
 /// Returns the schema `found` of a blocked collection with the automatic tenant settings that it had before the job
 /// blocked its writes.
-pub(crate) fn schema_with_settings_before_block(
-    folder: &JobFolder,
-    found: Definition,
-) -> Result<Definition> {
+pub(crate) fn schema_before_block(folder: &JobFolder, found: Definition) -> Result<Definition> {
     let mut found = found;
     for owed in folder.obligations()? {
         if let Obligation::BlockedWrites { flags, .. } = owed
@@ -346,7 +340,7 @@ fn record_whether_blocks_outlast_job(folder: &JobFolder, is_to_stay: bool) -> Re
 
 /// True if at least one of the given shards of a collection refuses writes. A lasting error counts as false, because
 /// the collection may be deleted.
-pub(super) async fn is_any_shard_read_only(
+pub(super) async fn has_read_only_shard(
     client: &Client,
     name: &CollectionName,
     shards: &[String],

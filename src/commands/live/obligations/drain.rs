@@ -24,10 +24,7 @@ const LOST_BLOCK_REASON: Note<String> = Note::named("doubt about drain");
 
 /// The default of `--drain`: how long a server of this `version` may still work on a write that it has received.
 /// `may_wait` is true if the write can wait for another node or for a vectorizer.
-pub(crate) fn default_wait_for_inflight_writes(
-    may_wait: bool,
-    version: Option<(u32, u32)>,
-) -> Duration {
+pub(crate) fn default_drain_time(may_wait: bool, version: Option<(u32, u32)>) -> Duration {
     match (may_wait, Capability::ShortWriteRetries.is_in(version)) {
         (false, _) => Duration::from_millis(500),
         // A node of 1.40 gives up after about 11 seconds, and one of 1.32 after a minute.
@@ -38,10 +35,7 @@ pub(crate) fn default_wait_for_inflight_writes(
 
 /// Records in the job's state that the source must stay blocked for `time` before writes are allowed again, whichever
 /// process allows them. Call this before an alias is switched.
-pub(crate) fn record_wait_before_unblocking_source(
-    folder: &JobFolder,
-    time: Duration,
-) -> Result<()> {
+pub(crate) fn record_drain_time(folder: &JobFolder, time: Duration) -> Result<()> {
     let millis = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
     folder.update_state(|state| {
         PENDING_WAIT.set(state, &millis);
@@ -50,7 +44,7 @@ pub(crate) fn record_wait_before_unblocking_source(
     Ok(())
 }
 
-/// Keeps the source blocked for the time that [`record_wait_before_unblocking_source`] has recorded, if any, once for
+/// Keeps the source blocked for the time that [`record_drain_time`] has recorded, if any, once for
 /// all collections of the job. Then checks that the collections are still blocked; if not, warns and records the
 /// reason.
 pub(crate) async fn wait_before_unblocking_source(
@@ -130,7 +124,7 @@ async fn describe_lost_write_block(
 
 /// The recorded reason why the source of a copy may have stored writes that were meant for the target; `None` if the
 /// source was blocked for the whole wait of `--drain`.
-pub(crate) fn reason_writes_may_be_lost(folder: &JobFolder) -> Result<Option<String>> {
+pub(crate) fn possible_write_loss_reason(folder: &JobFolder) -> Result<Option<String>> {
     Ok(LOST_BLOCK_REASON
         .of(&folder.state()?)?
         .filter(|why| !why.is_empty()))
@@ -142,9 +136,9 @@ mod tests {
 
     #[test]
     fn a_cluster_drains_for_longer_than_its_nodes_repeat_a_write() {
-        assert!(default_wait_for_inflight_writes(true, Some((1, 40))).as_secs() > 11);
-        assert!(default_wait_for_inflight_writes(true, Some((1, 32))).as_secs() > 60);
-        assert!(default_wait_for_inflight_writes(true, None).as_secs() > 60);
-        assert!(default_wait_for_inflight_writes(false, Some((1, 32))).as_secs() < 1);
+        assert!(default_drain_time(true, Some((1, 40))).as_secs() > 11);
+        assert!(default_drain_time(true, Some((1, 32))).as_secs() > 60);
+        assert!(default_drain_time(true, None).as_secs() > 60);
+        assert!(default_drain_time(false, Some((1, 32))).as_secs() < 1);
     }
 }

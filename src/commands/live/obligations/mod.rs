@@ -96,7 +96,7 @@ pub(crate) async fn undo_changes_without_identity_check(
             })
             .await?;
         if let Some(note) = is_met {
-            remove_obligation_and_tell_user(session, folder, &owed, &note)?;
+            remove_obligation_and_notify(session, folder, &owed, &note)?;
         }
     }
     Ok(())
@@ -104,7 +104,7 @@ pub(crate) async fn undo_changes_without_identity_check(
 
 /// Removes the obligation for a change that was undone from the job's folder, and shows `note` to the user. Shards may
 /// have been blocked in several steps, so the note that writes are allowed appears only when the last step is undone.
-fn remove_obligation_and_tell_user(
+fn remove_obligation_and_notify(
     session: &Session,
     folder: &JobFolder,
     owed: &Obligation,
@@ -153,7 +153,7 @@ async fn release_write_blocks(
             continue;
         };
         let name = CollectionName::parse(collection)?;
-        let look = || blocked_writes::is_any_shard_read_only(client, &name, shards);
+        let look = || blocked_writes::has_read_only_shard(client, &name, shards);
         if url != client.address() || !policy.run("check the shards", look).await? {
             continue;
         }
@@ -166,7 +166,7 @@ async fn release_write_blocks(
         released.extend(undone.map(|note| (owed, note)));
     }
     for (owed, note) in released {
-        remove_obligation_and_tell_user(session, folder, owed, &note)
+        remove_obligation_and_notify(session, folder, owed, &note)
             .map_err(|error| error.within("writes are allowed again, but that is not recorded"))?;
     }
     Ok(())
@@ -185,7 +185,7 @@ pub(crate) async fn check_identity_and_undo_changes(
     let name = guard.collection_name();
     if !obligations_in_collection(folder, client, name)?
         .iter()
-        .any(is_temporary_change_to_undo)
+        .any(is_temporary_change)
     {
         return Ok(());
     }
@@ -196,7 +196,7 @@ pub(crate) async fn check_identity_and_undo_changes(
         // This attempt has just changed the collection, which has no objects to identify it by.
         same if same.has_no_comparable_witness() => {}
         same => {
-            let state = job_state_for_identity_check(&folder.state()?, client)?;
+            let state = state_for_identity_check(&folder.state()?, client)?;
             return undo_changes_if_identified(session, (folder, &state), (client, name), &same)
                 .await;
         }
@@ -206,7 +206,7 @@ pub(crate) async fn check_identity_and_undo_changes(
 
 /// Returns a copy of the job's state for checking the address and identity of the server of `client`. If that server is
 /// the source of a copy, the returned state has the source in the place of the target.
-fn job_state_for_identity_check(state: &State, client: &Client) -> Result<State> {
+fn state_for_identity_check(state: &State, client: &Client) -> Result<State> {
     match is_source_of_copy(state, client) {
         true => state_with_source_as_target(state),
         false => Ok(state.clone()),
@@ -254,7 +254,7 @@ pub(crate) async fn identity_allows_undoing_changes(
         return Ok(true);
     }
     let is_other_change = |owed: &Obligation| {
-        is_temporary_change_to_undo(owed) && !matches!(owed, Obligation::WokenTenants { .. })
+        is_temporary_change(owed) && !matches!(owed, Obligation::WokenTenants { .. })
     };
     let has_other_changes = obligations_in_collection(folder, client, name)?
         .iter()
@@ -314,18 +314,18 @@ pub(crate) async fn undo_changes_if_identified(
 
 /// Undoes all temporary changes of a cancelled job on the server of `client`, including blocks of writes that were
 /// meant to outlast the job. A change is undone only in the collection in which it was made.
-pub(crate) async fn undo_changes_of_cancelled_job(
+pub(crate) async fn undo_cancelled_job_changes(
     session: &Session,
     job: (&JobFolder, &State),
     client: &Client,
 ) -> Result<()> {
-    undo_changes_except_in_collections(session, job, client, &[]).await
+    undo_changes_except_in(session, job, client, &[]).await
 }
 
-/// Undoes the temporary changes of a cancelled job like [`undo_changes_of_cancelled_job`], but in the collections
+/// Undoes the temporary changes of a cancelled job like [`undo_cancelled_job_changes`], but in the collections
 /// `except` it only releases blocked writes. A collection that cannot be identified causes an error, but does not stop
 /// the work on the others.
-pub(crate) async fn undo_changes_except_in_collections(
+pub(crate) async fn undo_changes_except_in(
     session: &Session,
     (folder, state): (&JobFolder, &State),
     client: &Client,
@@ -339,8 +339,8 @@ pub(crate) async fn undo_changes_except_in_collections(
     )
     .await?;
     blocked_writes::mark_blocks_as_temporary(folder)?;
-    let changed = collections_with_changes_to_undo(&obligations_at_server(folder, client)?)?;
-    let at_end = job_state_for_identity_check(state, client)?;
+    let changed = collections_with_temporary_changes(&obligations_at_server(folder, client)?)?;
+    let at_end = state_for_identity_check(state, client)?;
     let mut outcome = Ok(());
     for name in changed.iter().filter(|name| !except.contains(name)) {
         let marks = match is_source_of_copy(state, client) {
@@ -357,10 +357,10 @@ pub(crate) async fn undo_changes_except_in_collections(
 }
 
 /// The names of the collections in which the given obligations record a temporary change that must be undone.
-pub(crate) fn collections_with_changes_to_undo(
+pub(crate) fn collections_with_temporary_changes(
     owed: &[Obligation],
 ) -> Result<BTreeSet<CollectionName>> {
-    let changes = owed.iter().filter(|owed| is_temporary_change_to_undo(owed));
+    let changes = owed.iter().filter(|owed| is_temporary_change(owed));
     let places = changes.filter_map(Obligation::place);
     places
         .map(|(_, name)| CollectionName::parse(name))
@@ -369,7 +369,7 @@ pub(crate) fn collections_with_changes_to_undo(
 
 /// True if the obligation is a temporary change that this module must undo: activated tenants, changed tenant settings,
 /// or blocked writes that are not meant to outlast the job.
-fn is_temporary_change_to_undo(owed: &Obligation) -> bool {
+fn is_temporary_change(owed: &Obligation) -> bool {
     is_activation_or_write_block(owed) && !owed.may_stay()
         || matches!(owed, Obligation::PinnedFlags { .. })
 }

@@ -37,7 +37,7 @@ const ACTIVATED: &str = "activated";
 impl Inactive {
     /// The name and value under which this treatment of inactive tenants is recorded in a job's identity; `None` for
     /// the default, `Refuse`.
-    pub(crate) fn to_setting_name_and_value(self) -> Option<(String, String)> {
+    pub(crate) fn to_identity_setting(self) -> Option<(String, String)> {
         let word = match self {
             Inactive::Refuse => return None,
             Inactive::Skip => "left out",

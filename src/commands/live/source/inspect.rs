@@ -143,7 +143,7 @@ impl InspectedSource {
         }
         let counts = policy
             .run("count objects", || {
-                presence.count_objects_in_active_tenants(&active)
+                presence.active_tenant_object_counts(&active)
             })
             .await?;
         lookup::warn_if_counting_by_listing(session, client);
@@ -216,7 +216,7 @@ impl InspectedSource {
         let source = source.counted(self.counts.iter().cloned());
         let policy = session.context().policy;
         let source = source.only(selection.clone());
-        let count = reconcile::count_objects_and_list_first(&policy, &source, 0);
+        let count = reconcile::count_and_list_first(&policy, &source, 0);
         let (count, _) = session.stop.cuts_short(count).await?;
         Ok(Some(count))
     }
@@ -232,7 +232,7 @@ impl InspectedSource {
     }
 
     /// A hash of the names of the tenants that `--tenant` selects; empty without `--tenant`.
-    pub fn hash_of_selected_tenant_names(&self) -> String {
+    pub fn selected_tenants_hash(&self) -> String {
         let names = self.selected.as_ref();
         let hash = |names: &BTreeSet<String>| tenants_hash(names.iter().map(String::as_str));
         names.map(hash).unwrap_or_default()
@@ -254,7 +254,7 @@ impl InspectedSource {
     /// must select the same tenants.
     pub fn record_tenant_selection(&self, state: &mut State) {
         if self.selected.is_some() {
-            SELECTED_TENANTS_HASH.set(state, &self.hash_of_selected_tenant_names());
+            SELECTED_TENANTS_HASH.set(state, &self.selected_tenants_hash());
         }
     }
 
@@ -262,7 +262,7 @@ impl InspectedSource {
     /// in the archive's header.
     pub fn check_tenant_selection_unchanged(&self, state: &State) -> Result<()> {
         match SELECTED_TENANTS_HASH.of(state)? {
-            Some(then) if then != self.hash_of_selected_tenant_names() => Err(Error::new(
+            Some(then) if then != self.selected_tenants_hash() => Err(Error::new(
                 Kind::Mismatch,
                 format!(
                     "--tenant selects other tenants of `{}` than at the start of job {}",

@@ -236,7 +236,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
 
     /// Adds the objects in the `receipts` of earlier attempts to the source's numbers of objects read. `selection` is
     /// the filter with which those attempts have read.
-    pub fn with_read_counts_from_receipts(
+    pub fn with_counts_from_receipts(
         mut self,
         receipts: &[&Receipt],
         selection: &Selection,
@@ -264,7 +264,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
 
     /// The server's count of the objects in each tenant that this source has activated, taken after the tenant was
     /// read. Each count is returned once.
-    pub fn take_server_counts_per_tenant(&self) -> BTreeMap<Tenant, u64> {
+    pub fn take_server_counts(&self) -> BTreeMap<Tenant, u64> {
         std::mem::take(&mut self.numbers.lock().counted)
     }
 
@@ -277,7 +277,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
     }
 
     /// Adds the objects of a page to the numbers of read and of unselected objects.
-    fn add_page_to_read_counts(&self, page: &Page) {
+    fn count_page_as_read(&self, page: &Page) {
         object_counts_by_tenant(page)
             .for_each(|(tenant, count)| self.add_read_count(tenant, count));
         for (tenant, count) in key_counts_by_tenant(&page.unselected) {
@@ -345,7 +345,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
 
     /// Finds the next stretch of a lane that can be read without activating or skipping a further tenant, and activates
     /// the inactive tenants in that stretch. `page` is the number of objects in a page.
-    async fn activate_next_tenants_in_lane(
+    async fn activate_next_lane_part(
         &self,
         lane: &Lane,
         cursor: &Cursor,
@@ -433,7 +433,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             .get(&lane.id)
             .is_some_and(|it| is_whole(it) && fits(&it.tenants));
         if !is_kept {
-            self.check_counts_and_deactivate_tenants(lane, None).await?;
+            self.check_and_deactivate_window(lane, None).await?;
             let window = next();
             if !window.tenants.is_empty() {
                 self.windows.lock().await.insert(lane.id, window);
@@ -444,20 +444,16 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             return Ok(Vec::new());
         };
         window
-            .activate_tenants_and_check_replicas(&self.live, &self.folder, self.visitor.as_ref())
+            .activate_and_check_replicas(&self.live, &self.folder, self.visitor.as_ref())
             .await?;
         self.presence
-            .with_locked_window_size(|it| it.mark_small_tenants_from_counts(&window.counts));
+            .with_locked_window_size(|it| it.mark_small_tenants(&window.counts));
         Ok(window.tenants.clone())
     }
 
     /// Ends the lane's window of activated tenants: compares their counts with the objects read, and deactivates them.
     /// `last` is a page whose objects are not yet in the numbers of objects read.
-    async fn check_counts_and_deactivate_tenants(
-        &self,
-        lane: &Lane,
-        last: Option<&Page>,
-    ) -> Result<()> {
+    async fn check_and_deactivate_window(&self, lane: &Lane, last: Option<&Page>) -> Result<()> {
         let mut windows = self.windows.lock().await;
         let Some(window) = windows.get_mut(&lane.id) else {
             return Ok(());
@@ -498,9 +494,9 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             self.numbers.lock().counted.insert(tenant.clone(), count);
             let read = self.objects_read_in_tenant(tenant) + in_last;
             let is_whole = self.has_read_whole_tenant(tenant, read, count).await?
-                || Box::pin(self.has_read_all_selected_objects(
+                || Box::pin(self.has_read_whole_selection(
                     tenant,
-                    read - self.unselected_objects_read_in_tenant(tenant, last),
+                    read - self.unselected_object_count(tenant, last),
                     count,
                 ))
                 .await?;
@@ -535,7 +531,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
 
     /// The number of objects in a tenant that this attempt has read and the job's filter has not selected, including
     /// those of the page `last`.
-    fn unselected_objects_read_in_tenant(&self, tenant: &Tenant, last: Option<&Page>) -> u64 {
+    fn unselected_object_count(&self, tenant: &Tenant, last: Option<&Page>) -> u64 {
         let keys = last.into_iter().flat_map(|it| &it.unselected);
         let in_last = keys.filter(|it| self.source.tenant_name_on_server(&it.tenant) == tenant);
         in_last.count() as u64 + self.numbers.lock().passed_over.get(tenant).unwrap_or(&0)
@@ -543,7 +539,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
 
     /// True if the job has read all objects of a tenant that its filter selects. Lists the tenant again: the listing
     /// must agree with the server's `count`, and have `read` selected objects. False if the job has no filter.
-    async fn has_read_all_selected_objects(
+    async fn has_read_whole_selection(
         &self,
         tenant: &Tenant,
         read: u64,
@@ -601,12 +597,12 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             }
             outcome
         };
-        self.presence.retry_request_if_tenants_changed(once).await
+        self.presence.retry_if_tenants_changed(once).await
     }
 
     /// Reads the next page of a lane, after activating the tenants that it needs, and shows the page to the identity
     /// guard.
-    async fn activate_tenants_and_fetch_page(
+    async fn activate_and_fetch_page(
         &self,
         lane: &Lane,
         cursor: &Cursor,
@@ -619,7 +615,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             self.presence.refresh_deactivations_and_deletions().await?;
         }
         let part = self
-            .activate_next_tenants_in_lane(lane, cursor, budget.objects)
+            .activate_next_lane_part(lane, cursor, budget.objects)
             .await?;
         let counts = (self.windows.lock().await.get(&lane.id)).map(|it| it.counts.clone());
         let counts = counts.unwrap_or_default();
@@ -635,7 +631,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
                 .get_mut(&lane.id)
                 .is_some_and(is_first)
             {
-                Box::pin(guard.save_witnesses_from_activated_tenants(
+                Box::pin(guard.save_activated_tenant_witnesses(
                     &self.source.page_with_key_renaming_undone(&page),
                 ))
                 .await?;
@@ -645,15 +641,15 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
                 )?;
             }
         }
-        self.convert_to_whole_lane_page(part, page).await
+        self.convert_to_lane_page(part, page).await
     }
 
     /// Turns a page that was read from a part of a lane into a page of the whole lane, and counts its objects. At the
     /// end of the part, the activated tenants are deactivated first, because after an error the page is requested
     /// again.
-    async fn convert_to_whole_lane_page(&self, part: LanePart, mut page: Page) -> Result<Page> {
+    async fn convert_to_lane_page(&self, part: LanePart, mut page: Page) -> Result<Page> {
         if page.is_last {
-            self.check_counts_and_deactivate_tenants(&part.lane, Some(&page))
+            self.check_and_deactivate_window(&part.lane, Some(&page))
                 .await?;
             if let Some(end) = part.end {
                 (page.is_last, page.end) = (false, Cursor::After(end));
@@ -668,13 +664,13 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
                 *end = until.min(end.clone());
             }
         }
-        self.add_page_to_read_counts(&page);
+        self.count_page_as_read(&page);
         Ok(page)
     }
 
     /// Reads the objects of an interrupted batch again, with their inactive tenants activated. Leaves out the objects
     /// of deleted tenants.
-    async fn activate_tenants_and_reread_batch(
+    async fn activate_and_reread_batch(
         &self,
         lane: &Lane,
         intent: &Intent,
@@ -707,19 +703,19 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
     }
 
     /// Skips an object that the server cannot return, in the part of the lane that can be read now.
-    async fn activate_and_skip_unreadable_object(
+    async fn activate_and_skip_object(
         &self,
         lane: &Lane,
         cursor: &Cursor,
         reason: &str,
     ) -> Result<Option<Page>> {
-        let part = self.activate_next_tenants_in_lane(lane, cursor, 1).await?;
+        let part = self.activate_next_lane_part(lane, cursor, 1).await?;
         match self
             .source
             .skip_unreadable(&part.lane, &part.cursor, reason)
             .await?
         {
-            Some(page) => self.convert_to_whole_lane_page(part, page).await.map(Some),
+            Some(page) => self.convert_to_lane_page(part, page).await.map(Some),
             None => Ok(None),
         }
     }
@@ -753,17 +749,13 @@ impl<S: CollectionBackedSource> Source for ActivatingSource<S> {
     }
 
     async fn fetch(&self, lane: &Lane, cursor: &Cursor, budget: Budget) -> Result<Page> {
-        self.read_with_identity_check(lane, || {
-            self.activate_tenants_and_fetch_page(lane, cursor, budget)
-        })
-        .await
+        self.read_with_identity_check(lane, || self.activate_and_fetch_page(lane, cursor, budget))
+            .await
     }
 
     async fn again(&self, lane: &Lane, intent: &Intent, keys: &[Key]) -> Result<Page> {
-        self.read_with_identity_check(lane, || {
-            self.activate_tenants_and_reread_batch(lane, intent, keys)
-        })
-        .await
+        self.read_with_identity_check(lane, || self.activate_and_reread_batch(lane, intent, keys))
+            .await
     }
 
     async fn split_point(&self, lane: &Lane, page: &Page) -> Result<Option<Cursor>> {
@@ -772,7 +764,7 @@ impl<S: CollectionBackedSource> Source for ActivatingSource<S> {
         }
         match self.source.split_point(lane, page).await {
             // The request for the next page finds out why the server refuses.
-            Err(error) if self.presence.is_permanent_refusal_by_server(&error) => Ok(None),
+            Err(error) if self.presence.is_permanent_refusal(&error) => Ok(None),
             point => point,
         }
     }
@@ -783,9 +775,7 @@ impl<S: CollectionBackedSource> Source for ActivatingSource<S> {
         cursor: &Cursor,
         reason: &str,
     ) -> Result<Option<Page>> {
-        self.read_with_identity_check(lane, || {
-            self.activate_and_skip_unreadable_object(lane, cursor, reason)
-        })
-        .await
+        self.read_with_identity_check(lane, || self.activate_and_skip_object(lane, cursor, reason))
+            .await
     }
 }

@@ -54,10 +54,7 @@ pub(super) struct BorrowedTenants {
 
 /// True if the job records its activations at this server as borrowed tenants, as a restore or a copy does at its
 /// target unless it is a repair. All other activations are recorded as obligations.
-pub(super) fn job_uses_borrowed_tenants_record(
-    folder: &JobFolder,
-    client: &Client,
-) -> Result<bool> {
+pub(super) fn job_records_borrowed_tenants(folder: &JobFolder, client: &Client) -> Result<bool> {
     let job = &folder.cached_state()?.spec.identity;
     Ok(client.role() == Role::Target
         && matches!(job.kind, JobKind::Restore | JobKind::Copy)
@@ -65,7 +62,7 @@ pub(super) fn job_uses_borrowed_tenants_record(
 }
 
 /// Reads the records of the borrowed tenants of a job, by the names of their collections.
-pub(super) fn read_borrowed_tenants_by_collection(
+pub(super) fn read_borrowed_tenant_records(
     folder: &JobFolder,
 ) -> Result<BTreeMap<String, BorrowedTenants>> {
     let entries = BORROWED_TENANTS.in_folder(folder).read()?;
@@ -95,7 +92,7 @@ pub(super) fn borrowed_tenants_to_deactivate(
     folder: &JobFolder,
     name: &CollectionName,
 ) -> Result<BTreeMap<String, Option<i64>>> {
-    Ok(read_borrowed_tenants_by_collection(folder)?
+    Ok(read_borrowed_tenant_records(folder)?
         .remove(name.as_str())
         .unwrap_or_default()
         .active)

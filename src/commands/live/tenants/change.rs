@@ -27,7 +27,7 @@ pub(crate) async fn set_tenant_states(
 /// Sets the states of tenants like [`set_tenant_states`], when most tenants may have the wanted state already. If the
 /// list is long, only the tenants whose state differs are changed, because a request changes at most 100 tenants and
 /// the whole cluster must agree on each request.
-pub(crate) async fn set_tenant_states_where_needed(
+pub(crate) async fn set_differing_tenant_states(
     client: &Client,
     name: &CollectionName,
     mut states: Vec<TenantState>,
@@ -67,9 +67,7 @@ pub(super) async fn change_status_skipping_deleted_tenants(
 ) -> Result<()> {
     loop {
         let error =
-            match set_tenant_states(client, name, &pair_tenant_names_with_status(&tenants, to))
-                .await
-            {
+            match set_tenant_states(client, name, &pair_tenants_with_status(&tenants, to)).await {
                 Err(error) if error.kind() == client.role().refused() => error,
                 done => return done,
             };
@@ -81,7 +79,7 @@ pub(super) async fn change_status_skipping_deleted_tenants(
 }
 
 /// Pairs the name of each tenant with the same `status`, as the requests that create or change tenants need it.
-pub(crate) fn pair_tenant_names_with_status(
+pub(crate) fn pair_tenants_with_status(
     tenants: impl IntoIterator<Item = impl ToString>,
     status: TenantStatus,
 ) -> Vec<TenantState> {

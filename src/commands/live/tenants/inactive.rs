@@ -12,7 +12,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::commands::live::identity::IdentityGuard;
 use crate::commands::live::obligations::definition::active_tenants_among;
-use crate::commands::live::tenants::change::{self, pair_tenant_names_with_status};
+use crate::commands::live::tenants::change::{self, pair_tenants_with_status};
 use crate::commands::live::tenants::presence::fetch_visible_tenants;
 use crate::commands::live::tenants::record::CreatedTenantsRecord;
 use crate::commands::live::tenants::window_size::{MAX_WINDOW_TENANTS, WindowSize};
@@ -131,7 +131,7 @@ impl InactiveTenants {
         let state = self.folder.cached_state()?;
         if SHARES.is_in(&state) && !PLANNED.is_in(&state) {
             // All processes of a partitioned job must know these tenants, and only this record reaches them all.
-            self.update_record_of_created_tenants(|record| {
+            self.update_created_tenants_record(|record| {
                 record.tenants.extend(&inactive & &filled)
             })?;
         }
@@ -142,11 +142,11 @@ impl InactiveTenants {
 
     /// True if there are no inactive tenants to manage: the job creates none and borrows none.
     pub fn manages_no_tenants(&self) -> bool {
-        self.job_creates_no_inactive_tenants() && self.existing.lock().inactive.is_empty()
+        self.creates_no_inactive_tenants() && self.existing.lock().inactive.is_empty()
     }
 
     /// True if the record of the inactive tenants that the job creates is empty.
-    fn job_creates_no_inactive_tenants(&self) -> bool {
+    fn creates_no_inactive_tenants(&self) -> bool {
         self.record.lock().tenants.is_empty()
     }
 
@@ -167,7 +167,7 @@ impl InactiveTenants {
     }
 
     /// The existing inactive tenants to which the job writes no objects.
-    pub fn inactive_tenants_receiving_no_objects(&self) -> BTreeSet<Tenant> {
+    pub fn tenants_receiving_no_objects(&self) -> BTreeSet<Tenant> {
         let existing = self.existing.lock();
         &existing.inactive - &existing.filled
     }
@@ -185,7 +185,7 @@ impl InactiveTenants {
     }
 
     /// True if this process does one share of a partitioned job, so that other processes write to the collection too.
-    pub fn is_share_of_partitioned_job(&self) -> bool {
+    pub fn is_job_share(&self) -> bool {
         self.is_share
     }
 
@@ -199,7 +199,7 @@ impl InactiveTenants {
         mut tenants: BTreeSet<Tenant>,
         is_in_use: bool,
     ) -> Result<()> {
-        if self.job_creates_no_inactive_tenants()
+        if self.creates_no_inactive_tenants()
             && tenants.len() <= if is_in_use { 0 } else { TENANTS_PER_WINDOW }
         {
             return Ok(());
@@ -210,7 +210,7 @@ impl InactiveTenants {
                 tenants.remove(&existing);
             }
         }
-        self.update_record_of_created_tenants(|record| {
+        self.update_created_tenants_record(|record| {
             (record.tenants, record.are_created) = (tenants, false)
         })
     }
@@ -218,7 +218,7 @@ impl InactiveTenants {
     /// Records tenants that the job has already created as active, so that it keeps them inactive from now on. Call
     /// this before applications begin to use the collection.
     pub fn record_created_tenants_to_deactivate(&self, tenants: BTreeSet<Tenant>) -> Result<()> {
-        self.update_record_of_created_tenants(|record| {
+        self.update_created_tenants_record(|record| {
             record.are_created |= record.tenants.is_empty() && !tenants.is_empty();
             record.tenants.extend(tenants);
         })
@@ -226,19 +226,19 @@ impl InactiveTenants {
 
     /// Empties the record of the inactive tenants that the job has created. Call this once they have their final
     /// states.
-    pub fn clear_record_of_created_tenants(&self) -> Result<()> {
-        self.update_record_of_created_tenants(|record| *record = CreatedTenantsRecord::default())
+    pub fn clear_created_tenants_record(&self) -> Result<()> {
+        self.update_created_tenants_record(|record| *record = CreatedTenantsRecord::default())
     }
 
     /// Activates those of `tenants` that the job creates as inactive or borrows, and stops deactivating them when they
     /// are idle. It first creates all recorded tenants that are missing.
-    pub async fn activate_for_rest_of_job(&self, tenants: &[Tenant]) -> Result<()> {
+    pub async fn activate_until_job_ends(&self, tenants: &[Tenant]) -> Result<()> {
         self.create_missing_tenants().await?;
         let own = self.managed_tenants_among(tenants);
         self.activate_or_deactivate_tenants(&own, TenantStatus::Hot)
             .await?;
         self.existing.lock().pinned.extend(own.iter().cloned());
-        self.update_record_of_created_tenants(|record| {
+        self.update_created_tenants_record(|record| {
             record.tenants.retain(|tenant| !own.contains(tenant))
         })
     }
@@ -259,7 +259,7 @@ impl InactiveTenants {
         self.check_identity_if_due().await?;
         if activated.is_none() {
             *activated =
-                Some(self.tenants_left_active_by_job(&self.client.tenants(&self.name).await?)?);
+                Some(self.tenants_job_left_active(&self.client.tenants(&self.name).await?)?);
         }
         let activated = activated.get_or_insert_default();
         let uses: Vec<Arc<()>> = wanted
@@ -268,8 +268,7 @@ impl InactiveTenants {
             .collect();
         if size.count_fitting_tenants(activated.keys()) < activated.len() && !self.is_share {
             let all: Vec<Tenant> = activated.keys().cloned().collect();
-            self.deactivate_idle_tenants_under_lock(activated, &all)
-                .await?;
+            self.deactivate_idle_under_lock(activated, &all).await?;
         }
         // A borrowed tenant is looked up each time, because applications and the end of a stage may deactivate it.
         wanted.retain(|tenant| {
@@ -320,7 +319,7 @@ impl InactiveTenants {
         let record = self.record.lock();
         let mut size = WindowSize::from_inactive_tenant_count(record.tenants.len());
         let created = counts.iter().filter(|it| record.tenants.contains(&it.0));
-        size.mark_small_tenants_from_counts(created.map(|(tenant, count)| (tenant, count)));
+        size.mark_small_tenants(created.map(|(tenant, count)| (tenant, count)));
         *self.size.lock() = Arc::new(size);
     }
 
@@ -339,10 +338,7 @@ impl InactiveTenants {
     pub async fn deactivate_idle_tenants_among(&self, tenants: &[Tenant]) -> Result<()> {
         let mut activated = self.activated.lock().await;
         match activated.as_mut() {
-            Some(activated) => {
-                self.deactivate_idle_tenants_under_lock(activated, tenants)
-                    .await
-            }
+            Some(activated) => self.deactivate_idle_under_lock(activated, tenants).await,
             None => Ok(()),
         }
     }
@@ -358,11 +354,11 @@ impl InactiveTenants {
         self.create_missing_tenants().await?;
         let mut activated = self.activated.lock().await;
         let listed = self.client.tenants(&self.name).await?;
-        let activated = activated.insert(self.tenants_left_active_by_job(&listed)?);
-        self.deactivate_idle_tenants_under_lock(activated, &active_tenants_among(&listed))
+        let activated = activated.insert(self.tenants_job_left_active(&listed)?);
+        self.deactivate_idle_under_lock(activated, &active_tenants_among(&listed))
             .await?;
         let existing = listed.iter().map(|state| Tenant::named(&state.name));
-        let unfilled = self.inactive_tenants_receiving_no_objects();
+        let unfilled = self.tenants_receiving_no_objects();
         let inactive = existing.filter(|tenant| {
             self.manages_tenant(tenant)
                 && !activated.contains_key(tenant)
@@ -374,18 +370,18 @@ impl InactiveTenants {
     /// Creates all recorded tenants that are still missing, in the inactive state. After one success in a job, it does
     /// nothing.
     pub async fn create_missing_tenants(&self) -> Result<()> {
-        if self.job_creates_no_inactive_tenants() || self.are_all_tenants_created() {
+        if self.creates_no_inactive_tenants() || self.are_all_tenants_created() {
             return Ok(());
         }
         let all = self.record.lock().tenants.clone();
         self.create_recorded_tenants_with_status(&all, TenantStatus::Cold)
             .await?;
-        self.update_record_of_created_tenants(|record| record.are_created = true)
+        self.update_created_tenants_record(|record| record.are_created = true)
     }
 
     /// Deactivates those of `tenants` that are in `activated` and have no user. Pinned tenants and those with a witness
     /// stay active.
-    async fn deactivate_idle_tenants_under_lock(
+    async fn deactivate_idle_under_lock(
         &self,
         activated: &mut ActivatedTenants,
         tenants: &[Tenant],
@@ -415,7 +411,7 @@ impl InactiveTenants {
     }
 
     /// The tenants that are active in the server's list `listed`, and that the job has created or recorded as borrowed.
-    fn tenants_left_active_by_job(&self, listed: &[TenantState]) -> Result<ActivatedTenants> {
+    fn tenants_job_left_active(&self, listed: &[TenantState]) -> Result<ActivatedTenants> {
         let borrowed = borrowed::borrowed_tenants_to_deactivate(&self.folder, &self.name)?;
         let mut own = self.managed_tenants_among(&active_tenants_among(listed));
         own.retain(|it| self.is_created_by_job(it) || borrowed.contains_key(it.as_str()));
@@ -438,7 +434,7 @@ impl InactiveTenants {
     fn tenants_holding_identity_witnesses(&self) -> Vec<Tenant> {
         self.guard
             .iter()
-            .flat_map(|it| it.witness_tenants_to_keep_active())
+            .flat_map(|it| it.witness_tenants_kept_active())
             .collect()
     }
 
@@ -462,7 +458,7 @@ impl InactiveTenants {
     }
 
     /// Applies `change` to the record of the created tenants, and saves the record if that has changed it.
-    fn update_record_of_created_tenants(
+    fn update_created_tenants_record(
         &self,
         change: impl FnOnce(&mut CreatedTenantsRecord),
     ) -> Result<()> {
@@ -482,7 +478,7 @@ impl InactiveTenants {
         tenants: &BTreeSet<Tenant>,
         status: TenantStatus,
     ) -> Result<()> {
-        let own = pair_tenant_names_with_status(
+        let own = pair_tenants_with_status(
             tenants.iter().filter(|it| self.is_created_by_job(it)),
             status,
         );
@@ -508,12 +504,8 @@ impl InactiveTenants {
             .map(Tenant::to_string)
             .partition(|it| self.is_created_by_job(&Tenant::named(it)));
         let set = async {
-            change::set_tenant_states(
-                client,
-                name,
-                &pair_tenant_names_with_status(&created, status),
-            )
-            .await?;
+            change::set_tenant_states(client, name, &pair_tenants_with_status(&created, status))
+                .await?;
             match status {
                 _ if existing.is_empty() => Ok(()),
                 TenantStatus::Hot => {

@@ -257,7 +257,7 @@ impl TenantStateTracker {
         let listed = BTreeMap::from_iter(listed.map(|it| (Tenant::named(&it.name), it.status)));
         unlisted.retain(|it| !listed.contains_key(it) && !self.is_deleted(it));
         for tenant in find_deleted_tenants(client, name, &unlisted).await? {
-            self.set_obstacle_to_reading_tenant(&tenant, Some(TenantObstacle::Deleted));
+            self.set_read_obstacle(&tenant, Some(TenantObstacle::Deleted));
         }
         let mut active = Vec::new();
         for (tenant, status) in listed
@@ -267,12 +267,9 @@ impl TenantStateTracker {
             match status {
                 TenantStatus::Hot => active.push(tenant),
                 TenantStatus::Cold if self.may_activate => {
-                    self.set_obstacle_to_reading_tenant(&tenant, Some(TenantObstacle::Inactive))
+                    self.set_read_obstacle(&tenant, Some(TenantObstacle::Inactive))
                 }
-                status => self.set_obstacle_to_reading_tenant(
-                    &tenant,
-                    Some(TenantObstacle::Unreadable(status)),
-                ),
+                status => self.set_read_obstacle(&tenant, Some(TenantObstacle::Unreadable(status))),
             }
         }
         Ok(active)
@@ -283,7 +280,7 @@ impl TenantStateTracker {
     pub async fn refresh_states_including_activations(&self, own: &[String]) -> Result<()> {
         for tenant in self.refresh_deactivations_and_deletions().await? {
             if own.iter().all(|it| it != tenant.as_str()) {
-                self.set_obstacle_to_reading_tenant(&tenant, None);
+                self.set_read_obstacle(&tenant, None);
             }
         }
         Ok(())
@@ -291,7 +288,7 @@ impl TenantStateTracker {
 
     /// Remembers why a tracked tenant cannot be read, or with `None` that it can. Counts a change of its state if that
     /// differs from what was known.
-    fn set_obstacle_to_reading_tenant(&self, tenant: &Tenant, obstacle: Option<TenantObstacle>) {
+    fn set_read_obstacle(&self, tenant: &Tenant, obstacle: Option<TenantObstacle>) {
         let mut known = self.known.lock();
         if known.tenants.contains(tenant) {
             let before = match obstacle {
@@ -314,7 +311,7 @@ impl TenantStateTracker {
 
     /// Runs a request, and repeats it for as long as deleted or deactivated tenants may be the reason why it fails. The
     /// states of the tenants are refreshed before each repeat.
-    pub async fn retry_request_if_tenants_changed<T, F: Future<Output = Result<T>>>(
+    pub async fn retry_if_tenants_changed<T, F: Future<Output = Result<T>>>(
         &self,
         request: impl Fn() -> F,
     ) -> Result<T> {
@@ -325,12 +322,12 @@ impl TenantStateTracker {
                 Err(error) if !self.known.lock().tenants.is_empty() => error,
                 done => return done,
             };
-            let is_refused = self.is_permanent_refusal_by_server(&error);
+            let is_refused = self.is_permanent_refusal(&error);
             if !is_refused && error.reaction() != Reaction::Suspect {
                 return Err(error);
             }
             match Box::pin(self.refresh_deactivations_and_deletions()).await {
-                Err(other) if !self.is_permanent_refusal_by_server(&other) => return Err(other),
+                Err(other) if !self.is_permanent_refusal(&other) => return Err(other),
                 Ok(_) if self.state_change_count() != changes => {}
                 Ok(_) if is_refused && repeats < MAX_REPEATS_AFTER_REFUSAL => {
                     tokio::time::sleep(REPEAT_DELAY * repeats * repeats).await;
@@ -342,12 +339,12 @@ impl TenantStateTracker {
     }
 
     /// True if the error is a permanent refusal by the server, such as a request for a deleted or inactive tenant gets.
-    pub fn is_permanent_refusal_by_server(&self, error: &Error) -> bool {
+    pub fn is_permanent_refusal(&self, error: &Error) -> bool {
         error.kind() == self.live.client.role().refused() && error.reaction() == Reaction::Permanent
     }
 
     /// Counts the objects in each of `tenants` that is active. The result leaves out all other tenants.
-    pub async fn count_objects_in_active_tenants(
+    pub async fn active_tenant_object_counts(
         &self,
         tenants: &[Tenant],
     ) -> Result<Vec<(Tenant, u64)>> {
@@ -357,7 +354,7 @@ impl TenantStateTracker {
         }
         for some in tenants.chunks(TENANTS_COUNTED_AT_ONCE) {
             counts.extend(
-                self.retry_request_if_tenants_changed(|| self.count_objects_without_retry(some))
+                self.retry_if_tenants_changed(|| self.count_objects_without_retry(some))
                     .await?,
             );
         }
@@ -366,7 +363,7 @@ impl TenantStateTracker {
 
     /// The number of objects in each of `tenants`, in their order, with `None` for a tenant that is not active.
     pub async fn object_counts_if_active(&self, tenants: &[Tenant]) -> Result<Vec<Option<u64>>> {
-        let counts = BTreeMap::from_iter(self.count_objects_in_active_tenants(tenants).await?);
+        let counts = BTreeMap::from_iter(self.active_tenant_object_counts(tenants).await?);
         Ok(tenants.iter().map(|it| counts.get(it).copied()).collect())
     }
 

@@ -54,7 +54,7 @@ impl CreatedTenantsRecord {
     }
 
     /// Splits `tenants` of a collection into those that the job creates as inactive, and all others.
-    pub(super) fn partition_tenants_created_by_job(
+    pub(super) fn partition_created_tenants(
         folder: &JobFolder,
         name: &CollectionName,
         tenants: &[String],

@@ -43,7 +43,7 @@ impl<'a> TenantScope<'a> {
         work: impl Future<Output = Result<T>>,
     ) -> Result<T> {
         // A tenant that the job has created may be active because it identifies the collection.
-        let (created, mut own) = temporary_activation::split_created_from_existing_tenants(
+        let (created, mut own) = temporary_activation::split_off_created_tenants(
             self.folder,
             self.client,
             self.name,
@@ -59,7 +59,7 @@ impl<'a> TenantScope<'a> {
         }
         self.activate_tenants(&own).await?;
         let outcome = work.await;
-        self.deactivate_tenants_activated_by_job(&own).await?;
+        self.undo_tenant_activations(&own).await?;
         outcome
     }
 
@@ -82,12 +82,12 @@ impl<'a> TenantScope<'a> {
 
     /// Deactivates those of `tenants` that the job has activated, with retries. This is the second half of
     /// `with_tenants_active`.
-    pub async fn deactivate_tenants_activated_by_job(&self, tenants: &[String]) -> Result<()> {
+    pub async fn undo_tenant_activations(&self, tenants: &[String]) -> Result<()> {
         if tenants.is_empty() {
             return Ok(());
         }
         let deactivate = || {
-            Box::pin(temporary_activation::undo_tenant_activations_of_job(
+            Box::pin(temporary_activation::undo_tenant_activations(
                 self.folder,
                 self.client,
                 self.name,

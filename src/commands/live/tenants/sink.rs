@@ -64,7 +64,7 @@ impl<K: Sink> ActivatingSink<K> {
 
     /// Records with `record` the start or the end of a write, for those objects of a page that are in borrowed tenants
     /// and that the merge has decided to write.
-    fn record_writes_to_borrowed_tenants(
+    fn record_borrowed_tenant_writes(
         &self,
         page: &Page,
         record: fn(&OwnWritesFile, &[Key]) -> Result<()>,
@@ -73,14 +73,15 @@ impl<K: Sink> ActivatingSink<K> {
             .keys
             .iter()
             .filter(|it| self.target.is_borrowed_tenant(&it.tenant));
-        self.target.own_writes.as_ref().map_or(Ok(()), |own| {
-            record(own, &own.keys_written_by_job_among(keys)?)
-        })
+        self.target
+            .own_writes
+            .as_ref()
+            .map_or(Ok(()), |own| record(own, &own.keys_written_by_job(keys)?))
     }
 
     /// Tells the sink how many objects it will get for each tenant. A share of a partitioned job deactivates a tenant
     /// only after it has written all of those objects, because until then another share may be writing to the tenant.
-    pub fn with_expected_objects_per_tenant(self, counts: &[(Tenant, u64)]) -> Self {
+    pub fn with_expected_object_counts(self, counts: &[(Tenant, u64)]) -> Self {
         self.target.set_expected_object_counts(counts);
         self.unwritten.lock().extend(counts.iter().cloned());
         self
@@ -101,10 +102,7 @@ impl<K: Sink> ActivatingSink<K> {
                 *count = count.saturating_sub(1);
             }
         }
-        let is_share = self
-            .collections
-            .iter()
-            .any(|it| it.is_share_of_partitioned_job());
+        let is_share = self.collections.iter().any(|it| it.is_job_share());
         window.retain(|it| unwritten.get(it) == Some(&0) || !is_share && Some(it) != last);
         window
     }
@@ -163,7 +161,7 @@ impl<K: Sink> Sink for ActivatingSink<K> {
                     None => batch.applied = Some(applied),
                 }
                 if let Some((window, page)) = batch.windows.pop_front() {
-                    self.record_writes_to_borrowed_tenants(&page, OwnWritesFile::record_write_end)?;
+                    self.record_borrowed_tenant_writes(&page, OwnWritesFile::record_write_end)?;
                     batch.to_deactivate =
                         self.tenants_to_deactivate_after_page(window, &page, batch.last.as_ref());
                 }
@@ -181,7 +179,7 @@ impl<K: Sink> Sink for ActivatingSink<K> {
             for inactive in &self.collections {
                 in_use.extend(Box::pin(inactive.activate_and_hold_tenants(window)).await?);
             }
-            self.record_writes_to_borrowed_tenants(page, OwnWritesFile::record_write_start)?;
+            self.record_borrowed_tenant_writes(page, OwnWritesFile::record_write_start)?;
             let mut next = self.sink.begin(&batch.lane);
             self.sink.append(&mut next, page)?;
             (batch.current, batch.in_use) = (Some(next), in_use);

@@ -88,10 +88,9 @@ async fn activate_recording_time_and_counts(
                 .map(|it| it.name),
         );
     }
-    let (_, owed) = split_created_from_existing_tenants(folder, client, name, &inactive)?;
+    let (_, owed) = split_off_created_tenants(folder, client, name, &inactive)?;
     let is_watched = !owed.is_empty() && job_only_reads_at_server(folder, client)?;
-    let is_borrowed =
-        !owed.is_empty() && borrowed::job_uses_borrowed_tenants_record(folder, client)?;
+    let is_borrowed = !owed.is_empty() && borrowed::job_records_borrowed_tenants(folder, client)?;
     if is_watched {
         record_activation_times(folder, name, &inactive, time, &[])?;
     }
@@ -124,17 +123,17 @@ async fn activate_recording_time_and_counts(
 /// Deactivates those of `tenants` that the job has activated with [`record_and_activate_tenants`] or has created as
 /// inactive, and removes the records of the activations. An existing tenant stays active if an application is seen to
 /// have written to it.
-pub(crate) async fn undo_tenant_activations_of_job(
+pub(crate) async fn undo_tenant_activations(
     folder: &JobFolder,
     client: &Client,
     name: &CollectionName,
     tenants: &[String],
 ) -> Result<()> {
-    let (created, _) = split_created_from_existing_tenants(folder, client, name, tenants)?;
+    let (created, _) = split_off_created_tenants(folder, client, name, tenants)?;
     if !created.is_empty() {
         deactivate_if_active(client, name, &created).await?;
     }
-    if borrowed::job_uses_borrowed_tenants_record(folder, client)? {
+    if borrowed::job_records_borrowed_tenants(folder, client)? {
         borrowed::deactivate_borrowed_unless_written(folder, client, name, tenants, None).await?;
     }
     let mut owed = tenants_to_deactivate_per_obligation(folder, client, name)?;
@@ -203,16 +202,14 @@ pub(in crate::commands::live) async fn deactivate_unless_written_by_others(
 }
 
 /// Splits `tenants` into those that the job has created as inactive, which have their own record, and all others.
-pub(super) fn split_created_from_existing_tenants(
+pub(super) fn split_off_created_tenants(
     folder: &JobFolder,
     client: &Client,
     name: &CollectionName,
     tenants: &[String],
 ) -> Result<(Vec<String>, Vec<String>)> {
     match client.role() {
-        Role::Target => {
-            CreatedTenantsRecord::partition_tenants_created_by_job(folder, name, tenants)
-        }
+        Role::Target => CreatedTenantsRecord::partition_created_tenants(folder, name, tenants),
         Role::Source => Ok((Vec::new(), tenants.to_vec())),
     }
 }

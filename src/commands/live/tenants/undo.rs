@@ -24,7 +24,7 @@ use crate::weaviate::{Client, TenantStatus};
 /// server.
 pub(crate) fn has_tenant_changes_to_undo(folder: &JobFolder, state: &State) -> Result<bool> {
     Ok(!targets_with_tenant_changes(folder, state)?.is_empty()
-        || !borrowed::read_borrowed_tenants_by_collection(folder)?.is_empty())
+        || !borrowed::read_borrowed_tenant_records(folder)?.is_empty())
 }
 
 /// Puts back the tenant states in the targets of a job that ends: activates paused tenants, and deactivates borrowed
@@ -56,7 +56,7 @@ pub(crate) async fn restore_tenant_states(
             .map(|it| it.name);
         let left = Vec::from_iter(active.filter(|it| record.tenants.contains(&Tenant::named(it))));
         TenantScope::new(&policy, folder, client, &name)
-            .deactivate_tenants_activated_by_job(&left)
+            .undo_tenant_activations(&left)
             .await?;
     }
     deactivate_borrowed_tenants(session, client, folder).await
@@ -70,7 +70,7 @@ pub(crate) async fn deactivate_borrowed_tenants(
     folder: &JobFolder,
 ) -> Result<()> {
     let policy = session.first_contact_retry_policy();
-    for (name, entry) in borrowed::read_borrowed_tenants_by_collection(folder)? {
+    for (name, entry) in borrowed::read_borrowed_tenant_records(folder)? {
         let name = CollectionName::parse(&name)?;
         let state = folder.cached_state()?;
         let mut marks = IdentityMarks::default();
@@ -85,7 +85,7 @@ pub(crate) async fn deactivate_borrowed_tenants(
         {
             let tenants = Vec::from_iter(entry.active.into_keys());
             TenantScope::new(&policy, folder, client, &name)
-                .deactivate_tenants_activated_by_job(&tenants)
+                .undo_tenant_activations(&tenants)
                 .await?;
         } else if !is_at_job_address(&state, client) {
             continue;

@@ -38,7 +38,7 @@ impl WindowVisitor {
 
     /// Hands these active tenants to the stage, and waits until the stage has finished its work on them. Fails if the
     /// stage has stopped.
-    pub(super) async fn send_window_and_await_check(&self, tenants: Vec<Tenant>) -> Result<()> {
+    pub(super) async fn send_and_await_check(&self, tenants: Vec<Tenant>) -> Result<()> {
         let (ended, end) = oneshot::channel();
         if self.visits.send(Visit { tenants, ended }).await.is_ok() && end.await.is_ok() {
             return Ok(());

@@ -70,26 +70,24 @@ impl TenantWindow {
 
     /// Activates the tenants of the window, unless they are known to be active. The first successful call also hands
     /// the tenants to the `visitor`, checks their replicas, and records whether their vector compression is trained.
-    pub async fn activate_tenants_and_check_replicas(
+    pub async fn activate_and_check_replicas(
         &mut self,
         live: &CollectionHandle,
         folder: &JobFolder,
         visitor: Option<&WindowVisitor>,
     ) -> Result<()> {
         if !self.is_active {
-            Box::pin(self.activate_and_add_fitting_tenants(live, folder)).await?;
+            Box::pin(self.activate_and_fill(live, folder)).await?;
             self.is_active = true;
         }
         if !self.is_checked {
             if let Some(visitor) = visitor {
-                visitor
-                    .send_window_and_await_check(self.tenants.clone())
-                    .await?;
+                visitor.send_and_await_check(self.tenants.clone()).await?;
             }
             live.new_object_source(Fields::KeysOverRest, self.tenants.clone())
                 .check_replica()
                 .await?;
-            Box::pin(quantizers::record_training_of_activated_tenants(
+            Box::pin(quantizers::record_activated_tenants_training(
                 live,
                 folder,
                 &self.tenants,
@@ -102,7 +100,7 @@ impl TenantWindow {
 
     /// Activates the tenants of the window and counts their objects. For as long as the counts leave room, adds further
     /// candidates to the window and activates them too.
-    async fn activate_and_add_fitting_tenants(
+    async fn activate_and_fill(
         &mut self,
         live: &CollectionHandle,
         folder: &JobFolder,
@@ -119,7 +117,7 @@ impl TenantWindow {
                 &names,
             )
             .await?;
-            self.size.mark_small_tenants_from_counts(&counts);
+            self.size.mark_small_tenants(&counts);
             self.counts.extend(counts);
             active = self.tenants.len();
             let fitting = self
@@ -135,7 +133,7 @@ impl TenantWindow {
 
     /// Deactivates those tenants of the window that the job has activated.
     pub async fn deactivate(&self, live: &CollectionHandle, folder: &JobFolder) -> Result<()> {
-        temporary_activation::undo_tenant_activations_of_job(
+        temporary_activation::undo_tenant_activations(
             folder,
             &live.client,
             &live.name,

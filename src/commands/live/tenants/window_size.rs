@@ -49,7 +49,7 @@ impl WindowSize {
     }
 
     /// Marks each of the given tenants as small or not small, according to its number of objects.
-    pub fn mark_small_tenants_from_counts<'t>(
+    pub fn mark_small_tenants<'t>(
         &mut self,
         counts: impl IntoIterator<Item = (&'t Tenant, &'t u64)>,
     ) {
@@ -120,7 +120,7 @@ mod tests {
         let tenants =
             Vec::from_iter((0..counts.len()).map(|at| Tenant::named(&format!("t{at:04}"))));
         let mut size = WindowSize::from_inactive_tenant_count(tenants.len());
-        size.mark_small_tenants_from_counts(tenants.iter().zip(counts));
+        size.mark_small_tenants(tenants.iter().zip(counts));
         let windows = size.divide_into_windows(tenants.iter(), |_| true);
         windows.iter().map(Vec::len).collect()
     }

@@ -133,10 +133,7 @@ impl OwnWritesFile {
     }
 
     /// Returns those of `keys` that the job has recorded as its own writes.
-    pub fn keys_written_by_job_among<'k>(
-        &self,
-        keys: impl Iterator<Item = &'k Key>,
-    ) -> Result<Vec<Key>> {
+    pub fn keys_written_by_job<'k>(&self, keys: impl Iterator<Item = &'k Key>) -> Result<Vec<Key>> {
         self.0.keys_with_version(keys).map(Vec::from_iter)
     }
 

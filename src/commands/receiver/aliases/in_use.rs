@@ -62,7 +62,7 @@ struct AliasToUnfinishedTarget {
 
 impl AliasToUnfinishedTarget {
     /// True if the action must be refused, because it could lose what applications have written through the alias.
-    fn action_could_lose_application_writes(self, action: JobAction) -> bool {
+    fn could_lose_application_writes(self, action: JobAction) -> bool {
         let is_own = self.is_created && !self.is_merge;
         match (action, self.is_switch_alias) {
             (JobAction::Resume, true) => self.is_foreign && (is_own || self.mirrors_source),
@@ -84,10 +84,7 @@ impl AliasToUnfinishedTarget {
 impl Target<'_> {
     /// Adds an alias to those that the job expects to lead to the target. The job calls this before it points the alias
     /// there, so that a resume does not take the alias for the work of somebody else.
-    pub(in crate::commands::receiver) fn record_alias_expected_at_target(
-        &self,
-        alias: &str,
-    ) -> Result<()> {
+    pub(in crate::commands::receiver) fn record_expected_alias(&self, alias: &str) -> Result<()> {
         let note = EXPECTED_ALIASES.of_member(self.member);
         let all = note.of(&self.folder.state()?)?.unwrap_or_default() + " " + alias;
         self.folder
@@ -158,7 +155,7 @@ pub(in crate::commands::receiver) async fn refuse_if_used_through_alias(
             mirrors_source: follows,
             is_vouched_for: session.is_moved,
         };
-        if unseen.action_could_lose_application_writes(action) {
+        if unseen.could_lose_application_writes(action) {
             at_risk.push((name.clone(), unseen.action_deletes_target_data(action)));
         }
         for (alias, _) in aliases.iter().filter(|it| it.1 == name.as_str()) {
@@ -180,10 +177,10 @@ pub(in crate::commands::receiver) async fn refuse_if_used_through_alias(
                 is_foreign,
                 ..unseen
             };
-            if situation.action_could_lose_application_writes(action) {
+            if situation.could_lose_application_writes(action) {
                 refusal = Some(
                     alias_in_use_error(alias, &name)
-                        .with_hint(hint_for_alias_in_use(state, action, switch, is_foreign)),
+                        .with_hint(alias_in_use_hint(state, action, switch, is_foreign)),
                 );
             }
         }
@@ -246,7 +243,7 @@ fn is_job_still_writing(folder: &JobFolder, name: &CollectionName) -> Result<boo
 
 /// Builds the hint for an action that was refused because an alias leads to the target. The hint names the harm that
 /// the action would do, and the commands with which the user can go on.
-fn hint_for_alias_in_use(
+fn alias_in_use_hint(
     state: &State,
     action: JobAction,
     switch: Option<&AliasSwitch>,
@@ -326,7 +323,7 @@ mod tests {
                 JobAction::RemoveTarget,
             ];
             assert_eq!(
-                actions.map(|it| situation.action_could_lose_application_writes(it)),
+                actions.map(|it| situation.could_lose_application_writes(it)),
                 [resume, delete, delete],
                 "{words}"
             );

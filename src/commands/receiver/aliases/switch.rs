@@ -43,7 +43,7 @@ pub(in crate::commands) struct AliasSwitch {
 
 /// The key in the job's state for the collection that a target's alias led to before the job. Restore and copy store it
 /// under different names.
-fn note_for_previous_alias_target(state: &State, member: Member) -> Note<String> {
+fn previous_alias_target_note(state: &State, member: Member) -> Note<String> {
     let is_copy = state.spec.identity.kind == JobKind::Copy;
     Note::named(if is_copy { "aliased" } else { "alias led to" }).of_member(member)
 }
@@ -78,7 +78,7 @@ impl AliasSwitch {
         let source = job.collections.get(at).unwrap_or(&job.source);
         Ok(Some(AliasSwitch {
             alias: CollectionName::parse(alias)?,
-            previous: note_for_previous_alias_target(state, member).of(state)?,
+            previous: previous_alias_target_note(state, member).of(state)?,
             source: noted.is_some().then(|| source.clone()),
         }))
     }
@@ -152,7 +152,7 @@ impl TargetPlan {
             .map_or(StepNeedingPermission::CreateAlias, |_| {
                 StepNeedingPermission::SwitchAlias
             });
-        permissions::check_api_key_has_permissions(session, client, name.as_str(), &[Some(step)])
+        permissions::check_api_key_permissions(session, client, name.as_str(), &[Some(step)])
             .await?;
         if let Some(old) = &self.aliased {
             let cautions = locked_out_roles_warning(session, client, old, name).await?;
@@ -191,7 +191,7 @@ impl TargetPlan {
     /// new alias is created beside those of the source.
     pub(in crate::commands::receiver) fn record_planned_switch(&self, state: &mut State) {
         if let Some(old) = &self.aliased {
-            note_for_previous_alias_target(state, self.member).set(state, &old.to_string());
+            previous_alias_target_note(state, self.member).set(state, &old.to_string());
         }
         if let Some(caution) = self.cautions.iter().find(|it| it.topic == "other alias") {
             NEW_ALIAS_WARNING
@@ -236,7 +236,7 @@ impl Target<'_> {
             return Ok(());
         };
         self.guard.require_same_collection().await?;
-        self.record_alias_expected_at_target(alias.as_str())?;
+        self.record_expected_alias(alias.as_str())?;
         let client = &self.client;
         let name = &self.name;
         if let Err(error) = ServerHandle::new(policy, client)

@@ -45,7 +45,7 @@ impl Lookout for ChangedObjectsLookout {
     fn spared(&self, mut keys: Vec<Key>) -> BoxFuture<'_, Result<Vec<Key>>> {
         Box::pin(async move {
             keys.sort();
-            let mut stored = self.existing.read_and_hash_target_objects(&keys).await?;
+            let mut stored = self.existing.read_and_hash_objects(&keys).await?;
             stored.retain(|key, theirs| {
                 self.ours
                     .get(key)

@@ -106,18 +106,18 @@ impl HashedContent {
     /// A 63-bit hash of the object's content without its references and computed vectors. It is never `i64::MIN` or
     /// `i64::MAX`.
     pub fn checksum_without_references(&self) -> i64 {
-        truncate_hash_to_63_bits(&self.hash)
+        truncate_to_63_bits(&self.hash)
     }
 
     /// A 63-bit hash of `time` and of the object's content, with its references but without computed vectors. It is
     /// never `i64::MIN` or `i64::MAX`.
-    pub fn checksum_of_content_and_time(&self, time: i64) -> i64 {
+    pub fn content_and_time_checksum(&self, time: i64) -> i64 {
         let mut hasher = blake3::Hasher::new();
         hasher.update(&time.to_le_bytes()).update(&self.hash);
         for list in &self.references {
             hasher.update(list);
         }
-        truncate_hash_to_63_bits(hasher.finalize().as_bytes())
+        truncate_to_63_bits(hasher.finalize().as_bytes())
     }
 
     /// The references of this object that its `copy` lacks, as beacons (Weaviate's URLs of referenced objects). `None`
@@ -170,7 +170,7 @@ impl HashedContent {
 }
 
 /// Shortens a hash to a signed number of 63 bits, so that it is never `i64::MIN` or `i64::MAX`.
-fn truncate_hash_to_63_bits(hash: &[u8; 32]) -> i64 {
+fn truncate_to_63_bits(hash: &[u8; 32]) -> i64 {
     i64::from_le_bytes(hash.first_chunk().copied().unwrap_or_default()) >> 1
 }
 

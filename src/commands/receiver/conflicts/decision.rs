@@ -134,12 +134,7 @@ impl ConflictResolver {
             is_by_age.then(|| OriginalUpdateTimes::open(&target.session.state, &target.name));
         let spares = rules.on_conflict != ConflictPolicy::Overwrite
             || rules.retried_since.or(updated_until).is_some();
-        let seen = || {
-            Versions::open(&super::seen_target_keys_file_path(
-                &target.folder,
-                target.member,
-            )?)
-        };
+        let seen = || Versions::open(&super::seen_keys_path(&target.folder, target.member)?);
         let seen = spares.then(seen).transpose()?.map(Arc::new);
         let compared = super::compared_update_times_path(&target.folder, target.member)?;
         let state = target.folder.state()?;
@@ -194,7 +189,7 @@ impl ConflictResolver {
 
     /// Looks up which objects of a batch exist in the target, decides about each, and records the objects that are
     /// about to be written. `is_repeated` is true if an earlier attempt of the job may have sent the batch.
-    pub(super) async fn decide_which_objects_to_write(
+    pub(super) async fn decide_batch_writes(
         self: &Arc<Self>,
         pages: &[Page],
         is_repeated: bool,
@@ -210,17 +205,14 @@ impl ConflictResolver {
             .as_ref()
             .filter(|_| self.knows_own_writes);
         let sent: HashSet<Key> = match own_writes {
-            Some(own) if !is_unread => own
-                .keys_written_by_job_among(keys.iter())?
-                .into_iter()
-                .collect(),
+            Some(own) if !is_unread => own.keys_written_by_job(keys.iter())?.into_iter().collect(),
             _ => keys.iter().filter(|_| is_repeated).cloned().collect(),
         };
         let stored = if is_unread {
-            self.existing.read_update_times_as_contents(&keys).await?
+            self.existing.read_update_times_only(&keys).await?
         } else {
             self.existing
-                .read_and_hash_scattered_objects(&keys, equal.len())
+                .read_and_hash_scattered(&keys, equal.len())
                 .await?
         };
         let mut absent = keys;
@@ -262,7 +254,7 @@ impl ConflictResolver {
         }
         decided.extend(equal.into_iter().map(|key| (key, of_equal)));
         if let Some(ages) = &self.ages {
-            ages.record_source_times_and_checksums(&written)?;
+            ages.record_times_and_checksums(&written)?;
         }
         let written = Vec::from_iter(written.into_iter().map(|it| it.0.clone()));
         match own_writes {
@@ -328,7 +320,7 @@ impl ConflictResolver {
         stored: &BTreeMap<Key, HashedContent>,
     ) -> Result<Vec<ObjectHistory>> {
         let originals = match &self.ages {
-            Some(ages) => ages.source_times_of_unchanged_objects(&Vec::from_iter(stored))?,
+            Some(ages) => ages.source_times_if_unchanged(&Vec::from_iter(stored))?,
             None => vec![None; stored.len()],
         };
         let keys = Vec::from_iter(stored.keys().cloned());
@@ -396,7 +388,7 @@ impl ConflictResolver {
             has_other_values: ours.would_erase_target_only_values(theirs),
         };
         let refusal = || conflict_error(&self.existing.name, self.rules.words, 1, Some(key));
-        let decision = policy::apply_conflict_policy_to_object(self.rules.on_conflict, found, past)
+        let decision = policy::apply_conflict_policy(self.rules.on_conflict, found, past)
             .ok_or_else(refusal)?;
         if decision.is_kept_rejected_or_deferred()
             && updated
@@ -425,12 +417,12 @@ impl BatchDecisions {
 
     /// Returns the final decisions once the batch is written, and records the objects that were kept although they lack
     /// references.
-    pub fn record_unlinked_and_return_decisions(&self) -> Result<BTreeMap<Key, ConflictDecision>> {
+    pub fn finalize_and_record_unlinked(&self) -> Result<BTreeMap<Key, ConflictDecision>> {
         let decided = self.current_decisions();
         if let Some(file) = &self.resolver.unlinked {
             let unlinked = decided
                 .iter()
-                .filter(|it| it.1.is_rejection_for_missing_references());
+                .filter(|it| it.1.is_missing_references_rejection());
             file.add(unlinked.map(|it| (it.0.clone(), Version::Uncertain)))?;
         }
         Ok(decided)
@@ -439,7 +431,7 @@ impl BatchDecisions {
     /// Looks up the objects of the next write request again, and changes the decision about those that another program
     /// has meanwhile changed or deleted. If the job overwrites whatever applications do, it looks only for deleted
     /// tenants. `keys` must be sorted.
-    async fn revise_for_concurrent_target_changes(&self, keys: &[Key]) -> Result<()> {
+    async fn revise_for_concurrent_changes(&self, keys: &[Key]) -> Result<()> {
         let resolver = &self.resolver;
         if resolver.seen.is_none() {
             // Only a deleted tenant matters, and one read in each tenant shows that.
@@ -456,10 +448,7 @@ impl BatchDecisions {
         let now = resolver.existing.read_update_times(keys).await?;
         let mut changed = keys.to_vec();
         changed.retain(|key| self.state.lock().updated.get(key) != now.get(key));
-        let stored = resolver
-            .existing
-            .read_and_hash_target_objects(&changed)
-            .await?;
+        let stored = resolver.existing.read_and_hash_objects(&changed).await?;
         let histories = resolver.look_up_object_histories(&stored)?;
         let mut state = self.state.lock();
         let mut spared = Vec::from_iter(resolver.rejections_for_deleted_tenants(keys));
@@ -496,7 +485,7 @@ impl Lookout for BatchDecisions {
             keys.dedup();
             let first_look = self.state.lock().first_lookup_start.take();
             if first_look.is_none_or(|began| began.elapsed() > MAX_LOOKUP_AGE) {
-                self.revise_for_concurrent_target_changes(&keys).await?;
+                self.revise_for_concurrent_changes(&keys).await?;
             }
             let mut state = self.state.lock();
             let is_spared = |key: &mut Key| {

@@ -32,7 +32,7 @@ const EXTRA_OBJECTS_PER_PAGE: usize = 64;
 
 /// The size of the next page of an id range that should hold `expected` objects, of which `read` were read. The size
 /// matters because the server knows no end of a range, and fills every page.
-fn size_limit_for_next_page(expected: usize, read: usize) -> Budget {
+fn next_page_budget(expected: usize, read: usize) -> Budget {
     let wanted = expected
         .checked_sub(read)
         .map_or(usize::MAX, |rest| rest + EXTRA_OBJECTS_PER_PAGE);
@@ -109,7 +109,7 @@ impl TargetObjectReader {
 
     /// Adds the `wanted` keys that the page contains to the file of seen objects, if there is one. Returns the page
     /// unchanged.
-    fn record_keys_found_in_target(&self, wanted: &[Key], page: Page) -> Result<Page> {
+    fn record_found_keys(&self, wanted: &[Key], page: Page) -> Result<Page> {
         if let Some(seen) = &self.seen {
             let shown = page
                 .keys
@@ -123,7 +123,7 @@ impl TargetObjectReader {
 
     /// Returns the keys of those objects of a source page that the target has, but without some of their references.
     pub async fn keys_lacking_references(&self, page: &Page) -> Result<HashSet<Key>> {
-        let (ours, mut stored) = self.hash_source_and_target_objects(page).await?;
+        let (ours, mut stored) = self.hash_source_and_target(page).await?;
         stored.retain(|key, theirs| {
             ours[key].compare_with_existing(theirs) == ContentMatch::LacksReferences
         });
@@ -131,13 +131,10 @@ impl TargetObjectReader {
     }
 
     /// Returns the hashed contents of a source page's objects, and those of the target's objects with the same keys.
-    pub async fn hash_source_and_target_objects(
-        &self,
-        page: &Page,
-    ) -> Result<(Contents, Contents)> {
+    pub async fn hash_source_and_target(&self, page: &Page) -> Result<(Contents, Contents)> {
         let ours = self.hash_source_objects(std::slice::from_ref(page))?;
         let stored = self
-            .read_and_hash_target_objects(&Vec::from_iter(ours.keys().cloned()))
+            .read_and_hash_objects(&Vec::from_iter(ours.keys().cloned()))
             .await?;
         Ok((ours.into_iter().collect(), stored.into_iter().collect()))
     }
@@ -156,17 +153,17 @@ impl TargetObjectReader {
 
     /// Reads the target's objects with these keys, and returns the hashed contents of those that exist. `keys` must be
     /// sorted.
-    pub async fn read_and_hash_target_objects(
+    pub async fn read_and_hash_objects(
         &self,
         keys: &[Key],
     ) -> Result<BTreeMap<Key, HashedContent>> {
-        self.read_and_hash_scattered_objects(keys, 0).await
+        self.read_and_hash_scattered(keys, 0).await
     }
 
     /// Reads the target's objects with these sorted keys, and returns the hashed contents of those that exist. `others`
     /// is the number of other objects that are known to lie between the keys; if there are many, the objects are
     /// requested by their ids.
-    pub(super) async fn read_and_hash_scattered_objects(
+    pub(super) async fn read_and_hash_scattered(
         &self,
         keys: &[Key],
         others: usize,
@@ -195,7 +192,7 @@ impl TargetObjectReader {
 
     /// Finds which of these sorted keys exist in the target, without reading properties or vectors. The content that is
     /// returned for each object holds only its update time.
-    pub(super) async fn read_update_times_as_contents(
+    pub(super) async fn read_update_times_only(
         &self,
         keys: &[Key],
     ) -> Result<BTreeMap<Key, HashedContent>> {
@@ -220,18 +217,14 @@ impl TargetObjectReader {
             let read = async {
                 let expected = of_tenant.len() + of_tenant.len() / 16;
                 let Some(mut pages) = self
-                    .fetch_range_unless_too_large(&ids, of_tenant, expected, most)
+                    .fetch_range_within_limit(&ids, of_tenant, expected, most)
                     .await?
                 else {
-                    return Ok(vec![self.record_keys_found_in_target(
-                        of_tenant,
-                        ids.these(of_tenant).await?,
-                    )?]);
+                    return Ok(vec![
+                        self.record_found_keys(of_tenant, ids.these(of_tenant).await?)?,
+                    ]);
                 };
-                pages.extend(
-                    self.fetch_unlisted_objects_by_id(&ids, of_tenant, &pages)
-                        .await?,
-                );
+                pages.extend(self.fetch_unlisted_by_id(&ids, of_tenant, &pages).await?);
                 Ok(pages)
             };
             for page in self
@@ -253,7 +246,7 @@ impl TargetObjectReader {
             .new_object_source(self.fields, tenant)
             .these(keys)
             .await?;
-        Ok(vec![self.record_keys_found_in_target(keys, page)?])
+        Ok(vec![self.record_found_keys(keys, page)?])
     }
 
     /// Fetches the target's objects with these keys, as an id range or by their ids, whichever is cheaper. The keys
@@ -270,7 +263,7 @@ impl TargetObjectReader {
             .live
             .new_object_source(Fields::Keys, [first.tenant.clone()]);
         let Some(listed) = self
-            .fetch_range_unless_too_large(&ids, keys, keys.len() + keys.len() / 16, most)
+            .fetch_range_within_limit(&ids, keys, keys.len() + keys.len() / 16, most)
             .await?
         else {
             return self.fetch_by_ids(keys).await;
@@ -285,22 +278,19 @@ impl TargetObjectReader {
             0 => Vec::new(),
             // A range is one request; single objects may be one request each.
             count if there.len() <= 2 * count => self
-                .fetch_range_unless_too_large(&objects, keys, there.len(), usize::MAX)
+                .fetch_range_within_limit(&objects, keys, there.len(), usize::MAX)
                 .await?
                 .unwrap_or_default(),
             _ => vec![objects.these(&both).await?],
         };
-        pages.extend(
-            self.fetch_unlisted_objects_by_id(&objects, keys, &listed)
-                .await?,
-        );
+        pages.extend(self.fetch_unlisted_by_id(&objects, keys, &listed).await?);
         Ok(pages)
     }
 
     /// Requests by their ids those `keys` that the pages in `listed` lack, because a replica does not list an object
     /// that was created while it was down. `None` if no key is lacking, if replicas are not checked, or if the job
     /// knows that there was no outage.
-    async fn fetch_unlisted_objects_by_id(
+    async fn fetch_unlisted_by_id(
         &self,
         source: &CollectionSource,
         keys: &[Key],
@@ -316,12 +306,12 @@ impl TargetObjectReader {
             return Ok(None);
         }
         let page = Box::pin(source.these(&others)).await?;
-        self.record_keys_found_in_target(keys, page).map(Some)
+        self.record_found_keys(keys, page).map(Some)
     }
 
     /// Fetches all objects of the target from the first to the last of `keys`; `None` if there are more than `most`.
     /// The `expected` number of objects sets the size of the pages.
-    async fn fetch_range_unless_too_large(
+    async fn fetch_range_within_limit(
         &self,
         source: &CollectionSource,
         keys: &[Key],
@@ -342,14 +332,10 @@ impl TargetObjectReader {
         let mut pages = Vec::new();
         let mut count = 0;
         loop {
-            let page = self.record_keys_found_in_target(
+            let page = self.record_found_keys(
                 keys,
                 source
-                    .fetch(
-                        &lane,
-                        &lane.cursor,
-                        size_limit_for_next_page(expected, count),
-                    )
+                    .fetch(&lane, &lane.cursor, next_page_budget(expected, count))
                     .await?,
             )?;
             count += page.keys.len();
@@ -369,7 +355,7 @@ impl TargetObjectReader {
 
 #[cfg(test)]
 mod tests {
-    use super::size_limit_for_next_page;
+    use super::next_page_budget;
 
     #[test]
     fn a_page_reaches_little_beyond_the_expected_end_of_its_range() {
@@ -379,7 +365,7 @@ mod tests {
             (2_010, 2_000, 74),
             (100, 164, 2_000),
         ] {
-            assert_eq!(size_limit_for_next_page(expected, read).objects, objects);
+            assert_eq!(next_page_budget(expected, read).objects, objects);
         }
     }
 }

@@ -41,10 +41,7 @@ pub(in crate::commands) const OTHER_WRITERS_PLAN_LINE: (&str, &str) = (
 
 /// The path of the job's file that lists the objects which a merge has seen in its target. After a power failure, or on
 /// another machine, the file may lack some of them.
-pub(in crate::commands) fn seen_target_keys_file_path(
-    folder: &JobFolder,
-    member: Member,
-) -> Result<PathBuf> {
+pub(in crate::commands) fn seen_keys_path(folder: &JobFolder, member: Member) -> Result<PathBuf> {
     Ok(folder
         .prepare_versions_file_path(member)?
         .with_extension("seen"))
@@ -92,7 +89,7 @@ impl ConflictSink {
 
     /// Makes the sink call `on_left` with the keys of each batch's existing objects that were not written. The call
     /// comes before the batch is committed.
-    pub fn with_callback_for_unwritten_keys(
+    pub fn with_unwritten_keys_callback(
         self,
         on_left: impl Fn(&[Key]) -> Result<()> + Send + Sync + 'static,
     ) -> Self {
@@ -117,7 +114,7 @@ impl ConflictSink {
         let unsent = Arc::new(HashSet::from_iter(unsent));
         let mut sent = self.sink.begin(&batch.lane);
         for key in batch.keys.iter().filter(|key| unsent.contains(*key)) {
-            add_to_tenant_object_count(&mut batch.unsent, &key.tenant, 1);
+            add_to_tenant_tally(&mut batch.unsent, &key.tenant, 1);
         }
         for page in batch.pages.drain(..) {
             let objects = Arc::new(Masked(page.objects, WithoutKeys(unsent.clone())));
@@ -197,7 +194,7 @@ pub(in crate::commands) fn describe_conflict_policy(policy: ConflictPolicy) -> &
 
 /// The words that follow the number of differing objects in a plan, and say what the conflict policy does with them,
 /// such as " (kept)".
-pub(in crate::commands) fn conflict_outcome_label_for_plan(policy: ConflictPolicy) -> &'static str {
+pub(in crate::commands) fn conflict_outcome_label(policy: ConflictPolicy) -> &'static str {
     match policy {
         ConflictPolicy::Overwrite => " (overwritten)",
         ConflictPolicy::Skip => " (kept)",
@@ -297,7 +294,7 @@ impl Sink for ConflictSink {
         if let (Some(resolver), None) = (&self.resolver, &batch.batch) {
             let is_repeated = batch.lane.intent.is_some();
             let decisions = resolver
-                .decide_which_objects_to_write(&batch.pages, is_repeated)
+                .decide_batch_writes(&batch.pages, is_repeated)
                 .await?;
             batch.batch = Some(self.build_batch_to_send(batch, Arc::new(decisions))?);
         }
@@ -307,17 +304,13 @@ impl Sink for ConflictSink {
         let mut applied = self.sink.apply(sent).await?;
         for tally in &batch.unsent {
             if self.sink.is_counting_tenants() {
-                add_to_tenant_object_count(
-                    &mut applied.receipt.tenants,
-                    &tally.tenant,
-                    tally.count,
-                );
+                add_to_tenant_tally(&mut applied.receipt.tenants, &tally.tenant, tally.count);
             }
             applied.receipt.count += tally.count as u32;
             applied.receipt.accepted += tally.count as u32;
         }
         if let Some(decisions) = &batch.decisions {
-            for (key, decision) in decisions.record_unlinked_and_return_decisions()? {
+            for (key, decision) in decisions.finalize_and_record_unlinked()? {
                 add_decision_to_receipt(&mut applied, key, decision);
             }
             // An earlier attempt may have sent some of the objects that count as written.
@@ -350,7 +343,7 @@ impl Sink for ConflictSink {
 }
 
 /// Adds `objects` to the count of a tenant, and starts a tally for the tenant if there is none.
-fn add_to_tenant_object_count(tallies: &mut Vec<TenantTally>, tenant: &Tenant, objects: u64) {
+fn add_to_tenant_tally(tallies: &mut Vec<TenantTally>, tenant: &Tenant, objects: u64) {
     match tallies.iter_mut().find(|tally| tally.tenant == *tenant) {
         Some(tally) => tally.count += objects,
         None => tallies.push(TenantTally {

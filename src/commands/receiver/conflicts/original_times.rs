@@ -58,7 +58,7 @@ impl OriginalUpdateTimes {
 
     /// Returns for each existing object the update time that it had in its source, if an earlier merge has written
     /// exactly these contents. `objects` must be sorted by key.
-    pub fn source_times_of_unchanged_objects(
+    pub fn source_times_if_unchanged(
         &self,
         objects: &[(&Key, &HashedContent)],
     ) -> Result<Vec<Option<i64>>> {
@@ -70,7 +70,7 @@ impl OriginalUpdateTimes {
             for ((key, content), found) in objects.iter().zip(&mut found) {
                 if let Some(Version::Updated(time)) = times.version_of_key(key)?
                     && checksums.version_of_key(key)?
-                        == Some(Version::Updated(content.checksum_of_content_and_time(time)))
+                        == Some(Version::Updated(content.content_and_time_checksum(time)))
                 {
                     *found = Some(time).max(*found);
                 }
@@ -80,10 +80,7 @@ impl OriginalUpdateTimes {
     }
 
     /// Durably records the source's update times and the checksums of objects that the merge is about to write.
-    pub fn record_source_times_and_checksums(
-        &self,
-        objects: &[(&Key, &HashedContent)],
-    ) -> Result<()> {
+    pub fn record_times_and_checksums(&self, objects: &[(&Key, &HashedContent)]) -> Result<()> {
         if objects.is_empty() {
             return Ok(());
         }
@@ -104,7 +101,7 @@ impl OriginalUpdateTimes {
         };
         add(&own.times, |it| it.times.updated)?;
         add(&own.checksums, |it| {
-            it.checksum_of_content_and_time(it.times.updated)
+            it.content_and_time_checksum(it.times.updated)
         })
     }
 }

@@ -49,10 +49,7 @@ impl SinkFactory<'_> {
         )?;
         Ok(OverwriteSink {
             whole: ConflictSink::new(whole.with_references(renaming.clone()), resolver.clone()),
-            without_references: ConflictSink::new(
-                self.sink_for_objects_without_references()?,
-                resolver,
-            ),
+            without_references: ConflictSink::new(self.object_sink_without_references()?, resolver),
             references: self.second_pass_reference_sink()?,
             renaming,
             hasher: ContentHasher::with_separate_reference_lists(self.made)?,
@@ -88,7 +85,7 @@ impl OverwriteSink {
     /// Plans the steps that follow the write of whole objects: objects that lack only references get them, and refused
     /// objects are written again without references. The objects that get this second try are removed from the rejects
     /// in `applied`.
-    fn plan_reference_writes_and_retries(
+    fn plan_references_and_retries(
         &self,
         batch: &ConflictBatch,
         page: &Page,
@@ -126,8 +123,7 @@ impl OverwriteSink {
                 Some(ConflictDecision::Adopt | ConflictDecision::AddReferences)
             )
         };
-        let mut steps =
-            vec![self.build_step_that_writes_references(&batch.lane, page.only(lacks_references))?];
+        let mut steps = vec![self.build_reference_step(&batch.lane, page.only(lacks_references))?];
         for keys in Vec::from_iter(refused).chunks(MAX_UNLINKED_AT_ONCE) {
             let part = page.only(|key| keys.binary_search(key).is_ok());
             let mut next = self.without_references.begin(&batch.lane);
@@ -138,7 +134,7 @@ impl OverwriteSink {
     }
 
     /// Prepares the step that writes the references of the objects in `page`.
-    fn build_step_that_writes_references(&self, lane: &Lane, page: Page) -> Result<OverwriteStep> {
+    fn build_reference_step(&self, lane: &Lane, page: Page) -> Result<OverwriteStep> {
         let mut batch = self.references.begin(lane);
         self.references.append(&mut batch, &page)?;
         Ok(OverwriteStep::References(page, batch))
@@ -155,7 +151,7 @@ impl OverwriteSink {
 
 /// Adds the result of a later step to the batch's result `sum`, which has so far counted the objects of that step as
 /// accepted.
-fn add_step_to_batch_result(sum: &mut Applied, later: Applied) {
+fn add_step_result(sum: &mut Applied, later: Applied) {
     let receipt = &mut sum.receipt;
     let conflicts = later.receipt.conflicts;
     receipt.accepted = receipt.accepted.saturating_sub(later.receipt.rejected);
@@ -198,7 +194,7 @@ impl Sink for OverwriteSink {
             let (applied, next) = match step {
                 OverwriteStep::Whole(whole) => {
                     let mut applied = Box::pin(self.whole.apply(whole)).await?;
-                    let next = self.plan_reference_writes_and_retries(whole, page, &mut applied)?;
+                    let next = self.plan_references_and_retries(whole, page, &mut applied)?;
                     (applied, next)
                 }
                 OverwriteStep::WithoutReferences(part, objects) => {
@@ -209,7 +205,7 @@ impl Sink for OverwriteSink {
                     let written = part.only(|key| !unwritten.contains(key));
                     (
                         applied,
-                        vec![self.build_step_that_writes_references(&batch.lane, written)?],
+                        vec![self.build_reference_step(&batch.lane, written)?],
                     )
                 }
                 OverwriteStep::References(part, references) => {
@@ -228,7 +224,7 @@ impl Sink for OverwriteSink {
                 .rev()
                 .for_each(|it| batch.steps.push_front(it));
             match &mut batch.applied {
-                Some(sum) => add_step_to_batch_result(sum, applied),
+                Some(sum) => add_step_result(sum, applied),
                 None => batch.applied = Some(applied),
             }
         }

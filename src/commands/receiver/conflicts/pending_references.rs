@@ -14,7 +14,7 @@ use crate::commands::live::identity::{
     IdentityGuard, IdentityMarks, check_server_address_unchanged,
     identify_collection_activating_tenants,
 };
-use crate::commands::live::indexes::new_mender_with_recorded_doubts;
+use crate::commands::live::indexes::mender_with_recorded_doubts;
 use crate::commands::live::server::ServerHandle;
 use crate::commands::live::tenants::scope::TenantScope;
 use crate::commands::receiver::conflicts::content_hashes::{ContentHasher, HashedContent};
@@ -83,7 +83,7 @@ impl PendingReferences {
 
 /// Adds the references that a cancelled job has recorded as pending to the objects that nobody has changed since. Warns
 /// of the objects that may still lack references, and empties the record.
-pub(in crate::commands) async fn write_pending_references_to_targets(
+pub(in crate::commands) async fn write_pending_references(
     session: &Session,
     server: &Server,
     folder: &Arc<JobFolder>,
@@ -115,7 +115,7 @@ pub(in crate::commands) async fn write_pending_references_to_targets(
                 &state,
             )?);
             let live = CollectionHandle::new(session, &client, &name, &definition);
-            failed = Box::pin(add_references_to_unchanged_objects(
+            failed = Box::pin(add_references_if_unchanged(
                 &live,
                 folder,
                 guard,
@@ -144,14 +144,14 @@ pub(in crate::commands) async fn write_pending_references_to_targets(
 
 /// Writes the recorded references in `ours` to the objects of the collection that have not changed since. Returns the
 /// number of objects that did not get all their references.
-async fn add_references_to_unchanged_objects(
+async fn add_references_if_unchanged(
     live: &CollectionHandle,
     folder: &Arc<JobFolder>,
     guard: Arc<IdentityGuard>,
     ours: BTreeMap<Key, HashedContent>,
 ) -> Result<usize> {
     let client = &live.client;
-    let mender = new_mender_with_recorded_doubts(client, folder, &live.definition)?;
+    let mender = mender_with_recorded_doubts(client, folder, &live.definition)?;
     let hasher = ContentHasher::with_separate_reference_lists(&live.definition)?;
     let existing = Arc::new(TargetObjectReader::new(
         live.clone(),

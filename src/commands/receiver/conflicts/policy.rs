@@ -48,7 +48,7 @@ pub(super) enum ConflictDecision {
 impl ConflictDecision {
     /// True if the object is rejected because it lacks references and differs in nothing else. A merge with
     /// `--on-conflict overwrite` would add these references.
-    pub fn is_rejection_for_missing_references(self) -> bool {
+    pub fn is_missing_references_rejection(self) -> bool {
         self == ConflictDecision::Reject(LACKS_REFERENCES)
     }
 
@@ -86,7 +86,7 @@ pub(super) struct ConflictFacts {
 
 /// Decides what a merge does with one existing object, from the conflict policy, the comparison with the source
 /// (`found`) and the object's history. `None` if the job must stop because of `--on-conflict fail`.
-pub(super) fn apply_conflict_policy_to_object(
+pub(super) fn apply_conflict_policy(
     policy: ConflictPolicy,
     found: ContentMatch,
     past: ConflictFacts,
@@ -186,7 +186,7 @@ mod tests {
                 has_other_values: words.contains("values"),
             };
             assert_eq!(
-                apply_conflict_policy_to_object(policy, found, past),
+                apply_conflict_policy(policy, found, past),
                 expected,
                 "{policy:?} {found:?} {words}"
             );

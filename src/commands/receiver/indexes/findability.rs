@@ -61,7 +61,7 @@ pub(super) struct UnfindableObjects {
 impl UnfindableObjects {
     /// Counts the objects that searches have missed, and keeps the first few as examples, each with the index that
     /// missed it.
-    pub fn count_misses_and_keep_examples(&mut self, misses: &[Miss]) {
+    pub fn count_and_sample_misses(&mut self, misses: &[Miss]) {
         self.count += keys_of_misses(misses).len() as u64;
         let named = misses
             .iter()
@@ -81,7 +81,7 @@ pub(in crate::commands) struct ObjectsMissingFromTarget {
 
 impl ObjectsMissingFromTarget {
     /// Counts the objects with these keys as missing from the target, and keeps the first few as examples.
-    pub(in crate::commands::receiver) fn count_keys_and_keep_examples(&mut self, keys: &[Key]) {
+    pub(in crate::commands::receiver) fn count_and_sample_keys(&mut self, keys: &[Key]) {
         self.count += keys.len() as u64;
         let named = keys
             .iter()

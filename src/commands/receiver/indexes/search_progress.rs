@@ -61,7 +61,7 @@ impl<'a> SearchProgress<'a> {
             .open_stage_progress("search", objects, tenants)
             .await?;
         record.for_each_valid_step(|_, step: SearchStep| {
-            self.set_last_found_tenant_keys(step.found);
+            self.set_last_found_keys(step.found);
             for tenant in step.finished {
                 self.found.remove(&tenant);
                 self.finished.0.insert(tenant);
@@ -87,13 +87,13 @@ impl<'a> SearchProgress<'a> {
     }
 
     /// The number of written objects in the tenants that earlier attempts have finished.
-    pub fn object_count_of_finished_tenants(&self) -> u64 {
+    pub fn objects_in_finished_tenants(&self) -> u64 {
         self.finished.1
     }
 
     /// For each of these tenants, the key up to which searches have found all written objects. A tenant without
     /// progress has no entry.
-    pub fn last_found_key_per_tenant(&self, tenants: &BTreeSet<Tenant>) -> BTreeMap<Tenant, Key> {
+    pub fn last_found_keys(&self, tenants: &BTreeSet<Tenant>) -> BTreeMap<Tenant, Key> {
         let last = |it: &Tenant| Some((it.clone(), self.found.get(it)?.clone()));
         tenants.iter().filter_map(last).collect()
     }
@@ -115,7 +115,7 @@ impl<'a> SearchProgress<'a> {
             until: keys.last().cloned(),
         };
         record.record_step(&range, &step)?;
-        self.set_last_found_tenant_keys(step.found);
+        self.set_last_found_keys(step.found);
         Ok(())
     }
 
@@ -151,7 +151,7 @@ impl<'a> SearchProgress<'a> {
     }
 
     /// Remembers each key, in memory only, as the one up to which searches have found all objects of its tenant.
-    fn set_last_found_tenant_keys(&mut self, found: Vec<Key>) {
+    fn set_last_found_keys(&mut self, found: Vec<Key>) {
         self.found
             .extend(found.into_iter().map(|key| (key.tenant.clone(), key)));
     }
@@ -171,7 +171,7 @@ impl CountProgress {
     }
 
     /// Counts the objects in each of these sorted tenants, which are active now, and records the counts.
-    pub async fn count_and_record_tenant_objects(
+    pub async fn count_and_record_objects(
         &self,
         target: &Target<'_>,
         window: &[Tenant],

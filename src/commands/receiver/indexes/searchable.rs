@@ -122,7 +122,7 @@ impl Target<'_> {
                     .await?;
             }
             Box::pin(stage.check_all_tenant_windows(only.as_ref())).await?;
-            stage.save_findings_in_job_state()?;
+            stage.save_findings()?;
             self.indexing.mender.forget_outages()?;
             *self.indexing.recent.lock() = Some(RecentWrites::default());
             Ok(())
@@ -139,7 +139,7 @@ impl Target<'_> {
         Box::pin(async move {
             let mut stage = self.build_make_searchable_stage(writer, None).await?;
             stage.make_tenants_searchable(tenants, false).await?;
-            stage.save_findings_in_job_state()
+            stage.save_findings()
         })
     }
 
@@ -231,14 +231,13 @@ impl<'a> MakeSearchableStage<'a> {
                 return Ok(());
             }
         }
-        Box::pin(self.await_replica_queues_or_reindex(tenants, is_flushed && doubted.is_empty()))
-            .await?;
+        Box::pin(self.await_replicas_or_reindex(tenants, is_flushed && doubted.is_empty())).await?;
         if mender.outages() > Some(0) {
             self.searched.reset_for_tenants(tenants)?;
         }
         if self.recent.is_none() {
             // In a later run of the stage, writes may be blocked, and the job only repeats those of applications.
-            self.check.require_wait_before_next_search();
+            self.check.delay_next_search();
         }
         let before = self.result.clone();
         let progress = &target.session.policy.progress;
@@ -253,7 +252,7 @@ impl<'a> MakeSearchableStage<'a> {
             self.result.unfindable.clone_from(&before.unfindable);
             (self.result.cut_off, self.done) = (before.cut_off, done);
             self.result.absent.clone_from(&before.absent);
-            self.check.clear_cache_of_reachable_ids();
+            self.check.forget_reachable_ids();
             let mut is_changed = Box::pin(self.reindex_unreachable_objects(tenants)).await?;
             if target.needs_search_check()? {
                 is_changed |= Box::pin(self.search_and_repair_once(tenants, round == 0)).await?;
@@ -302,7 +301,7 @@ impl<'a> MakeSearchableStage<'a> {
                 self.source_training.get_or_init(|| source)
             }
         };
-        let is_created = target.is_created_and_not_released()?;
+        let is_created = target.is_created_but_unreleased()?;
         let Some(source) = source.as_ref().filter(|_| is_created) else {
             return Ok(false);
         };
@@ -323,7 +322,7 @@ impl<'a> MakeSearchableStage<'a> {
     /// repeated until it passes without an outage. If an outage may have left gaps in a replica that cannot be
     /// searched, all written objects are indexed again. If the indexes `were_flushed` after the last write, a server
     /// without a queue is not asked to flush them again.
-    async fn await_replica_queues_or_reindex(
+    async fn await_replicas_or_reindex(
         &self,
         tenants: &BTreeSet<Tenant>,
         mut were_flushed: bool,
@@ -344,7 +343,7 @@ impl<'a> MakeSearchableStage<'a> {
         loop {
             let is_idle =
                 std::mem::take(&mut were_flushed) && check.server_confirms_no_queue().await?;
-            let is_flushed = is_idle || check.await_indexing_queue_and_flush(tenants).await?;
+            let is_flushed = is_idle || check.await_queue_and_flush(tenants).await?;
             let now = look().await?;
             if std::mem::replace(&mut outages, now) != now {
                 continue;
@@ -386,7 +385,7 @@ impl<'a> MakeSearchableStage<'a> {
                     target.guard.require_same_collection()
                 })
                 .await?;
-            if target.rules.merge || !target.is_created_and_not_released()? {
+            if target.rules.merge || !target.is_created_but_unreleased()? {
                 // Objects that the job has found equal stay untouched.
                 some = Box::pin(
                     self.check
@@ -424,11 +423,11 @@ impl<'a> MakeSearchableStage<'a> {
     }
 
     /// True if the job has created the target collection, and nothing shows that applications use it.
-    async fn is_target_unused_by_applications(&self) -> Result<bool> {
+    async fn is_unused_by_applications(&self) -> Result<bool> {
         let target = self.target;
         let server = self.check.live.server_handle();
         Ok(self.writer.is_only_writer_of_target()
-            && target.is_created_and_not_released()?
+            && target.is_created_but_unreleased()?
             && !server.is_behind_alias(&target.name).await?)
     }
 
@@ -453,7 +452,7 @@ impl<'a> MakeSearchableStage<'a> {
         }
         let mut keys = WrittenKeysToSearchFor::new(written, tenants);
         let mut is_changed = false;
-        keys.found = self.searched.last_found_key_per_tenant(tenants);
+        keys.found = self.searched.last_found_keys(tenants);
         self.check.set_displayed_progress(
             self.done + keys.count_skipped_keys(written).await?,
             self.total,
@@ -489,7 +488,7 @@ impl<'a> MakeSearchableStage<'a> {
         let mut is_changed = false;
         let mut keys = mender.indexed_again(tenants);
         for attempt in 0..MAX_MENDS {
-            let mut misses = check.find_objects_unreachable_in_graphs(&keys).await?;
+            let mut misses = check.find_unreachable_objects(&keys).await?;
             misses.retain(|it| attempt == 0 || it.is_worth_rewriting_again());
             keys = keys_of_misses(&misses);
             if keys.is_empty() {
@@ -515,9 +514,7 @@ impl<'a> MakeSearchableStage<'a> {
         let check = &self.check;
         let mender = &self.target.indexing.mender;
         let policy = target.session.context().policy;
-        let mut misses = check
-            .confirm_misses_by_searching_again(found.misses, Duration::ZERO)
-            .await?;
+        let mut misses = check.confirm_misses(found.misses, Duration::ZERO).await?;
         let holes = |misses: &[Miss]| misses.iter().filter(|it| !it.is_cut_off).count();
         let holes_before = holes(&misses);
         let missed = keys_of_misses(&misses);
@@ -538,7 +535,7 @@ impl<'a> MakeSearchableStage<'a> {
                 .iter()
                 .any(|it| !it.is_cut_off && !matches!(it.index, Index::Geo(_)));
             if !(has_holes && check.has_unchecked_replicas()) {
-                let mut cut_off = check.find_objects_unreachable_in_graphs(&around).await?;
+                let mut cut_off = check.find_unreachable_objects(&around).await?;
                 cut_off.retain(|it| is_first || it.is_worth_rewriting_again());
                 around = keys_of_misses(&cut_off);
             }
@@ -553,8 +550,7 @@ impl<'a> MakeSearchableStage<'a> {
         }
         let mut cut_off: Vec<Miss> = misses.extract_if(.., |it| it.is_cut_off).collect();
         let is_open = !(misses.is_empty() && lost.is_empty());
-        let may_write =
-            is_open && !target.rules.merge && self.is_target_unused_by_applications().await?;
+        let may_write = is_open && !target.rules.merge && self.is_unused_by_applications().await?;
         if !(may_write && target.server_may_have_restarted().await?) {
             // Another program may have deleted the missing objects.
             target
@@ -562,7 +558,7 @@ impl<'a> MakeSearchableStage<'a> {
                 .set_version_of_keys(&lost, Version::Uncertain)?;
             self.result
                 .absent
-                .count_keys_and_keep_examples(&std::mem::take(&mut lost));
+                .count_and_sample_keys(&std::mem::take(&mut lost));
         }
         if may_write && !(misses.is_empty() && lost.is_empty()) {
             self.result.lost += lost.len() as u64;
@@ -580,9 +576,7 @@ impl<'a> MakeSearchableStage<'a> {
             .len()
             .saturating_sub(keys_of_misses(&misses).len() + cut_off)
             as u64;
-        self.result
-            .unfindable
-            .count_misses_and_keep_examples(&misses);
+        self.result.unfindable.count_and_sample_misses(&misses);
         Ok(())
     }
 
@@ -605,12 +599,12 @@ impl<'a> MakeSearchableStage<'a> {
             }
         }
         self.writer.write_again_from_source(keys).await?;
-        self.check.require_wait_before_next_search();
-        self.check.await_indexing_and_search_again(keys).await
+        self.check.delay_next_search();
+        self.check.search_again_after_indexing(keys).await
     }
 
     /// Saves the findings of this run of the stage in the job's state, with the notes on what could not be checked.
-    fn save_findings_in_job_state(mut self) -> Result<()> {
+    fn save_findings(mut self) -> Result<()> {
         self.result
             .gaps
             .merge(self.check.describe_unchecked_parts());
@@ -651,7 +645,7 @@ impl<'a> WrittenKeysToSearchFor<'a> {
         }
     }
 
-    fn was_found_by_earlier_search(&self, key: &Key) -> bool {
+    fn was_found_earlier(&self, key: &Key) -> bool {
         self.found.get(&key.tenant).is_some_and(|last| key <= last)
     }
 
@@ -661,7 +655,7 @@ impl<'a> WrittenKeysToSearchFor<'a> {
         let mut count = 0;
         if self.tenants.iter().any(|it| self.found.contains_key(it)) {
             while let Some((key, ())) = keys.next().await? {
-                count += u64::from(self.was_found_by_earlier_search(&key));
+                count += u64::from(self.was_found_earlier(&key));
             }
         }
         Ok(count)
@@ -676,7 +670,7 @@ impl KeyStream for WrittenKeysToSearchFor<'_> {
         while let Some((key, _)) = self.keys.next().await? {
             let is_wanted = self.tenants.contains(&key.tenant);
             self.seen += u64::from(is_wanted);
-            if is_wanted && !self.was_found_by_earlier_search(&key) {
+            if is_wanted && !self.was_found_earlier(&key) {
                 return Ok(Some((key, ())));
             }
         }

@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 
 use crate::commands::compare::verify::stage;
 use crate::commands::listing::versions::{Version, Versions};
-use crate::commands::live::indexes::{NoQueueAnswerCache, new_mender_with_recorded_doubts};
+use crate::commands::live::indexes::{NoQueueAnswerCache, mender_with_recorded_doubts};
 use crate::commands::receiver::indexes::early_results::EarlyResults;
 use crate::commands::receiver::{CreatedCollection, Target};
 use crate::commands::session::notes::{REPLACES_A_JOB, RESUME_COUNT};
@@ -52,7 +52,7 @@ impl IndexingState {
         definition: &Definition,
     ) -> Result<Self> {
         Ok(IndexingState {
-            mender: new_mender_with_recorded_doubts(client, folder, definition)?,
+            mender: mender_with_recorded_doubts(client, folder, definition)?,
             uptime: OnceLock::new(),
             recent: Mutex::default(),
             early: Mutex::default(),
@@ -64,7 +64,7 @@ impl IndexingState {
 impl Target<'_> {
     /// True if the job has created the target collection, or has recorded that it is about to, and has not yet handed
     /// it over to the user.
-    pub(in crate::commands::receiver) fn is_created_and_not_released(&self) -> Result<bool> {
+    pub(in crate::commands::receiver) fn is_created_but_unreleased(&self) -> Result<bool> {
         Ok(CreatedCollection::find_creation_obligation(
             &self.folder.cached_obligations()?[..],
             &self.name,
@@ -84,7 +84,7 @@ impl Target<'_> {
     }
 
     /// Opens the job's file of object keys with the extension `name` for this target, and empties it.
-    pub fn open_emptied_object_keys_file(&self, name: &str) -> Result<Versions> {
+    pub fn open_emptied_keys_file(&self, name: &str) -> Result<Versions> {
         let keys = self.open_object_keys_file(name)?;
         keys.clear().map(|()| keys)
     }
@@ -111,7 +111,7 @@ impl Target<'_> {
             Some(file) => file,
             None => recent
                 .keys
-                .insert(Arc::new(self.open_emptied_object_keys_file("recent")?)),
+                .insert(Arc::new(self.open_emptied_keys_file("recent")?)),
         };
         file.set_version_of_keys(keys, Version::Uncertain)
     }

@@ -35,7 +35,7 @@ pub(in crate::commands) enum QuantizerLikenessToSource {
 
 impl QuantizerLikenessToSource {
     /// Reduces the training state of the source's quantizers to the part that applies to the target.
-    pub fn training_state_applicable_to_target(self, source: Training) -> Training {
+    pub fn applicable_training_state(self, source: Training) -> Training {
         match self {
             QuantizerLikenessToSource::Same => source,
             QuantizerLikenessToSource::Selection => source.of_selection(),
@@ -77,7 +77,7 @@ impl Target<'_> {
     /// Wraps the sink of the first pass so that it activates tenants as they are needed and, in a collection that the
     /// job has created, has the quantizers trained while objects are written. `totals` has the final number of objects
     /// of each tenant, where that is known.
-    pub fn build_activating_and_training_sink<K: Sink>(
+    pub fn build_activating_training_sink<K: Sink>(
         &self,
         sink: K,
         job: &Job,
@@ -87,8 +87,7 @@ impl Target<'_> {
     ) -> Result<ActivatingSink<TrainingSink<K>>> {
         self.forget_all_stage_progress()?;
         // The other processes of a partitioned job would not wait.
-        let may_train =
-            self.is_created_and_not_released()? && !self.inactive.is_share_of_partitioned_job();
+        let may_train = self.is_created_but_unreleased()? && !self.inactive.is_job_share();
         let mut early = None;
         if let Some(trainer) = self.quantizer_trainer(made)?.filter(|_| may_train) {
             let totals = BTreeMap::from_iter(totals.iter().cloned());

@@ -40,7 +40,7 @@ impl Target<'_> {
             }
         })?;
         restored?;
-        for mut window in self.divide_tenants_into_activation_windows().await? {
+        for mut window in self.divide_tenants_into_windows().await? {
             window.retain(|it| {
                 walks
                     .get(it)
@@ -64,7 +64,7 @@ impl Target<'_> {
         let mut found = ObjectsMissingFromTarget::default();
         let mut keys = absent.reader_for_range(None, None);
         while let Some((key, _)) = keys.next().await? {
-            found.count_keys_and_keep_examples(&[key]);
+            found.count_and_sample_keys(&[key]);
         }
         if found.count > result.absent.count {
             result.absent = found;
@@ -74,7 +74,7 @@ impl Target<'_> {
 
     /// Adds the keys of the objects that were recorded as missing from the target to `keys`. A comparison with the
     /// source leaves these objects out, because the job reports them already.
-    pub async fn add_missing_object_keys_to(&self, keys: &mut BTreeSet<Key>) -> Result<()> {
+    pub async fn add_missing_keys_to(&self, keys: &mut BTreeSet<Key>) -> Result<()> {
         let absent = self.open_missing_keys_file()?;
         let mut recorded = absent.reader_for_range(None, None);
         while let Some((key, _)) = recorded.next().await? {

@@ -25,7 +25,7 @@ const GROUPS_OF_ACTIVE_TENANTS: usize = 16;
 impl Target<'_> {
     /// Removes and returns the comparison of target and source that was made during the stage `MakeSearchable`. `None`
     /// if there is none, or if the server may have restarted.
-    pub async fn take_comparison_from_search_stage(&self) -> Result<Option<Comparison>> {
+    pub async fn take_search_stage_comparison(&self) -> Result<Option<Comparison>> {
         let comparison = self.indexing.early.lock().comparison.take();
         if comparison.is_none() || self.server_may_have_restarted().await? {
             return Ok(None);
@@ -35,7 +35,7 @@ impl Target<'_> {
 
     /// Counts the objects in each of these sorted inactive tenants. Activates only those that neither the stage
     /// `MakeSearchable` nor an earlier attempt has counted.
-    pub async fn count_objects_per_inactive_tenant(
+    pub async fn inactive_tenant_object_counts(
         &self,
         tenants: &[Tenant],
     ) -> Result<Vec<(Tenant, u64)>> {
@@ -56,7 +56,7 @@ impl Target<'_> {
                 .divide_into_windows(open, |_| true);
             windows.retain(|it| !it.is_empty());
             for window in windows {
-                let count = Box::pin(progress.count_and_record_tenant_objects(self, &window));
+                let count = Box::pin(progress.count_and_record_objects(self, &window));
                 counts.extend(self.with_tenants_active(&window, count).await?);
             }
         }
@@ -174,9 +174,7 @@ impl MakeSearchableStage<'_> {
         self.check.has_small_tenants = are_activated && window.len() > TENANTS_PER_WINDOW;
         self.make_tenants_searchable(&tenants, is_flushed).await?;
         if let Some(progress) = self.counting.as_ref().filter(|_| does_all_checks) {
-            let counts = progress
-                .count_and_record_tenant_objects(target, window)
-                .await?;
+            let counts = progress.count_and_record_objects(target, window).await?;
             target.indexing.early.lock().counts.extend(counts);
         }
         // A later attempt must see the findings of a window again, in order to report them.
@@ -223,10 +221,7 @@ impl MakeSearchableStage<'_> {
             self.searched
                 .load_and_start_recording(total, active.len() + inactive.len())
                 .await?;
-            (self.done, self.total) = (
-                self.searched.object_count_of_finished_tenants(),
-                Some(total),
-            );
+            (self.done, self.total) = (self.searched.objects_in_finished_tenants(), Some(total));
         }
         if self.writer.also_checks_replicas_and_counts() && !inactive.is_empty() {
             self.counting = Some(target.open_count_progress(inactive.len()).await?);

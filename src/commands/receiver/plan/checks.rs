@@ -67,7 +67,7 @@ impl TargetPlan {
             return Err(incompatible_error(lacking.message, hint).advising(&[option]));
         }
         if let Some((nodes, error)) =
-            find_node_shortage_for_replication(session, &self.client, definition).await?
+            find_replication_node_shortage(session, &self.client, definition).await?
         {
             return Err(error
                 .with_nothing_written()
@@ -106,13 +106,8 @@ impl TargetPlan {
                 .then_some(StepNeedingPermission::CreateTenants),
             (deletes || creates_expiry).then_some(StepNeedingPermission::DeleteObjects),
         ];
-        permissions::check_api_key_has_permissions(
-            session,
-            &self.client,
-            self.name.as_str(),
-            &steps,
-        )
-        .await
+        permissions::check_api_key_permissions(session, &self.client, self.name.as_str(), &steps)
+            .await
     }
 
     /// Adds a caution to the plan that names the inactive tenants of collection `name` that the job will activate for a
@@ -154,15 +149,14 @@ impl TargetPlan {
         }
         self.cautions.push(Caution::new("activation", text));
         let steps = [Some(StepNeedingPermission::ActivateTenants)];
-        permissions::check_api_key_has_permissions(session, &self.client, name.as_str(), &steps)
-            .await
+        permissions::check_api_key_permissions(session, &self.client, name.as_str(), &steps).await
     }
 }
 
 /// Checks whether the cluster has fewer nodes than the replication factor of the schema. If so, returns the number of
 /// nodes and the error that refuses the job. Returns `None` also if the API key may not list the nodes; the server then
 /// decides.
-pub(in crate::commands) async fn find_node_shortage_for_replication(
+pub(in crate::commands) async fn find_replication_node_shortage(
     session: &Session,
     client: &Client,
     definition: &Definition,
@@ -220,7 +214,7 @@ pub(in crate::commands) async fn plan_all_tenant_activations(
 /// Finds the first reference property of the schema that the server would refuse, because the collection that it points
 /// to is missing, or has tenants while the referring one has none. Returns the name of that collection and a message.
 /// `others` are the collections that are created at the same time, which count as existing.
-pub(in crate::commands) async fn find_reference_property_server_refuses(
+pub(in crate::commands) async fn find_unacceptable_reference_property(
     session: &Session,
     client: &Client,
     definition: &Definition,
@@ -250,7 +244,7 @@ pub(in crate::commands) async fn find_reference_property_server_refuses(
 
 /// Refuses the job if one of its target collections has a reference property that the server would not accept, for
 /// example because it points to a collection that neither exists nor is created by the job.
-pub(in crate::commands) async fn check_reference_properties_of_targets(
+pub(in crate::commands) async fn check_reference_properties(
     session: &Session,
     group: &[&TargetPlan],
 ) -> Result<()> {
@@ -259,7 +253,7 @@ pub(in crate::commands) async fn check_reference_properties_of_targets(
         let client = &target.client;
         let definition = &target.fitted.definition;
         if let Some((other, why)) =
-            find_reference_property_server_refuses(session, client, definition, &all).await?
+            find_unacceptable_reference_property(session, client, definition, &all).await?
         {
             let RestoreOrCopyWording {
                 verb,

@@ -6,8 +6,7 @@
 use crate::commands::live::lookup;
 use crate::commands::receiver::TargetPlan;
 use crate::commands::receiver::conflicts::{
-    OTHER_WRITERS_PLAN_LINE, conflict_error, conflict_outcome_label_for_plan,
-    describe_conflict_policy,
+    OTHER_WRITERS_PLAN_LINE, conflict_error, conflict_outcome_label, describe_conflict_policy,
 };
 use crate::commands::receiver::plan::server_compatibility::describe_unsupported_settings;
 use crate::commands::receiver::schema::merge_compatibility::{
@@ -34,11 +33,11 @@ impl TargetPlan {
 
     /// Adds lines about the target's schema to the displayed plan: a summary, the user's changes, the settings that the
     /// server does not support, and how the collection to merge into differs.
-    pub fn add_schema_lines_to_plan(&self, plan: &mut Plan) {
+    pub fn add_schema_lines(&self, plan: &mut Plan) {
         let wanted = &self.wanted;
         let fitted = &self.fitted;
         let rules = self.rules;
-        lookup::add_schema_summary_to_plan(plan, &wanted.definition);
+        lookup::add_schema_summary(plan, &wanted.definition);
         if !wanted.changes.is_empty() {
             let changes = wanted.changes.join("; ");
             plan.words("schema changed", &changes)
@@ -99,7 +98,7 @@ pub(in crate::commands) struct ConflictCounts {
 
 impl ConflictCounts {
     /// Fails with the same error as the real job if existing objects differ and the job has `--on-conflict fail`.
-    pub fn fail_if_policy_forbids_conflicts(&self, target: &TargetPlan) -> Result<()> {
+    pub fn fail_on_forbidden_conflicts(&self, target: &TargetPlan) -> Result<()> {
         let name = &target.name;
         let rules = target.rules;
         if self.different > 0 && rules.on_conflict == ConflictPolicy::Fail {
@@ -114,7 +113,7 @@ impl ConflictCounts {
         format!(
             "different: {}{}; equal: {}; new: {}",
             counted(self.different, "existing object"),
-            conflict_outcome_label_for_plan(policy),
+            conflict_outcome_label(policy),
             grouped(self.equal),
             grouped(self.new)
         )

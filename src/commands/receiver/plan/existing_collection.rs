@@ -8,10 +8,10 @@ use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::identity::{
     CollectionAge, IdentityDoubt, IdentityMarks, IsSameCollection, Proof, Resumption,
-    cannot_continue_error, compare_collection_age_with_job, decide_whether_job_resumes,
-    identify_collection, identify_collection_activating_tenants, is_at_job_address,
-    record_server_address_if_moved, target_holds_only_unfinished_batches,
-    unfinished_jobs_writing_to_collection, user_vouches_at_job_address,
+    cannot_continue_error, compare_age_with_job, decide_whether_job_resumes,
+    holds_only_unfinished_batches, identify_collection, identify_collection_activating_tenants,
+    is_at_job_address, record_moved_server_address, unfinished_jobs_writing_to,
+    user_vouches_at_job_address,
 };
 use crate::commands::live::obligations;
 use crate::commands::receiver::schema::merge_compatibility::check_schemas_can_merge;
@@ -78,10 +78,7 @@ impl TargetPlan {
                     format!("collection `{name}` already exists{holds}"),
                 );
                 Err(
-                    match self
-                        .unfinished_job_that_created_collection(session, own)
-                        .await?
-                    {
+                    match self.find_unfinished_creator_job(session, own).await? {
                         Some(job) => error.with_remedy(
                             Remedy::FinishOtherJob,
                             format!(
@@ -117,11 +114,10 @@ impl TargetPlan {
         own: Option<&JobId>,
     ) -> Result<()> {
         let name = &self.name;
-        for state in unfinished_jobs_writing_to_collection(session, &self.client, name, own).await?
-        {
+        for state in unfinished_jobs_writing_to(session, &self.client, name, own).await? {
             let job = &state.job;
             let source = &state.spec.identity.source;
-            if !self.was_collection_created_by_job(session, job)? {
+            if !self.was_created_by_job(session, job)? {
                 let warning = format!(
                     "job {job} is unfinished and merges `{source}` into `{name}`, too; \
                      objects that both jobs write may end up in either version"
@@ -148,15 +144,13 @@ impl TargetPlan {
 
     /// The state of an unfinished job other than `own` that created the target collection, for example from an archive
     /// that has been moved since; `None` if there is no such job.
-    async fn unfinished_job_that_created_collection(
+    async fn find_unfinished_creator_job(
         &self,
         session: &Session,
         own: Option<&JobId>,
     ) -> Result<Option<State>> {
-        for state in
-            unfinished_jobs_writing_to_collection(session, &self.client, &self.name, own).await?
-        {
-            if self.was_collection_created_by_job(session, &state.job)? {
+        for state in unfinished_jobs_writing_to(session, &self.client, &self.name, own).await? {
+            if self.was_created_by_job(session, &state.job)? {
                 return Ok(Some(state));
             }
         }
@@ -164,7 +158,7 @@ impl TargetPlan {
     }
 
     /// True if the obligations of `job` record that it created the target collection, or was about to.
-    fn was_collection_created_by_job(&self, session: &Session, job: &JobId) -> Result<bool> {
+    fn was_created_by_job(&self, session: &Session, job: &JobId) -> Result<bool> {
         let owed = session.state.obligations_of(job)?;
         Ok(CreatedCollection::find_creation_obligation(&owed, &self.name).is_some())
     }
@@ -239,14 +233,14 @@ impl TargetPlan {
         let was_empty = matches!(doubt, IdentityDoubt::NoMarks(_))
             && is_at_job_address(&folder.state()?, client);
         let live = self.existing_collection_handle(session, found);
-        let read_age = || Box::pin(compare_collection_age_with_job(client, name, folder, true));
+        let read_age = || Box::pin(compare_age_with_job(client, name, folder, true));
         let is_same = match policy.run("check the collection", read_age).await? {
             CollectionAge::OlderThanJob => true,
             CollectionAge::Empty => was_empty,
             CollectionAge::Unknown => {
                 was_empty
-                    && marks.has_shards_witnesses_or_schema()
-                    && target_holds_only_unfinished_batches(&live, folder, self.member).await?
+                    && marks.has_any_mark()
+                    && holds_only_unfinished_batches(&live, folder, self.member).await?
             }
         };
         if is_same && !was_empty {
@@ -267,7 +261,7 @@ impl TargetPlan {
     /// `holds_nothing_of_others` is called for a collection that cannot be identified. It returns true if the job would
     /// write every object that the collection holds, so that writing them again changes nothing. That is the case if an
     /// attempt was killed during its first batches.
-    pub async fn decide_whether_earlier_job_continues(
+    pub async fn decide_earlier_job_fate(
         &self,
         session: &Session,
         earlier: &Earlier,
@@ -280,7 +274,7 @@ impl TargetPlan {
         let found = match &self.current_collection {
             Collection::Found(found) => found,
             // The job has not created the collection yet.
-            Collection::Missing if !marks.has_shards_witnesses_or_schema() => {
+            Collection::Missing if !marks.has_any_mark() => {
                 return Ok(Fate::Continues);
             }
             Collection::Missing => {
@@ -336,7 +330,7 @@ impl TargetPlan {
         }
         match decide_whether_job_resumes(session, (state, client), &same, has_committed)? {
             Resumption::AsItIs => {
-                record_server_address_if_moved(session, folder, state, client, name, &same).await?;
+                record_moved_server_address(session, folder, state, client, name, &same).await?;
                 Ok(Fate::Continues)
             }
             Resumption::PlanAgain if self.rules.merge => {
@@ -366,7 +360,7 @@ impl TargetPlan {
                 // An attempt that was killed while it repeated its first batch has left witnesses that are out of date.
                 marks.witnesses.clear();
                 marks.save(folder)?;
-                record_server_address_if_moved(session, folder, state, client, name, &same).await?;
+                record_moved_server_address(session, folder, state, client, name, &same).await?;
                 Ok(Fate::Continues)
             }
         }

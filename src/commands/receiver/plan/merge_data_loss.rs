@@ -161,9 +161,7 @@ impl TargetPlan {
                 keys.retain(|key| active.contains(&key.tenant));
                 keys.sort();
                 let stored = policy
-                    .run("read objects", || {
-                        existing.read_and_hash_target_objects(&keys)
-                    })
+                    .run("read objects", || existing.read_and_hash_objects(&keys))
                     .await?;
                 if stored.values().any(HashedContent::has_target_only_values) {
                     break;

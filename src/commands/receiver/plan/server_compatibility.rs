@@ -14,7 +14,7 @@ use crate::weaviate::{Fitted, Loss, reserved_suffix, without_default_vectorizer}
 
 /// Adapts a schema to a server of the given Weaviate version, and lists the features that the server lacks. A schema
 /// that names no vectorizer gets an explicit setting, so that the server does not apply its default vectorizer.
-pub(in crate::commands) fn adapt_schema_to_server_version(
+pub(in crate::commands) fn adapt_schema_to_version(
     wanted: &Definition,
     version: &str,
 ) -> Result<Fitted> {

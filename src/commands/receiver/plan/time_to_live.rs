@@ -79,8 +79,7 @@ impl<'a> TimeToLiveRule<'a> {
     /// The note that the time to live of every written object starts again. `None` unless the `target` schema counts
     /// lifetimes from the creation or update time, which a write resets.
     pub fn restarted_lifetimes_note(target: &Definition) -> Result<Option<&'static str>> {
-        let restarts =
-            target.has_ttl()? && !TimeToLiveRule::lifetime_starts_at_date_property(target)?;
+        let restarts = target.has_ttl()? && !TimeToLiveRule::expires_by_date_property(target)?;
         Ok(restarts.then_some(
             "the time to live starts again for every written object, because it gets new times",
         ))
@@ -88,7 +87,7 @@ impl<'a> TimeToLiveRule<'a> {
 
     /// True if the collection has a time to live that counts from a date property. Unlike the creation and update
     /// times, such a property is not reset when the object is written.
-    pub fn lifetime_starts_at_date_property(definition: &Definition) -> Result<bool> {
+    pub fn expires_by_date_property(definition: &Definition) -> Result<bool> {
         let value = definition.value()?;
         let name = value["objectTtlConfig"]["deleteOn"].as_str();
         Ok(definition.has_ttl()? && name.is_some_and(|name| !name.starts_with('_')))
@@ -96,12 +95,12 @@ impl<'a> TimeToLiveRule<'a> {
 
     /// Narrows the selection to the objects that are already expired when they are written to `target` at `time`.
     /// `None` if there can be no such objects, because the target has no time to live that counts from a date property.
-    pub fn select_objects_expired_on_arrival(
+    pub fn select_already_expired(
         selection: Selection,
         target: &'a Definition,
         time: i64,
     ) -> Result<Option<Selection>> {
-        if !TimeToLiveRule::lifetime_starts_at_date_property(target)? {
+        if !TimeToLiveRule::expires_by_date_property(target)? {
             return Ok(None);
         }
         // The filter fails for a rule that names no date property. The server refuses such a rule itself, and says why.

@@ -16,7 +16,7 @@ use crate::model::Definition;
 
 /// All names under which an object of the source may carry this vector of the `target` schema. A collection's only
 /// vector, and the vector `default`, may come with or without a name; the empty name stands for none.
-pub(in crate::commands) fn possible_source_names_of_vector(
+pub(in crate::commands) fn possible_source_vector_names(
     target: &Definition,
     vector: &str,
 ) -> Result<Vec<String>> {
@@ -48,7 +48,7 @@ fn vector_name_in_source(
     vector: &str,
 ) -> Result<Option<String>> {
     let names = vector_names(source)?;
-    let mut spellings = possible_source_names_of_vector(target, vector)?.into_iter();
+    let mut spellings = possible_source_vector_names(target, vector)?.into_iter();
     Ok(spellings.find(|name| names.contains(name)))
 }
 
@@ -110,7 +110,7 @@ impl VectorModelChange {
     /// Finds the vectors that the target computes differently from the source. The target's schema is `there` for a
     /// merge into an existing collection, and otherwise `wanted`. The properties of `source` must have their new names
     /// already. `is_edited` is true for an edited archive, in which no vector is known to fit its object's text.
-    pub fn find_between_source_and_target(
+    pub fn find_all(
         source: &Definition,
         wanted: &Definition,
         there: Option<&Definition>,
@@ -120,16 +120,16 @@ impl VectorModelChange {
         let mut all = Vec::new();
         for vector in vector_names(target)? {
             let (Some(new), Some(in_source)) = (
-                Vectorizer::find_for_vector_in_schema(target, &vector)?,
+                Vectorizer::find_for_vector(target, &vector)?,
                 vector_name_in_source(source, target, &vector)?,
             ) else {
                 continue;
             };
-            let change = match Vectorizer::find_for_vector_in_schema(source, &in_source)? {
+            let change = match Vectorizer::find_for_vector(source, &in_source)? {
                 Some(old) => {
-                    let inputs = written_properties_read_by_vectorizer(&new, wanted, target)?;
+                    let inputs = written_vectorizer_inputs(&new, wanted, target)?;
                     let change = old.describe_model_change(&new, there.is_some());
-                    match change.or_else(|| old.describe_change_of_vectorized_text(&new, inputs)) {
+                    match change.or_else(|| old.describe_vectorized_text_change(&new, inputs)) {
                         Some(it) => Some(format!(
                             "the vectorizer changes ({it}), \
                              so searches by text will return wrong objects"
@@ -166,7 +166,7 @@ impl VectorModelChange {
     ) -> Result<Option<String>> {
         for new in Vectorizer::all_in_schema(wanted)? {
             if changed.iter().all(|it| it.vector != new.vector)
-                && let Some(old) = Vectorizer::find_for_vector_in_schema(source, &new.vector)?
+                && let Some(old) = Vectorizer::find_for_vector(source, &new.vector)?
                 && let Some(settings) = new.settings.as_object()
                 && let Some((name, _)) = settings.iter().find(|it| old.settings[it.0] != *it.1)
             {
@@ -210,7 +210,7 @@ const RECOMPUTE_ALL_HINT: &str = "add --skip-vectors to compute all vectors agai
 
 /// The properties that a vectorizer of the `target` schema will read from the objects of a job that writes the
 /// properties of the `wanted` schema.
-fn written_properties_read_by_vectorizer(
+fn written_vectorizer_inputs(
     vectorizer: &Vectorizer,
     wanted: &Definition,
     target: &Definition,
@@ -222,7 +222,7 @@ fn written_properties_read_by_vectorizer(
     };
     let mut inputs = &vectorizer.vectorized_property_names() & &names(wanted)?;
     // A merge adds the properties that the collection lacks.
-    if let Some(own) = Vectorizer::find_for_vector_in_schema(wanted, &vectorizer.vector)? {
+    if let Some(own) = Vectorizer::find_for_vector(wanted, &vectorizer.vector)? {
         inputs.extend(&own.vectorized_property_names() - &names(target)?);
     }
     Ok(inputs)
@@ -265,21 +265,20 @@ impl VectorComputation<'_> {
     ///
     /// `computes` is the verb of the sentence. `objects` gets the names that a vector may have, and returns a phrase
     /// for the objects that need it, or `None` if there are none.
-    pub fn describe_vectors_server_will_compute(
+    pub fn describe_computed_vectors(
         &self,
         computes: &str,
         objects: impl Fn(&[String]) -> Option<String>,
     ) -> Result<Option<String>> {
         let mut each = Vec::new();
         for new in Vectorizer::all_in_schema(self.target_schema())? {
-            let Some(objects) = objects(&possible_source_names_of_vector(
+            let Some(objects) = objects(&possible_source_vector_names(
                 self.target_schema(),
                 &new.vector,
             )?) else {
                 continue;
             };
-            let inputs =
-                written_properties_read_by_vectorizer(&new, self.wanted, self.target_schema())?;
+            let inputs = written_vectorizer_inputs(&new, self.wanted, self.target_schema())?;
             self.check_skipped_properties_not_vectorized(&new, &inputs)?;
             let module = &new.module;
             let vectors = vectors_label_for_message(&new.vector);
@@ -311,7 +310,7 @@ impl VectorComputation<'_> {
             return Ok(());
         }
         // A property is allowed if the wanted schema gives it to the same module: the user's patch asks for that.
-        let own = Vectorizer::find_for_vector_in_schema(self.wanted, &new.vector)?
+        let own = Vectorizer::find_for_vector(self.wanted, &new.vector)?
             .filter(|it| it.has_same_module_as(new));
         let inputs = inputs
             - &own
@@ -348,7 +347,7 @@ impl VectorComputation<'_> {
         keeps_vectors: bool,
         objects: impl Fn(&[String]) -> Option<String>,
     ) -> Result<Vec<Caution>> {
-        let computed = self.describe_vectors_server_will_compute("computes", objects)?;
+        let computed = self.describe_computed_vectors("computes", objects)?;
         let mut idle = None;
         if keeps_vectors {
             idle = VectorModelChange::unchanged_model_warning(self.source, self.wanted, models)?;

@@ -25,11 +25,10 @@ pub(super) fn settings_kept_after_type_change(old: &Value, patch: &Value) -> Opt
         ("hnsw" | "flat", "dynamic") => json!({ from: settings }),
         ("dynamic", _) if settings[to].is_object() => settings[to].clone(),
         ("hnsw", "flat") | ("flat", "hnsw") => {
-            let mut kept = copy_settings_with_given_names(settings, &["vectorCacheMaxObjects"]);
+            let mut kept = copy_named_settings(settings, &["vectorCacheMaxObjects"]);
             for name in HNSW_AND_FLAT_COMPRESSIONS {
                 if is_index_feature_enabled(settings, name) {
-                    kept[name] =
-                        copy_settings_with_given_names(&settings[name], &["enabled", "bits"]);
+                    kept[name] = copy_named_settings(&settings[name], &["enabled", "bits"]);
                 }
             }
             kept
@@ -52,7 +51,7 @@ pub(super) fn settings_kept_after_type_change(old: &Value, patch: &Value) -> Opt
 }
 
 /// A copy of the JSON object `settings` with only the members that have these names.
-fn copy_settings_with_given_names(settings: &Value, names: &[&str]) -> Value {
+fn copy_named_settings(settings: &Value, names: &[&str]) -> Value {
     let member = |name: &&str| Some(((*name).to_owned(), settings.get(name)?.clone()));
     Value::Object(names.iter().filter_map(member).collect())
 }

@@ -53,7 +53,7 @@ impl MissingProperties {
 
     /// The names and types of the missing properties, as a comma-separated list for a message.
     pub fn describe_names_and_types(&self) -> String {
-        let each = self.types.iter().map(describe_property_name_and_type);
+        let each = self.types.iter().map(describe_name_and_type);
         each.collect::<Vec<_>>().join(", ")
     }
 
@@ -63,7 +63,7 @@ impl MissingProperties {
     }
 
     /// The schema that `found` becomes once the missing properties are added to it.
-    pub fn schema_with_these_properties_added(&self, found: &Definition) -> Result<Definition> {
+    pub fn add_to_schema(&self, found: &Definition) -> Result<Definition> {
         let mut value = found.value()?;
         let there = value["properties"].as_array().into_iter().flatten();
         let all: Vec<Value> = there.chain(&self.bodies).cloned().collect();
@@ -77,7 +77,7 @@ impl MissingProperties {
 }
 
 /// The name of a property followed by its data type in parentheses, for a message.
-fn describe_property_name_and_type(property: &PropertyType) -> String {
+fn describe_name_and_type(property: &PropertyType) -> String {
     format!("`{}` ({})", property.name, property.type_name())
 }
 
@@ -126,10 +126,7 @@ pub(in crate::commands) fn check_schemas_can_merge(
             ),
         ));
     }
-    let mut differences = definition_holds(
-        wanted,
-        &additions.schema_with_these_properties_added(found)?,
-    )?;
+    let mut differences = definition_holds(wanted, &additions.add_to_schema(found)?)?;
     differences.retain(|it| !it.is_operational());
     differences
         .retain(|it| !rules.preserves_target_only_properties() || it.added_property().is_none());
@@ -241,7 +238,7 @@ impl Target<'_> {
         &self,
         found: Definition,
     ) -> Result<Definition> {
-        self.check_types_of_added_properties(&found)?;
+        self.check_added_property_types(&found)?;
         let definitions = (&self.definition, &found);
         let additions = check_schemas_can_merge(self.session, self.rules, &self.name, definitions)?;
         if let Some(settings) = describe_tolerated_schema_differences(&self.definition, &found)? {
@@ -276,18 +273,15 @@ impl Target<'_> {
         let Collection::Found(made) = self.client.collection(&self.name).await? else {
             return Err(self.concurrent_schema_change_error("was deleted"));
         };
-        self.check_types_of_added_properties(&made)?;
+        self.check_added_property_types(&made)?;
         if let Some(lacking) = MissingProperties::between_schemas(&self.definition, &made)?
             .types
             .first()
         {
-            let what = format!(
-                "does not show property {}",
-                describe_property_name_and_type(lacking)
-            );
+            let what = format!("does not show property {}", describe_name_and_type(lacking));
             return Err(self.concurrent_schema_change_error(&what));
         }
-        let expected = additions.schema_with_these_properties_added(&found)?;
+        let expected = additions.add_to_schema(&found)?;
         let differences = definition_holds(&expected, &made)?;
         if !differences.is_empty() {
             self.session.warn(&format!(
@@ -330,7 +324,7 @@ impl Target<'_> {
 
     /// Fails if a property that this job has recorded as being added exists in the schema `found` with another type
     /// than the wanted one, which means that another program has created it.
-    fn check_types_of_added_properties(&self, found: &Definition) -> Result<()> {
+    fn check_added_property_types(&self, found: &Definition) -> Result<()> {
         let noted = PROPERTIES_BEING_ADDED.of(&self.folder.state()?)?;
         let wanted = self.definition.properties()?;
         let there = found.properties()?;
@@ -415,9 +409,7 @@ mod tests {
             let found = definition(found);
             let additions = MissingProperties::between_schemas(&wanted, &found).unwrap();
             assert_eq!(additions.describe_names_and_types(), expected);
-            let whole = additions
-                .schema_with_these_properties_added(&found)
-                .unwrap();
+            let whole = additions.add_to_schema(&found).unwrap();
             assert!(
                 MissingProperties::between_schemas(&wanted, &whole)
                     .unwrap()

@@ -160,7 +160,7 @@ pub(super) fn apply_schema_patch(class: &mut Value, patch: &Value) -> Result<()>
         apply_merge_patch(class, patch);
         return Ok(());
     };
-    let properties = apply_patch_to_property_list(&class["properties"], changes, "")?;
+    let properties = patch_property_list(&class["properties"], changes, "")?;
     for (_, setting) in settings_that_name_properties(class) {
         let stays = |name: &Value| {
             name.as_str()
@@ -206,11 +206,7 @@ pub(super) fn index_of_property(list: &Value, name: &str) -> Option<usize> {
 
 /// Returns the JSON `list` of properties with the patch's `changes` by name applied, and refuses a change to a property
 /// that is not in the list. `within` is the path of the parent property with a trailing dot, or empty at the top level.
-fn apply_patch_to_property_list(
-    list: &Value,
-    changes: &Map<String, Value>,
-    within: &str,
-) -> Result<Value> {
+fn patch_property_list(list: &Value, changes: &Map<String, Value>, within: &str) -> Result<Value> {
     let old = list.as_array().map_or(&[][..], Vec::as_slice);
     let mut all: Vec<Option<Value>> = old.iter().cloned().map(Some).collect();
     for (name, change) in changes {
@@ -218,9 +214,7 @@ fn apply_patch_to_property_list(
         check_patch_entry(&path, change)?;
         match index_of_property(list, name) {
             Some(at) if change.is_null() => all[at] = None,
-            Some(at) => {
-                all[at] = Some(apply_patch_to_one_property(old[at].clone(), change, &path)?)
-            }
+            Some(at) => all[at] = Some(patch_property(old[at].clone(), change, &path)?),
             None if !can_entry_add_property(name, change) => {
                 let names = || old.iter().filter_map(|it| it["name"].as_str());
                 let hint = match closest(name, names()) {
@@ -232,7 +226,7 @@ fn apply_patch_to_property_list(
                     format!("{hint} (a new property needs a `dataType`)"),
                 ));
             }
-            None => all.push(Some(apply_patch_to_one_property(
+            None => all.push(Some(patch_property(
                 serde_json::json!({"name": name}),
                 change,
                 &path,
@@ -284,14 +278,11 @@ fn check_patch_entry(path: &str, change: &Value) -> Result<()> {
 
 /// Returns the JSON schema of one property with the patch's `change` applied. If the change sets a data type, the old
 /// settings that this type cannot have are removed.
-fn apply_patch_to_one_property(mut property: Value, change: &Value, path: &str) -> Result<Value> {
+fn patch_property(mut property: Value, change: &Value, path: &str) -> Result<Value> {
     let mut change = change.clone();
     if let Some(nested) = change[NESTED_PROPERTIES].as_object() {
-        change[NESTED_PROPERTIES] = apply_patch_to_property_list(
-            &property[NESTED_PROPERTIES],
-            nested,
-            &format!("{path}."),
-        )?;
+        change[NESTED_PROPERTIES] =
+            patch_property_list(&property[NESTED_PROPERTIES], nested, &format!("{path}."))?;
     }
     if let Some(name) = change["name"].as_str() {
         change["name"] = stored_name(name).into();
@@ -305,7 +296,7 @@ fn apply_patch_to_one_property(mut property: Value, change: &Value, path: &str) 
         let is_text = |it: &PropertyType| it.data_type == DataType::Text;
         let becomes_text = is_text(&new) && !is_text(&old);
         settings.retain(|name, _| {
-            is_setting_allowed_for_type(name, &new) && !(becomes_text && name == "indexSearchable")
+            type_allows_setting(name, &new) && !(becomes_text && name == "indexSearchable")
         });
     }
     apply_merge_patch(&mut property, &change);
@@ -320,7 +311,7 @@ pub(super) fn data_type_of_property(property: &Value) -> Option<PropertyType> {
 
 /// True if the server allows this setting to be switched on for a property of this data type. For example, only a text
 /// can have a `tokenization`.
-pub(super) fn is_setting_allowed_for_type(setting: &str, property: &PropertyType) -> bool {
+pub(super) fn type_allows_setting(setting: &str, property: &PropertyType) -> bool {
     let data_type = &property.data_type;
     match setting {
         _ if matches!(data_type, DataType::Other(_)) => true,

@@ -1,7 +1,7 @@
 //! Derives the schema of the target collection from the schema of the source and the user's changes.
 //!
 //! The user can replace the schema, patch it, remove its vectorizers, and set the numbers of replicas and shards.
-//! `Reshape::derive_target_schema` makes exactly these changes. `Reshape::complete_and_validate_wanted_schema` then
+//! `Reshape::derive_target_schema` makes exactly these changes. `Reshape::complete_and_validate_schema` then
 //! makes those that follow from them, and validates the result. Nothing here talks to a server.
 
 use std::collections::BTreeSet;
@@ -76,7 +76,7 @@ impl Reshape {
     }
 
     /// The `source` schema with the properties renamed as the patch says, and with no other change.
-    pub(in crate::commands) fn schema_with_new_property_names(
+    pub(in crate::commands) fn schema_with_renames_applied(
         &self,
         source: &Definition,
     ) -> Result<Definition> {
@@ -88,7 +88,7 @@ impl Reshape {
 
     /// The `target` schema with the patch's renames undone, so that its properties have their names from `source`.
     /// Filters need these names, because they are applied before the objects are converted.
-    pub(in crate::commands) fn schema_with_old_property_names(
+    pub(in crate::commands) fn schema_with_renames_undone(
         &self,
         source: &Definition,
         target: &Definition,
@@ -120,7 +120,7 @@ impl Reshape {
 
     /// Reduces the `changed` schema to the properties that `--property` selects and those that the patch adds by name.
     /// Without such a selection, the schema is returned as it is.
-    pub(in crate::commands) fn reduce_schema_to_selected_properties(
+    pub(in crate::commands) fn keep_selected_properties(
         &self,
         subset: &Subset,
         source: &Definition,
@@ -172,7 +172,7 @@ impl Reshape {
         {
             reshape.patch = Some(with_names(&saved, renames)?.value()?);
         }
-        let definition = reshape.apply_user_changes_to_schema(base)?;
+        let definition = reshape.apply_user_changes(base)?;
         if definition.name()? != *name {
             return Err(invalid_schema_error(
                 "the patch changes the name of the collection",
@@ -191,7 +191,7 @@ impl Reshape {
     /// has changed. If there is a patch, also refuses a result that the server would refuse.
     ///
     /// This is a step of its own, because the identity of a restore job holds the schema as it was before this step.
-    pub(in crate::commands) fn complete_and_validate_wanted_schema(
+    pub(in crate::commands) fn complete_and_validate_schema(
         &self,
         source: &Definition,
         wanted: &mut WantedSchema,
@@ -199,9 +199,9 @@ impl Reshape {
         if self.patch.is_none() && self.schema.is_none() {
             return Ok(());
         }
-        self.adapt_settings_to_index_type(source, wanted)?;
+        self.adapt_index_settings(source, wanted)?;
         let mut value = wanted.definition.value()?;
-        let base = self.schema_with_new_property_names(self.schema.as_ref().unwrap_or(source))?;
+        let base = self.schema_with_renames_applied(self.schema.as_ref().unwrap_or(source))?;
         let mut old = base.value()?;
         if self.without_vectorizers {
             remove_vectorizers(&base, &mut old)?;
@@ -212,7 +212,7 @@ impl Reshape {
             completed = Definition::parse(value.to_string())?;
         }
         let completed = vectorizer::inherit_vectorizer_settings(
-            &self.schema_with_new_property_names(source)?,
+            &self.schema_with_renames_applied(source)?,
             &completed,
         )?;
         if let Some(patch) = &self.patch {
@@ -227,11 +227,7 @@ impl Reshape {
 
     /// For each vector index whose type the patch changes, removes the settings that only the old type has from the
     /// `wanted` schema. Adds a caution if the index thereby loses its compression.
-    fn adapt_settings_to_index_type(
-        &self,
-        source: &Definition,
-        wanted: &mut WantedSchema,
-    ) -> Result<()> {
+    fn adapt_index_settings(&self, source: &Definition, wanted: &mut WantedSchema) -> Result<()> {
         let Some(patch) = &self.patch else {
             return Ok(());
         };
@@ -269,10 +265,7 @@ impl Reshape {
 
     /// Applies the user's changes to the schema `base`, in this order: the removal of vectorizers, the patch, the
     /// replication factor and the number of shards.
-    pub(in crate::commands) fn apply_user_changes_to_schema(
-        &self,
-        base: Definition,
-    ) -> Result<Definition> {
+    pub(in crate::commands) fn apply_user_changes(&self, base: Definition) -> Result<Definition> {
         let changes_nothing = Reshape {
             schema: None,
             ..self.clone()
@@ -406,17 +399,14 @@ mod tests {
             ..Reshape::default()
         };
         let base = |text: &str| Definition::parse(text.to_owned()).unwrap();
-        let made = reshape.apply_user_changes_to_schema(base(
+        let made = reshape.apply_user_changes(base(
             r#"{"class":"A","shardingConfig":{"actualCount":1,"desiredCount":1,"key":"_id"}}"#,
         ));
         let sharding = &made.unwrap().value().unwrap()["shardingConfig"];
         assert_eq!(*sharding, json!({"desiredCount": 3, "key": "_id"}));
         let tenants = base(r#"{"class":"A","multiTenancyConfig":{"enabled":true}}"#);
         assert_eq!(
-            reshape
-                .apply_user_changes_to_schema(tenants)
-                .unwrap_err()
-                .kind(),
+            reshape.apply_user_changes(tenants).unwrap_err().kind(),
             Kind::Usage
         );
     }
@@ -455,7 +445,7 @@ mod tests {
                 ..Reshape::default()
             };
             let base = Definition::parse(text.to_owned()).unwrap();
-            let error = reshape.apply_user_changes_to_schema(base).unwrap_err();
+            let error = reshape.apply_user_changes(base).unwrap_err();
             assert_eq!(error.kind(), Kind::Incompatible, "{text}");
             assert!(error.message().contains(name), "{error}");
         }

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use crate::commands::receiver::schema::patch::{
-    data_type_of_property, invalid_schema_error, is_setting_allowed_for_type,
+    data_type_of_property, invalid_schema_error, type_allows_setting,
 };
 use crate::commands::receiver::schema::vectorizer::Vectorizer;
 use crate::error::{Kind, Result};
@@ -92,7 +92,7 @@ pub(super) fn check_patched_schema(
     named
         .map(|it| it.1)
         .chain([patch])
-        .try_for_each(|it| check_index_type_and_distance(it, "patch"))?;
+        .try_for_each(|it| check_type_and_distance(it, "patch"))?;
     refuse_misplaced_patch_keys(source, patch)?;
     check_module_settings_take_effect(source, patch, patched)
 }
@@ -107,7 +107,7 @@ pub(in crate::commands) fn check_handwritten_schema(definition: &Definition) -> 
     definition
         .check_type_lists()
         .and_then(|()| validate_property_list(&class["properties"], "", "schema"))
-        .and_then(|()| vectors.try_for_each(|it| check_index_type_and_distance(it, "schema")))
+        .and_then(|()| vectors.try_for_each(|it| check_type_and_distance(it, "schema")))
         .map_err(|error| {
             error
                 .with_kind(Kind::TargetRefused)
@@ -145,7 +145,7 @@ fn check_distance_metric(vector: &Value, place: &str) -> Result<()> {
 
 /// Refuses an unknown distance metric or a misspelt index type in the settings of one vector. `place` is "patch" or
 /// "schema", for the message.
-fn check_index_type_and_distance(vector: &Value, place: &str) -> Result<()> {
+fn check_type_and_distance(vector: &Value, place: &str) -> Result<()> {
     check_distance_metric(vector, place)?;
     // A name that resembles no known index type is accepted, because a newer server may have that type.
     if let Some(name) = vector["vectorIndexType"]
@@ -337,7 +337,7 @@ fn validate_property_settings(
             || *value == ""
             || *value == json!([])
             || *value == json!({});
-        if !is_off && !is_setting_allowed_for_type(name, kind) {
+        if !is_off && !type_allows_setting(name, kind) {
             return Err(invalid_schema_error(
                 format!(
                     "`{path}` has the type {}, which cannot have `{name}`",

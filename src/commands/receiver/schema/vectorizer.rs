@@ -53,10 +53,7 @@ impl Vectorizer {
 
     /// The vectorizer that computes the vector with this name in a schema; `None` if it has none, or a `ref2vec`
     /// module.
-    pub fn find_for_vector_in_schema(
-        definition: &Definition,
-        vector: &str,
-    ) -> Result<Option<Self>> {
+    pub fn find_for_vector(definition: &Definition, vector: &str) -> Result<Option<Self>> {
         Ok(Vectorizer::all_in_schema(definition)?
             .into_iter()
             .find(|it| it.vector == vector))
@@ -77,7 +74,7 @@ impl Vectorizer {
 
     /// The properties that the vectorizer's settings list explicitly as its inputs. The module reads them even if their
     /// own settings say `skip`.
-    fn input_properties_listed_in_settings(&self) -> BTreeSet<&str> {
+    fn explicit_input_properties(&self) -> BTreeSet<&str> {
         let settings = self.settings.as_object().into_iter().flatten();
         let lists = settings
             .filter(|it| setting_holds_property_names(it.0))
@@ -88,7 +85,7 @@ impl Vectorizer {
     /// The names of the properties whose values the vectorizer sends to its service, as of Weaviate 1.39: those that
     /// its settings list, or else all texts that are not skipped.
     pub fn vectorized_property_names(&self) -> BTreeSet<String> {
-        let listed = self.input_properties_listed_in_settings();
+        let listed = self.explicit_input_properties();
         let is_read = |property: &&Value| {
             let name = property["name"].as_str().unwrap_or_default();
             let data_type = property["dataType"][0].as_str().unwrap_or_default();
@@ -103,7 +100,7 @@ impl Vectorizer {
     /// True if the schema keeps this property from the vectorizer's service, whatever its type: the vectorizer lists
     /// other inputs, or it lists none and the property has `skip`.
     pub fn skips_property(&self, property: &str) -> bool {
-        let listed = self.input_properties_listed_in_settings();
+        let listed = self.explicit_input_properties();
         if listed.is_empty() {
             return *self.module_setting_of_property(property, "skip") == true;
         }
@@ -138,7 +135,7 @@ impl Vectorizer {
     /// Describes how the text that is vectorized changes if the `new` vectorizer reads these `inputs` instead of this
     /// vectorizer's; `None` if the text stays the same. Inputs that the source's schema lacks are ignored, because they
     /// have no values.
-    pub fn describe_change_of_vectorized_text(
+    pub fn describe_vectorized_text_change(
         &self,
         new: &Vectorizer,
         mut inputs: BTreeSet<String>,
@@ -292,7 +289,7 @@ fn inherit_settings_for_one_vectorizer(
         }
     }
     let path = module_settings_path(&new.vector, &new.module);
-    let has_list = !new.input_properties_listed_in_settings().is_empty()
+    let has_list = !new.explicit_input_properties().is_empty()
         || path.iter().fold(&*class, |it, name| &it[*name])["properties"].is_array();
     // A property's settings hold for all vectors of a module, so a further vector of that module gets its own list of
     // inputs instead.
@@ -312,7 +309,7 @@ fn inherit_settings_for_one_vectorizer(
             }) == true
         };
         let skips = |old: &Vectorizer| {
-            if old.input_properties_listed_in_settings().is_empty() {
+            if old.explicit_input_properties().is_empty() {
                 is_on(old, "skip")
             } else {
                 old.skips_property(&name)

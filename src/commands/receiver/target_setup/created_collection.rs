@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::identity::{
-    IdentityDoubt, IdentityMarks, IsSameCollection, cannot_continue_error, identify_collection,
-    identify_collection_activating_tenants, target_holds_only_unfinished_batches,
+    IdentityDoubt, IdentityMarks, IsSameCollection, cannot_continue_error,
+    holds_only_unfinished_batches, identify_collection, identify_collection_activating_tenants,
 };
 use crate::commands::live::obligations::definition::active_tenants_among;
 use crate::commands::session::Session;
@@ -142,7 +142,7 @@ impl CreatedCollection {
         if !live.policy.run("list tenants", is_readable).await? {
             return Ok(false);
         }
-        match target_holds_only_unfinished_batches(&live, folder, member).await {
+        match holds_only_unfinished_batches(&live, folder, member).await {
             Err(error) if error.kind() == Kind::JournalDamaged => Ok(false),
             found => found,
         }

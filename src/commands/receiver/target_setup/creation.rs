@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::identity::{
-    IsSameCollection, identify_existing_collection, read_first_objects_as_witnesses,
+    IsSameCollection, identify_existing_collection, read_first_witnesses,
     read_witnesses_across_tenants, replicas,
 };
 use crate::commands::live::tenants::{TENANTS_PER_WINDOW, undo};
@@ -72,7 +72,7 @@ impl Target<'_> {
         }
         let mut create = creatable_as_it_is(&self.definition)?.create;
         split_references(&mut create, &existing);
-        self.record_name_and_create_collection(&create).await
+        self.record_name_and_create(&create).await
     }
 
     /// Creates the target collection, or accepts an existing one that is the job's own or the one to merge into, and
@@ -137,9 +137,8 @@ impl Target<'_> {
     /// Takes an existing collection as the target and returns its completed schema. It must be the collection to merge
     /// into, or one that this job created before a crash or a lost reply; any other is refused.
     async fn adopt_existing_collection(&self, found: Definition) -> Result<Definition> {
-        let is_claimed = self.is_created_and_not_released()?;
-        let is_ours =
-            (is_claimed || !self.rules.merge) && self.was_created_by_this_job(&found).await?;
+        let is_claimed = self.is_created_but_unreleased()?;
+        let is_ours = (is_claimed || !self.rules.merge) && self.was_created_by_job(&found).await?;
         if self.rules.merge && !is_ours {
             return self.add_missing_properties(found).await;
         }
@@ -192,9 +191,7 @@ impl Target<'_> {
         marks.may_gain_properties = rules.merge && (!erases || rules.force_schema);
         if rules.merge && marks.relies_on_witnesses() && marks.witnesses.is_empty() {
             let source = live.new_object_source(Fields::Keys, live.fetch_active_tenants().await?);
-            marks.add_witnesses(
-                read_first_objects_as_witnesses(&live.policy.apart(), &source).await?,
-            );
+            marks.add_witnesses(read_first_witnesses(&live.policy.apart(), &source).await?);
         }
         if marks.witnesses.is_empty() && !borrowed.is_empty() {
             let first = Vec::from_iter(borrowed.into_iter().take(TENANTS_PER_WINDOW));
@@ -214,7 +211,7 @@ impl Target<'_> {
     /// that, or the identity is unknown, the job has recorded the name, and the collection is empty. A job that is no
     /// merge and has lost its journal also accepts a collection with objects. The journal's progress is no evidence,
     /// because an older copy of the journal may have been restored.
-    pub(super) async fn was_created_by_this_job(&self, found: &Definition) -> Result<bool> {
+    pub(super) async fn was_created_by_job(&self, found: &Definition) -> Result<bool> {
         match identify_existing_collection(
             &self.client,
             &self.name,
@@ -225,7 +222,7 @@ impl Target<'_> {
         {
             IsSameCollection::Yes(_) => Ok(true),
             IsSameCollection::No(_) => Ok(false),
-            IsSameCollection::Unknown(_) => Ok(self.is_created_and_not_released()?
+            IsSameCollection::Unknown(_) => Ok(self.is_created_but_unreleased()?
                 && has_only_active_tenants(&self.client, &self.name, found).await?
                 // A job that has lost its journal has compared the objects with its source before it continued.
                 && (!self.rules.merge && JOURNAL_LOST.is_in(&self.folder.state()?)
@@ -240,8 +237,7 @@ impl Target<'_> {
         for left_out in &creatable.left_out {
             self.session.warn(left_out);
         }
-        self.record_name_and_create_collection(&creatable.create)
-            .await?;
+        self.record_name_and_create(&creatable.create).await?;
         match erased(self.complete_schema_or_recreate_unquantized()).await {
             Err(error) if session::is_permanent_refusal(&error) => {
                 // This attempt has just created the collection, so it may delete it.
@@ -254,11 +250,8 @@ impl Target<'_> {
 
     /// Records that the job creates a collection with the target's name, and then sends the request. In this order, an
     /// empty collection counts as the job's own even if the server's reply is lost.
-    async fn record_name_and_create_collection(
-        &self,
-        definition: &serde_json::Value,
-    ) -> Result<()> {
-        let is_first_attempt = !self.is_created_and_not_released()?;
+    async fn record_name_and_create(&self, definition: &serde_json::Value) -> Result<()> {
+        let is_first_attempt = !self.is_created_but_unreleased()?;
         self.folder
             .save_obligation(&self.new_creation_obligation(Vec::new()))?;
         match self.client.create(definition).await {
@@ -278,7 +271,7 @@ impl Target<'_> {
     /// committed batch. An empty collection with tenants cannot be identified, so it is deleted only by the process
     /// that created it, and only after an error of the kind `Incompatible`.
     async fn delete_own_empty_collection(&self, refused: &Error) -> Result<()> {
-        let is_claimed = self.is_created_and_not_released()?;
+        let is_claimed = self.is_created_but_unreleased()?;
         if !is_claimed || self.folder.state()?.tally.batches > 0 {
             return Ok(());
         }
@@ -324,7 +317,7 @@ impl Target<'_> {
     /// Cleans up the target after the job has stopped with the error `refused`: deletes the empty collection that the
     /// job created, or undoes its temporary changes to a collection that it has merged into. If the collection then
     /// does not exist, the job's obligations for it are removed.
-    pub(in crate::commands::receiver) async fn undo_setup_of_refused_job(
+    pub(in crate::commands::receiver) async fn undo_setup_after_refusal(
         &self,
         refused: &Error,
     ) -> Result<()> {
@@ -429,7 +422,7 @@ impl Target<'_> {
                 ),
             ));
         };
-        self.refuse_created_schema_if_different(&definition_holds(&self.definition, &made)?)?;
+        self.refuse_differing_created_schema(&definition_holds(&self.definition, &made)?)?;
         if let Some(lost) = self.client.repair_difference(&self.definition, &made)? {
             self.session.warn(&format!(
                 "collection `{}` differs from {} in the repair of its replicas: {lost}",
@@ -441,7 +434,7 @@ impl Target<'_> {
 
     /// Refuses the new collection if its schema has `differences` from the wanted one; with `--force-schema` only
     /// warns.
-    fn refuse_created_schema_if_different(&self, differences: &[SettingDifference]) -> Result<()> {
+    fn refuse_differing_created_schema(&self, differences: &[SettingDifference]) -> Result<()> {
         refuse_schema_differences_unless_forced(self.session, self.rules, &self.name, differences)
     }
 }

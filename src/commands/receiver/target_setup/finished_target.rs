@@ -76,7 +76,7 @@ impl TargetPlan {
     ) -> Result<Option<String>> {
         let client = &self.client;
         let name = &self.name;
-        let key = IdentityMarks::storage_key_in_job_folder(&state.spec.identity, name);
+        let key = IdentityMarks::storage_key(&state.spec.identity, name);
         let Some(text) = session.state.identity_of(&state.job, key.as_deref())? else {
             let why = "the job was run by an earlier release and cannot identify it";
             return Ok(Some(why.to_owned()));
@@ -220,12 +220,12 @@ pub(in crate::commands) fn report_job_already_done(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::commands::live::tenants::change::pair_tenant_names_with_status;
+    use crate::commands::live::tenants::change::pair_tenants_with_status;
     use crate::weaviate::TenantStatus;
 
     fn left(counts: &[(&str, u64)]) -> FinishedContents {
         FinishedContents {
-            tenants: pair_tenant_names_with_status(counts.iter().map(|it| it.0), TenantStatus::Hot),
+            tenants: pair_tenants_with_status(counts.iter().map(|it| it.0), TenantStatus::Hot),
             counts: counts
                 .iter()
                 .map(|it| (Tenant::named(it.0), it.1))

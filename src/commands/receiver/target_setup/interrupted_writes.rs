@@ -10,10 +10,10 @@ use std::sync::Arc;
 use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::identity::{IdentityMarks, identify_collection};
 use crate::commands::live::indexes::read_recorded_doubts;
-use crate::commands::live::indexes::{IndexCheck, new_mender_with_recorded_doubts};
+use crate::commands::live::indexes::{IndexCheck, mender_with_recorded_doubts};
 use crate::commands::live::server::ServerHandle;
 use crate::commands::live::tenants::writes::OwnWritesFile;
-use crate::commands::receiver::conflicts::pending_references::write_pending_references_to_targets;
+use crate::commands::receiver::conflicts::pending_references::write_pending_references;
 use crate::commands::session::server::Server;
 use crate::commands::session::{Session, notes};
 use crate::count::counted;
@@ -38,7 +38,7 @@ pub(in crate::commands) async fn complete_interrupted_writes(
     if folder.state()?.is_done {
         return Ok(());
     }
-    Box::pin(write_pending_references_to_targets(session, server, folder)).await?;
+    Box::pin(write_pending_references(session, server, folder)).await?;
     // A job can be cancelled although its journal is damaged or its server is gone. The caller's final warning about
     // objects that searches may miss then applies.
     match Box::pin(reindex_interrupted_batches(session, server, folder)).await {
@@ -77,7 +77,7 @@ async fn reindex_interrupted_batches(
             continue;
         };
         let has_references = !definition.references()?.is_empty();
-        if has_references && may_written_objects_lack_references(&job, &lanes) {
+        if has_references && may_objects_lack_references(&job, &lanes) {
             let remedy = match state.spec.identity.kind {
                 JobKind::Copy => "the same copy with --merge",
                 _ => "a restore of the same archive with --merge or --replace",
@@ -98,7 +98,7 @@ async fn reindex_interrupted_batches(
         let live = CollectionHandle::new(session, &client, &name, &definition);
         let active = BTreeSet::from_iter(live.fetch_active_tenants().await?);
         let keys = Vec::from_iter(keys.into_iter().filter(|it| active.contains(&it.tenant)));
-        let mender = new_mender_with_recorded_doubts(&client, folder, &definition)?;
+        let mender = mender_with_recorded_doubts(&client, folder, &definition)?;
         let check = IndexCheck::new(session, client.clone(), definition)?;
         // In a merge, the batch may include existing objects that the job has not written.
         let since = match state.spec.identity.merge {
@@ -109,7 +109,7 @@ async fn reindex_interrupted_batches(
         if OwnWritesFile::exists(folder, &name)? {
             let own = OwnWritesFile::open(folder, &name)?;
             if has_references && notes::RECORDS_WRITES.is_in(&state) {
-                written = own.keys_written_by_job_among(written.iter())?;
+                written = own.keys_written_by_job(written.iter())?;
             }
             own.record_write_start(&written)?;
         }
@@ -125,7 +125,7 @@ async fn reindex_interrupted_batches(
 
 /// True if objects of these lanes may lack their references: the first pass may have written objects, and the pass that
 /// adds references is not finished.
-fn may_written_objects_lack_references(job: &Job, lanes: &[&Lane]) -> bool {
+fn may_objects_lack_references(job: &Job, lanes: &[&Lane]) -> bool {
     let first = || lanes.iter().filter(|it| it.pass == Pass::Objects);
     let mut receipts = job
         .receipts

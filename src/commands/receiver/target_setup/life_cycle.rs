@@ -26,7 +26,7 @@ use crate::commands::receiver::target_setup::created_collection::{
 use crate::commands::receiver::target_setup::interrupted_writes::complete_interrupted_writes;
 use crate::commands::receiver::target_setup::tenants::version_supports_aliases;
 use crate::commands::receiver::{Target, TargetPlan};
-use crate::commands::session::cancel::{delete_job_and_tell_user, drop_obligations_and_delete_job};
+use crate::commands::session::cancel::{delete_job_and_notify, drop_obligations_and_delete_job};
 use crate::commands::session::notes::RECORDS_WRITES;
 use crate::commands::session::question::{Question, Risk};
 use crate::commands::session::server::Server;
@@ -127,8 +127,7 @@ pub(in crate::commands) async fn delete_created_targets_on_restart(
     let owed = obligations::obligations_at_server(folder, client)?;
     let has_bare = delete_created_collections(session, client, &all, (folder, state), true).await?;
     let created = Vec::from_iter(all.iter().map(|it| &it.name));
-    obligations::undo_changes_except_in_collections(session, (folder, state), client, &created)
-        .await?;
+    obligations::undo_changes_except_in(session, (folder, state), client, &created).await?;
     if has_bare {
         return Ok(Some(owed));
     }
@@ -172,9 +171,9 @@ pub(in crate::commands) async fn are_all_written_targets_gone(
         ) {
             return Ok(false);
         }
-        let key = IdentityMarks::storage_key_in_job_folder(identity, &name);
+        let key = IdentityMarks::storage_key(identity, &name);
         if let Some(text) = session.state.identity_of(&job.job, key.as_deref())? {
-            has_written |= IdentityMarks::parse(&text)?.has_shards_witnesses_or_schema();
+            has_written |= IdentityMarks::parse(&text)?.has_any_mark();
         }
     }
     Ok(has_written)
@@ -182,7 +181,7 @@ pub(in crate::commands) async fn are_all_written_targets_gone(
 
 /// Returns a function that fills the state of a new job with what it records about its targets: the server's address,
 /// the aliases that already lead to them, the planned alias switch, and whether a merge records its writes.
-pub(in crate::commands) async fn state_initializer_for_new_job<'a>(
+pub(in crate::commands) async fn job_state_initializer<'a>(
     session: &Session,
     group: Vec<&'a TargetPlan>,
 ) -> Result<impl FnOnce(&mut State) + use<'a>> {
@@ -282,7 +281,7 @@ impl<'a> Target<'a> {
     }
 
     /// True if this target has failed and was set aside, so that the attempt continues without it.
-    pub fn is_set_aside_after_failure(&self, job: &Job) -> bool {
+    pub fn is_set_aside(&self, job: &Job) -> bool {
         job.set_aside.contains_key(&self.member)
     }
 }
@@ -320,7 +319,7 @@ pub(in crate::commands) async fn cancel_restore_or_copy(
     if !remove_target {
         complete_interrupted_writes(session, server, &folder).await?;
     }
-    if indexes::has_nudged_vectors_to_undo(&folder)?
+    if indexes::has_nudges_to_undo(&folder)?
         || !folder.obligations()?.is_empty()
         || undo::has_tenant_changes_to_undo(&folder, state)?
     {
@@ -342,12 +341,10 @@ pub(in crate::commands) async fn cancel_restore_or_copy(
         }
         // A collection that was never created, or was just deleted, has no settings to restore.
         let is_gone = |it: &&CreatedCollection| {
-            remove_target
-                || missing.contains(&it.name) && !it.marks.has_shards_witnesses_or_schema()
+            remove_target || missing.contains(&it.name) && !it.marks.has_any_mark()
         };
         let gone = Vec::from_iter(all.iter().filter(is_gone).map(|it| &it.name));
-        obligations::undo_changes_except_in_collections(session, (&folder, state), client, &gone)
-            .await?;
+        obligations::undo_changes_except_in(session, (&folder, state), client, &gone).await?;
         // Tenants are deactivated last, because only active tenants identify a collection.
         undo::restore_tenant_states(session, client, &folder, state).await?;
     }
@@ -355,7 +352,7 @@ pub(in crate::commands) async fn cancel_restore_or_copy(
         indexes::warn_of_unindexed_objects(session, &folder, &missing)?;
     }
     drop_obligations_and_delete_job(folder, state, |folder| {
-        delete_job_and_tell_user(session, folder, state)
+        delete_job_and_notify(session, folder, state)
     })
 }
 

@@ -18,7 +18,7 @@ impl Target<'_> {
     /// Divides the target's tenants into windows, the groups that a stage works on together with `with_tenants_active`.
     /// The first window has all tenants that are active anyway, if there are any; each of the others has a few of the
     /// job's inactive tenants. Each window is sorted, and none is empty.
-    pub async fn divide_tenants_into_activation_windows(&self) -> Result<Vec<Vec<Tenant>>> {
+    pub async fn divide_tenants_into_windows(&self) -> Result<Vec<Vec<Tenant>>> {
         let (active, inactive) = self.deactivate_idle_and_partition_tenants().await?;
         let mut windows = vec![active];
         windows.extend(

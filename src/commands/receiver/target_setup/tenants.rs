@@ -94,7 +94,7 @@ impl Target<'_> {
         let inactive = tenants.iter().filter(|it| it.status == TenantStatus::Cold);
         let inactive = inactive.map(|it| Tenant::named(&it.name));
         let unused = inactive
-            .filter(|it| !self.was_tenant_active_before_job(made, it))
+            .filter(|it| !self.was_tenant_already_active(made, it))
             .collect();
         self.inactive
             .record_tenants_to_create(unused, self.rules.merge)
@@ -105,7 +105,7 @@ impl Target<'_> {
 
     /// True if the tenant was already active before the job, so that applications may be using it. A tenant does not
     /// count if it was active only because of a job that this one has replaced.
-    fn was_tenant_active_before_job(&self, made: &PreparedCollection, tenant: &Tenant) -> bool {
+    fn was_tenant_already_active(&self, made: &PreparedCollection, tenant: &Tenant) -> bool {
         made.active.contains(tenant) && !self.inactive.is_created_by_job(tenant)
     }
 
@@ -132,7 +132,7 @@ impl Target<'_> {
     /// job's and is empty. Returns the server's refusal, `error`, for the caller to report.
     async fn delete_if_own_and_empty(&self, error: Error) -> Result<Error> {
         if let Collection::Found(found) = self.client.collection(&self.name).await?
-            && self.was_created_by_this_job(&found).await?
+            && self.was_created_by_job(&found).await?
             && self.count_objects_in_active_tenants(&found).await? == 0
         {
             self.client.delete(&self.name).await?;
@@ -148,7 +148,7 @@ impl Target<'_> {
             return Ok(left);
         }
         for alias in aliases {
-            self.record_alias_expected_at_target(alias)?;
+            self.record_expected_alias(alias)?;
             if !self.client.make_alias(alias, &self.name).await? {
                 refuse_collection_named_like_alias(
                     self.session,
@@ -177,7 +177,7 @@ impl Target<'_> {
         tenants
             .retain(|it| it.status == TenantStatus::Cold && !is_borrowed(Tenant::named(&it.name)));
         let was_active = |tenant: &TenantState| {
-            self.was_tenant_active_before_job(made, &Tenant::named(&tenant.name))
+            self.was_tenant_already_active(made, &Tenant::named(&tenant.name))
         };
         let (in_use, others): (Vec<_>, Vec<_>) = tenants.into_iter().partition(was_active);
         if !in_use.is_empty() {
@@ -190,7 +190,7 @@ impl Target<'_> {
             ));
         }
         self.inactive.create_missing_tenants().await?;
-        change::set_tenant_states_where_needed(&self.client, &self.name, others).await?;
+        change::set_differing_tenant_states(&self.client, &self.name, others).await?;
         obligations::undo_changes_without_identity_check(
             self.session,
             &self.folder,
@@ -204,7 +204,7 @@ impl Target<'_> {
     /// tenants are recorded first.
     pub(in crate::commands::receiver) async fn hand_over_to_user(&self) -> Result<()> {
         self.record_final_schema_and_tenants().await?;
-        self.inactive.clear_record_of_created_tenants()?;
+        self.inactive.clear_created_tenants_record()?;
         self.forget_obligations_for_collection()
     }
 
@@ -217,7 +217,7 @@ impl Target<'_> {
 
     /// True if the target may have existing inactive tenants that the job must activate, as in a merge or a resumed
     /// job. Otherwise all tenants are the job's own, and nobody has had the time to deactivate one.
-    pub(in crate::commands::receiver) fn may_need_to_borrow_tenants(&self) -> Result<bool> {
+    pub(in crate::commands::receiver) fn may_borrow_tenants(&self) -> Result<bool> {
         Ok((self.rules.merge || self.is_resumed) && self.definition.has_tenants()?)
     }
 
@@ -271,7 +271,7 @@ impl Target<'_> {
 
     /// Checks that the gRPC address reaches the same server as the REST address, by comparing both in an active tenant
     /// of the target. Call this before anything is sent over gRPC.
-    pub async fn confirm_grpc_reaches_same_server(&self) -> Result<()> {
+    pub async fn confirm_same_grpc_server(&self) -> Result<()> {
         let tenants = self
             .collection_handle(&self.definition)
             .fetch_active_tenants()

@@ -58,7 +58,7 @@ pub(in crate::commands) struct SecondPassMember<'a, S> {
 
 /// Builds the source and the sink with which the engine runs the second pass over these collections. Collections with
 /// centroid vectors are written last.
-pub(in crate::commands) async fn second_pass_source_and_sink<S: Source>(
+pub(in crate::commands) async fn build_source_and_sink<S: Source>(
     open: Vec<SecondPassMember<'_, S>>,
 ) -> Result<Ends> {
     let mut sources = Vec::new();
@@ -74,7 +74,7 @@ pub(in crate::commands) async fn second_pass_source_and_sink<S: Source>(
         let own = &target.inactive;
         let referred = &target.referred;
         if one.overwrites {
-            target.confirm_grpc_reaches_same_server().await?;
+            target.confirm_same_grpc_server().await?;
             existing = Some(ActivatingSink::new(
                 one.sinks.overwrite_sink()?,
                 own,
@@ -99,7 +99,7 @@ pub(in crate::commands) async fn second_pass_source_and_sink<S: Source>(
         });
         Ends::new(Group::of(sources), Group::of(sinks.collect()))
     };
-    Ok(ends.with_collections_to_run_last(last))
+    Ok(ends.with_last_collections(last))
 }
 
 type References = ActivatingSink<ReferenceSink>;

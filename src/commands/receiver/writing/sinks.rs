@@ -56,14 +56,14 @@ impl SinkFactory<'_> {
             target.guard.clone(),
         )?;
         mender.follow(self.made)?;
-        let may_delete = !target.rules.merge && target.is_created_and_not_released()?;
+        let may_delete = !target.rules.merge && target.is_created_but_unreleased()?;
         let sink = sink.mending_with(mender.clone(), may_delete);
         Ok(sink.requiring(self.requirements.clone().without(properties)))
     }
 
     /// Builds a sink that writes objects without their references, and does not check whether they already exist in the
     /// target.
-    pub fn sink_for_objects_without_references(&self) -> Result<CollectionSink> {
+    pub fn object_sink_without_references(&self) -> Result<CollectionSink> {
         self.sink_omitting_given_properties(self.references.clone())
     }
 
@@ -121,7 +121,7 @@ impl SinkFactory<'_> {
         expected: Option<u64>,
         has_second_pass: bool,
     ) -> Result<ConflictSink> {
-        let mut sink = self.sink_for_objects_without_references()?;
+        let mut sink = self.object_sink_without_references()?;
         if expected.is_none() {
             sink = sink.counting_tenants();
         }

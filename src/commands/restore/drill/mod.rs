@@ -28,8 +28,7 @@ use crate::commands::live::identity::{
 use crate::commands::live::lookup;
 use crate::commands::live::permissions::{self, StepNeedingPermission};
 use crate::commands::receiver::{
-    Reshape, join_collection_names_for_display, non_vectorizer_modules,
-    patch_removing_module_settings,
+    Reshape, join_names_for_display, non_vectorizer_modules, patch_removing_module_settings,
 };
 use crate::commands::request::{DrillOptions, RestoreOptions, Work};
 use crate::commands::restore::{self, ArchivePlan, RestoreOperation, may_have_unfinished_job};
@@ -204,7 +203,7 @@ impl DrillOperation<'_> {
             self.options.settings.same_cluster || earlier.is_some_and(Earlier::will_be_resumed);
         for planned in group {
             let name = &planned.archive.header().collection;
-            if !is_allowed && is_archive_from_target_server(session, planned).await? {
+            if !is_allowed && is_from_target_server(session, planned).await? {
                 let message = format!(
                     "the archive of `{name}` comes from the cluster at {}, and a drill there would hold a second copy of the collection in the server's memory",
                     client.address()
@@ -225,7 +224,7 @@ impl DrillOperation<'_> {
                 Some(StepNeedingPermission::DeleteCollection),
                 Some(StepNeedingPermission::ListShards),
             ];
-            permissions::check_api_key_has_permissions(
+            permissions::check_api_key_permissions(
                 session,
                 client,
                 planned.target.name.as_str(),
@@ -383,7 +382,7 @@ fn join_collection_names(group: &[ArchivePlan]) -> String {
     let names = group
         .iter()
         .map(|it| it.archive.header().collection.as_str());
-    join_collection_names_for_display(&names.collect::<Vec<_>>())
+    join_names_for_display(&names.collect::<Vec<_>>())
 }
 
 /// The decision that the unfinished drill `job` is replaced by a new one, with the message for the user.
@@ -403,7 +402,7 @@ fn seconds_in_all_attempts(job: &State, until: Option<Timestamp>) -> Result<f64>
 
 /// True if the archive comes from the target server: it has this server's address, or the server has the very
 /// collection that was archived. A restored collection has other shards, and its objects have other creation times.
-async fn is_archive_from_target_server(session: &Session, planned: &ArchivePlan) -> Result<bool> {
+async fn is_from_target_server(session: &Session, planned: &ArchivePlan) -> Result<bool> {
     let (header, client) = (planned.archive.header(), &planned.target.client);
     if header.options.cluster == client.address() {
         return Ok(true);

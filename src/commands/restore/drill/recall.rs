@@ -150,7 +150,7 @@ async fn reread_sampled_vectors(
 ) -> Result<()> {
     let mut lacking = BTreeSet::new();
     for index in indexes.values() {
-        lacking.extend(index.sample.keys_of_vectors_to_reread().cloned());
+        lacking.extend(index.sample.keys_to_reread().cloned());
     }
     if lacking.is_empty() {
         return Ok(());

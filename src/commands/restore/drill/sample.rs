@@ -92,7 +92,7 @@ impl Sample {
     }
 
     /// The keys whose vectors were recorded without their components, and so must be read from the archive again.
-    pub fn keys_of_vectors_to_reread(&self) -> impl Iterator<Item = &Key> {
+    pub fn keys_to_reread(&self) -> impl Iterator<Item = &Key> {
         let lacking = self.vectors.values().filter(|it| it.1.numbers.is_empty());
         lacking.map(|(key, _)| key)
     }
@@ -127,7 +127,7 @@ mod tests {
                 (step * 70..step * 70 + 70).for_each(|id| offer(&mut whole, id));
                 resumed.add_recorded_vectors(whole.take_newly_sampled_vectors(with_numbers));
             }
-            let lacking = resumed.keys_of_vectors_to_reread().count();
+            let lacking = resumed.keys_to_reread().count();
             assert_eq!(lacking, if with_numbers { 0 } else { SEARCHES });
             if !with_numbers {
                 (0..700).for_each(|id| offer(&mut resumed, id));

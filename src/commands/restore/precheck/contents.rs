@@ -85,7 +85,7 @@ impl Contents {
 
     /// Adds the counts from a tenant's `entry` in the archive's table of contents to this summary. Returns the names of
     /// its selected vectors, or `None` if the entry does not list them.
-    fn add_counts_from_tenant_entry<'e>(
+    fn add_tenant_entry_counts<'e>(
         &mut self,
         entry: &'e TenantEntry,
         selection: &Selection,
@@ -217,8 +217,7 @@ fn summary_from_trailer(
     let has_all = selected.all(|one| reader.schema_declares_property(one));
     let entries = trailer.integrity.tenants.iter();
     let mut selected = entries.filter(|entry| selection.has(&entry.tenant));
-    let tells_all =
-        has_all && selected.all(|entry| reader.count_and_check_tenant_entry(entry, selection));
+    let tells_all = has_all && selected.all(|entry| reader.count_and_check_entry(entry, selection));
     Ok(tells_all.then_some(reader.found))
 }
 
@@ -231,7 +230,7 @@ pub(super) fn vector_counts_from_trailer(
     let mut found = Contents::default();
     let entries = archive.trailer()?.integrity.tenants.iter();
     for entry in entries.filter(|entry| selection.has(&entry.tenant)) {
-        found.add_counts_from_tenant_entry(entry, selection)?;
+        found.add_tenant_entry_counts(entry, selection)?;
     }
     Some(found)
 }
@@ -358,8 +357,8 @@ impl ObjectChecker {
 
     /// Adds the counts from a tenant's `entry` in the archive's table of contents to the summary. Returns false if the
     /// entry is incomplete or has a vector that the schema lacks.
-    fn count_and_check_tenant_entry(&mut self, entry: &TenantEntry, selection: &Selection) -> bool {
-        let names = self.found.add_counts_from_tenant_entry(entry, selection);
+    fn count_and_check_entry(&mut self, entry: &TenantEntry, selection: &Selection) -> bool {
+        let names = self.found.add_tenant_entry_counts(entry, selection);
         names.is_some_and(|names| names.iter().all(|name| self.declared.has_vector(name)))
     }
 

@@ -82,22 +82,18 @@ impl Precheck<'_> {
 
     /// The archived schema with the new names of its properties. `None` unless the archive is an unedited one of this
     /// program, because only then has a server accepted every object under that schema.
-    fn renamed_schema_of_unedited_archive(&self) -> Result<Option<Definition>> {
+    fn renamed_schema_if_unedited(&self) -> Result<Option<Definition>> {
         let unedited = self.archive.trailer().filter(|it| !it.is_edited());
         let archived = self.archive.last_definition();
         unedited
-            .map(|_| {
-                self.request
-                    .reshape
-                    .schema_with_new_property_names(archived)
-            })
+            .map(|_| self.request.reshape.schema_with_renames_applied(archived))
             .transpose()
     }
 
     /// Counts the restored objects that have already expired under the time to live of the schema `target`, by the
     /// clock of the server, which will delete them.
     async fn count_expired_objects(&self, found: &Contents, target: &Definition) -> Result<u64> {
-        if !TimeToLiveRule::lifetime_starts_at_date_property(target)? {
+        if !TimeToLiveRule::expires_by_date_property(target)? {
             return Ok(0);
         }
         let mut restored = build_archive_selection(self.request, self.archive, self.definition)?;
@@ -106,13 +102,11 @@ impl Precheck<'_> {
         let target = self
             .request
             .reshape
-            .schema_with_old_property_names(self.archive.last_definition(), target)?;
+            .schema_with_renames_undone(self.archive.last_definition(), target)?;
         let progress = self
             .progress
             .with_basis(&("expired", &restored, &target, now))?;
-        let Some(expired) =
-            TimeToLiveRule::select_objects_expired_on_arrival(restored, &target, now)?
-        else {
+        let Some(expired) = TimeToLiveRule::select_already_expired(restored, &target, now)? else {
             return Ok(0);
         };
         let (policy, stop) = (self.session.context().policy, || self.session.stop.check());
@@ -141,7 +135,7 @@ impl Precheck<'_> {
         let selection = build_archive_selection(self.request, self.archive, self.definition)?;
         let read = async || {
             let (accepted, policy) = (
-                self.renamed_schema_of_unedited_archive()?,
+                self.renamed_schema_if_unedited()?,
                 self.session.context().policy,
             );
             let measure = CheckCriteria {

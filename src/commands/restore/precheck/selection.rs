@@ -15,7 +15,7 @@ use crate::commands::restore::precheck::schema_mismatches::{
     check_objects_match_schema, describe_vector,
 };
 use crate::commands::restore::precheck::{Precheck, SelectedPart};
-use crate::commands::restore::retry::check_archive_has_all_rejects;
+use crate::commands::restore::retry::require_all_rejects_found;
 use crate::count::{counted, grouped};
 use crate::error::{AdvisedOption, Result};
 use crate::event::Event;
@@ -44,10 +44,10 @@ impl Precheck<'_> {
             let contents = self.summarise_objects(there.as_ref()).await?;
             self.verify_checksums(contents).await?;
             if let Some(retry) = retry {
-                check_archive_has_all_rejects(retry, contents.count)?;
+                require_all_rejects_found(retry, contents.count)?;
             }
             check_objects_match_schema(contents, self.request, self.archive, there.as_ref())?;
-            self.check_file_has_moved_tenant(contents)?;
+            self.require_moved_tenant(contents)?;
             for (some, reason) in contents
                 .misfits
                 .values()
@@ -78,7 +78,7 @@ impl Precheck<'_> {
             self.check_and_select_tenants(contents, &mut selection)?;
             let of_target = self.recomputed_and_absent_vectors(contents, there.as_ref())?;
             selection.left_out.extend(of_target);
-            selection.lengths = self.dimensions_by_archived_vector_name(
+            selection.lengths = self.dimensions_by_archived_name(
                 self.required_vector_dimensions(contents, there).await?,
             );
             self.warn_or_refuse_wrong_dimensions(contents, &selection)
@@ -120,10 +120,7 @@ impl Precheck<'_> {
 
     /// Returns `lengths` with the names that the vectors have in the archive. A selection needs these, because it is
     /// applied before the conversion, which may rename a vector.
-    fn dimensions_by_archived_vector_name(
-        &self,
-        mut lengths: DimensionsByTenant,
-    ) -> DimensionsByTenant {
+    fn dimensions_by_archived_name(&self, mut lengths: DimensionsByTenant) -> DimensionsByTenant {
         if let Some(conversion) = self.archive.conversion() {
             for of_tenant in lengths.values_mut() {
                 let archived = |(name, length): (&String, &usize)| {
@@ -182,7 +179,7 @@ impl Precheck<'_> {
         .await?;
         if count == contents.count {
             let (options, other_way) = match self.request.replace {
-                true => (None, self.hint_to_clear_then_replace()?),
+                true => (None, self.clear_then_replace_hint()?),
                 false => (
                     Some(AdvisedOption::SkipVectors),
                     "leave out the vectors with --skip-vectors".to_owned(),
@@ -207,7 +204,7 @@ impl Precheck<'_> {
 
     /// The advice to clear the collection and then to run `--replace` again. It names the archive, because the backup
     /// that the clear makes may become the latest one.
-    fn hint_to_clear_then_replace(&self) -> Result<String> {
+    fn clear_then_replace_hint(&self) -> Result<String> {
         let name = self.name;
         let (tenant, between) = match self.definition.has_tenants()? {
             true => (

@@ -56,7 +56,7 @@ impl Precheck<'_> {
 
     /// Fails if a file of another program has no object of the tenant that is to be moved. Only its objects show that,
     /// because such a file need not list its tenants.
-    pub(super) fn check_file_has_moved_tenant(&self, contents: &Contents) -> Result<()> {
+    pub(super) fn require_moved_tenant(&self, contents: &Contents) -> Result<()> {
         let is_empty = contents.count == 0
             && !self.archive.is_ours()
             && !self.request.subset.selects_objects();

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::archive::Trailer;
 use crate::commands::receiver::{
-    VectorModelChange, possible_source_names_of_vector, vector_names, vectors_missing_in_source,
+    VectorModelChange, possible_source_vector_names, vector_names, vectors_missing_in_source,
 };
 use crate::commands::restore::precheck::Precheck;
 use crate::commands::restore::precheck::contents::{Contents, vector_counts_from_trailer};
@@ -27,14 +27,9 @@ impl Precheck<'_> {
         let source = self
             .request
             .reshape
-            .schema_with_new_property_names(self.archive.last_definition())?;
+            .schema_with_renames_applied(self.archive.last_definition())?;
         let is_edited = self.archive.trailer().is_some_and(Trailer::is_edited);
-        VectorModelChange::find_between_source_and_target(
-            &source,
-            self.definition,
-            there,
-            is_edited,
-        )
+        VectorModelChange::find_all(&source, self.definition, there, is_edited)
     }
 
     /// The numbers of all objects and vectors in the selected tenants, if they are known without reading the archive. A
@@ -84,7 +79,7 @@ impl Precheck<'_> {
     ) -> Result<Vec<(String, u64)>> {
         let mut all = Vec::new();
         for vector in self.vectors_archive_may_lack(there)? {
-            let names = possible_source_names_of_vector(there.unwrap_or(self.definition), &vector)?;
+            let names = possible_source_vector_names(there.unwrap_or(self.definition), &vector)?;
             let found = names
                 .iter()
                 .map(|name| contents.lengths.count_objects_with_vector(name));

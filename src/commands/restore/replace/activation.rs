@@ -46,7 +46,7 @@ impl<'a> Activation<'a> {
             (earlier.folder.clone(), None)
         } else {
             let mut marks = IdentityMarks::from_shard_names(Vec::new());
-            marks.of = IdentityMarks::storage_key_in_job_folder(&job, &live.name);
+            marks.of = IdentityMarks::storage_key(&job, &live.name);
             marks.add_witnesses(read_witnesses_across_tenants(live, active).await?);
             let note = |state: &mut State| {
                 PROVISIONAL.set(state);
@@ -96,7 +96,7 @@ impl<'a> Activation<'a> {
     /// do this even if the comparison has failed.
     pub async fn deactivate_and_clean_up(self, session: &Session) -> Result<()> {
         self.tenant_scope()
-            .deactivate_tenants_activated_by_job(&tenant_names(self.tenants))
+            .undo_tenant_activations(&tenant_names(self.tenants))
             .await?;
         undo::deactivate_borrowed_tenants(session, &self.live.client, &self.folder).await?;
         if self.marks.is_some() {

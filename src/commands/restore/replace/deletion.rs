@@ -48,7 +48,7 @@ pub(in crate::commands::restore) async fn delete_objects_archive_lacks(
         target.guard.require_same_collection().await?;
         let tenant = [first.tenant.clone()];
         target
-            .with_tenants_active(&tenant, target.confirm_grpc_reaches_same_server())
+            .with_tenants_active(&tenant, target.confirm_same_grpc_server())
             .await?;
         // Only tenants that stay active may give witnesses.
         target.deactivate_and_list_inactive_tenants().await?;
@@ -62,10 +62,9 @@ pub(in crate::commands::restore) async fn delete_objects_archive_lacks(
         let tenant = [key.tenant.clone()];
         some.insert(key, version);
         if is_last || some.len() == IN_MEMORY {
-            let delete = Box::pin(deletion.delete_objects_unchanged_since_comparison(
-                std::mem::take(&mut some),
-                &mut counter,
-            ));
+            let delete = Box::pin(
+                deletion.delete_unchanged_objects(std::mem::take(&mut some), &mut counter),
+            );
             let outcome = target.with_tenants_active(&tenant, delete).await;
             none_if_tenant_deleted(&deletion.live, &tenant[0], outcome).await?;
         }
@@ -115,7 +114,7 @@ impl Deletion<'_> {
     }
 
     /// Deletes the objects in `open` that still have the recorded versions. All of them belong to one tenant.
-    async fn delete_objects_unchanged_since_comparison(
+    async fn delete_unchanged_objects(
         &mut self,
         mut open: BTreeMap<Key, Version>,
         counter: &mut ProgressCounter<'_>,

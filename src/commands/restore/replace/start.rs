@@ -9,7 +9,7 @@ use crate::commands::driver::Driver;
 use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::identity::{IdentityMarks, IsSameCollection, identify_collection};
 use crate::commands::live::source::Inactive;
-use crate::commands::receiver::{compared_update_times_path, seen_target_keys_file_path};
+use crate::commands::receiver::{compared_update_times_path, seen_keys_path};
 use crate::commands::request::BackupOptions;
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::replace::survey::{Survey, find_witnesses};
@@ -58,7 +58,7 @@ impl<'a> ReplaceStart<'a> {
             marks: IdentityMarks::from_shard_names(survey.shards.clone()),
             overwrite_until: survey.seen_until,
         };
-        start.marks.of = IdentityMarks::storage_key_in_job_folder(job, &planned.target.name);
+        start.marks.of = IdentityMarks::storage_key(job, &planned.target.name);
         if let Some(destination) = &planned.request.backup_to
             && !survey.replaced.is_empty()
         {
@@ -135,9 +135,7 @@ impl<'a> ReplaceStart<'a> {
         if let Some(files) = &self.survey.files {
             let member = self.planned.target.member;
             files.surplus.copy_to(&deletion_list_path(folder, member))?;
-            files
-                .common
-                .copy_to(&seen_target_keys_file_path(folder, member)?)?;
+            files.common.copy_to(&seen_keys_path(folder, member)?)?;
             files
                 .common
                 .copy_to(&compared_update_times_path(folder, member)?)?;

@@ -21,7 +21,7 @@ impl OpenedArchives {
         excluded: &[String],
     ) -> Result<()> {
         let group = RestoreOperation::open_archives(session, server, self.requests.clone())?
-            .look_up_and_plan_targets()
+            .plan_targets()
             .await?;
         warn_of_items_beyond_backup(session, &group, excluded).await?;
         let (mut held, mut links) = (BTreeMap::new(), Vec::new());

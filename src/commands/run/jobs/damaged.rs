@@ -25,7 +25,7 @@ pub(crate) struct DamagedJob {
 impl DamagedJob {
     /// Replaces the job's damaged state by one with which the job can be cancelled. If no such state can be made from
     /// the job's request, and the job has nothing to undo, deletes the job at once and returns `None`.
-    pub fn replace_state_or_delete_job(session: &Session, id: &JobId) -> Result<Option<Self>> {
+    pub fn replace_state_or_delete(session: &Session, id: &JobId) -> Result<Option<Self>> {
         let folder = session.state.open_job(id)?;
         let owed = folder.obligations()?;
         session.warn(&format!(

@@ -15,8 +15,7 @@ use std::sync::{Arc, OnceLock};
 pub(crate) use inspection::InspectedCollection;
 use inspection::{inspect_archive, inspect_collection};
 use ranges::{
-    Span, clamp_lanes_to_range, frames_in_key_order, group_tenants_into_key_ranges,
-    split_into_even_key_ranges,
+    Span, clamp_lanes_to_range, even_key_ranges, frames_in_key_order, key_ranges_by_tenants,
 };
 
 use crate::archive::{Archive, Assurance};
@@ -154,7 +153,7 @@ impl InspectedEnd {
     }
 
     /// True for a live collection and for an archive of elysiactl; false for a file that another program wrote.
-    pub fn is_live_or_elysiactl_archive(&self) -> bool {
+    pub fn is_live_or_native(&self) -> bool {
         match &self.holds {
             EndContent::Live(_) => true,
             EndContent::Archived(archive) => archive.is_ours(),
@@ -265,7 +264,7 @@ impl InspectedEnd {
     }
 
     /// Makes a live end read only one tenant, and present its objects as those of another tenant.
-    pub fn read_tenant_under_other_name(&mut self, moved: TenantMove) {
+    pub fn read_tenant_renamed(&mut self, moved: TenantMove) {
         let EndContent::Live(live) = &mut self.holds else {
             return;
         };
@@ -323,7 +322,7 @@ impl InspectedEnd {
             }
             _ => None,
         };
-        split_into_even_key_ranges(&spans.unwrap_or_default(), tuning)
+        even_key_ranges(&spans.unwrap_or_default(), tuning)
     }
 
     /// Opens for each range a feed, which returns the range's pages of objects in the order of their keys. An archive
@@ -376,9 +375,7 @@ impl InspectedEnd {
                 };
                 let feed = |(range, number): (&Bounds, _)| {
                     let within = spans.iter().filter(|span| range.contains_key(span.last));
-                    Feed::Archived(
-                        pages(within.map(lane).collect()).as_one_of_several_readers(1, number),
-                    )
+                    Feed::Archived(pages(within.map(lane).collect()).as_parallel_reader(1, number))
                 };
                 Ok(ranges.iter().zip(0..).map(feed).collect())
             }
@@ -442,7 +439,7 @@ impl Live {
         active.retain(|tenant| ranges.iter().any(|it| it.has_keys_left_in_tenant(tenant)));
         let all: Vec<Tenant> = active.iter().chain(&inactive).cloned().collect();
         let counts = self.count_objects_per_tenant(policy, &active).await?;
-        let mut of_tenants = group_tenants_into_key_ranges(&counts);
+        let mut of_tenants = key_ranges_by_tenants(&counts);
         if let [range] = ranges {
             clamp_lanes_to_range(&mut of_tenants, range);
         }
@@ -505,7 +502,7 @@ impl Live {
             let pages =
                 self.handle
                     .page_reader_for_ranges(source.clone(), vec![range.clone()], most);
-            feed(pages.as_one_of_several_readers(ranges.len(), number))
+            feed(pages.as_parallel_reader(ranges.len(), number))
         };
         ranges.iter().zip(0..).map(of_range).collect()
     }
@@ -521,7 +518,7 @@ impl Live {
         if let Some(presence) = &self.presence {
             return policy
                 .run("count objects", || {
-                    presence.count_objects_in_active_tenants(active)
+                    presence.active_tenant_object_counts(active)
                 })
                 .await;
         }

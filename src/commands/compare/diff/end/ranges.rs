@@ -10,7 +10,7 @@ const OBJECTS: u64 = 128;
 const TENANTS: usize = 16;
 
 /// Divides all keys into consecutive ranges of a few whole tenants each, by the tenants' object counts.
-pub(super) fn group_tenants_into_key_ranges(counts: &[(Tenant, u64)]) -> Vec<Bounds> {
+pub(super) fn key_ranges_by_tenants(counts: &[(Tenant, u64)]) -> Vec<Bounds> {
     let mut counts: Vec<&(Tenant, u64)> = counts.iter().collect();
     counts.sort();
     let (mut ranges, mut after) = (Vec::new(), None);
@@ -87,7 +87,7 @@ pub(super) fn frames_in_key_order(archive: &Archive) -> Option<Vec<Span<'_>>> {
 
 /// Divides all keys into ranges with whole frames or parts and about the same number of objects. The limits on workers,
 /// rate and memory also limit the number of ranges.
-pub(super) fn split_into_even_key_ranges(spans: &[Span<'_>], tuning: &Tuning) -> Vec<Bounds> {
+pub(super) fn even_key_ranges(spans: &[Span<'_>], tuning: &Tuning) -> Vec<Bounds> {
     let total: u128 = spans.iter().map(|span| u128::from(span.objects)).sum();
     let is_paced = tuning
         .objects_per_second
@@ -141,7 +141,7 @@ mod tests {
                 objects,
             };
             let spans: Vec<Span<'_>> = keys.iter().zip(0..).map(span).collect();
-            let ranges = split_into_even_key_ranges(&spans, &tuning);
+            let ranges = even_key_ranges(&spans, &tuning);
             let within = |range| {
                 keys.iter()
                     .filter(|key| Bounds::contains_key(range, key))
@@ -180,7 +180,7 @@ mod tests {
 
     #[test]
     fn lanes_are_adjacent_and_cover_every_key() {
-        let ranges = group_tenants_into_key_ranges(&tenants((0..500).map(|at| at % 90)));
+        let ranges = key_ranges_by_tenants(&tenants((0..500).map(|at| at % 90)));
         assert!(ranges.len() > 100);
         let mut before = None;
         for range in &ranges {
@@ -197,11 +197,8 @@ mod tests {
 
     #[test]
     fn a_lane_has_a_limited_number_of_objects_and_tenants() {
-        let ranges = |counts: &[u64]| {
-            borders(&group_tenants_into_key_ranges(&tenants(
-                counts.iter().copied(),
-            )))
-        };
+        let ranges =
+            |counts: &[u64]| borders(&key_ranges_by_tenants(&tenants(counts.iter().copied())));
         assert_eq!(ranges(&[0; 40]), ["t0015", "t0031"]);
         assert_eq!(ranges(&[100, 27, 1, 5, u64::MAX, 7]), ["t0002", "t0004"]);
         assert_eq!(ranges(&[1_000]), [""; 0]);
@@ -210,8 +207,8 @@ mod tests {
     #[test]
     fn tenants_may_be_listed_in_any_order() {
         let mut counted = tenants([50; 20]);
-        let ordered = group_tenants_into_key_ranges(&counted);
+        let ordered = key_ranges_by_tenants(&counted);
         counted.reverse();
-        assert_eq!(group_tenants_into_key_ranges(&counted), ordered);
+        assert_eq!(key_ranges_by_tenants(&counted), ordered);
     }
 }

@@ -37,7 +37,7 @@ impl InspectedEnd {
     /// Adds to `listed` what the pages of a live end have shown about its replicas.
     pub fn copy_replica_evidence_to(&self, listed: &mut ListedObjects) {
         if let EndContent::Live(live) = &self.holds {
-            listed.copy_replica_evidence_from_client(&live.client, &live.name);
+            listed.copy_evidence_from_client(&live.client, &live.name);
         }
     }
 
@@ -45,7 +45,7 @@ impl InspectedEnd {
     /// replicas covers the whole read. Does nothing for an archive.
     pub fn resume_replica_check(&self, listed: &ListedObjects) {
         if let EndContent::Live(live) = &self.holds {
-            listed.set_replica_evidence_in_client(&live.client, &live.name);
+            listed.copy_evidence_to_client(&live.client, &live.name);
         }
     }
 }

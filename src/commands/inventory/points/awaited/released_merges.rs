@@ -43,7 +43,7 @@ struct RecordedMerge {
 
 /// Returns the tenants that restores of release 0.1.4 have left missing, printing a merge command for them instead, and
 /// that no later job has restored. A job that cannot be read is ignored.
-pub(super) fn tenants_left_by_legacy_restores(
+pub(super) fn legacy_awaited_tenants(
     stock: &DestinationContents,
     jobs: &StateDir,
 ) -> Vec<AwaitedTenants> {
