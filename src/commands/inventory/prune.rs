@@ -593,20 +593,8 @@ pub fn prune(
         });
     }
     remove_from_catalogue(session, &storage, &pruned.deleted);
-    if outcome.is_ok()
-        && let Err(error) = prune_run_records(session, &*storage)
-    {
-        session.warn(&format!("the records of old runs are kept: {error}"));
-    }
-    if outcome.is_ok()
-        && let Err(error) = remove_obsolete_restore_marks(&storage)
-    {
-        session.warn(&format!("the marks of old restores are kept: {error}"));
-    }
-    if outcome.is_ok()
-        && let Err(error) = remove_old_revisions(session, request, &*storage)
-    {
-        session.warn(&format!("old hidden files are kept: {error}"));
+    if outcome.is_ok() {
+        remove_obsolete_records(session, request, &storage);
     }
     match (outcome, pruned.deleted.len()) {
         (Ok(()), _) => Ok(pruned),
@@ -614,6 +602,23 @@ pub fn prune(
         (Err(error), count) => Err(error.with_kept(format!(
             "all archives except {count} that were deleted before the error"
         ))),
+    }
+}
+
+/// Deletes the records of runs, the marks of restores and the hidden files that no archive needs any more. A failure is
+/// only a warning.
+fn remove_obsolete_records(session: &Session, request: &PruneRequest, storage: &Arc<dyn Storage>) {
+    if let Err(error) = prune_run_records(session, &**storage)
+    {
+        session.warn(&format!("the records of old runs are kept: {error}"));
+    }
+    if let Err(error) = remove_obsolete_restore_marks(storage)
+    {
+        session.warn(&format!("the marks of old restores are kept: {error}"));
+    }
+    if let Err(error) = remove_old_revisions(session, request, &**storage)
+    {
+        session.warn(&format!("old hidden files are kept: {error}"));
     }
 }
 
