@@ -1,6 +1,7 @@
 //! Checks an archive for damage: reads every byte, decodes every object, and compares them with the archive's
 //! checksums.
 
+use std::borrow::Cow;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
@@ -66,11 +67,16 @@ impl Archive {
         let read = self.0.read_whole.lock().clone();
         let others = (0..self.0.units.count()).filter(|index| !read.contains(index));
         let (mut tallies, _) = self.read_units(others, &AtomicU64::new(u64::MAX))?;
-        tallies.merge(tenants);
-        match self.trailer() {
-            Some(trailer) if check_tallies(trailer, &tallies.into_sorted()).is_ok() => {
-                self.check_files()
+        // The tenants may be very many, so they are copied only if the other units add to them.
+        let found = match tallies.list().is_empty() {
+            true => Cow::Borrowed(tenants),
+            false => {
+                tallies.merge(tenants);
+                Cow::Owned(tallies.into_sorted())
             }
+        };
+        match self.trailer() {
+            Some(trailer) if check_tallies(trailer, &found).is_ok() => self.check_files(),
             _ => self.verify().map(drop),
         }
     }

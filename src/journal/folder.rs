@@ -366,6 +366,12 @@ impl JobFolder {
         self.save_file("verification.json", text.as_bytes())
     }
 
+    /// Writes `verification.json` with what `content` writes, which may be too much to hold in memory.
+    pub(crate) fn stream_verification(&self, content: durable::Content<'_>) -> Result<()> {
+        let _writing = self.lock_for_writing();
+        self.stream_file_and_notify(&self.file_path("verification.json"), content)
+    }
+
     /// The content of `verification.json`, if it was written.
     pub fn verification(&self) -> Result<Option<String>> {
         self.read_text("verification.json")

@@ -34,6 +34,7 @@ mod process;
 mod progress;
 mod reached;
 mod rejects;
+mod report_excerpt;
 mod runs;
 mod space;
 mod stamp;

@@ -1,8 +1,6 @@
 //! The lines of `jobs show` for people: the result first, then the history, then the settings that differ from the
 //! defaults. `--json` has every setting and every count.
 
-use serde_json::Value;
-
 use crate::cli::exit::ExitCode;
 use crate::cli::numbers;
 use crate::cli::report::account;
@@ -87,12 +85,7 @@ fn add_result(plan: &mut Plan, listed: &Listed, state: &State, history: &History
 
 /// Adds the notes that the screen has shown below the result. A report that cannot be read has none.
 fn add_notes(plan: &mut Plan, jobs: &StateDir, state: &State) {
-    let text = jobs.read_about(&state.job, "report.json").ok().flatten();
-    let report: Value = text
-        .and_then(|it| serde_json::from_slice(&it).ok())
-        .unwrap_or_default();
-    let notes = report["notes"].as_array().into_iter().flatten();
-    let notes = Vec::from_iter(notes.filter_map(Value::as_str));
+    let notes = jobs.read_report_excerpt(&state.job).notes;
     for note in notes.iter().take(MOST_NOTES) {
         plan.words("note", note);
     }

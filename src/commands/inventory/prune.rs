@@ -608,16 +608,13 @@ pub fn prune(
 /// Deletes the records of runs, the marks of restores and the hidden files that no archive needs any more. A failure is
 /// only a warning.
 fn remove_obsolete_records(session: &Session, request: &PruneRequest, storage: &Arc<dyn Storage>) {
-    if let Err(error) = prune_run_records(session, &**storage)
-    {
+    if let Err(error) = prune_run_records(session, &**storage) {
         session.warn(&format!("the records of old runs are kept: {error}"));
     }
-    if let Err(error) = remove_obsolete_restore_marks(storage)
-    {
+    if let Err(error) = remove_obsolete_restore_marks(storage) {
         session.warn(&format!("the marks of old restores are kept: {error}"));
     }
-    if let Err(error) = remove_old_revisions(session, request, &**storage)
-    {
+    if let Err(error) = remove_old_revisions(session, request, &**storage) {
         session.warn(&format!("old hidden files are kept: {error}"));
     }
 }

@@ -147,13 +147,8 @@ impl Outcomes {
             }
             _ => Vec::new(),
         };
-        let report = job.and_then(|job| jobs.read_about(&job.job, "report.json").ok()?);
-        let report: Value = report
-            .and_then(|it| serde_json::from_slice(&it).ok())
-            .unwrap_or_default();
-        let entries = report["collections"]
-            .as_array()
-            .map_or(&[][..], Vec::as_slice);
+        let entries = job.map(|job| jobs.read_report_excerpt(&job.job).collections);
+        let entries = entries.unwrap_or_default();
         let is_all_verified = job.and_then(|job| has_passed_verification(jobs, job));
         let mut all = Vec::new();
         for (place, (name, archive)) in targets.into_iter().enumerate() {

@@ -6,8 +6,6 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
-
 use crate::commands::session::{Outcome, Session};
 use crate::error::{Error, Kind, Restart, Result};
 use crate::event::Event;
@@ -65,10 +63,7 @@ pub(in crate::commands) fn outcome_of_finished_job(
             "the job ended with exit code {exit_code}; `{}` has the details",
             printed::jobs_show(&job)
         ));
-        let report = session.state.read_about(job, "report.json")?;
-        let report: Value = serde_json::from_slice(&report.unwrap_or_default()).unwrap_or_default();
-        let notes = report["notes"].as_array().into_iter().flatten();
-        for note in notes.filter_map(Value::as_str) {
+        for note in &session.state.read_report_excerpt(job).notes {
             session.reporter.event(&Event::Note(note));
         }
     }

@@ -52,10 +52,8 @@ pub(crate) async fn run_verification(
 ) -> Result<Verification> {
     let found = session.stop.cuts_short(comparison).await?;
     // The details go to a file, because the list of tenants may be too long for the journal.
-    let details = serde_json::to_string_pretty(&found.to_job_report());
-    folder.write_verification(&details.map_err(|cause| {
-        Error::new(Kind::Failed, "cannot record the verification of the job").with_cause(cause)
-    })?)?;
+    let details = found.to_job_report();
+    folder.stream_verification(&|file| Ok(serde_json::to_writer_pretty(file, &details)?))?;
     session
         .reporter
         .notice(Notice::Verified(found.verdict_for_verify_flag()));
