@@ -13,11 +13,15 @@ pub(crate) enum Flag {
     ActivateEvery(String),
     ActivateTenants,
     All,
+    AppendOnly,
     BackupTo(String),
     Checkpoint(String),
     ClusterLabel(String),
+    CoerceDates,
+    DeriveIds,
     DryRun,
     Exclude(String),
+    Flat,
     ForceSchema,
     From(String),
     Ids(String),
@@ -42,6 +46,7 @@ pub(crate) enum Flag {
     Run(String),
     RunId(String),
     Runs,
+    Shards(u32),
     SkipData,
     SkipInactive,
     SkipReferences,
@@ -63,6 +68,9 @@ pub(crate) enum Flag {
     Repeated(String, String),
     /// A flag whose value the user must fill in: its name without hyphens, and the name of the value.
     Open(&'static str, &'static str),
+    /// A flag with the value that the running command has for it. If that is unknown, as in a resumed job, the flag is
+    /// displayed like [`Flag::Open`].
+    AsTyped(&'static str, &'static str),
 }
 
 impl Flag {
@@ -89,11 +97,15 @@ impl Flag {
             Flag::ActivateEvery(_) => "activate-every",
             Flag::ActivateTenants => "activate-tenants",
             Flag::All => "all",
+            Flag::AppendOnly => "append-only",
             Flag::BackupTo(_) => "backup-to",
             Flag::Checkpoint(_) => "checkpoint",
             Flag::ClusterLabel(_) => "cluster-label",
+            Flag::CoerceDates => "coerce-dates",
+            Flag::DeriveIds => "derive-ids",
             Flag::DryRun => "dry-run",
             Flag::Exclude(_) => "exclude",
+            Flag::Flat => "flat",
             Flag::ForceSchema => "force-schema",
             Flag::From(_) => "from",
             Flag::Ids(_) => "ids",
@@ -117,6 +129,7 @@ impl Flag {
             Flag::Run(_) => "run",
             Flag::RunId(_) => "run-id",
             Flag::Runs => "runs",
+            Flag::Shards(_) => "shards",
             Flag::SkipData => "skip-data",
             Flag::SkipInactive => "skip-inactive",
             Flag::SkipReferences => "skip-references",
@@ -133,7 +146,7 @@ impl Flag {
             Flag::WithAccess => "with-access",
             Flag::WithoutVectorizers => "vectorizer",
             Flag::Repeated(name, _) => name,
-            Flag::Open(name, _) => name,
+            Flag::Open(name, _) | Flag::AsTyped(name, _) => name,
         }
     }
 }
@@ -173,7 +186,8 @@ impl fmt::Display for Flag {
                 .try_for_each(|some| write_value(f, name, &some.join(","))),
             Flag::ReplicationFactor(factor) => write!(f, " --{name} {factor}"),
             Flag::WithoutVectorizers => write!(f, " --{name} none"),
-            Flag::Open(_, value) => write!(f, " --{name} <{value}>"),
+            Flag::Shards(count) => write!(f, " --{name} {count}"),
+            Flag::Open(_, value) | Flag::AsTyped(_, value) => write!(f, " --{name} <{value}>"),
             _ => write!(f, " --{name}"),
         }
     }

@@ -112,7 +112,7 @@ impl PrintedCommand {
     fn write(&self, f: &mut impl fmt::Write, origin: &Origin) -> fmt::Result {
         write!(f, "elysiactl{}", self.verb.words())?;
         self.words.iter().try_for_each(|it| write!(f, " {it}"))?;
-        let mut all = Vec::from_iter(&self.flags);
+        let mut all = Vec::from_iter(self.flags.iter().map(|it| origin.with_typed_value(it)));
         if self.server.is_none() || self.server == origin.address {
             for flag in self.verb.needed_flags(origin).into_iter().flatten() {
                 if !all.contains(&flag) && !self.flags.iter().any(|own| own.overrules(flag)) {
@@ -150,6 +150,7 @@ mod tests {
                 new_jobs: Vec::new(),
                 archives: vec![Flag::From("vault".to_owned())],
                 label: Vec::new(),
+                inputs: repeated("schema", "/s.json"),
             },
         };
         let mut text = String::new();
@@ -177,6 +178,16 @@ mod tests {
         assert_eq!(
             shown(PrintedCommand::of(Verb::Check, "A").on_server("http://a")),
             "elysiactl col check A --url http://a --profile prod"
+        );
+    }
+
+    #[test]
+    fn a_typed_value_is_repeated_and_an_unknown_one_is_left_open() {
+        let flags = ["schema", "schema-patch"].map(|name| Flag::AsTyped(name, "FILE"));
+        let command = shown(PrintedCommand::of(Verb::Restore, "a").with(flags));
+        assert!(
+            command.contains(" a --schema /s.json --schema-patch <FILE> "),
+            "{command}"
         );
     }
 

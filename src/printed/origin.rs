@@ -31,7 +31,7 @@ pub(crate) struct ServerFlags {
     pub keys: Vec<Flag>,
 }
 
-/// The flags with which the running command finds its jobs and its archives.
+/// The flags with which the running command finds its jobs, its archives and its other files.
 #[derive(Default)]
 pub(crate) struct PlaceFlags {
     /// `--state-dir`, or `--checkpoint` with the flags that open the checkpoint.
@@ -42,6 +42,17 @@ pub(crate) struct PlaceFlags {
     pub archives: Vec<Flag>,
     /// `--cluster-label`, which selects the archives of one server.
     pub label: Vec<Flag>,
+    /// The flags whose values a request does not keep as they were typed, such as the path of `--schema`. A printed
+    /// command gets them only through [`Flag::AsTyped`].
+    pub inputs: Vec<Flag>,
+}
+
+impl Origin {
+    /// The `flag` of a printed command. A [`Flag::AsTyped`] gets its value, if the running command has one.
+    pub fn with_typed_value<'a>(&'a self, flag: &'a Flag) -> &'a Flag {
+        let is_meant = |it: &&Flag| matches!(flag, Flag::AsTyped(name, _) if *name == it.name());
+        self.places.inputs.iter().find(is_meant).unwrap_or(flag)
+    }
 }
 
 pub(super) fn current() -> RwLockReadGuard<'static, Origin> {

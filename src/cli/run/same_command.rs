@@ -29,6 +29,15 @@ pub(super) fn pass_on_places(line: &CommandLine, environment: &Environment, plac
     }
     let is_backup = matches!(line.command, Command::Col(ColCommand::Backup(_)));
     let destination = given(if is_backup { "output" } else { "from" }).find(|it| it != "-");
+    let mut inputs =
+        Vec::from_iter(given("vector_type").map(|it| Flag::Repeated("vector-type".to_owned(), it)));
+    for id in ["schema", "schema_patch"] {
+        // A pipe cannot be read a second time.
+        let files = given(id).filter(|it| Path::new(it).is_file());
+        inputs.extend(
+            files.map(|it| Flag::Repeated(id.replace('_', "-"), printed::absolute(it.as_ref()))),
+        );
+    }
     printed::set_place_flags(PlaceFlags {
         jobs,
         new_jobs: Vec::from_iter(
@@ -36,6 +45,7 @@ pub(super) fn pass_on_places(line: &CommandLine, environment: &Environment, plac
         ),
         archives: Vec::from_iter(destination.map(Flag::From)),
         label: given("cluster_label").map(Flag::ClusterLabel).collect(),
+        inputs,
     });
 }
 

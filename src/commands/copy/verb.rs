@@ -312,7 +312,7 @@ impl Supplier for CollectionCopy<'_> {
             .with((from != to).then(|| Flag::TargetUrl(to.to_owned())))
             .with(tenant.into_iter().flatten())
             .with(for_all.map(|it| Flag::TenantForAll(it.to_string())))
-            .with(patch.map(|_| Flag::Open("schema-patch", "FILE")))
+            .with(patch.map(|_| Flag::AsTyped("schema-patch", "FILE")))
             .with([Flag::Merge])
     }
 

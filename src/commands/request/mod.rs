@@ -13,6 +13,7 @@ mod drill;
 mod later_options;
 mod limits;
 mod partition;
+mod printed_flags;
 mod restore;
 
 use std::collections::BTreeSet;

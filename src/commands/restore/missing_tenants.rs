@@ -29,20 +29,6 @@ pub(super) fn abridge_names(names: &BTreeSet<String>) -> String {
 }
 
 impl RestoreOptions {
-    /// The flags of this restore that change its objects, which every printed command that restores more of them must
-    /// repeat.
-    pub(super) fn flags_to_repeat(&self) -> Vec<Flag> {
-        let patch = Flag::Open("schema-patch", "FILE");
-        let flags = [
-            (self.skip_vectors, Flag::SkipVectors),
-            (self.skip_references, Flag::SkipReferences),
-            (self.revectorize, Flag::Revectorize),
-            (self.reshape.without_vectorizers, Flag::WithoutVectorizers),
-            (self.reshape.patch.is_some(), patch),
-        ];
-        Vec::from_iter(flags.into_iter().filter(|it| it.0).map(|it| it.1))
-    }
-
     /// The part of a printed command that restores these `tenants` of `archive` into `target`.
     fn tenant_restore_arguments(
         &self,
@@ -205,7 +191,7 @@ impl CollectionRestore<'_> {
                 );
             }
         }
-        let mut flags = [mode, &self.request.flags_to_repeat()].concat();
+        let mut flags = self.request.flags_to_repeat(&self.archive, mode);
         if wanted.len() > MAX_PRINTED_TENANTS {
             flags.push(Flag::Tenants(self.request.tenants.clone()));
         }
@@ -254,11 +240,9 @@ pub(super) async fn warn_of_missing_tenants(
         return Ok(false);
     };
     let address = first.target.client.address().to_owned();
-    let flags = [
-        TenantRestore::merge_flags(),
-        first.request.flags_to_repeat(),
-    ]
-    .concat();
+    let flags = first
+        .request
+        .flags_to_repeat(&first.archive, &TenantRestore::merge_flags());
     let own = session.clone();
     let warnings =
         run_on_blocking_thread(move || missing_tenant_warnings(&own, &address, &lacking, &flags))

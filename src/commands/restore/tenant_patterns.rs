@@ -312,33 +312,37 @@ impl UnmatchedPatterns {
             word,
             message,
             restore,
-            flags: flags_for_older_archive(&self.request),
+            flags: flags_for_older_archive(&self.request, &self.archive),
         }
     }
 }
 
-/// The flags with which a restore from an older archive does what `request` was to do.
-fn flags_for_older_archive(request: &RestoreOptions) -> Vec<Flag> {
+/// The flags with which a restore from an older archive does what `request` was to do with `archive`.
+fn flags_for_older_archive(request: &RestoreOptions, archive: &Archive) -> Vec<Flag> {
     let policy = Flag::on_conflict(request.on_conflict);
     let has_policy = request.merge && request.on_conflict != ConflictPolicy::default();
     let switches = [
         (request.replace, Flag::Replace),
-        (!request.replace, Flag::Merge),
+        (
+            !request.replace && !request.needs_new_collection(),
+            Flag::Merge,
+        ),
         (has_policy, policy),
         (request.force_schema, Flag::ForceSchema),
         (request.skip_data, Flag::SkipData),
         (request.verify, Flag::Verify),
+        (request.is_append_only, Flag::AppendOnly),
         (request.subset.ids.is_some(), Flag::Open("ids", "IDS")),
     ];
     let mut flags = Vec::from_iter(switches.into_iter().filter(|it| it.0).map(|it| it.1));
     let (subset, for_all) = (&request.subset, &request.reading.tenant_for_all);
     let backup_to = request.backup_to.as_ref();
     flags.extend(subset.filter.clone().map(Flag::Where));
-    flags.extend(subset.properties.iter().cloned().map(Flag::Property));
     flags.extend(for_all.clone().map(Flag::TenantForAll));
     flags.extend(backup_to.map(|it| Flag::BackupTo(printed::absolute(it.as_ref()))));
-    flags.extend(request.flags_to_repeat());
-    flags
+    let recipients = request.encrypt_to.iter().flat_map(|it| &it.keys);
+    flags.extend(recipients.map(|it| Flag::Repeated("encrypt-to".to_owned(), it.clone())));
+    request.flags_to_repeat(archive, &flags)
 }
 
 fn unmatched_pattern_error(word: &str, misfits: &[UnmatchedPatterns]) -> Error {

@@ -180,9 +180,9 @@ impl RestoreOperation<'_> {
             "`{}`",
             PrintedCommand::same().with([Flag::Exclude(archived)])
         );
+        let mode = [Flag::Merge, Flag::on_conflict("newer"), Flag::Verify];
         let merge = restore_command_with_linked(planned, group)?
-            .with([Flag::Merge, Flag::on_conflict("newer"), Flag::Verify])
-            .with(planned.request.flags_to_repeat());
+            .with(planned.request.flags_to_repeat(&planned.archive, &mode));
         let removal = PrintedCommand::of(Verb::Remove, name);
         if let Some(holds) = holds {
             return Err(self
@@ -390,7 +390,7 @@ pub(super) fn possible_vector_cost(planned: &ArchivePlan) -> Result<Option<Strin
 }
 
 /// The restore of the `planned` archive, together with those of the `group` that references tie to it. A reference can be
-/// written only if its target exists, so such collections return with one command.
+/// written only if its target exists, so such collections return with one command. Each keeps its new name.
 fn restore_command_with_linked(
     planned: &ArchivePlan,
     group: &[ArchivePlan],
@@ -412,20 +412,23 @@ fn restore_command_with_linked(
         }
         next += 1;
     }
-    if linked.len() == 1 {
-        return Ok(restore_command_for_archive(
-            &planned.stored,
-            &planned.request.archive,
-        ));
-    }
     linked.sort_by_key(|it| it.target.member);
+    let names = linked.iter().filter_map(|it| {
+        let (archived, target) = (&it.stored.header().collection, &it.target.name);
+        (archived != target).then(|| Flag::Name(format!("{archived}={target}")))
+    });
+    if linked.len() == 1 {
+        return Ok(
+            restore_command_for_archive(&planned.stored, &planned.request.archive).with(names),
+        );
+    }
     let archives = linked.iter().map(|it| {
         (
             it.stored.header().collection.as_str(),
             it.request.archive.as_path(),
         )
     });
-    Ok(restore_command_for_points(&Vec::from_iter(archives)))
+    Ok(restore_command_for_points(&Vec::from_iter(archives)).with(names))
 }
 
 /// The first collection that `schema` refers to and for which `is_missing` is true.

@@ -451,7 +451,6 @@ impl Supplier for CollectionRestore<'_> {
             None => request.tenants.clone(),
         };
         let for_all = request.reading.tenant_for_all.iter();
-        let patch = request.reshape.patch.iter();
         let url = self.target.client.address().to_owned();
         restore_command_for_archive(&self.archive, &request.archive)
             .with([
@@ -459,8 +458,8 @@ impl Supplier for CollectionRestore<'_> {
                 Flag::Tenants(tenants),
             ])
             .with(for_all.map(|it| Flag::TenantForAll(it.to_string())))
-            .with(patch.map(|_| Flag::Open("schema-patch", "FILE")))
-            .with([Flag::Url(url), Flag::Merge])
+            .with([Flag::Url(url)])
+            .with(request.flags_to_repeat(&self.archive, &[Flag::Merge]))
     }
 
     fn run_source_stage<'s>(
