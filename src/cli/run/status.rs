@@ -1,6 +1,6 @@
 //! `status`, and how findings are printed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
 
@@ -112,6 +112,7 @@ impl Run {
     pub(super) fn print_findings(&self, all: &[Finding]) -> Result<()> {
         let shows_all = self.line.output.json || self.line.output.verbose > 0;
         let (mut shown, mut hidden) = (BTreeMap::new(), BTreeMap::new());
+        let mut job_commands = BTreeSet::new();
         for mut finding in all.iter().cloned() {
             let count = shown
                 .entry((finding.topic, finding.is_problem))
@@ -124,8 +125,12 @@ impl Run {
             finding.remedy = finding
                 .remedy
                 .map(|it| self.screen.names.in_text(&it).into_owned());
-            self.screen
-                .data_of("finding", || lines(&finding), json!(finding))?;
+            // Each JSON line is read alone, so it keeps its command.
+            let data = json!(finding);
+            if finding.ends_job && !job_commands.insert(finding.remedy.clone()) {
+                finding.remedy = Some("the command for this job above also undoes this".to_owned());
+            }
+            self.screen.data_of("finding", || lines(&finding), data)?;
         }
         if hidden.is_empty() {
             return Ok(());

@@ -10,6 +10,7 @@ use serde::Serialize;
 
 use crate::count::grouped;
 use crate::error::Error;
+use crate::printed::PrintedCommand;
 
 /// The greatest number of names that a message lists before it says "and N more".
 const MAX_LISTED_NAMES: usize = 3;
@@ -28,6 +29,9 @@ pub(crate) struct Finding {
     /// True for a note that is shown however many other findings its topic has.
     #[serde(skip)]
     pub is_always_shown: bool,
+    /// True if the remedy ends a job, and so fails if it is run again. The screen shows such a remedy only once.
+    #[serde(skip)]
+    pub ends_job: bool,
     pub message: String,
     /// The names of the collections or aliases that the finding is about.
     pub collections: Vec<String>,
@@ -47,6 +51,7 @@ impl Finding {
             is_problem: false,
             is_note: false,
             is_always_shown: false,
+            ends_job: false,
             message: message.into(),
             collections: Vec::new(),
             remedy: None,
@@ -72,6 +77,18 @@ impl Finding {
             is_problem: true,
             remedy: Some(remedy.into()),
             ..Finding::good_news(topic, message)
+        }
+    }
+
+    /// Creates a problem that `command` solves by ending a job or a run. One job may cause several such problems.
+    pub(super) fn problem_of_job(
+        topic: &'static str,
+        message: String,
+        command: &PrintedCommand,
+    ) -> Self {
+        Finding {
+            ends_job: true,
+            ..Finding::problem(topic, message, format!("`{command}`"))
         }
     }
 

@@ -92,14 +92,19 @@ impl StateDirFindings {
                 lost = server.and_then(|server| find_deleted_target(state, job, server));
             }
             let run = run_of(job).and_then(|id| reported.get(&id).copied());
+            // One command solves all problems of a job, and a resume of its run includes the job.
+            let command = match run_of(job).filter(|_| run.is_some()) {
+                _ if job.is_done || lost.is_some() => printed::jobs_cancel(&it.id),
+                Some(run) => printed::jobs_resume(&run),
+                None => printed::jobs_resume(&it.id),
+            };
             if let Some(name) = lost {
                 let id = &it.id;
                 let noun = identity.noun();
                 let message =
                     format!("{noun} {id} is unfinished, and its target `{name}` no longer exists");
-                let remedy = format!("`{}`", printed::jobs_cancel(&id));
-                self.findings
-                    .push(Finding::problem("jobs", message, remedy).with_collections(&[name]));
+                let finding = Finding::problem_of_job("jobs", message, &command);
+                self.findings.push(finding.with_collections(&[name]));
             } else if !job.is_done && run.is_none() {
                 self.add_unfinished_job_finding(
                     &it.id,
@@ -108,13 +113,9 @@ impl StateDirFindings {
                     it.is_running,
                 );
             }
+            let is_running = it.is_running || run == Some(true);
             for obligation in state.obligations_of(&it.id)? {
-                self.add_obligation_finding(
-                    job,
-                    &obligation,
-                    address,
-                    it.is_running || run == Some(true),
-                );
+                self.add_obligation_finding(job, &obligation, address, is_running, &command);
             }
         }
         if self.findings.iter().all(|it| it.topic != "jobs") {
@@ -137,11 +138,8 @@ impl StateDirFindings {
         let finding = if is_running {
             Finding::good_news("jobs", format!("{what} is running"))
         } else {
-            Finding::problem(
-                "jobs",
-                format!("{what} is unfinished"),
-                format!("`{}`", printed::jobs_resume(&id)),
-            )
+            let message = format!("{what} is unfinished");
+            Finding::problem_of_job("jobs", message, &printed::jobs_resume(&id))
         };
         self.findings.push(finding.with_collections(names));
     }
@@ -149,12 +147,14 @@ impl StateDirFindings {
     /// Adds the finding for a temporary change that `job` has not undone: blocked writes on the server at `address`, or
     /// tenants that a stopped job has left active. Blocked writes are no problem while the job runs, or if they were
     /// meant to outlast it. Their collection is added to `blocked_collections` in any case.
+    /// `command` ends the job, which undoes the change.
     fn add_obligation_finding(
         &mut self,
         job: &State,
         obligation: &Obligation,
         address: &str,
         is_running: bool,
+        command: &PrintedCommand,
     ) {
         let id = &job.job;
         let (topic, name, message) = match obligation {
@@ -181,16 +181,7 @@ impl StateDirFindings {
         let finding = if is_running || job.is_done && obligation.may_stay() {
             Finding::good_news(topic, format!("{message}, as requested"))
         } else {
-            let verb = if job.is_done {
-                Verb::CancelJob
-            } else {
-                Verb::ResumeJob
-            };
-            Finding::problem(
-                topic,
-                message,
-                format!("`{}`", PrintedCommand::of(verb, id)),
-            )
+            Finding::problem_of_job(topic, message, command)
         };
         self.findings.push(finding.with_collections(&[name]));
     }
