@@ -40,11 +40,29 @@ impl AccessSummary {
         self.hashes.is_empty()
     }
 
-    /// True if the run has saved roles or users, and a server with the `present` rules has none of them.
+    /// True if a server with the `present` rules has lost all of the run's roles, or all of its users.
     pub fn has_vanished_from(&self, present: &AccessRules) -> bool {
-        !self.is_empty()
-            && self.hashes.is_disjoint(&hashes_of_names(present))
+        self.vanished_part(present).is_some()
+    }
+
+    /// What a server with the `present` rules has lost entirely: "roles", "users" or "roles and users".
+    pub fn vanished_part(&self, present: &AccessRules) -> Option<&'static str> {
+        if self.is_empty() {
+            return None;
+        }
+        if self.hashes.is_disjoint(&hashes_of_names(present))
             && self.hashes.is_disjoint(&hashes_of_assignments(present))
+        {
+            return Some("roles and users");
+        }
+        // If the hashes are only a sample, it may have no role, and only the number of roles can be compared.
+        let is_sample = self.roles.saturating_add(self.users) > MAX_HASHES as u64;
+        let is_saved = |role: &String| is_sample || self.hashes.contains(&short_hash("role", role));
+        if self.roles > 0 && !present.roles.keys().any(is_saved) {
+            return Some("roles");
+        }
+        // Other users are no loss, because a new user often takes the place of an old one to change a key.
+        (self.users > 0 && present.users.is_empty()).then_some("users")
     }
 }
 
@@ -69,4 +87,59 @@ fn hashes_of_assignments(rules: &AccessRules) -> BTreeSet<String> {
 
 fn short_hash(kind: &str, name: &str) -> String {
     blake3::hash(format!("{kind}\n{name}").as_bytes()).to_hex()[..16].to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rules(roles: &str, users: &str) -> AccessRules {
+        let user = serde_json::json!({"is_active": true});
+        let roles = roles
+            .split_whitespace()
+            .map(|it| (it.to_owned(), BTreeSet::new()));
+        let users = users
+            .split_whitespace()
+            .map(|it| (it.to_owned(), serde_json::from_value(user.clone()).unwrap()));
+        AccessRules {
+            roles: roles.collect(),
+            users: users.collect(),
+            assignments: BTreeSet::new(),
+        }
+    }
+
+    #[test]
+    fn all_roles_or_all_users_vanish_on_their_own() {
+        let saved = AccessSummary::of(&rules("r s", "u v"));
+        for (roles, users, vanished) in [
+            ("r s", "u v", None),
+            ("s", "v", None),
+            ("r", "new", None),
+            ("", "u", Some("roles")),
+            ("new", "u", Some("roles")),
+            ("r", "", Some("users")),
+            ("", "", Some("roles and users")),
+        ] {
+            assert_eq!(
+                saved.vanished_part(&rules(roles, users)),
+                vanished,
+                "{roles}; {users}"
+            );
+        }
+        for only_one_kind in [rules("r", ""), rules("", "u")] {
+            assert_eq!(
+                AccessSummary::of(&only_one_kind).vanished_part(&only_one_kind),
+                None
+            );
+        }
+    }
+
+    #[test]
+    fn a_sample_without_the_role_is_no_loss() {
+        let users = Vec::from_iter((0..2_000).map(|it| format!("u{it}"))).join(" ");
+        let saved = AccessSummary::of(&rules("r", &users));
+        assert!(!saved.hashes.contains(&short_hash("role", "r")));
+        assert_eq!(saved.vanished_part(&rules("r", &users)), None);
+        assert_eq!(saved.vanished_part(&rules("", &users)), Some("roles"));
+    }
 }

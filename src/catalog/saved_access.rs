@@ -1,19 +1,20 @@
 //! Whether the roles and users of a run have vanished from the server since.
 //!
-//! The backup that finds all of them gone marks the run that saved them last. The archives of that run, and with them its
-//! record, are then kept until a second mark settles the loss: because somebody has accepted it, or because they are back.
+//! The backup that finds all roles or all users gone marks the run that saved them last. The archives of that run, and
+//! with them its record, are then kept until a second mark settles the loss: because somebody has accepted it, or
+//! because they are back.
 
 use super::runs::RunRecord;
 use crate::error::Result;
 use crate::storage::Storage;
 
-/// The kind of a run's file which says that a later backup has found none of the run's roles and users.
+/// The kind of a run's file which says that a later backup has found none of the run's roles, or none of its users.
 const VANISHED: &str = "access-vanished";
 /// The kind of a run's file which says that nobody needs the run's roles and users any more.
 const SETTLED: &str = "access-settled";
 
 impl RunRecord {
-    /// True if a later backup has found all of this run's roles and users gone, and nothing has settled that since.
+    /// True if a later backup has found all of this run's roles or users gone, and nothing has settled that since.
     pub fn has_vanished_access(&self) -> bool {
         self.has_mark(VANISHED) && !self.is_access_settled()
     }
@@ -23,7 +24,7 @@ impl RunRecord {
         self.has_mark(SETTLED)
     }
 
-    /// Records that the server has none of this run's roles and users.
+    /// Records that the server has none of this run's roles, or none of its users.
     pub fn mark_access_vanished(&self, storage: &dyn Storage) -> Result<()> {
         self.write_mark(storage, VANISHED)
     }

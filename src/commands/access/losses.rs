@@ -97,12 +97,19 @@ pub(in crate::commands) fn has_vanished(
     }
 }
 
-/// The sentence which says that the server has lost what `run` has `saved`.
-pub(in crate::commands) fn loss_sentence(run: &RunRecord, saved: Option<&AccessSummary>) -> String {
+/// The sentence which says that the server has lost what `run` has `saved`. `present` is `None` if the
+/// server's rules cannot be read.
+pub(in crate::commands) fn loss_sentence(
+    run: &RunRecord,
+    saved: Option<&AccessSummary>,
+    present: Option<&AccessRules>,
+) -> String {
     let run = describe(run);
     match saved {
         Some(saved) => {
-            format!("all roles and users have vanished from the server: {run} has {saved}")
+            let part = present.and_then(|it| saved.vanished_part(it));
+            let part = part.unwrap_or("roles or all users");
+            format!("all {part} have vanished from the server: {run} has {saved}")
         }
         None => format!(
             "all roles and users may have vanished: the server was found without any, and those \
@@ -120,7 +127,7 @@ pub(in crate::commands) fn unread_sentence(run: &RunRecord) -> String {
 }
 
 /// Compares the `present` rules, which the run `current` is about to save, with those of the earlier runs of its cluster.
-/// Marks the last run if all of its roles and users have vanished, and warns of each such run until its loss is settled.
+/// Marks the last run if all of its roles or users have vanished, and warns of each such run until its loss is settled.
 pub(in crate::commands) fn watch_earlier_runs(
     session: &Session,
     storage: &dyn Storage,
@@ -153,7 +160,7 @@ pub(in crate::commands) fn watch_earlier_runs(
         session.warn(&format!(
             "{}; `{}` prints the command that brings them back, and the archives of that run are \
              kept until then, or until you run `{}`",
-            loss_sentence(run, saved.as_ref()),
+            loss_sentence(run, saved.as_ref(), Some(present)),
             PrintedCommand::new(Verb::Status),
             accept_loss_command(run, storage)
         ));

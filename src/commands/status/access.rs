@@ -1,4 +1,4 @@
-//! The findings of `status` about roles and users that were backed up and have all vanished from the server.
+//! The findings of `status` about roles or users that were backed up and have all vanished from the server.
 
 use super::context::StatusContext;
 use super::finding::Finding;
@@ -11,7 +11,7 @@ use crate::storage::Storage;
 use crate::weaviate::Client;
 
 impl StatusContext<'_> {
-    /// One problem for each run of whose roles and users the server has none, unless that was accepted. A server without
+    /// One problem for each run of whose roles or users the server has none, unless that was accepted. A server without
     /// collections, or with an unfinished restore, has a problem of its own, whose remedy brings them too.
     pub async fn vanished_access_findings(
         &self,
@@ -48,7 +48,7 @@ impl StatusContext<'_> {
             let summary = summary.as_ref();
             let is_gone = |present: &AccessRules| losses::has_vanished(run, summary, present);
             if present.as_ref().map_or(run.has_vanished_access(), is_gone) {
-                let message = losses::loss_sentence(run, summary);
+                let message = losses::loss_sentence(run, summary, present.as_ref().ok());
                 findings.push(Finding::problem(
                     "roles",
                     message,
