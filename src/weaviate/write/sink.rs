@@ -12,6 +12,7 @@ mod first;
 mod grpc_probe;
 mod repeat;
 mod replicas;
+mod witness;
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -57,6 +58,8 @@ pub struct CollectionSink {
     /// The number of objects that the server accepted so far.
     accepted: AtomicU64,
     grpc_leads: tokio::sync::Mutex<GrpcTarget>,
+    /// True once this sink has overwritten a witness in a request of its own.
+    has_renewed_witness: tokio::sync::Mutex<bool>,
     buffers: Buffers,
     /// The maximum request size learned from time-outs, for all lanes.
     portion: Mutex<Portion>,
@@ -90,6 +93,7 @@ impl CollectionSink {
             identity,
             accepted: AtomicU64::new(0),
             grpc_leads: tokio::sync::Mutex::new(GrpcTarget::Unknown),
+            has_renewed_witness: tokio::sync::Mutex::default(),
             buffers: Buffers::default(),
             portion: Mutex::default(),
             pace: Mutex::default(),
@@ -506,9 +510,12 @@ impl Sink for CollectionSink {
         }
         self.identity.check_if_stale().await?;
         let _writing = self.identity.writes().read().await;
-        let proven = self.prove_grpc(batch, alone.is_some()).await;
+        let mut proven = self.prove_grpc(batch, alone.is_some()).await;
         if let Some(alone) = alone.take_if(|_| self.accepted.load(Ordering::Relaxed) > 0) {
             alone.end();
+        }
+        if proven.is_ok() {
+            proven = Box::pin(self.renew_one_witness(batch)).await;
         }
         let settled = match proven {
             Ok(()) => self.settle(batch).await,

@@ -42,7 +42,7 @@ pub use copy_source::state_with_source_as_target;
 pub(crate) use copy_source::{record_source_address, record_source_address_if_moved};
 pub(crate) use guard::IdentityGuard;
 pub(crate) use marks::{FinishedContents, IdentityMarks, LastDeletion, Witness};
-pub(crate) use unfinished_batches::holds_only_unfinished_batches;
+pub(crate) use unfinished_batches::{holds_only_unfinished_batches, renew_overwritten_witnesses};
 pub(crate) use witness::{
     MAX_FIRST_WITNESSES, read_first_objects_as_witnesses, witnesses_across_tenants,
 };

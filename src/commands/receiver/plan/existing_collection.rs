@@ -10,7 +10,8 @@ use crate::commands::live::identity::{
     CollectionAge, IdentityDoubt, IdentityMarks, IsSameCollection, Proof, Resumption,
     cannot_continue_error, check_collection_age, decide_resumption, holds_only_unfinished_batches,
     identify_collection, identify_collection_activating_tenants, is_at_job_address,
-    is_vouched_in_place, record_server_address_if_moved, unfinished_jobs_writing_to_collection,
+    is_vouched_in_place, record_server_address_if_moved, renew_overwritten_witnesses,
+    unfinished_jobs_writing_to_collection,
 };
 use crate::commands::live::obligations;
 use crate::commands::receiver::schema::merge_compatibility::check_schemas_can_merge;
@@ -256,6 +257,25 @@ impl TargetPlan {
         })
     }
 
+    /// Records the new times of the witnesses that the `earlier` merge was overwriting, if `same` has shown that the
+    /// other witnesses are unchanged.
+    async fn renew_witnesses_of_merge(
+        &self,
+        session: &Session,
+        earlier: &Earlier,
+        same: &IsSameCollection,
+    ) -> Result<()> {
+        let is_due = self.rules.merge
+            && !session.is_dry_run
+            && *same == IsSameCollection::Yes(Proof::Witness);
+        let (Collection::Found(found), true) = (&self.current_collection, is_due) else {
+            return Ok(());
+        };
+        let live = self.handle_for_existing_collection(session, found);
+        let marks = IdentityMarks::read(&earlier.folder, &earlier.state, &self.name)?;
+        renew_overwritten_witnesses(&live, &earlier.folder, self.member, marks).await
+    }
+
     /// Decides whether the `earlier`, unfinished job can continue with the collection that now has the target's name,
     /// or is replaced by a new job. Fails if the job must not write to that collection.
     ///
@@ -326,6 +346,7 @@ impl TargetPlan {
         }
         match decide_resumption(session, (state, client), &same, has_committed)? {
             Resumption::AsItIs => {
+                Box::pin(self.renew_witnesses_of_merge(session, earlier, &same)).await?;
                 record_server_address_if_moved(session, folder, state, client, name, &same).await?;
                 Ok(Fate::Continues)
             }

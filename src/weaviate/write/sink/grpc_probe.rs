@@ -127,7 +127,7 @@ impl CollectionSink {
 }
 
 /// `None` if the object itself may have caused the failure. Its batch will decide about it.
-fn unless_to_blame<T>(done: Result<T>) -> Result<Option<T>> {
+pub(super) fn unless_to_blame<T>(done: Result<T>) -> Result<Option<T>> {
     match done {
         Err(error) => match error.reaction() {
             Reaction::Suspect | Reaction::Split | Reaction::TooLarge => Ok(None),
