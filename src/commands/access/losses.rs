@@ -99,15 +99,19 @@ pub(in crate::commands) fn has_server_lost_access(
     }
 }
 
-/// The sentence which says that the server has lost the roles and users that `run` has `saved`.
+/// The sentence which says that the server has lost what `run` has `saved`. `present` is `None` if the
+/// server's rules cannot be read.
 pub(in crate::commands) fn describe_access_loss(
     run: &RunRecord,
     saved: Option<&AccessSummary>,
+    present: Option<&AccessRules>,
 ) -> String {
     let run = describe_run_briefly(run);
     match saved {
         Some(saved) => {
-            format!("all roles and users have vanished from the server: {run} has {saved}")
+            let part = present.and_then(|it| saved.vanished_part(it));
+            let part = part.unwrap_or("roles or all users");
+            format!("all {part} have vanished from the server: {run} has {saved}")
         }
         None => format!(
             "all roles and users may have vanished: the server was found without any, and those \
@@ -125,7 +129,7 @@ pub(in crate::commands) fn describe_unreadable_access(run: &RunRecord) -> String
 }
 
 /// Compares the `present` roles and users, which the run `current` is about to save, with those of the earlier runs of
-/// its cluster. Marks the last run if all of its roles and users have vanished, and warns of each such run until they
+/// its cluster. Marks the last run if all of its roles or users have vanished, and warns of each such run until they
 /// are back or the user accepts the loss.
 pub(in crate::commands) fn mark_and_warn_lost_access(
     session: &Session,
@@ -159,7 +163,7 @@ pub(in crate::commands) fn mark_and_warn_lost_access(
         session.warn(&format!(
             "{}; `{}` prints the command that brings them back, and the archives of that run are \
              kept until then, or until you run `{}`",
-            describe_access_loss(run, saved.as_ref()),
+            describe_access_loss(run, saved.as_ref(), Some(present)),
             PrintedCommand::new(Verb::Status),
             accept_loss_command(run, storage)
         ));

@@ -178,9 +178,9 @@ impl RestoreOperation<'_> {
             "`{}`",
             PrintedCommand::same().with([Flag::Exclude(archived)])
         );
+        let mode = [Flag::Merge, Flag::on_conflict("newer"), Flag::Verify];
         let merge = linked_archives_restore_command(planned, group)?
-            .with([Flag::Merge, Flag::on_conflict("newer"), Flag::Verify])
-            .with(planned.request.object_changing_flags());
+            .with(planned.request.flags_to_repeat(&planned.archive, &mode));
         let removal = PrintedCommand::of(Verb::Remove, name);
         if let Some(holds) = holds {
             return Err(self
@@ -393,7 +393,7 @@ pub(super) fn describe_possible_vector_cost(planned: &ArchivePlan) -> Result<Opt
 
 /// The printed command that restores the `planned` archive, together with the archives of the `group` that are linked
 /// to it by references. A reference can be written only if its target exists, so one command must restore all these
-/// collections.
+/// collections. Each collection keeps its new name.
 fn linked_archives_restore_command(
     planned: &ArchivePlan,
     group: &[ArchivePlan],
@@ -415,20 +415,23 @@ fn linked_archives_restore_command(
         }
         next += 1;
     }
-    if linked.len() == 1 {
-        return Ok(restore_command_for_archive(
-            &planned.stored,
-            &planned.request.archive,
-        ));
-    }
     linked.sort_by_key(|it| it.target.member);
+    let names = linked.iter().filter_map(|it| {
+        let (archived, target) = (&it.stored.header().collection, &it.target.name);
+        (archived != target).then(|| Flag::Name(format!("{archived}={target}")))
+    });
+    if linked.len() == 1 {
+        return Ok(
+            restore_command_for_archive(&planned.stored, &planned.request.archive).with(names),
+        );
+    }
     let archives = linked.iter().map(|it| {
         (
             it.stored.header().collection.as_str(),
             it.request.archive.as_path(),
         )
     });
-    Ok(restore_command_for_points(&Vec::from_iter(archives)))
+    Ok(restore_command_for_points(&Vec::from_iter(archives)).with(names))
 }
 
 /// The first collection that `schema` refers to and for which `is_missing` is true.

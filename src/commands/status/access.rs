@@ -1,4 +1,4 @@
-//! The findings of `status` about roles and users that were backed up and have all vanished from the server.
+//! The findings of `status` about roles or users that were backed up and have all vanished from the server.
 
 use super::context::StatusContext;
 use super::finding::Finding;
@@ -11,7 +11,7 @@ use crate::storage::Storage;
 use crate::weaviate::Client;
 
 impl StatusContext<'_> {
-    /// Returns a problem for each backup run whose saved roles and users have all vanished from the server, unless that
+    /// Returns a problem for each backup run whose saved roles, or users, have all vanished from the server, unless that
     /// loss was accepted. Returns nothing for a server without collections or with an unfinished restore: such a server
     /// has a problem of its own, whose remedy also restores the roles and users.
     pub async fn vanished_access_findings(
@@ -50,7 +50,7 @@ impl StatusContext<'_> {
             let is_gone =
                 |present: &AccessRules| losses::has_server_lost_access(run, summary, present);
             if present.as_ref().map_or(run.has_vanished_access(), is_gone) {
-                let message = losses::describe_access_loss(run, summary);
+                let message = losses::describe_access_loss(run, summary, present.as_ref().ok());
                 findings.push(Finding::problem(
                     "roles",
                     message,

@@ -10,8 +10,8 @@ use crate::commands::live::identity::{
     CollectionAge, IdentityDoubt, IdentityMarks, IsSameCollection, Proof, Resumption,
     cannot_continue_error, compare_age_with_job, decide_whether_job_resumes,
     holds_only_unfinished_batches, identify_collection, identify_collection_activating_tenants,
-    is_at_job_address, record_moved_server_address, unfinished_jobs_writing_to,
-    user_vouches_at_job_address,
+    is_at_job_address, record_moved_server_address, renew_overwritten_witnesses,
+    unfinished_jobs_writing_to, user_vouches_at_job_address,
 };
 use crate::commands::live::obligations;
 use crate::commands::receiver::schema::merge_compatibility::check_schemas_can_merge;
@@ -255,6 +255,25 @@ impl TargetPlan {
         })
     }
 
+    /// Records the new times of the witnesses that the `earlier` merge was overwriting, if `same` has shown that the
+    /// other witnesses are unchanged.
+    async fn renew_witnesses_of_merge(
+        &self,
+        session: &Session,
+        earlier: &Earlier,
+        same: &IsSameCollection,
+    ) -> Result<()> {
+        let is_due = self.rules.merge
+            && !session.is_dry_run
+            && *same == IsSameCollection::Yes(Proof::Witness);
+        let (Collection::Found(found), true) = (&self.current_collection, is_due) else {
+            return Ok(());
+        };
+        let live = self.existing_collection_handle(session, found);
+        let marks = IdentityMarks::read(&earlier.folder, &earlier.state, &self.name)?;
+        renew_overwritten_witnesses(&live, &earlier.folder, self.member, marks).await
+    }
+
     /// Decides whether the `earlier`, unfinished job can continue with the collection that now has the target's name,
     /// or is replaced by a new job. Fails if the job must not write to that collection.
     ///
@@ -330,6 +349,7 @@ impl TargetPlan {
         }
         match decide_whether_job_resumes(session, (state, client), &same, has_committed)? {
             Resumption::AsItIs => {
+                Box::pin(self.renew_witnesses_of_merge(session, earlier, &same)).await?;
                 record_moved_server_address(session, folder, state, client, name, &same).await?;
                 Ok(Fate::Continues)
             }
