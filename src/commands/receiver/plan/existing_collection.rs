@@ -297,17 +297,9 @@ impl TargetPlan {
                 return Ok(Fate::Continues);
             }
             Collection::Missing => {
-                let why = format!(
-                    "collection `{name}` no longer exists at {}",
-                    client.address()
-                );
-                decide_whether_job_resumes(
-                    session,
-                    (state, client),
-                    &IsSameCollection::No(why),
-                    true,
-                )?;
-                return Ok(Fate::Continues);
+                return self
+                    .check_resume_without_target(session, state)
+                    .map(|()| Fate::Continues);
             }
             Collection::Alias(_) => {
                 self.check_new_or_mergeable(session, Some(&state.job))
@@ -384,6 +376,17 @@ impl TargetPlan {
                 Ok(Fate::Continues)
             }
         }
+    }
+
+    /// Applies the rule for resumes to the job with this `state`, whose target collection has been deleted.
+    fn check_resume_without_target(&self, session: &Session, state: &State) -> Result<()> {
+        let (name, client) = (&self.name, &*self.client);
+        let why = format!(
+            "collection `{name}` no longer exists at {}",
+            client.address()
+        );
+        decide_whether_job_resumes(session, (state, client), &IsSameCollection::No(why), true)
+            .map(drop)
     }
 
     /// True if the `earlier` job must be treated as having written to the target. That matters only if the target's
