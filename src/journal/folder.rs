@@ -8,13 +8,14 @@
 mod obligation_files;
 mod parsed_files;
 
+use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, MutexGuard};
 
 use super::lock::Lock;
 use super::{Hooks, KeptIds, Obligation, Opened, Rejects, Rollback, State, Store, StoreKind};
 use crate::count::counted;
-use crate::error::{Error, Kind, Restart, Result};
+use crate::error::{Error, IoContext as _, Kind, Restart, Result};
 use crate::job::{Job, JobId, JobKind};
 use crate::journal::store::record::{FirstRelease, damaged_journal_error};
 use crate::journal::store::{file_store, sled_store};
@@ -375,6 +376,24 @@ impl JobFolder {
     /// The content of `verification.json`, if it was written.
     pub fn verification(&self) -> Result<Option<String>> {
         self.read_text("verification.json")
+    }
+
+    /// The content of `verification.json`, indented as a member of the report, if it was written. It is read line by
+    /// line, because it grows with the tenants.
+    pub(crate) fn indented_verification(&self) -> Result<Option<String>> {
+        let path = self.file_path("verification.json");
+        let doing = || format!("cannot read `{}`", path.display());
+        let file = match std::fs::File::open(&path) {
+            Err(cause) if cause.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+            opened => opened.doing(doing)?,
+        };
+        let (mut lines, mut text) = (BufReader::new(file), String::new());
+        // JSON has no line breaks within strings, so this only indents.
+        while lines.read_line(&mut text).doing(doing)? > 0 {
+            text.push_str("  ");
+        }
+        text.truncate(text.trim_end().len());
+        Ok(Some(text))
     }
 
     /// Makes other updates of the job's declared records wait until the guard is dropped.

@@ -200,9 +200,23 @@ pub(crate) fn read_closing(handle: &dyn Handle, opening: &Opening) -> Result<Clo
 }
 
 fn read(handle: &dyn Handle, offset: u64, length: u64) -> Result<Vec<u8>> {
-    let mut bytes = vec![0; length as usize];
+    let mut bytes = short_lived_buffer(length as usize);
     handle.read_exact_at(&mut bytes, offset)?;
     Ok(bytes)
+}
+
+/// A zeroed buffer whose memory returns to the system when it is dropped, if it is large.
+///
+/// Once glibc has freed a block of up to 32 MiB, it keeps all smaller blocks, and twice as much free memory in each
+/// arena. With the table of contents of 100,000 tenants, that costs a job about 40 MB. So a large buffer reserves more
+/// than 32 MiB, of which the unused part takes no memory.
+fn short_lived_buffer(length: usize) -> Vec<u8> {
+    const LARGE: usize = 8 << 20;
+    const NEVER_KEPT: usize = 33 << 20;
+    let reserved = if length > LARGE { NEVER_KEPT } else { 0 };
+    let mut bytes = vec![0; length.max(reserved)];
+    bytes.truncate(length);
+    bytes
 }
 
 /// S must be exactly what this program would write.

@@ -66,14 +66,11 @@ pub(crate) async fn run_verification(
 
 /// Adds the content of `verification.json` to the report of the job, if there was a comparison.
 pub(crate) fn add_verification_to_report(folder: &JobFolder) -> Result<()> {
-    let Some(text) = folder.verification()? else {
+    let Some(text) = folder.indented_verification()? else {
         return Ok(());
     };
-    // JSON has no line breaks within strings, so this only indents.
-    let indented = text.replace('\n', "\n  ");
-    drop(text);
     let found =
-        RawValue::from_string(indented).map_err(|cause| unreadable_verification_error(&cause))?;
+        RawValue::from_string(text).map_err(|cause| unreadable_verification_error(&cause))?;
     add_to_report(folder, "verification", found)
 }
 
