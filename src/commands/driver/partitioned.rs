@@ -295,7 +295,7 @@ pub(crate) fn sum_up_share_progress(
         let Some(shares) =
             PartitionedJobShares::of_job(checkpoint, &whole)?.filter(|_| is_in_shares)
         else {
-            checkpoint.note_process_running_share(&whole.job, None);
+            checkpoint.record_process_running_share(&whole.job, None);
             continue;
         };
         let mut tally = Tally::default();
@@ -330,7 +330,7 @@ pub(crate) fn sum_up_share_progress(
         local.open_job(&whole.job)?.note_state(|state| {
             (state.tally, state.retries, state.stage) = (tally, retries, stage);
         })?;
-        checkpoint.note_process_running_share(&whole.job, holder);
+        checkpoint.record_process_running_share(&whole.job, holder);
     }
     Ok(())
 }

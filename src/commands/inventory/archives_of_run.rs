@@ -142,7 +142,7 @@ impl<'a> Chooser<'a> {
         let chosen = chosen.or_else(|| last.iter().find(|it| it.selector.all));
         let chosen = *chosen.ok_or_else(|| several_selections_error(&last))?;
         if newest.id != chosen.id {
-            self.print_note(&format!(
+            self.emit_note(&format!(
                 "the later {} has only `{}`",
                 describe_run_briefly(newest),
                 newest.selector
@@ -224,7 +224,7 @@ impl<'a> Chooser<'a> {
             return Err(nothing_selected_error());
         }
         let count = counted(paths.len() as u64, "collection");
-        self.print_note(&format!(
+        self.emit_note(&format!(
             "{} is used: {count} of {}",
             describe_run_briefly(run),
             run.cluster

@@ -205,7 +205,7 @@ impl Chooser<'_> {
             });
         }
         if let Some(until) = self.until {
-            self.print_note(&format!(
+            self.emit_note(&format!(
                 "the last archive of each collection from before {until} is used"
             ));
         }
@@ -247,13 +247,13 @@ impl Chooser<'_> {
         self.stock
             .refuse_unreadable_newer_archive(choice, chosen, place)?;
         if self.until.is_none() {
-            self.note_archive_predating_last_run(choice, chosen, place);
+            self.mention_archive_older_than_run(choice, chosen, place);
         }
         Ok(place)
     }
 
     /// Tells the user if the archive at index `place` is older than the last run.
-    fn note_archive_predating_last_run(
+    fn mention_archive_older_than_run(
         &self,
         choice: &Choice<'_>,
         chosen: &CollectionChoice<'_>,
@@ -264,7 +264,7 @@ impl Chooser<'_> {
             &self.holdings.entry_of_archive(place).file,
         );
         if let Some(Absence::Deleted { run, .. }) = chosen.absence {
-            return self.print_note(&format!(
+            return self.emit_note(&format!(
                 "`{file}` is older than the last run: `{name}` was not on the server during {}; pass --exclude {name} if it was deleted on purpose",
                 describe_run_briefly(&self.holdings.runs[run])
             ));
@@ -283,7 +283,7 @@ impl Chooser<'_> {
                 .is_archive_older_than_run(place, *run)
         }) {
             let run = describe_run_briefly(&self.holdings.runs[run]);
-            self.print_note(&format!("`{file}` is older than the last run, {run}"));
+            self.emit_note(&format!("`{file}` is older than the last run, {run}"));
         }
     }
 

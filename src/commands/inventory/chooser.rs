@@ -90,7 +90,7 @@ pub(super) struct Chooser<'a> {
 }
 
 impl Chooser<'_> {
-    pub fn print_note(&self, text: &str) {
+    pub fn emit_note(&self, text: &str) {
         self.session.reporter.event(&Event::Note(text));
     }
 

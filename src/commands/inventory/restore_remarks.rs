@@ -78,7 +78,7 @@ impl Chooser<'_> {
             let is_outdated = !is_typed && (is_everything || chosen.absence.is_some());
             moved.retain(|it| is_outdated || taken.contains_key(it.1));
             for (alias, owner) in &moved {
-                self.print_note(&format!(
+                self.emit_note(&format!(
                     "`{name}` does not get alias `{alias}`, which has moved to `{owner}`"
                 ));
             }

@@ -51,7 +51,7 @@ impl<'a> Chooser<'a> {
                 ));
             } else if let Some(place) = chosen.archive.filter(|_| chosen.is_included_in_restore()) {
                 if let Some(other) = chosen.needed_by {
-                    self.print_note(&format!("`{name}` is restored although it was deleted or replaced, because `{other}` refers to it"));
+                    self.emit_note(&format!("`{name}` is restored although it was deleted or replaced, because `{other}` refers to it"));
                 }
                 paths
                     .entry(name.to_owned())
@@ -95,7 +95,7 @@ impl<'a> Chooser<'a> {
             .last_backup_time_text(choice)
             .filter(|_| !paths.is_empty())
         {
-            self.print_note(&format!(
+            self.emit_note(&format!(
                 "the backups up to {time} are used: {count}{server}"
             ));
         }

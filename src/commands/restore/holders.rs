@@ -370,7 +370,7 @@ impl ArchivePlan {
     }
 
     /// Stores the paths of the holders as a note in the `state` of the job, so that a prune keeps those archives.
-    pub(super) fn note_holder_paths(&self, state: &mut State) {
+    pub(super) fn record_holder_paths(&self, state: &mut State) {
         if self.request.tenant_sources.is_some() {
             let folder = self.archive.place().0;
             let paths = self.archive.holder_names().into_iter();

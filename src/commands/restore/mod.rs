@@ -808,7 +808,7 @@ impl Operation for RestoreOperation<'_> {
             state.total =
                 is_known.then(|| group.iter().map(ArchivePlan::expected_object_count).sum());
             note_targets(state);
-            group.iter().for_each(|it| it.note_holder_paths(state));
+            group.iter().for_each(|it| it.record_holder_paths(state));
             let archives = requests.iter().map(|request| request.archive.display());
             state.archives = archives.map(|archive| archive.to_string()).collect();
             starts
@@ -816,7 +816,7 @@ impl Operation for RestoreOperation<'_> {
                 .for_each(|start| start.record_latest_overwritable_update_time(state));
 
             if let Some(copied) = &copied {
-                copied.note_server_start_time(state);
+                copied.record_server_start_time(state);
             }
         })?;
         match copied {
@@ -879,7 +879,7 @@ fn build_restore_verb<'a>(
             planned.save_holders(&claimed.folder)?;
             claimed
                 .folder
-                .update_state(|state| planned.note_holder_paths(state))?;
+                .update_state(|state| planned.record_holder_paths(state))?;
         }
     }
     let targets = Target::open_all(session, &target_plans(&group), claimed)?;

@@ -1,7 +1,7 @@
 //! The plan of a restore, as the user sees it.
 
 use crate::commands::live::lookup;
-use crate::commands::restore::report::unselected_tenants_note;
+use crate::commands::restore::report::describe_tenants_backup_omitted;
 use crate::commands::restore::{ArchivePlan, RestoreOptions, foreign_file_gaps};
 use crate::count::grouped;
 use crate::event::Plan;
@@ -144,7 +144,7 @@ fn describe_tenants(request: &RestoreOptions, planned: &ArchivePlan) -> String {
             format!("{selected} of {all}, selected by {}", patterns.join(", "))
         }
     };
-    if let Some(others) = unselected_tenants_note(archive) {
+    if let Some(others) = describe_tenants_backup_omitted(archive) {
         words.push_str(&format!(" ({others})"));
     }
     words

@@ -282,7 +282,7 @@ impl CollectionRestore<'_> {
                 counted(unreadable, "object")
             ));
         }
-        remarks.extend(unselected_tenants_note(&self.archive));
+        remarks.extend(describe_tenants_backup_omitted(&self.archive));
         Ok(remarks)
     }
 
@@ -327,7 +327,7 @@ fn tenant_shortfall_note(facts: &MemberFacts, rejected: u64) -> Option<String> {
 }
 
 /// A note that says how many tenants of the collection were not selected for the backup; `None` if all were.
-pub(super) fn unselected_tenants_note(archive: &Archive) -> Option<String> {
+pub(super) fn describe_tenants_backup_omitted(archive: &Archive) -> Option<String> {
     let others = match archive.other_tenants() {
         0 => return None,
         others => counted(others, "other tenant"),

@@ -326,7 +326,7 @@ impl InheritedRejects {
         self.targets.iter().try_for_each(|it| it.marks.save(folder))
     }
 
-    pub fn note_server_start_time(&self, state: &mut State) {
+    pub fn record_server_start_time(&self, state: &mut State) {
         if let Some(since) = &self.since {
             SERVER_START_TIME.set(state, since);
         }

@@ -82,7 +82,7 @@ impl<'a> PartitionTask<'a> {
         self.driver.session
     }
 
-    fn print_note(&self, text: &str) {
+    fn emit_note(&self, text: &str) {
         self.session().reporter.event(&Event::Note(text));
     }
 
@@ -126,7 +126,7 @@ impl<'a> PartitionTask<'a> {
         match task {
             _ if missing.is_empty() => self.merge_shares_and_finish(&shares, outcomes).await,
             Task::Share(index) => {
-                self.print_note(&format!(
+                self.emit_note(&format!(
                     "share {index} is committed; job {} is not finished: {}",
                     whole.job,
                     describe_missing_shares(&missing, shares.count)
@@ -161,7 +161,7 @@ impl<'a> PartitionTask<'a> {
             let Some(share) = shares.read_share_record(*index)? else {
                 continue;
             };
-            self.print_note(&match (share.active_holder(), &share.state.stopped) {
+            self.emit_note(&match (share.active_holder(), &share.state.stopped) {
                 (Some(holder), _) => format!("share {index} is running: {holder}"),
                 (None, Some(it)) => format!(
                     "share {index} has stopped with exit code {}: {}",
@@ -202,7 +202,7 @@ impl<'a> PartitionTask<'a> {
                         .map(|()| WholeJobState::Held(hold));
                 }
                 Err(Some(holder)) if !std::mem::replace(&mut has_said, true) => {
-                    self.print_note(&format!("waiting for {holder}, which {doing}"));
+                    self.emit_note(&format!("waiting for {holder}, which {doing}"));
                 }
                 Err(_) => {}
             }
@@ -295,7 +295,7 @@ impl<'a> PartitionTask<'a> {
         if self.read_job_state()?.is_none() {
             shares.start_share_from_snapshot(index, seed)?;
         }
-        self.print_note(&format!("this is share {index} of {}", shares.count));
+        self.emit_note(&format!("this is share {index} of {}", shares.count));
         // The rate is that of the whole job; the memory is that of this machine.
         let mut own = session.clone();
         own.tuning = session.tuning.shared_by(shares.count as usize);
@@ -328,7 +328,7 @@ impl<'a> PartitionTask<'a> {
         outcomes.is_step = false;
         self.read_job_state()?
             .ok_or_else(|| self.cancelled_error())?;
-        self.print_note("all shares are committed; this process finishes the job");
+        self.emit_note("all shares are committed; this process finishes the job");
         shares.merge_share_results(self.session())?;
         let finished = self
             .caller
@@ -363,7 +363,7 @@ impl<'a> PartitionTask<'a> {
                 }
             }
         }
-        self.print_note(&format!("job {} is finished already", job.job));
+        self.emit_note(&format!("job {} is finished already", job.job));
         let outcome = Outcome {
             archive,
             ..outcome_of_finished_job(session, job)?

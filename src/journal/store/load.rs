@@ -78,7 +78,7 @@ impl Loader {
                 self.steps
             )));
         }
-        let (parts, chunk) = record::parse_step_record(body)?;
+        let (parts, chunk) = record::split_step_record(body)?;
         self.gathered.extend_from_slice(chunk);
         self.next_part += 1;
         if self.next_part < parts {

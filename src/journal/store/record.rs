@@ -202,7 +202,7 @@ pub(in crate::journal) fn split_step_into_records(
 
 /// Splits the body of a step's record into the number of records that the step has, and this record's bytes of the
 /// step.
-pub(in crate::journal) fn parse_step_record(body: &[u8]) -> Result<(u16, &[u8])> {
+pub(in crate::journal) fn split_step_record(body: &[u8]) -> Result<(u16, &[u8])> {
     body.split_first_chunk::<2>()
         .map(|(parts, chunk)| (u16::from_le_bytes(*parts), chunk))
         .ok_or_else(|| damaged_journal_error("an entry is truncated"))

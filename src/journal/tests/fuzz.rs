@@ -10,7 +10,7 @@ use crate::journal::store::file_store::{fuzzed_frame, read_changes};
 use crate::journal::store::ids::{initial_lane_hash, pack_ids, unpack_ids};
 use crate::journal::store::record::{
     Address, Head, add_version_and_checksum, check_and_extract_body, decode, decode_step, encode,
-    encode_step, parse_step_record,
+    encode_step, split_step_record,
 };
 use crate::journal::tests::fixture::{fixture, job_commits, keys, small_job_commits};
 
@@ -57,7 +57,7 @@ fn read_record(input: &[u8]) -> bool {
     let _ = check_and_extract_body(address, input);
     let sealed = add_version_and_checksum(address, input);
     let body = check_and_extract_body(address, &sealed).unwrap();
-    let _ = parse_step_record(body);
+    let _ = split_step_record(body);
     let step = decode_step(body);
     // A decoded step is also applied to a job.
     let is_step = step.is_ok_and(|(step, _)| Job::default().next(step).is_ok());

@@ -47,7 +47,7 @@ impl LackingObjects {
 
     /// Notes an object that the archive lacks. `is_recent` is true if its time is less than [`SLOWEST_WRITE`] before
     /// the backup; an older object was certainly missed.
-    pub(super) fn note_lacking_object(&self, key: &Key, is_recent: bool) {
+    pub(super) fn record_lacking_object(&self, key: &Key, is_recent: bool) {
         let mut found = self.found.lock();
         found.has_missed |= !is_recent;
         match &self.listed {

@@ -309,11 +309,11 @@ impl Judge for ReplaceJudge<'_> {
         }
     }
 
-    fn note_repeated_read(&self) {
+    fn on_read_repeated(&self) {
         self.is_repeated.store(true, Ordering::Relaxed);
     }
 
-    fn note_common_object(&self, key: &Key, times: Times) {
+    fn on_object_in_both(&self, key: &Key, times: Times) {
         if let Some(common) = &self.common {
             common
                 .lock()
@@ -321,7 +321,7 @@ impl Judge for ReplaceJudge<'_> {
         }
     }
 
-    fn note_equal_object(&self, key: &Key, times: Times) {
+    fn on_equal_object(&self, key: &Key, times: Times) {
         if let (Some(equal), Some(began)) = (&self.equal, self.began) {
             let version = Version::from_update_time(times.updated, began);
             equal.lock().add_key(key, version);
@@ -455,7 +455,7 @@ impl Judge for SinceBackup {
                     now.created
                 };
                 self.lacking
-                    .note_lacking_object(key, self.may_postdate_backup_start(time));
+                    .record_lacking_object(key, self.may_postdate_backup_start(time));
                 Judgement::Differs
             }
             (judgement, _) => judgement,

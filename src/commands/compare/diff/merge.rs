@@ -47,13 +47,13 @@ pub(super) trait Judge: Sync {
     }
 
     /// Tells the judge that both ends were read completely and are about to be read again, because a replica was stale.
-    fn note_repeated_read(&self) {}
+    fn on_read_repeated(&self) {}
 
     /// Tells the judge that both ends have this object. `times` are those at the second end.
-    fn note_common_object(&self, _key: &Key, _times: Times) {}
+    fn on_object_in_both(&self, _key: &Key, _times: Times) {}
 
     /// Tells the judge that both ends have this object with the same contents. `times` are those at the second end.
-    fn note_equal_object(&self, _key: &Key, _times: Times) {}
+    fn on_equal_object(&self, _key: &Key, _times: Times) {}
 
     /// Tells the judge that a read of both ends starts, so that its judgements from an earlier read no longer count.
     fn reset_for_new_read(&self) {}
@@ -286,7 +286,7 @@ impl<'a> Merge<'a> {
 
     fn compare_objects_at_key(&mut self, key: Key, pair: Pair<HashedObject, HashedObject>) {
         if let Pair::Both(_, two) = &pair {
-            self.judge.note_common_object(&key, two.times);
+            self.judge.on_object_in_both(&key, two.times);
         }
         let (change, times) = match pair {
             Pair::First(one) if one.is_copy && self.judge.allows_repeated_objects() => {
@@ -308,7 +308,7 @@ impl<'a> Merge<'a> {
                 return;
             }
             Pair::Both(one, two) if one.hash == two.hash => {
-                return self.judge.note_equal_object(&key, two.times);
+                return self.judge.on_equal_object(&key, two.times);
             }
             Pair::Both(one, two) => (Change::Different, [Some(one.times), Some(two.times)]),
         };

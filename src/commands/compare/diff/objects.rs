@@ -76,7 +76,7 @@ impl Ends {
             for (end, check) in &mut checks {
                 match check.decide_whether_to_reread().await? {
                     ControlFlow::Continue(()) => {
-                        judge.note_repeated_read();
+                        judge.on_read_repeated();
                         rounds.iter().try_for_each(|it| it.progress.start_over())?;
                         continue 'again;
                     }
@@ -85,7 +85,7 @@ impl Ends {
                 }
             }
             for (end, assurance) in unproven {
-                end.note_unproven_read(session, assurance, wanted.is_change_told, &mut found);
+                end.report_unproven_read(session, assurance, wanted.is_change_told, &mut found);
             }
             return Ok(found);
         }

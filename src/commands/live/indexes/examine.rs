@@ -459,7 +459,7 @@ impl StoredObjectReader<'_> {
     /// Gives up on an object that the server cannot return, and notes that the check has left out such objects.
     fn skip_unreadable_object(&mut self, key: &Key) {
         if self.wanted.remove(key) {
-            self.check.note_unchecked_part(
+            self.check.record_unchecked_part(
                 "objects that the server cannot return were not searched for".to_owned(),
             );
         }

@@ -263,7 +263,7 @@ impl<'a> IndexCheck<'a> {
     }
 
     /// Adds a sentence for the user about something that the index check could not verify.
-    pub fn note_unchecked_part(&self, sentence: String) {
+    pub fn record_unchecked_part(&self, sentence: String) {
         self.gaps.lock().notes.insert(sentence);
     }
 

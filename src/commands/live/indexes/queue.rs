@@ -115,7 +115,7 @@ impl IndexCheck<'_> {
             Err(error) if error.reaction() == Reaction::Forbidden => {
                 let note = "not checked whether the server still builds the index: the key lacks \
                     the permission read_nodes";
-                self.note_unchecked_part(note.to_owned());
+                self.record_unchecked_part(note.to_owned());
                 Ok(false)
             }
             answer => answer,
@@ -235,7 +235,7 @@ impl IndexCheck<'_> {
             .await?
             .contains(&false);
         if is_refused {
-            self.note_unchecked_part(format!(
+            self.record_unchecked_part(format!(
                 "the indexes were not flushed, which needs writable shards and the permission \
                  delete_data; if the server crashes before the next write, run `{}`",
                 PrintedCommand::of(Verb::Check, &self.live.name)

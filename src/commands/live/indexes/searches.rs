@@ -128,7 +128,7 @@ impl IndexCheck<'_> {
             || nearer.count() >= self.max_search_results().min(IDS_PER_SEARCH)
             || self.duplicates_fill_results(by, own, &others);
         if is_hidden {
-            self.note_unchecked_part(format!(
+            self.record_unchecked_part(format!(
                 "some objects could not be checked, because near-duplicates fill the results of \
                  searches by {}",
                 by.0

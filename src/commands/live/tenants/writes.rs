@@ -54,7 +54,7 @@ pub(super) async fn tenants_written_since_activation(
     let answers = client
         .are_written_since(name, &watched, &|_, _, _| Ok(()))
         .await;
-    let mut written = names_of_written_tenants(&watched, answers);
+    let mut written = tenants_with_detected_writes(&watched, answers);
     // The listings take a while, so the single request that counts all tenants comes last.
     let after = object_counts_or_empty(client, name, tenants).await;
     for (tenant, (before, after)) in tenants.iter().zip(before.into_iter().zip(after)) {
@@ -67,7 +67,10 @@ pub(super) async fn tenants_written_since_activation(
 
 /// The names of the `watched` tenants that were written to. `answers` has one result for each tenant, and an error
 /// counts as no write.
-fn names_of_written_tenants(watched: &[WatchedTenant], answers: Vec<Result<bool>>) -> Vec<String> {
+fn tenants_with_detected_writes(
+    watched: &[WatchedTenant],
+    answers: Vec<Result<bool>>,
+) -> Vec<String> {
     let written = watched
         .iter()
         .zip(answers)
@@ -156,7 +159,7 @@ impl OwnWritesFile {
             }
             Ok(())
         };
-        names_of_written_tenants(
+        tenants_with_detected_writes(
             watched,
             client.are_written_since(name, watched, &excuse).await,
         )

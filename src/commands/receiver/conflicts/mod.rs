@@ -143,7 +143,7 @@ pub(in crate::commands) struct ConflictBatch {
 
 /// Adds the final decision about one object to the result of its batch, which has so far counted the object as
 /// accepted. Updates the receipt's counts, and the lists of rejected and unwritten objects.
-fn add_decision_to_receipt(applied: &mut Applied, key: Key, decision: ConflictDecision) {
+fn count_conflict_decision(applied: &mut Applied, key: Key, decision: ConflictDecision) {
     let receipt = &mut applied.receipt;
     match decision {
         ConflictDecision::AlreadyEqual | ConflictDecision::Adopt => receipt.conflicts.equal += 1,
@@ -311,7 +311,7 @@ impl Sink for ConflictSink {
         }
         if let Some(decisions) = &batch.decisions {
             for (key, decision) in decisions.finalize_and_record_unlinked()? {
-                add_decision_to_receipt(&mut applied, key, decision);
+                count_conflict_decision(&mut applied, key, decision);
             }
             // An earlier attempt may have sent some of the objects that count as written.
             let left: HashSet<&Key> = applied.left.iter().collect();

@@ -273,7 +273,7 @@ impl<'a> MakeSearchableStage<'a> {
                     .insert(UNSTABLE_INDEX_MESSAGE.to_owned());
             } else if is_last && !is_stable {
                 let note = format!("after each repair, other objects are {UNREACHED_BY_SEARCH}");
-                self.check.note_unchecked_part(note);
+                self.check.record_unchecked_part(note);
             }
             // A crash of the server between a change and its flush may undo the change.
             let may_be_undone = is_stable && is_changed && progress.retries() > retries;
@@ -311,7 +311,7 @@ impl<'a> MakeSearchableStage<'a> {
         outcome
             .notes
             .into_iter()
-            .for_each(|it| self.check.note_unchecked_part(it));
+            .for_each(|it| self.check.record_unchecked_part(it));
         if outcome.is_changed {
             self.check.mark_stage_as_unannounced();
         }

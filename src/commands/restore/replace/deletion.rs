@@ -63,7 +63,7 @@ pub(in crate::commands::restore) async fn delete_objects_archive_lacks(
         some.insert(key, version);
         if is_last || some.len() == IN_MEMORY {
             let delete = Box::pin(
-                deletion.delete_unchanged_objects(std::mem::take(&mut some), &mut counter),
+                deletion.delete_unchanged_since_listing(std::mem::take(&mut some), &mut counter),
             );
             let outcome = target.with_tenants_active(&tenant, delete).await;
             none_if_tenant_deleted(&deletion.live, &tenant[0], outcome).await?;
@@ -114,7 +114,7 @@ impl Deletion<'_> {
     }
 
     /// Deletes the objects in `open` that still have the recorded versions. All of them belong to one tenant.
-    async fn delete_unchanged_objects(
+    async fn delete_unchanged_since_listing(
         &mut self,
         mut open: BTreeMap<Key, Version>,
         counter: &mut ProgressCounter<'_>,

@@ -199,7 +199,7 @@ impl InspectedEnd {
 
     /// Notes in the result that the read of a live end is not proven to have seen every replica, and warns if `warns`
     /// is set. With the consistency level `all`, that makes the result incomplete.
-    pub fn note_unproven_read(
+    pub fn report_unproven_read(
         &self,
         session: &Session,
         assurance: Assurance,

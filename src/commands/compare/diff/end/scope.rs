@@ -94,7 +94,7 @@ impl Scope {
         let options = &archive.header().options;
         if let Some(selected) = archive.selected_tenants() {
             if other.and_then(Archive::selected_tenants) != Some(selected) {
-                self.note_not_compared(format!(
+                self.add_uncompared_part(format!(
                     "tenants other than the {} in {}",
                     counted(selected.len() as u64, "tenant"),
                     seen.title
@@ -106,21 +106,21 @@ impl Scope {
         if let Some(filter) = &options.filter
             && others.and_then(|other| other.filter.as_ref()) != Some(filter)
         {
-            self.note_not_compared(format!(
+            self.add_uncompared_part(format!(
                 "objects that do not match `{}`, the filter of {}",
                 Filter::abridged(filter),
                 seen.title
             ));
         }
         if !options.ids.is_empty() && others.is_none_or(|other| other.ids != options.ids) {
-            self.note_not_compared(format!(
+            self.add_uncompared_part(format!(
                 "objects with other ids than those that {} was made of",
                 seen.title
             ));
         }
         if !options.properties.is_empty() {
             if others.is_none_or(|other| other.properties != options.properties) {
-                self.note_not_compared(format!(
+                self.add_uncompared_part(format!(
                     "properties other than {}, which are not in {}",
                     options.properties.join(", "),
                     seen.title
@@ -132,7 +132,7 @@ impl Scope {
         }
         let skipped = archive.skipped_tenants();
         if !skipped.is_empty() {
-            self.note_not_compared(format!(
+            self.add_uncompared_part(format!(
                 "{} inactive when {} was made",
                 counted(skipped.len() as u64, "tenant"),
                 seen.title
@@ -142,12 +142,12 @@ impl Scope {
         if !options.vectors {
             self.selection.without_vectors = true;
             if other.is_none_or(|other| other.header().options.vectors) {
-                self.note_not_compared(format!("vectors, which are not in {}", seen.title));
+                self.add_uncompared_part(format!("vectors, which are not in {}", seen.title));
             }
         }
         if archive.header().contents == Contents::SchemaOnly {
             self.objects = false;
-            self.note_not_compared(format!("objects, which are not in {}", seen.title));
+            self.add_uncompared_part(format!("objects, which are not in {}", seen.title));
         }
     }
 
@@ -173,7 +173,7 @@ impl Scope {
             .with_hint("grant the key read_tenants on all tenants"));
         }
         if self.selection.tenants.is_none() {
-            self.note_not_compared(format!(
+            self.add_uncompared_part(format!(
                 "tenants of {} that the key has no permission to see, if there are any",
                 seen.title
             ));
@@ -217,7 +217,7 @@ impl Scope {
     }
 
     /// Adds `what` to the descriptions that tell the user which data is not compared.
-    fn note_not_compared(&mut self, what: String) {
+    fn add_uncompared_part(&mut self, what: String) {
         self.narrowed.push(what);
     }
 
