@@ -12,7 +12,8 @@ use crate::commands::earlier::Earlier;
 use crate::commands::listing::reconcile;
 use crate::commands::live::identity::{
     CollectionAge, IdentityMarks, IsSameCollection, check_collection_age,
-    check_server_address_unchanged, identify_collection, moved_flag_vouches_for_collection,
+    check_server_address_unchanged, find_changed_witnesses, identify_collection,
+    moved_flag_vouches_for_collection,
 };
 use crate::commands::live::tenants::scope::TenantScope;
 use crate::commands::live::tenants::writes::OwnWritesFile;
@@ -378,15 +379,22 @@ impl InheritedRejects {
             let (client, name) = (&planned.target.client, &planned.target.name);
             // With this file, a tenant stays active if an application writes to it meanwhile.
             OwnWritesFile::open(folder, name)?;
-            let check = Box::pin(identify_by_active_tenants(session, &earlier, planned));
+            let check = Box::pin(async {
+                let (mut marks, refusal) =
+                    identify_by_active_tenants(session, &earlier, planned).await?;
+                if let Some(refusal) = refusal {
+                    return Err(refusal);
+                }
+                // The running job checks only its active tenants, where a changed witness would stop it.
+                let find = || find_changed_witnesses(client, name, &marks);
+                let changed = policy.run("check the collection", find).await?;
+                marks.witnesses.retain(|it| !changed.contains(it));
+                marks.save(folder)
+            });
             let scope = TenantScope::new(&policy, folder, client, name);
-            match scope
+            scope
                 .with_tenants_active(&target.tenants_to_activate, check)
-                .await?
-            {
-                (marks, None) => marks.save(folder)?,
-                (_, Some(refusal)) => return Err(refusal),
-            }
+                .await?;
         }
         Ok(())
     }

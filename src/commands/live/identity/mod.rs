@@ -46,7 +46,7 @@ pub(crate) use unfinished_batches::{holds_only_unfinished_batches, renew_overwri
 pub(crate) use witness::{
     MAX_FIRST_WITNESSES, read_first_objects_as_witnesses, witnesses_across_tenants,
 };
-pub(crate) use witness_renewal::WitnessRenewalRule;
+pub(crate) use witness_renewal::{WitnessRenewalRule, find_changed_witnesses};
 pub(crate) use writers::{unfinished_jobs_writing_to_collection, warn_of_unfinished_writers};
 
 /// The number of tenants with witnesses whose states are requested together over REST.

@@ -59,3 +59,23 @@ impl WitnessRenewalRule {
         Ok(renewed)
     }
 }
+
+/// The witnesses in active tenants that were rewritten or deleted. Failed requests are not retried.
+pub(crate) async fn find_changed_witnesses(
+    client: &Client,
+    name: &CollectionName,
+    marks: &IdentityMarks,
+) -> Result<Vec<Witness>> {
+    let (mut active, mut changed) = (marks.witness_tenants(), Vec::new());
+    if !active.is_empty() {
+        active = tenants_with_status(client, name, &active, TenantStatus::Hot).await?;
+    }
+    for witness in &marks.witnesses {
+        if active.iter().any(|it| it == witness.key.tenant.as_str())
+            && client.created(name, &witness.key).await? != Some(witness.created)
+        {
+            changed.push(witness.clone());
+        }
+    }
+    Ok(changed)
+}
