@@ -4,13 +4,15 @@ mod accidents;
 mod files;
 mod patterns;
 mod recovery;
+mod repeated_flags;
 mod retention;
+mod same_collection;
 mod upgrades;
 
 use std::path::Path;
 
-use elysiactl::sandbox::Settings;
-use serde_json::Value;
+use elysiactl::sandbox::{Activity, Settings, sample_id};
+use serde_json::{Value, json};
 use support::program::{Ended, World};
 
 /// An empty server, and a folder with the files of `tests/data/shop`.
@@ -30,6 +32,30 @@ fn filled(names: &[&str]) -> World {
         world.store().fill(name, 10, 4, 1);
     }
     world
+}
+
+/// Creates a collection with these tenants, each with three objects.
+fn create_with_tenants(world: &World, name: &str, tenants: &[&str]) {
+    let title = json!({"name": "title", "dataType": ["text"]});
+    let schema =
+        json!({"class": name, "properties": [title], "multiTenancyConfig": {"enabled": true}});
+    send(world, "POST", "schema", &schema);
+    for tenant in tenants {
+        world.store().add_tenant(name, tenant, Activity::Hot);
+    }
+    write_titles(world, name, tenants, "saved");
+}
+
+/// Writes the three objects of each of these tenants with this title.
+fn write_titles(world: &World, name: &str, tenants: &[&str], title: &str) {
+    let mut objects = Vec::new();
+    for tenant in tenants {
+        let ids = (0..3).map(|nth| sample_id(name, 1, nth));
+        objects.extend(ids.map(
+            |id| json!({"class": name, "id": id, "tenant": tenant, "properties": {"title": title}}),
+        ));
+    }
+    send(world, "POST", "batch/objects", &json!({"objects": objects}));
 }
 
 /// Makes `nightly.toml` the configuration, with `rule` in the place of its `keep_last = 1`.

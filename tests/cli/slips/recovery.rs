@@ -1,10 +1,10 @@
 //! One printed command does the whole job.
 
-use elysiactl::sandbox::{Settings, sample_id};
+use elysiactl::sandbox::{Activity, Settings, sample_id};
 use serde_json::{Value, json};
-use support::program::World;
+use support::program::{Moment, World};
 
-use super::{filled, printed, says, send, shop};
+use super::{create_with_tenants, filled, printed, says, send, shop};
 
 const BACKUP: &str =
     "col backup --all -o n --with-access --verify --keep-last 1 --cluster-label prod";
@@ -84,6 +84,46 @@ fn vanished_roles_are_reported_and_kept_until_they_are_back_or_given_up() {
         let ended = world.run(BACKUP).with(0);
         assert!(!ended.stderr.contains("vanished"), "{ended:#?}");
         assert!(!is_kept_for_roles());
+    }
+}
+
+#[test]
+fn vanished_roles_are_reported_although_a_user_stays() {
+    let old = with_saved_roles();
+    let world = replacement_of(&old);
+    world.run("col restore --all --from n").with(0);
+    send(&world, "POST", "users/db/shop", &json!({}));
+    says(world.run(STATUS), 13, "all roles have vanished");
+    says(world.run(BACKUP), 0, "all roles have vanished");
+    let status = world.run(STATUS).with(13);
+    let finding = status.stdout.split_once("have vanished").unwrap().1;
+    world.run(&printed(finding, "col restore")).with(0);
+    send(&world, "GET", "authz/roles/reader", &json!({}));
+    world.run(STATUS).with(0);
+}
+
+#[test]
+fn status_prints_one_resume_for_a_killed_backup_and_its_tenants() {
+    for names in ["A", "A B"] {
+        let world = shop();
+        for name in names.split(' ') {
+            create_with_tenants(&world, name, &["x"]);
+            world.store().set_activity(name, "x", Activity::Cold);
+        }
+        let backup = format!("col backup {names} -o n --verify --activate-tenants");
+        world.run_killed(&backup, 1, ("PUT", "/v1/schema/A/tenants"), Moment::After);
+        let status = says(
+            world.run("status --from n"),
+            13,
+            "has left tenants of `A` active",
+        );
+        assert_eq!(
+            status.stdout.matches("jobs resume").count(),
+            1,
+            "{status:#?}"
+        );
+        world.run(&printed(&status.stdout, "jobs resume")).with(0);
+        assert_eq!(world.store().tenants("A")["x"], Activity::Cold);
     }
 }
 
