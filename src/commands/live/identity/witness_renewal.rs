@@ -66,7 +66,7 @@ pub(crate) async fn find_changed_witnesses(
     name: &CollectionName,
     marks: &IdentityMarks,
 ) -> Result<Vec<Witness>> {
-    let (mut active, mut changed) = (marks.witness_tenants(), Vec::new());
+    let (mut active, mut changed) = (marks.witness_tenant_names(), Vec::new());
     if !active.is_empty() {
         active = fetch_tenants_with_status(client, name, &active, TenantStatus::Hot).await?;
     }
