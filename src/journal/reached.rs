@@ -43,7 +43,7 @@ pub enum KeyFrom {
     Nowhere,
     /// A file with an API key.
     KeyFile(PathBuf),
-    /// A file with a token.
+    /// The token for the server was read from this file.
     TokenFile(PathBuf),
     /// The key comes from the environment variable with this name.
     Variable(String),

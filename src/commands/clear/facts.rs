@@ -57,7 +57,7 @@ impl engine::Learned for ClearFacts {
 pub(super) enum SchemaCheck {
     /// A server of this version re-creates the schema exactly.
     Passed(String),
-    /// The server does not re-create the schema exactly, for this reason.
+    /// The check has found that deleting and re-creating the collection would change its schema. The text says why.
     Failed(String),
 }
 

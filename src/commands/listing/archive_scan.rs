@@ -83,7 +83,8 @@ impl<'a> ArchiveScan<'a> {
             .is_some_and(|next| self.walk.is_step_due(next))
     }
 
-    /// Records a step that is due, with what the caller has `found` since the previous one.
+    /// Saves how far the scan has got, with what the caller has `found` since the last save. Call it when `is_step_due`
+    /// is true.
     pub fn record_step(&mut self, found: &impl Serialize) -> Result<()> {
         match self.boundary.take() {
             Some(next) => self

@@ -47,7 +47,8 @@ struct Differences {
     storage: Arc<dyn Storage>,
     /// The tenants that may differ from their holders, whether the restore creates them or they exist already.
     differing: BTreeSet<Tenant>,
-    /// For each tenant that comes from an archive of the target collection at this destination, that archive.
+    /// Maps each tenant to the archive from which it is restored. Lists only archives that are backups of the target
+    /// collection and lie at this destination.
     sources: BTreeMap<Tenant, Arc<ArchiveRef>>,
     /// The earlier marks of the same job, which its new mark replaces.
     replaced: Vec<RestoreMark>,
@@ -366,8 +367,8 @@ impl TenantChanges {
         Ok(equal)
     }
 
-    /// Writes the mark for the differing and the `created` tenants, and removes the job's earlier marks. Does blocking
-    /// I/O.
+    /// Records at the destination which tenants the restore has `created`, or may have made different from their newest
+    /// backup. Replaces the job's earlier marks. Does blocking I/O.
     fn write_mark(
         &self,
         found: &Differences,
