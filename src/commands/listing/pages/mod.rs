@@ -79,7 +79,7 @@ impl<S: Source, R: Deref<Target = S> + Send + Sync> Pages<R> {
 
     /// Makes this the reader `number` among `count` readers of the same source. Together their first pages are as large
     /// as that of a single reader.
-    pub fn as_parallel_reader(mut self, count: usize, number: LaneId) -> Self {
+    pub fn into_parallel_reader(mut self, count: usize, number: LaneId) -> Self {
         let share = u32::try_from(count).unwrap_or(u32::MAX).max(1);
         self.objects = (self.objects / share).max(1);
         self.number = number;

@@ -45,7 +45,7 @@ impl ParallelPages {
             shares[at % count].push(bounds);
         }
         let readers = (0..).zip(shares).map(|(number, share)| {
-            PageReaderTask::spawn(pages(share).as_parallel_reader(count, number))
+            PageReaderTask::spawn(pages(share).into_parallel_reader(count, number))
         });
         ParallelPages {
             readers: readers.collect(),

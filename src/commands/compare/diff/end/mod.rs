@@ -375,7 +375,9 @@ impl InspectedEnd {
                 };
                 let feed = |(range, number): (&Bounds, _)| {
                     let within = spans.iter().filter(|span| range.contains_key(span.last));
-                    Feed::Archived(pages(within.map(lane).collect()).as_parallel_reader(1, number))
+                    Feed::Archived(
+                        pages(within.map(lane).collect()).into_parallel_reader(1, number),
+                    )
                 };
                 Ok(ranges.iter().zip(0..).map(feed).collect())
             }
@@ -502,7 +504,7 @@ impl Live {
             let pages =
                 self.handle
                     .page_reader_for_ranges(source.clone(), vec![range.clone()], most);
-            feed(pages.as_parallel_reader(ranges.len(), number))
+            feed(pages.into_parallel_reader(ranges.len(), number))
         };
         ranges.iter().zip(0..).map(of_range).collect()
     }
