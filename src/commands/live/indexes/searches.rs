@@ -117,6 +117,7 @@ impl IndexCheck<'_> {
                 .as_deref()
             {
                 Some([]) => return Ok(false),
+                Some([hit, ..]) if has_no_indexed_vector(hit) => return Ok(false),
                 Some([hit, ..]) if !trusts_ids => own = hit.distance,
                 _ => return Ok(true),
             }
@@ -182,6 +183,13 @@ impl IndexCheck<'_> {
     }
 }
 
+/// True if the distance of a hit shows that the index has no vector of its object. A multi-vector search that is
+/// filtered to an id returns such an object anyway, and adds the largest number to its distance for each row of the
+/// query. Every other result is nearer than that, which must not pass for a crowd of near-duplicates.
+fn has_no_indexed_vector(hit: &Hit) -> bool {
+    hit.distance >= f32::MAX
+}
+
 /// The ids of `keys` as text for a search filter: in lower case, and with `with_upper_case` in upper case too. The
 /// server's index of ids keeps the spelling of an object's first write, which may be in upper case.
 fn id_strings_for_filter(keys: &[Key], with_upper_case: bool) -> Vec<String> {
@@ -191,4 +199,20 @@ fn id_strings_for_filter(keys: &[Key], with_upper_case: bool) -> Vec<String> {
         .take_while(|_| with_upper_case)
         .map(|it| it.to_uppercase());
     lower.chain(upper).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_largest_distances_show_that_the_index_lacks_a_multi_vector() {
+        let id = ObjectId::MAX;
+        let lacks = |distance| has_no_indexed_vector(&Hit { id, distance });
+        assert!(lacks(f32::MAX), "a query of one row");
+        assert!(lacks(f32::MAX + f32::MAX), "a query of two rows");
+        for distance in [0.0, -2.0, 1e30, f32::NEG_INFINITY, f32::NAN] {
+            assert!(!lacks(distance), "{distance}");
+        }
+    }
 }
