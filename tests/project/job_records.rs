@@ -91,7 +91,11 @@ fn the_page_lists_every_declared_record_with_its_rules() {
 #[test]
 fn the_page_lists_every_file_that_the_folder_of_a_job_names() {
     let folder = source("journal/folder.rs");
-    let calls = ["self.file_path(\"", "self.save(\"", "self.read_text(\""];
+    let calls = [
+        "self.file_path(\"",
+        "self.save_file(\"",
+        "self.read_text(\"",
+    ];
     let names = calls.iter().flat_map(|call| folder.split(call).skip(1));
     let names = Vec::from_iter(names.map(|rest| between(rest, "", "\"")));
     assert!(names.contains(&"state.json"));
@@ -103,7 +107,9 @@ fn the_page_lists_every_file_that_the_folder_of_a_job_names() {
 
 #[test]
 fn a_restart_carries_exactly_the_inherited_records() {
-    let inheritance = source("commands/driver/inheritance.rs");
+    // rustfmt may break a line before a method call.
+    let inheritance =
+        String::from_iter(source("commands/driver/inheritance.rs").split_whitespace());
     for record in declarations() {
         let is_carried = inheritance.contains(&format!("{}.in_folder", record.constant));
         let is_inherited = record.after_restart == "inherited";
