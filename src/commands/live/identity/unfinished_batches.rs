@@ -51,11 +51,10 @@ pub(crate) async fn renew_overwritten_witnesses(
     if keys.is_empty() {
         return Ok(());
     }
-    let tenants = first_tenants_of(&keys);
+    let tenants = marks.witness_tenant_names();
     let read = || read_current_witnesses(live, &keys, &tenants);
-    let scope = TenantScope::new(policy, folder, client, name);
-    let reading = Box::pin(policy.run("read written objects", read));
-    let mut renewed = scope.with_tenants_active(&tenants, reading).await?;
+    // No tenant is activated for this: those that the attempt was writing to are still active, and fill a window.
+    let mut renewed = Box::pin(policy.run("read written objects", read)).await?;
     renewed.retain(|it| !marks.witnesses.contains(it));
     if renewed.is_empty() {
         return Ok(());
