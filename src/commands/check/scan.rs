@@ -10,7 +10,7 @@ use crate::commands::check::repair_writes::Mending;
 use crate::commands::check::report::CheckReport;
 use crate::commands::listing::keys::Keys;
 use crate::commands::live::handle::Fields;
-use crate::commands::live::indexes::{IndexCheck, Miss, keys_of_misses};
+use crate::commands::live::indexes::{IndexCheck, Miss, OtherWriters, QueueWait, keys_of_misses};
 use crate::commands::live::lookup;
 use crate::commands::live::source::Inactive;
 use crate::commands::live::tenants;
@@ -187,7 +187,15 @@ impl<'a> Scan<'a> {
                 .finish_interrupted_writes_and_flush(&self.check, &tenants)
                 .await?;
         }
-        self.check.wait_for_indexing_queue(&tenants).await?;
+        let others = OtherWriters {
+            grace: GRACE,
+            // The server shows its time in whole seconds.
+            since: client.time_of_last_reply().map(|time| time + 1_000),
+        };
+        // This wait only saves searches. The confirmation of a miss waits for what is still queued.
+        QueueWait::new(&self.check, &tenants)
+            .while_queue_moves()
+            .await?;
         let source = self
             .check
             .live
@@ -202,11 +210,16 @@ impl<'a> Scan<'a> {
             let is_last = found.is_none();
             let mut misses = found.unwrap_or_default().misses;
             misses.retain(|it| Some(&it.key) > self.reported.as_ref());
-            misses = Box::pin(self.check.confirm_misses(misses, GRACE)).await?;
+            misses = Box::pin(self.check.confirm_misses(misses, others)).await?;
             if let Some(mending) = self.mending.filter(|_| !misses.is_empty()) {
                 let missed = keys_of_misses(&misses).len();
                 let left = Box::pin(mending.reindex_missed_objects(&self.check, misses)).await?;
-                misses = Box::pin(self.check.confirm_misses(left, GRACE)).await?;
+                // The repair itself has written these objects during the check, which must not excuse them.
+                let others = OtherWriters {
+                    since: None,
+                    ..others
+                };
+                misses = Box::pin(self.check.confirm_misses(left, others)).await?;
                 self.report.mended += missed.saturating_sub(keys_of_misses(&misses).len()) as u64;
             }
             let has_failures = !self.check.describe_unchecked_parts().failures.is_empty();

@@ -4,11 +4,13 @@
 //! so memory does not depend on their number. Every request is retried on its own. `training` and `training_sink` train
 //! the vector compression of a target.
 
+mod confirmation;
 mod duplicates;
 mod examine;
 mod graph;
 mod interrupted;
 mod queue;
+mod queue_wait;
 mod searches;
 mod training;
 mod training_sink;
@@ -16,7 +18,7 @@ mod training_sink;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -31,11 +33,13 @@ use crate::event::{Event, Notice};
 use crate::model::{Definition, Key, ObjectId, Tenant};
 use crate::sync::Mutex;
 use crate::weaviate::{Client, Embedding, Index, Indexes, Mender};
+pub(crate) use confirmation::OtherWriters;
 pub(crate) use interrupted::{
     DOUBTS, has_nudges_to_undo, mender_with_recorded_doubts, read_recorded_doubts, undo_nudges,
     warn_of_unindexed_objects,
 };
 pub(crate) use queue::NoQueueAnswerCache;
+pub(crate) use queue_wait::QueueWait;
 pub(crate) use training::{CompressionTrainer, FillProgress};
 pub(crate) use training_sink::{SourceTraining, TrainingDuringWrites, TrainingSink};
 
@@ -337,56 +341,6 @@ impl<'a> IndexCheck<'a> {
             }
         }
         Ok(Some(found))
-    }
-
-    /// Waits until the server has indexed its queued vectors, searches for the objects with these sorted `keys` again,
-    /// and returns the misses, sorted.
-    pub async fn search_again_after_indexing(&self, keys: &[Key]) -> Result<Vec<Miss>> {
-        let mut found = Findings::default();
-        let tenants = keys.iter().map(|it| it.tenant.clone());
-        self.wait_for_indexing_queue(&tenants.collect()).await?;
-        Box::pin(self.collect_search_misses(keys, true, &mut found)).await?;
-        found.misses.sort();
-        Ok(found.misses)
-    }
-
-    /// Searches again for missed objects, and returns, sorted, those that are missed twice in the same version.
-    ///
-    /// Another program's batch is stored before it is indexed. So a miss counts only once the object is older than
-    /// `grace`, or has been watched for that long.
-    pub async fn confirm_misses(
-        &self,
-        mut misses: Vec<Miss>,
-        grace: Duration,
-    ) -> Result<Vec<Miss>> {
-        let began = Instant::now();
-        let mut confirmed = Vec::new();
-        while !misses.is_empty() {
-            let mut old = i64::MAX;
-            let is_last = began.elapsed() >= grace;
-            if !is_last {
-                let now = self.live.server_handle().server_time();
-                old = now.await?.unwrap_or(0) - grace.as_millis() as i64;
-            }
-            misses.sort();
-            let again = self
-                .search_again_after_indexing(&keys_of_misses(&misses))
-                .await?
-                .into_iter();
-            let is_sure = |it: &Miss| it.updated < old && misses.binary_search(it).is_ok();
-            let (sure, open): (Vec<Miss>, Vec<Miss>) = again.partition(is_sure);
-            confirmed.extend(sure);
-            misses = if is_last { Vec::new() } else { open };
-            if !misses.is_empty() {
-                self.sleep_unless_stopped(
-                    began.elapsed().min(grace.saturating_sub(began.elapsed())),
-                )
-                .await?;
-            }
-        }
-        confirmed.sort();
-        confirmed.dedup();
-        Ok(confirmed)
     }
 
     /// Has the objects of confirmed misses indexed again, several times if necessary, and returns those that searches

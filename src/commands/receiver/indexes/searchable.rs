@@ -8,15 +8,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
-use std::time::Duration;
 
 use crate::archive::Training;
 use crate::commands::compare::diff::Comparison;
 use crate::commands::listing::key_merge::{KeyStream, Next};
 use crate::commands::listing::versions::{Version, VersionReader, Versions};
 use crate::commands::live::indexes::{
-    FillProgress, Findings, IndexCheck, MAX_MENDS, Miss, RepairRounds, UNREACHED_BY_SEARCH,
-    UNSTABLE_INDEX_MESSAGE, keys_of_misses,
+    FillProgress, Findings, IndexCheck, MAX_MENDS, Miss, OtherWriters, RepairRounds,
+    UNREACHED_BY_SEARCH, UNSTABLE_INDEX_MESSAGE, keys_of_misses,
 };
 use crate::commands::live::lookup;
 use crate::commands::live::tenants::paused;
@@ -514,7 +513,9 @@ impl<'a> MakeSearchableStage<'a> {
         let check = &self.check;
         let mender = &self.target.indexing.mender;
         let policy = target.session.context().policy;
-        let mut misses = check.confirm_misses(found.misses, Duration::ZERO).await?;
+        let mut misses = check
+            .confirm_misses(found.misses, OtherWriters::default())
+            .await?;
         let holes = |misses: &[Miss]| misses.iter().filter(|it| !it.is_cut_off).count();
         let holes_before = holes(&misses);
         let missed = keys_of_misses(&misses);
