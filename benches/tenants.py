@@ -5,6 +5,7 @@ The parts:
   speed        times them beside a script on the official client, on the same machine and 20 ms away
   tenants      compares their CPU time and memory with those for a tenth of the tenants, on the sandbox
   collections  does the same for collections
+  checkpoint   does the same for collections, with --checkpoint in a folder
   kills        kills each job twice, and compares the restored tenants by the official client
 
 `speed` and `kills` need weaviate-client and a binary of Weaviate, and use the 50 ports from --port on.
@@ -195,9 +196,10 @@ def growth_with_tenants(options: argparse.Namespace) -> Iterator[bool]:
     return growth("tenants", options.sandbox_tenants, lambda count: usages(options, fill_tenants, count, [BACKUP, RESTORE]))
 
 
-def growth_with_collections(options: argparse.Namespace) -> Iterator[bool]:
-    commands = ["col backup --all -o backups", "col restore --all --from backups --force"]
-    return growth("collections", options.collections, lambda count: usages(options, fill_collections, count, commands))
+def growth_with_collections(options: argparse.Namespace, flags: str = "") -> Iterator[bool]:
+    commands = [f"col backup --all -o backups {flags}", f"col restore --all --from backups --force {flags}"]
+    what = f"collections {flags}".strip()
+    return growth(what, options.collections, lambda count: usages(options, fill_collections, count, commands))
 
 
 def kills(options: argparse.Namespace) -> Iterator[bool]:
@@ -219,7 +221,13 @@ def kills(options: argparse.Namespace) -> Iterator[bool]:
     yield show("collections that differ after the kills", changed, 0, f"{options.killed_tenants} tenants")
 
 
-PARTS = {"speed": speed, "tenants": growth_with_tenants, "collections": growth_with_collections, "kills": kills}
+PARTS: dict[str, Callable[[argparse.Namespace], Iterator[bool]]] = {
+    "speed": speed,
+    "tenants": growth_with_tenants,
+    "collections": growth_with_collections,
+    "checkpoint": lambda options: growth_with_collections(options, "--checkpoint jobs"),
+    "kills": kills,
+}
 
 
 def main() -> int:

@@ -317,7 +317,7 @@ impl JobFolder {
             return written;
         }
         self.hooks
-            .notify_checkpoint(|it| it.record_folder_change(&self.path))
+            .notify_checkpoint(|it| it.record_file_change(&self.path, path))
     }
 
     /// Writes the schema of the job's collection to `definition.json`. Call this before the collection is deleted.

@@ -22,9 +22,10 @@ pub(crate) struct RunFolder {
 impl RunFolder {
     /// Replaces the named file in the run's folder. It is durable on return.
     pub fn save(&self, name: &str, bytes: &[u8]) -> Result<()> {
-        durable::write(&self.path.join(name), bytes)?;
+        let path = self.path.join(name);
+        durable::write(&path, bytes)?;
         self.hooks
-            .notify_checkpoint(|it| it.record_folder_change(&self.path))
+            .notify_checkpoint(|it| it.record_file_change(&self.path, &path))
     }
 
     /// Deletes the folder and its content.

@@ -32,7 +32,14 @@ fn records() -> [Vec<u8>; 2] {
     [("jobs", Some(recorded)), ("runs", None)].map(|(kind, history)| {
         let state = Content::Inline(serde_json::to_vec(&state).unwrap());
         let files = [("state.json".to_owned(), state)].into();
-        let folders = Folders::from([(format!("{kind}/{}", id()), Folder { files, history })]);
+        let folders = Folders::from([(
+            format!("{kind}/{}", id()),
+            Folder {
+                files,
+                history,
+                packs: Vec::new(),
+            },
+        )]);
         encode(&(&head, folders)).unwrap()
     })
 }

@@ -7,7 +7,8 @@ use std::io::{ErrorKind, Write as _};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
-use super::record::{Change, Folder, History, Segment, is_safe_file_name};
+use super::packs::Packs;
+use super::record::{Change, Content, Folder, History, Segment, is_safe_file_name};
 use super::shelf::CheckpointStore;
 use crate::disk;
 use crate::error::{Error, IoContext as _, Kind, Result};
@@ -18,12 +19,15 @@ use crate::journal::{Entry, Rejects, durable};
 
 /// The subfolders of a job that a checkpoint stores. `versions/` is left out, because a copy that lacks it compares the
 /// contents of objects instead.
-const SUBFOLDERS: [&str; 2] = ["facts", "archive"];
+const SUBFOLDERS: [&str; 2] = ["facts", ARCHIVE];
+
+/// The subfolder with the files to which the receipts of a backup refer.
+const ARCHIVE: &str = "archive";
 
 const REJECTS: &str = "rejects.jsonl";
 
 /// The size limit, in bytes, up to which a file directly in the job's folder is read again for every checkpoint record.
-/// A longer file is read only if its length or modification time has changed.
+/// A longer or packed file is read only if its length or modification time has changed.
 const ALWAYS_READ: u64 = 1 << 20;
 
 /// The size, in bytes, at which the latest changes of a job's history move from the checkpoint record into a blob (a
@@ -33,11 +37,25 @@ const FULL_SEGMENT: usize = 64 << 10;
 /// The length of a file and the time of its last change.
 type FileStamp = (u64, i64, i64);
 
+/// The changes of the local files that a record must have.
+///
+/// A folder with packs has too many files to list them for each step of a collection. Its files that were written
+/// without a promise of durability then wait for the end of the stage or for the next heartbeat.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Needed<'a> {
+    Everything,
+    /// The file at this path, which was just saved, and those to which batches refer.
+    File(&'a Path),
+    /// The files to which batches refer.
+    Batches,
+}
+
 pub(super) struct LocalFolder {
     path: PathBuf,
     id: JobId,
     /// The length and modification time that each file had when it was last recorded or unpacked.
     stamps: HashMap<String, FileStamp>,
+    packs: Packs,
     has_history: bool,
 }
 
@@ -48,6 +66,7 @@ impl LocalFolder {
             path: root.join(name),
             id: JobId::parse(name.rsplit('/').next().unwrap_or(name))?,
             stamps: HashMap::new(),
+            packs: Packs::default(),
             has_history: true,
         })
     }
@@ -65,9 +84,11 @@ impl LocalFolder {
         folder: &Folder,
     ) -> Result<()> {
         self.remove()?;
-        for (name, content) in &folder.files {
+        let packs = shelf.read_packs(log, folder)?;
+        for (name, content) in packs.all_files(folder) {
             self.write_unpacked_file(name, &shelf.read_inline_or_blob(log, content)?)?;
         }
+        self.packs = packs;
         self.has_history = folder.history.is_none();
         if self.has_history {
             return Ok(());
@@ -166,40 +187,93 @@ impl LocalFolder {
         Ok(())
     }
 
+    /// Removes the top-level files from the recorded `folder`, so that the next record uploads all of them again.
+    pub fn forget_recorded_files(&mut self, folder: &mut Folder) {
+        folder.files.clear();
+        folder.packs.clear();
+        self.packs = Packs::default();
+    }
+
+    /// The keys of the blobs that hold the top-level files of the recorded `folder`.
+    pub fn file_blob_keys<'a>(&'a self, folder: &'a Folder) -> impl Iterator<Item = &'a str> {
+        let files = self.packs.all_files(folder).into_values();
+        let blobs = files.filter_map(|it| match it {
+            Content::Blob(blob) => Some(blob),
+            Content::Inline(_) => None,
+        });
+        blobs.chain(&folder.packs).map(|it| it.key.as_str())
+    }
+
+    /// Lists the local files that may have `needed` changes, by their paths in the folder.
+    fn list_needed_files(&self, needed: Needed<'_>) -> Result<Vec<(String, FileStamp)>> {
+        let mut files = Vec::new();
+        if needed == Needed::Everything {
+            files = list_file_stamps(&self.path)?;
+        } else if let Needed::File(path) = needed
+            && let Ok(name) = path.strip_prefix(&self.path)
+        {
+            let about = fs::metadata(path).doing(|| format!("cannot read `{}`", path.display()))?;
+            files.push((
+                name.to_string_lossy().into_owned(),
+                length_and_mtime(&about),
+            ));
+        }
+        for subfolder in SUBFOLDERS {
+            if needed == Needed::Everything || subfolder == ARCHIVE {
+                let listed = list_file_stamps(&self.path.join(subfolder))?.into_iter();
+                files.extend(listed.map(|(name, now)| (format!("{subfolder}/{name}"), now)));
+            }
+        }
+        Ok(files)
+    }
+
     /// Updates the recorded `folder` with the local files that have changed, and uploads the large ones as blobs.
     pub fn record_changed_files(
         &mut self,
         shelf: &CheckpointStore,
         log: &str,
         folder: &mut Folder,
+        needed: Needed<'_>,
     ) -> Result<()> {
+        let needed = if folder.packs.is_empty() {
+            Needed::Everything
+        } else {
+            needed
+        };
+        let files = self.list_needed_files(needed)?.into_iter();
+        let (in_subfolders, on_top): (Vec<_>, Vec<_>) = files.partition(|it| it.0.contains('/'));
         let of_file = format!("{}-file-", self.id);
-        for (name, now) in list_file_stamps(&self.path)? {
+        for (name, now) in on_top {
             let is_own = name == "lock" || name == REJECTS && folder.history.is_some();
-            let known = folder.files.get(&name);
+            let known = self.packs.file(folder, &name);
             let is_same = self.stamps.get(&name) == Some(&now) && known.is_some();
-            if !(is_own || is_same && now.0 > ALWAYS_READ)
+            let trusts_stamp = needed == Needed::Everything
+                && (now.0 > ALWAYS_READ || !folder.files.contains_key(&name));
+            if !(is_own || is_same && trusts_stamp)
                 && let Some(bytes) = durable::read(&self.path.join(&name))?
             {
                 let content = shelf.store_inline_or_as_blob((log, &of_file), bytes, known)?;
-                folder.files.insert(name.clone(), content);
+                if known != Some(&content) {
+                    folder.files.insert(name.clone(), content);
+                }
                 self.stamps.insert(name, now);
             }
         }
+        self.packs.pack_if_due(folder, |files| {
+            shelf.put_blob(log, &of_file, &encode(files)?)
+        })?;
         let Some(History { last, .. }) = &mut folder.history else {
             return Ok(());
         };
         let of_history = self.history_blob_name_prefix();
-        for subfolder in SUBFOLDERS {
-            for (name, now) in list_file_stamps(&self.path.join(subfolder))? {
-                let name = format!("{subfolder}/{name}");
-                if self.stamps.get(&name) != Some(&now)
-                    && let Some(bytes) = durable::read(&self.path.join(&name))?
-                {
-                    let content = shelf.store_inline_or_as_blob((log, &of_history), bytes, None)?;
-                    last.changes.push(Change::File(name.clone(), content));
-                    self.stamps.insert(name, now);
-                }
+        for (name, now) in in_subfolders {
+            if self.stamps.get(&name) != Some(&now)
+                && check_subfolder_path(&name).is_ok()
+                && let Some(bytes) = durable::read(&self.path.join(&name))?
+            {
+                let content = shelf.store_inline_or_as_blob((log, &of_history), bytes, None)?;
+                last.changes.push(Change::File(name.clone(), content));
+                self.stamps.insert(name, now);
             }
         }
         let segment = encode(last)?;

@@ -3,16 +3,16 @@
 //! A process writes record n + 1 only if it knows record n, and each number is created once. So whoever takes the next
 //! number owns the jobs. The previous owner notices that at its next record or at the next check of its lease.
 
-use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, MutexGuard, OnceLock};
 use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
 
-use super::local::LocalFolder;
-use super::record::{Content, Folder, Folders, Head, History, Writer};
+use super::local::{LocalFolder, Needed};
+use super::record::{Folder, Folders, Head, History, Writer};
 use super::shelf::{self, CheckpointStore};
 use crate::error::{Error, Kind, Result};
 use crate::job::Step;
@@ -218,8 +218,11 @@ impl Log {
             known.folders.clear();
             known.local.clear();
         }
-        // Record the files anew, because the log that the folders come from may delete its blobs.
-        known.folders.values_mut().for_each(|it| it.files.clear());
+        // Record the files again, because the log that the folders come from may delete its blobs.
+        let CachedRecord { local, folders, .. } = &mut *known;
+        for (local, folder) in local.values_mut().zip(folders.values_mut()) {
+            local.forget_recorded_files(folder);
+        }
         prepared.and_then(|()| self.upload_changes_locked(&mut known, true))
     }
 
@@ -333,12 +336,27 @@ impl Log {
         self.upload_changes_locked(&mut self.lock_cached_record(), self.is_held_by_us())
     }
 
+    /// Writes a record that has the current content of the local `file`. The record is durable on return.
+    pub fn upload_changed_file(&self, file: &Path) -> Result<()> {
+        let known = &mut self.lock_cached_record();
+        self.upload_needed_changes(known, self.is_held_by_us(), Needed::File(file))
+    }
+
     fn upload_changes_locked(&self, known: &mut CachedRecord, is_held: bool) -> Result<()> {
+        self.upload_needed_changes(known, is_held, Needed::Everything)
+    }
+
+    fn upload_needed_changes(
+        &self,
+        known: &mut CachedRecord,
+        is_held: bool,
+        needed: Needed<'_>,
+    ) -> Result<()> {
         let shelf = &self.common.shelf;
         self.common.check_no_takeover_known()?;
         let mut folders = known.local.values_mut().zip(known.folders.values_mut());
-        let files =
-            folders.try_for_each(|(local, it)| local.record_changed_files(shelf, &self.name, it));
+        let files = folders
+            .try_for_each(|(local, it)| local.record_changed_files(shelf, &self.name, it, needed));
         let written = files.and_then(|()| self.try_create_next_record(known, is_held));
         if let Err(error) = &written
             && matches!(error.kind(), Kind::Exhausted | Kind::Interrupted)
@@ -366,9 +384,14 @@ impl Log {
             known.folders.remove(name);
             known.local.remove(name);
         }
-        let files = BTreeMap::new();
         let local = LocalFolder::new(&self.common.root, name)?;
-        known.folders.insert(name.into(), Folder { files, history });
+        known.folders.insert(
+            name.into(),
+            Folder {
+                history,
+                ..Folder::default()
+            },
+        );
         known.local.insert(name.into(), local);
         self.upload_changes_locked(&mut known, self.is_held_by_us())
     }
@@ -408,10 +431,16 @@ impl Log {
                 Step::Committed(..) | Step::Split { .. } | Step::Drained(_)
             )
         };
-        match entries.iter().all(may_wait) {
-            true => self.common.check_no_takeover_known(),
-            false => self.upload_changes_locked(known, self.is_held_by_us()),
+        if entries.iter().all(may_wait) {
+            return self.common.check_no_takeover_known();
         }
+        let is_of_batch = |it: &Entry| may_wait(it) || matches!(it.step, Step::Intended(..));
+        let needed = if entries.iter().all(is_of_batch) {
+            Needed::Batches
+        } else {
+            Needed::Everything
+        };
+        self.upload_needed_changes(known, self.is_held_by_us(), needed)
     }
 
     /// Fails if another process has taken the log over. It asks the store only if the lease has run out, or if `always`
@@ -461,16 +490,14 @@ impl Log {
         *self.lease.lock() = None;
         let mut blobs = pushed?;
         for (local, folder) in known.local.values().zip(known.folders.values()) {
-            let is_file = |name: &str| {
-                let mut files = folder.files.values();
-                files.any(|it| matches!(it, Content::Blob(blob) if blob.key.ends_with(name)))
-            };
+            let keys = local.file_blob_keys(folder);
+            let files = BTreeSet::from_iter(keys.filter_map(|it| it.rsplit('/').next()));
             let history = folder
                 .history
                 .as_ref()
                 .map(|_| local.history_blob_name_prefix());
             let is_history = |name: &str| history.as_ref().is_some_and(|it| name.starts_with(it));
-            blobs.retain(|name| !is_file(name) && !is_history(name));
+            blobs.retain(|name| !files.contains(name.as_str()) && !is_history(name));
         }
         drop(known);
         self.delete_old_records();

@@ -12,6 +12,7 @@ mod fuzz_tests;
 mod hold;
 mod local;
 mod log;
+mod packs;
 mod record;
 mod scratch;
 mod shares;
@@ -347,10 +348,10 @@ impl Checkpoint {
 
 /// The calls by which the state directory reports its changes to the checkpoint. A folder that is in no log is ignored.
 impl Checkpoint {
-    /// Writes a record into the log of a folder in which a file has changed.
-    pub(super) fn record_folder_change(&self, folder: &Path) -> Result<()> {
+    /// Writes a record into the log of the `folder` in which the file at the path `file` has changed.
+    pub(super) fn record_file_change(&self, folder: &Path, file: &Path) -> Result<()> {
         self.log_of_folder(folder)
-            .map_or(Ok(()), |log| log.upload_local_changes())
+            .map_or(Ok(()), |log| log.upload_changed_file(file))
     }
 
     /// Adds a new job to its log, and removes the finished jobs from that log, except the latest one and those that

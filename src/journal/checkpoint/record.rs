@@ -2,6 +2,7 @@
 //!
 //! Stored, it is a line of text, a version, the postcard encoding of head and folders, and the BLAKE3 hash of all that.
 //! In version 2 the folders are encrypted. The head never is, because every process must see who holds the log.
+//! Versions 3 and 4 are 1 and 2 with a list of packs after the folders, and are written only if there are packs.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,13 +14,15 @@ use super::cipher::KeyName;
 use crate::error::{Error, Kind, Result};
 use crate::job::{JobId, LaneId, Step};
 use crate::journal::folder::is_obligation_file;
-use crate::journal::store::record::{decode, encode, other_version_error};
+use crate::journal::store::record::{decode, decode_start, encode, other_version_error};
 use crate::journal::{Holder, Process, obligation};
 use crate::model::Key;
 
 const MAGIC: &[u8] = b"elysiactl checkpoint\n";
 const VERSION: u8 = 1;
 const ENCRYPTED: u8 = 2;
+const PACKED: u8 = 3;
+const PACKED_AND_ENCRYPTED: u8 = 4;
 
 /// The folders of a record by their path in a state directory, such as `jobs/7f3c9a1b`.
 pub(super) type Folders = BTreeMap<String, Folder>;
@@ -71,10 +74,13 @@ impl Head {
 /// The folder of a job or of a run, as a record of a checkpoint stores it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Folder {
-    /// The files that lie directly in the folder, by name.
+    /// The files that lie directly in the folder, by name, except those that are in `packs`.
     pub files: BTreeMap<String, Content>,
     /// The job's journal, rejects and subfolders; `None` for a run, and once the journal of a job is deleted.
     pub history: Option<History>,
+    /// The blobs with further files of the folder, oldest first. [`encode_folders`] stores them after all folders.
+    #[serde(skip)]
+    pub packs: Vec<Blob>,
 }
 
 /// The journal entries, rejects and subfolder files of an unfinished job, which a checkpoint stores as a list of
@@ -109,7 +115,7 @@ pub(super) enum Change {
     Branched,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) enum Content {
     Inline(Vec<u8>),
     Blob(Blob),
@@ -117,7 +123,7 @@ pub(super) enum Content {
 
 /// A reference to content that is too large for a record, and is stored as a file of its own in the checkpoint. Its key
 /// is never reused.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Blob {
     pub key: String,
     pub hash: [u8; 32],
@@ -140,16 +146,62 @@ impl Folder {
     }
 }
 
+fn has_packs(folders: &Folders) -> bool {
+    folders.values().any(|it| !it.packs.is_empty())
+}
+
+/// Encodes the folders, and after them the packs of each if any folder has some.
+pub(super) fn encode_folders(folders: &Folders) -> Result<Vec<u8>> {
+    if !has_packs(folders) {
+        return encode(folders);
+    }
+    encode(&(
+        folders,
+        Vec::from_iter(folders.values().map(|it| &it.packs)),
+    ))
+}
+
+/// Decodes what [`encode_folders`] has written.
+pub(super) fn decode_folders(bytes: &[u8]) -> Result<Folders> {
+    let (mut folders, rest): (Folders, _) = decode_start(bytes)?;
+    if !rest.is_empty() {
+        for (folder, packs) in folders.values_mut().zip(decode::<Vec<Vec<Blob>>>(rest)?) {
+            folder.packs = packs;
+        }
+    }
+    Ok(folders)
+}
+
 pub(super) fn encode_record(head: &Head, folders: &Folders) -> Result<Vec<u8>> {
-    encode_with_version(VERSION, head, folders)
+    let version = if has_packs(folders) { PACKED } else { VERSION };
+    encode_with_version(version, head, &encode_folders(folders)?)
 }
 
-pub(super) fn encode_encrypted_record(head: &Head, folders: &EncryptedFolders) -> Result<Vec<u8>> {
-    encode_with_version(ENCRYPTED, head, folders)
+/// Encodes a record whose `folders` were encrypted with `key`, which gave the bytes `stored`.
+pub(super) fn encode_encrypted_record(
+    head: &Head,
+    folders: &Folders,
+    key: KeyName,
+    stored: Vec<u8>,
+) -> Result<Vec<u8>> {
+    let version = if has_packs(folders) {
+        PACKED_AND_ENCRYPTED
+    } else {
+        ENCRYPTED
+    };
+    let are_finished = folders
+        .values()
+        .all(Folder::is_finished_without_obligations);
+    let encrypted = EncryptedFolders {
+        key,
+        are_finished,
+        stored,
+    };
+    encode_with_version(version, head, &encode(&encrypted)?)
 }
 
-fn encode_with_version(version: u8, head: &Head, folders: &impl Serialize) -> Result<Vec<u8>> {
-    let mut bytes = [MAGIC, &[version], &encode(&(head, folders))?].concat();
+fn encode_with_version(version: u8, head: &Head, folders: &[u8]) -> Result<Vec<u8>> {
+    let mut bytes = [MAGIC, &[version], &encode(head)?, folders].concat();
     let hash = blake3::hash(&bytes);
     bytes.extend_from_slice(hash.as_bytes());
     Ok(bytes)
@@ -173,12 +225,21 @@ pub(super) fn decode_record(
         .and_then(|(sealed, _)| sealed.get(MAGIC.len()..)?.split_first())
         .ok_or_else(|| damaged("it does not match its checksum"))?;
     let (head, folders): (Head, Folders) = match *version {
-        VERSION => decode(body)?,
-        ENCRYPTED => {
+        VERSION | PACKED => {
+            let (head, folders) = decode_start(body)?;
+            (head, decode_folders(folders)?)
+        }
+        ENCRYPTED | PACKED_AND_ENCRYPTED => {
             let (head, folders) = decode(body)?;
             (head, decrypt(folders)?)
         }
-        other => return Err(other_version_error("checkpoints", other.into(), ENCRYPTED)),
+        other => {
+            return Err(other_version_error(
+                "checkpoints",
+                other.into(),
+                PACKED_AND_ENCRYPTED,
+            ));
+        }
     };
     if head.log != log || head.number != number || number > u64::MAX / 2 {
         return Err(damaged("it belongs to another job"));
@@ -214,8 +275,18 @@ mod tests {
             ..Head::default()
         };
         let files = [(file.to_owned(), Content::Inline(b"{}".to_vec()))].into();
-        let history = None;
-        encode_record(&head, &[(folder.into(), Folder { files, history })].into()).unwrap()
+        encode_record(
+            &head,
+            &[(
+                folder.into(),
+                Folder {
+                    files,
+                    ..Folder::default()
+                },
+            )]
+            .into(),
+        )
+        .unwrap()
     }
 
     #[test]

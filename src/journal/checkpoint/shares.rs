@@ -10,6 +10,7 @@ use super::local::{
     append_reject_lines, check_subfolder_path, read_history_changes, write_unsynced_file,
 };
 use super::log::Log;
+use super::packs::Packs;
 use super::record::{Change, Folder, Folders};
 use super::{Checkpoint, id_of_folder};
 use crate::error::{Error, Kind, Result};
@@ -26,6 +27,7 @@ pub(crate) struct ShareRecord<'a> {
     checkpoint: &'a Checkpoint,
     log: Arc<Log>,
     folder: Folder,
+    packs: Packs,
     pub state: State,
 }
 
@@ -66,7 +68,9 @@ impl Checkpoint {
         let Some((id, folder)) = log.folders_in_last_record().pop_first() else {
             return Ok(None);
         };
-        let (shelf, file) = (&self.common.shelf, folder.files.get("state.json"));
+        let shelf = &self.common.shelf;
+        let packs = shelf.read_packs(name, &folder)?;
+        let file = packs.file(&folder, "state.json");
         let (id, file) = id_of_folder(&id)
             .zip(file)
             .ok_or_else(|| incomplete_share_error(name, "state"))?;
@@ -75,6 +79,7 @@ impl Checkpoint {
             checkpoint: self,
             log,
             folder,
+            packs,
         }))
     }
 }
@@ -95,7 +100,9 @@ impl ShareRecord<'_> {
 
     /// Reads what the share has recorded to identify a collection, like [`JobFolder::identity`].
     pub fn read_collection_identity(&self, collection: Option<&str>) -> Result<Option<String>> {
-        let file = self.folder.files.get(&identity_file_name(collection));
+        let file = self
+            .packs
+            .file(&self.folder, &identity_file_name(collection));
         let shelf = &self.checkpoint.common.shelf;
         let bytes = file
             .map(|it| shelf.read_inline_or_blob(&self.log.name, it))

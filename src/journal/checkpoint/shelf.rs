@@ -10,6 +10,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use super::cipher::{Cipher, KeyName, Keys};
+use super::packs::{Files, Packs};
 use super::record::{self, Blob, Content, EncryptedFolders, Folder, Folders, Head, Segment};
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::journal::store::record::{decode, encode};
@@ -107,7 +108,7 @@ impl CheckpointStore {
                 self.found_keys
                     .lock()
                     .insert(log_name_job_prefix(log), folders.key);
-                decode(&plain)
+                record::decode_folders(&plain)
             }
         }
     }
@@ -177,20 +178,8 @@ impl CheckpointStore {
     /// Stores a new record under the number in `head`. Returns false if a record with that number exists.
     pub fn try_create_record(&self, head: &Head, folders: &Folders) -> Result<bool> {
         let (storage, key) = (self.storage(), record_storage_key(&head.log, head.number));
-        let bytes = match self.encrypt_if_key_known(&head.log, &encode(folders)?)? {
-            Some((key, stored)) => {
-                let are_finished = folders
-                    .values()
-                    .all(Folder::is_finished_without_obligations);
-                record::encode_encrypted_record(
-                    head,
-                    &EncryptedFolders {
-                        key,
-                        are_finished,
-                        stored,
-                    },
-                )?
-            }
+        let bytes = match self.encrypt_if_key_known(&head.log, &record::encode_folders(folders)?)? {
+            Some((key, stored)) => record::encode_encrypted_record(head, folders, key, stored)?,
             None => record::encode_record(head, folders)?,
         };
         if storage::is_remote(&self.place) {
@@ -299,6 +288,19 @@ impl CheckpointStore {
     pub fn read_history_segment(&self, log: &str, blob: &Blob) -> Result<Segment> {
         decode(&self.read_blob(log, blob)?)
             .map_err(|error| self.unusable_file_error(log, &blob.key, error))
+    }
+
+    /// Reads the packs of a recorded folder.
+    pub fn read_packs(&self, log: &str, folder: &Folder) -> Result<Packs> {
+        Packs::read(folder, |blob| {
+            let unusable = |error| self.unusable_file_error(log, &blob.key, error);
+            let files: Files = decode(&self.read_blob(log, blob)?).map_err(unusable)?;
+            if !files.keys().all(|name| record::is_safe_file_name(name)) {
+                let why = "it names a file outside of its job";
+                return Err(unusable(Error::new(Kind::JournalDamaged, why)));
+            }
+            Ok(files)
+        })
     }
 
     fn read_blob(&self, log: &str, Blob { key, hash }: &Blob) -> Result<Vec<u8>> {

@@ -221,7 +221,14 @@ pub(in crate::journal) fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>> {
 }
 
 pub(in crate::journal) fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T> {
-    postcard::from_bytes(bytes)
+    decode_start(bytes).map(|(value, _)| value)
+}
+
+/// Decodes the value at the start of `bytes`, and returns it with the bytes that follow it.
+pub(in crate::journal) fn decode_start<'a, T: Deserialize<'a>>(
+    bytes: &'a [u8],
+) -> Result<(T, &'a [u8])> {
+    postcard::take_from_bytes(bytes)
         .map_err(|cause| damaged_journal_error("a record cannot be decoded").with_cause(cause))
 }
 

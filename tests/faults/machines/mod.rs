@@ -6,6 +6,7 @@ mod bad_input;
 mod checkpoints;
 mod inactive_tenants;
 mod late_processes;
+mod many_collections;
 mod partitions;
 mod site;
 

@@ -1,0 +1,52 @@
+//! A restore of many collections, whose checkpoint keeps the job's files in packs.
+
+use rustix::process::Signal;
+
+use super::site::{CHECKPOINT, Site};
+use super::*;
+
+const COLLECTIONS: u64 = 40;
+
+/// True if the checkpoint has a record with this version of the format.
+fn has_record_of_version(site: &Site, version: u8) -> bool {
+    let start = [b"elysiactl checkpoint\n".as_slice(), &[version]].concat();
+    site.bucket().iter().any(|it| it.1.starts_with(&start))
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_restore_of_many_collections_continues_on_any_machine() {
+    for (encrypt, decrypt, version) in [
+        ("", "", 3),
+        ("--encrypt-to @a.pub", "--decrypt-with a.key", 4),
+    ] {
+        let site = Site::of(World::new(Settings::default()));
+        let store = site.world.store();
+        for number in 0..COLLECTIONS {
+            store.fill(&format!("Shelf{number}"), 3, 4, number);
+        }
+        let contents = || Vec::from_iter(store.collections().iter().map(|it| store.dump(it)));
+        let expected = contents();
+        let public = site.run("key new a.key").with(0).stdout;
+        std::fs::write(site.world.at("a.pub"), public).unwrap();
+        site.run(&format!("col backup --all -o all {encrypt}"))
+            .with(0);
+        store.restore(&Store::new().snapshot());
+
+        let restore =
+            format!("col restore --all --from all --verify --resume {CHECKPOINT} {decrypt}");
+        let mut kills_with_packs = 0;
+        for request in (500..).step_by(150) {
+            let ended = site.run_until(&restore, request, Signal::KILL);
+            if ended.code.is_some() {
+                ended.with(0);
+                break;
+            }
+            kills_with_packs += usize::from(has_record_of_version(&site, version));
+        }
+        assert!(kills_with_packs > 0);
+        assert_eq!(contents(), expected);
+        // Only the packs of the finished job can identify the collections.
+        assert_says(&site.run(&restore).with(0), "everything is restored");
+    }
+}
