@@ -10,6 +10,7 @@ use futures_util::future::BoxFuture;
 
 use crate::engine::Context;
 use crate::engine::committer::Committer;
+use crate::engine::lane_queue::LaneQueue;
 use crate::engine::lanes::run_all_lanes;
 use crate::engine::page_size::SourceMemoryNeeds;
 use crate::engine::shared::{PassState, PendingLanes};
@@ -25,6 +26,7 @@ pub struct Ends {
     expected: Option<u64>,
     lanes: Option<Vec<(Member, Bounds)>>,
     last: Vec<Member>,
+    serial: Vec<Member>,
 }
 
 impl Ends {
@@ -36,6 +38,7 @@ impl Ends {
             expected: None,
             lanes: None,
             last: Vec::new(),
+            serial: Vec::new(),
         }
     }
 
@@ -56,6 +59,11 @@ impl Ends {
     /// Sets the collections whose lanes begin only when all other lanes have ended.
     pub(crate) fn with_last_collections(self, last: Vec<Member>) -> Self {
         Ends { last, ..self }
+    }
+
+    /// Sets the collections that get one batch at a time, however many workers the pass has.
+    pub(crate) fn with_serial_collections(self, serial: Vec<Member>) -> Self {
+        Ends { serial, ..self }
     }
 
     /// Sets whether the sink is a distant server, which needs as many batches in flight as memory allows. `source` says
@@ -99,7 +107,7 @@ impl Ends {
             lanes.retain(is_early);
         }
         let work = PendingLanes {
-            lanes,
+            lanes: LaneQueue::new(lanes, &self.serial),
             expected: job.expected,
             commits_early,
             committed: job.tally.accepted,

@@ -24,8 +24,10 @@ pub(super) async fn run_all_lanes<S: Source, K: Sink>(shared: Arc<PassState<S, K
             };
             let (shared, member) = (shared.clone(), lane.member);
             tasks.spawn(async move {
-                let walked = worker::run_lane(shared, lane).await;
-                walked.map_err(|error| error.of_member(member))
+                let walked = worker::run_lane(shared.clone(), lane).await;
+                walked.map_err(|error| error.of_member(member))?;
+                shared.lock_lane_queue().release_next_lane(member);
+                Ok(())
             });
         }
         tokio::select! {

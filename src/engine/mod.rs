@@ -12,6 +12,7 @@ mod batch_limit;
 mod committer;
 mod context;
 mod ends;
+mod lane_queue;
 mod lanes;
 mod memory;
 mod page_size;

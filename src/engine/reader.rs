@@ -180,7 +180,8 @@ async fn split_for_idle_worker<S: Source, K: Sink>(
     lane: &mut Lane,
     page: &Page,
 ) -> Result<()> {
-    if !shared.committer.may_split || !shared.has_idle_worker() || page.objects_read() == 0 {
+    if !shared.committer.may_split || !shared.has_idle_worker_for(lane) || page.objects_read() == 0
+    {
         return Ok(());
     }
     // A failed search for a split point is not retried: the lane can be read without a split, and the next page is
@@ -192,7 +193,7 @@ async fn split_for_idle_worker<S: Source, K: Sink>(
         Err(error) => return Err(error),
     };
     let _alone = shared.splitting.lock().await;
-    if !shared.has_idle_worker() {
+    if !shared.has_idle_worker_for(lane) {
         return Ok(());
     }
     let (parent, child) = shared.committer.split(lane.id, end).await?;

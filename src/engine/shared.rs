@@ -1,6 +1,5 @@
 //! The state that the lanes of a pass share: the source, the sink, the queue of lanes, and the learned page size.
 
-use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, MutexGuard};
 use std::time::{Duration, Instant};
@@ -12,6 +11,7 @@ use tokio_util::task::TaskTracker;
 use crate::engine::Context;
 use crate::engine::batch_limit::BatchLimit;
 use crate::engine::committer::Committer;
+use crate::engine::lane_queue::LaneQueue;
 use crate::engine::memory::Memory;
 use crate::engine::page_size;
 use crate::engine::page_size::{PageSize, SourceMemoryNeeds};
@@ -35,7 +35,7 @@ const GATHERED_EVERY: Duration = Duration::from_secs(1);
 
 /// The unfinished lanes of a pass, with the counts from which the pass continues.
 pub(super) struct PendingLanes {
-    pub lanes: VecDeque<Lane>,
+    pub lanes: LaneQueue,
     /// The number of objects of the whole pass, if known.
     pub expected: Option<u64>,
     /// True if the first batches of each lane are short.
@@ -90,25 +90,6 @@ pub(super) struct PassState<S: Source, K: Sink> {
     pub readers: TaskTracker,
 }
 
-/// The waiting lanes and the number of active ones. One lock covers both: a lane counted in neither would look like
-/// an idle worker, and another lane would be split for it.
-pub(super) struct LaneQueue {
-    queue: VecDeque<Lane>,
-    pub active: usize,
-}
-
-impl LaneQueue {
-    pub fn activate_next_lane(&mut self) -> Option<Lane> {
-        let lane = self.queue.pop_front()?;
-        self.active += 1;
-        Some(lane)
-    }
-
-    fn has_fewer_lanes_than_workers(&self, workers: usize) -> bool {
-        self.active + self.queue.len() < workers
-    }
-}
-
 impl<S: Source, K: Sink> PassState<S, K> {
     pub fn new(
         (source, sink): (Arc<S>, Arc<K>),
@@ -155,10 +136,7 @@ impl<S: Source, K: Sink> PassState<S, K> {
             is_chosen: context.tuning.workers.is_some(),
             is_reported: AtomicBool::new(false),
             load_reported: Mutex::default(),
-            lane_queue: Mutex::new(LaneQueue {
-                queue: work.lanes,
-                active: 0,
-            }),
+            lane_queue: Mutex::new(work.lanes),
             lane_added: Notify::new(),
             splitting: tokio::sync::Mutex::default(),
             readers: TaskTracker::new(),
@@ -205,10 +183,10 @@ impl<S: Source, K: Sink> PassState<S, K> {
         }
     }
 
-    /// True if there are more workers than active and waiting lanes, so that a lane should be split.
-    pub fn has_idle_worker(&self) -> bool {
+    /// True if a worker is idle that could take a part of `lane`, so that the lane should be split.
+    pub fn has_idle_worker_for(&self, lane: &Lane) -> bool {
         let workers = self.workers.load(Ordering::Relaxed);
-        self.lock_lane_queue().has_fewer_lanes_than_workers(workers)
+        self.lock_lane_queue().has_room_for(lane.member, workers)
     }
 
     pub fn lock_lane_queue(&self) -> MutexGuard<'_, LaneQueue> {
@@ -276,7 +254,7 @@ impl<S: Source, K: Sink> PassState<S, K> {
 
     /// Queues a new lane for the next idle worker.
     pub fn enqueue_lane(&self, lane: Lane) {
-        self.lock_lane_queue().queue.push_back(lane);
+        self.lock_lane_queue().add_split_lane(lane);
         self.lane_added.notify_one();
     }
 }
@@ -305,29 +283,4 @@ fn initial_worker_count<K: Sink>(context: &Context, total: Option<u64>) -> usize
         K::WORKERS
     };
     context.tuning.workers.unwrap_or(chosen).max(1) as usize
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::job::Bounds;
-
-    #[test]
-    fn a_lane_that_was_taken_is_at_work_before_it_runs() {
-        let lane = Lane::alone(Bounds::ALL_KEYS);
-        let mut lane_queue = LaneQueue {
-            queue: VecDeque::from([lane]),
-            active: 0,
-        };
-        assert!(!lane_queue.has_fewer_lanes_than_workers(1));
-        let _walked = lane_queue.activate_next_lane().unwrap();
-        assert!(
-            !lane_queue.has_fewer_lanes_than_workers(1)
-                && lane_queue.has_fewer_lanes_than_workers(2)
-        );
-        assert!(
-            lane_queue.activate_next_lane().is_none()
-                && !lane_queue.has_fewer_lanes_than_workers(1)
-        );
-    }
 }

@@ -356,6 +356,7 @@ impl Verb for Restore<'_> {
                     .all(|it| it.archive.has_decimal_vectors()),
             },
         );
+        let ends = ends.with_serial_collections(self.receiver.announce_serial_collections()?);
         Ok(ends.expecting(Some(expected)).with_lanes(of_shares))
     }
 

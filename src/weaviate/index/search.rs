@@ -177,6 +177,12 @@ impl Client {
         [self].into_iter().chain(nodes).collect()
     }
 
+    /// True if the collection has more replicas than this client has addresses of nodes.
+    pub(crate) fn has_unsearchable_replicas(&self, name: &CollectionName) -> bool {
+        self.replication(name)
+            .is_some_and(|it| self.nodes.len() < it.factor)
+    }
+
     /// Like [`Client::hits`] at one of the [searchers](Client::searchers); `None` if it is a node that may be down.
     pub(crate) async fn hits_at(
         &self,

@@ -261,9 +261,7 @@ impl<'a> IndexCheck<'a> {
     /// True if the collection has more replicas than the check has node addresses. The index of a replica may then lack
     /// objects without any search of this check showing it.
     pub fn has_unchecked_replicas(&self) -> bool {
-        let nodes = self.live.client.searchers(&self.live.name).len() - 1;
-        let replication = self.live.client.replication(&self.live.name);
-        replication.is_some_and(|it| nodes < it.factor)
+        self.live.client.has_unsearchable_replicas(&self.live.name)
     }
 
     /// Adds a sentence for the user about something that the index check could not verify.

@@ -5,6 +5,7 @@
 
 mod early_results;
 mod findability;
+mod geo;
 mod search_progress;
 pub(super) mod searchable;
 pub(super) mod state;
