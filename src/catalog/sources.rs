@@ -85,7 +85,7 @@ impl ArchivesBySource {
     }
 
     /// The archives that retention must keep to show that two sources existed at the same time. For each history that
-    /// ends while another source goes on, these are that source's last archive before the end, and its newest one.
+    /// ends while another source continues, these are that source's last archive before the end, and its newest one.
     pub fn archives_proving_sources_coexisted(&self) -> Vec<usize> {
         let around = |history: &Vec<usize>| {
             let end = history.last()?;

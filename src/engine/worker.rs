@@ -26,7 +26,7 @@ use crate::model::Key;
 use crate::pipe::{Appetite, Nothing, Page, Reject, Sink, Source, server_time};
 
 /// The number of objects outside the user's selection after which a lane commits its cursor, even if the batch is
-/// empty. A resumed job then reads at most so many unselected objects again.
+/// empty. A resumed job then reads at most this many unselected objects again.
 const CHECKPOINT: usize = 100_000;
 
 /// What the journal needs to know about a batch while its pages are gathered: its keys, its size and its last cursor.

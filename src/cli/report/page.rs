@@ -38,7 +38,7 @@ pub struct Facts<'a> {
 }
 
 /// Writes the page into the folder of the job and beside the archive of a backup, and returns the path to show. `hint`
-/// says how an unfinished job goes on.
+/// says how an unfinished job continues.
 pub fn write_page(jobs: &StateDir, state: &State, hint: Option<&str>) -> Result<String> {
     const PAGE: &str = "report.html";
     let mut history = jobs.read_history(&state.job);

@@ -22,7 +22,7 @@ use crate::count::counted;
 use crate::engine::Stop;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Plan, Reporter};
-use crate::job::JobId;
+use crate::job::{JobId, Verdict};
 use crate::printed::PrintedCommand;
 
 impl From<Access> for Purpose {
@@ -180,8 +180,8 @@ impl Run {
     }
 
     /// Adds a collection to the summary that needs no job, because the earlier `job` has restored it.
-    pub(super) fn add_restored(&self, request: &RestoreOptions, job: &JobId) {
-        let result = CollectionResult::for_already_restored_collection(request, job);
+    pub(super) fn add_restored(&self, request: &RestoreOptions, job: &JobId, verdict: Verdict) {
+        let result = CollectionResult::for_already_restored_collection(request, job, verdict);
         self.screen.add_results(None, vec![result]);
     }
 

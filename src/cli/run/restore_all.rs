@@ -20,6 +20,7 @@ use crate::commands::{
 };
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter as _};
+use crate::job::Verdict;
 use crate::printed;
 
 pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
@@ -49,7 +50,7 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
     for request in &mut requests {
         request.everything = Some(everything.clone());
     }
-    let mut lacks_tenants = false;
+    let mut is_incomplete = false;
     if let Some(earlier) = earlier {
         for (request, recorded) in requests.iter_mut().zip(&earlier.options) {
             if recorded.fills {
@@ -59,7 +60,7 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
         left_out.extend(earlier.left_out);
     } else {
         let mut held = chosen.held;
-        (requests, lacks_tenants) = triage(
+        (requests, is_incomplete) = triage(
             run,
             (&session, &ends),
             args,
@@ -77,11 +78,11 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
     if !requests.is_empty() || !left_out.is_empty() {
         let request = request_of(run, args, requests, left_out)?;
         done = run.carry_out(&session, &ends, request).await?;
-    } else if !lacks_tenants {
+    } else if !is_incomplete {
         run.screen
             .event(&Event::Note("everything is restored; nothing to do"));
     }
-    if lacks_tenants && done.code == ExitCode::DONE {
+    if is_incomplete && done.code == ExitCode::DONE {
         done.code = ExitCode::INCOMPLETE;
     }
     Ok(done)
@@ -156,8 +157,8 @@ async fn archives_of(
     })
 }
 
-/// The requests that the job carries out, and whether a collection that is restored already lacks tenants.
-/// Adds those that need a decision to the `held` collections.
+/// The requests that the job carries out, and whether a collection that is restored already lacks tenants or is not
+/// wholly verified. Adds those that need a decision to the `held` collections.
 async fn triage(
     run: &Run,
     (session, ends): (&Session, &Connections),
@@ -174,7 +175,7 @@ async fn triage(
     let names = held.iter().map(|it| it.0.clone()).collect();
     let Triaged {
         results,
-        lacks_tenants,
+        lacks_tenants: mut is_incomplete,
     } = Box::pin(operation.triage_all_collections(names, restarted)).await?;
     let (mut kept, mut waiting, mut without_access) = (Vec::new(), Vec::new(), Vec::new());
     for (mut request, result) in requests.into_iter().zip(results) {
@@ -192,9 +193,10 @@ async fn triage(
                 request.enable_merge_into_empty();
                 kept.push(request);
             }
-            Triage::Done(earlier) => {
+            Triage::Done(earlier, verdict) => {
+                is_incomplete |= verdict != Verdict::Complete;
                 let id = &earlier.job.job;
-                run.add_restored(&request, id);
+                run.add_restored(&request, id, verdict);
                 run.screen.event(&Event::Note(&format!(
                     "job {id} has already restored `{name}`"
                 )));
@@ -216,5 +218,5 @@ async fn triage(
         };
         held.push(("--with-access".to_owned(), error.with_hint(hint)));
     }
-    Ok((kept, lacks_tenants))
+    Ok((kept, is_incomplete))
 }

@@ -189,8 +189,7 @@ impl<'a> Scan<'a> {
         }
         let others = OtherWriters {
             grace: GRACE,
-            // The server shows its time in whole seconds.
-            since: client.time_of_last_reply().map(|time| time + 1_000),
+            since: client.time_after_last_reply(),
         };
         // This wait only saves searches. The confirmation of a miss waits for what is still queued.
         QueueWait::new(&self.check, &tenants)

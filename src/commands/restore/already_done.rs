@@ -4,13 +4,17 @@ use std::path::Path;
 
 use crate::commands::compare::diff::{self, Comparison, RestoredPart};
 use crate::commands::compare::verify::stage;
+use crate::commands::inventory::points::TenantSources;
 use crate::commands::inventory::read_marks;
 use crate::commands::listing::reconcile;
 use crate::commands::receiver::{are_finished_targets_unchanged, report_job_already_done};
+use crate::commands::request::RestoreOptions;
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::missing_tenants::warn_of_missing_tenants;
 use crate::commands::session::{Outcome, Session, add_to_report, outcome_of_finished_job};
+use crate::count::counted;
 use crate::error::Result;
+use crate::event::Event;
 use crate::job::Verdict;
 use crate::journal::State;
 use crate::model::Tenant;
@@ -36,10 +40,11 @@ pub(super) async fn earlier_outcome_if_unchanged(
         let is_in_use = planned.target.is_alias_already_switched() && stage::WANTED.is_in(state);
         let is_wanted = planned.request.verify && !session.is_dry_run && !is_in_use;
         if (is_wanted || is_merge) && planned.request.restores_objects(&planned.archive) {
-            let allowed = (
-                planned.request.merge,
-                planned.target.rules.may_keep_existing(),
-            );
+            let allowed = AllowedDifferences {
+                extra: planned.request.merge,
+                kept: planned.target.rules.may_keep_existing(),
+                changed_since: None,
+            };
             let found = compare_finished_target(session, planned, state, allowed).await?;
             if is_merge && found.verdict_for_verify_flag() == Verdict::Different {
                 return Ok(None);
@@ -79,14 +84,73 @@ pub(super) async fn earlier_outcome_if_unchanged(
     Ok(Some(report_job_already_done(session, state, done, outcome)))
 }
 
-/// Compares the target of a finished job with its archive, because objects may have changed although their number has
-/// not. With `merged`, the target may have further objects; with `keeps`, it may have other versions of the archived
-/// ones.
-pub(super) async fn compare_finished_target(
+/// The ways in which the target of a finished job may differ from its archive.
+struct AllowedDifferences {
+    /// True if the target may have further objects.
+    extra: bool,
+    /// True if the job may have kept existing objects that differ from the archived ones.
+    kept: bool,
+    /// Objects that were updated at or after this time of the server may differ.
+    changed_since: Option<i64>,
+}
+
+/// Carries out `--verify` for a collection that `col restore --all` skips, because the finished job with this `state`
+/// and these `options` has restored it. Tells the user what was found.
+///
+/// What applications have written since is no difference. What neither that job nor this comparison has read makes the
+/// verdict incomplete.
+pub(super) async fn verify_skipped_collection(
     session: &Session,
     planned: &ArchivePlan,
     state: &State,
-    (merged, keeps): (bool, bool),
+    options: &RestoreOptions,
+) -> Result<Verdict> {
+    if !planned.request.verify || planned.request.skip_data || session.is_dry_run {
+        return Ok(Verdict::Complete);
+    }
+    let name = &planned.target.name;
+    let was_verified = stage::WANTED.is_in(state);
+    let mut found = Comparison::default();
+    if planned.request.restores_objects(&planned.archive) {
+        let changed_since = if was_verified {
+            // Every object was equal at the end of the job.
+            Some(i64::MIN)
+        } else {
+            let marks = planned.target.marks_of_job(session, state)?;
+            marks.and_then(|it| it.left?.ended)
+        };
+        let allowed = AllowedDifferences {
+            extra: true,
+            kept: options.fills,
+            changed_since,
+        };
+        found = compare_finished_target(session, planned, state, allowed).await?;
+    }
+    if !was_verified
+        && TenantSources::read(&session.state, &state.job, name.as_str())?
+            .is_some_and(|it| !it.holders.is_empty())
+    {
+        found
+            .left_out
+            .push("the tenants that came from older archives".to_owned());
+    }
+    let objects = counted(found.one.objects, "archived object");
+    session
+        .reporter
+        .event(&Event::Note(&format!("compared `{name}` with {objects}")));
+    for finding in found.describe_findings() {
+        session.warn(&format!("`{name}`: {finding}"));
+    }
+    Ok(found.verdict_for_verify_flag())
+}
+
+/// Compares the target of a finished job with its archive, because objects may have changed although their number has
+/// not.
+async fn compare_finished_target(
+    session: &Session,
+    planned: &ArchivePlan,
+    state: &State,
+    allowed: AllowedDifferences,
 ) -> Result<Comparison> {
     let folder = session.state.open_job(&state.job)?;
     let rejected = reconcile::read_rejected_keys(&folder, planned.target.member)?;
@@ -115,8 +179,9 @@ pub(super) async fn compare_finished_target(
     }
     let part = RestoredPart {
         rejected,
-        merged,
-        keeps,
+        merged: allowed.extra,
+        keeps: allowed.kept,
+        ended: allowed.changed_since,
         ..planned.archive_part_for_comparison(selection)
     };
     let comparison = diff::verify_restore(session, part);

@@ -301,6 +301,7 @@ impl CollectionRestore<'_> {
             rejected,
             merged: self.request.merge,
             keeps: target.rules.may_keep_existing(),
+            ended: None,
         };
         let compared =
             diff::verify_restore_activating_tenants(self.session, part, to_activate, progress)

@@ -255,6 +255,7 @@ impl ArchivePlan {
             rejected: BTreeSet::new(),
             merged: false,
             keeps: false,
+            ended: None,
         }
     }
 

@@ -94,12 +94,28 @@ impl CollectionRestore<'_> {
                 .shared
                 .judge_deleted_tenants_and_verification(self.is_to_be_verified()?, notes)?,
         );
+        notes.extend(self.advice_on_differences(facts));
         verdict = verdict.max(self.verdict_on_alias_switch(facts, notes)?);
         let with_tenants = verdict
             .max(self.verdict_on_inactive_tenants(group, notes)?)
             .max(self.verdict_on_shrunken_tenants(&facts.dwindled, group, notes)?);
         self.record_object_completeness(verdict, with_tenants)?;
         Ok(with_tenants)
+    }
+
+    /// What the user can do if `--verify` has found differences.
+    fn advice_on_differences(&self, facts: &MemberFacts) -> Option<String> {
+        let found = facts.shared.verification.as_ref()?;
+        let step = if self.request.switch_alias.is_some() {
+            "restore it under another --name"
+        } else if self.request.merge && !self.request.fills {
+            "repeat the restore"
+        } else {
+            "repeat the restore with --merge, which overwrites the objects that differ"
+        };
+        (found.verdict == Verdict::Different).then(|| {
+            format!("check whether an application has made these changes; if the archive is right, {step}")
+        })
     }
 
     /// Notes in the state of an incomplete `--all` job whether the objects of this collection are complete. A repeated

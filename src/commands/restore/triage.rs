@@ -13,7 +13,7 @@ use crate::commands::receiver::{
     refuse_collection_named_like_alias, refuse_unconfirmed_vectorization, vector_names,
 };
 use crate::commands::request::RestoreOptions;
-use crate::commands::restore::already_done::compare_finished_target;
+use crate::commands::restore::already_done::verify_skipped_collection;
 use crate::commands::restore::earlier_options::EarlierRestore;
 use crate::commands::restore::missing_tenants::warn_of_missing_tenants;
 use crate::commands::restore::questions::describe_unconfirmed_vector_cost;
@@ -33,7 +33,8 @@ pub(crate) enum Triage {
     /// The restore fills the existing collection, which an application has created again and which is empty.
     Fill,
     /// The archive is skipped, because this earlier job has restored the archive, and its collection is still there.
-    Done(Box<EarlierRestore>),
+    /// The verdict is incomplete if `--verify` could not compare all of it.
+    Done(Box<EarlierRestore>, Verdict),
     Held(Error),
 }
 
@@ -169,18 +170,23 @@ impl RestoreOperation<'_> {
         };
         let holds = self.reason_target_is_nonempty(planned, found).await?;
         if (holds.is_some() || planned.expected_object_count() == 0)
-            && let Some(earlier) = self.find_finished_restore(planned, finished).await?
+            && let Some((earlier, verdict)) = self.find_finished_restore(planned, finished).await?
         {
-            return Ok(Triage::Done(Box::new(earlier)));
+            if verdict == Verdict::Incomplete {
+                session.warn(&format!(
+                    "`{name}` is not wholly verified; to compare inactive tenants too, and to add \
+                     the archived objects that it lacks, run `{}`",
+                    verified_merge_command(planned, group)?
+                ));
+            }
+            return Ok(Triage::Done(Box::new(earlier), verdict));
         }
         let archived = planned.archive.header().collection.to_string();
         let without = format!(
             "`{}`",
             PrintedCommand::same().with([Flag::Exclude(archived)])
         );
-        let mode = [Flag::Merge, Flag::on_conflict("newer"), Flag::Verify];
-        let merge = linked_archives_restore_command(planned, group)?
-            .with(planned.request.flags_to_repeat(&planned.archive, &mode));
+        let merge = verified_merge_command(planned, group)?;
         let removal = PrintedCommand::of(Verb::Remove, name);
         if let Some(holds) = holds {
             return Err(self
@@ -205,24 +211,25 @@ impl RestoreOperation<'_> {
     }
 
     /// The first of the `finished` jobs that has restored the same objects, if its target is unchanged since then.
+    /// Also returns the verdict of `--verify`.
     async fn find_finished_restore(
         &self,
         planned: &ArchivePlan,
         finished: &[State],
-    ) -> Result<Option<EarlierRestore>> {
+    ) -> Result<Option<(EarlierRestore, Verdict)>> {
         for job in finished {
             if let Some(earlier) = EarlierRestore::load_for_job(self.session, job.clone())?
-                && earlier
-                    .options_if_same_archive(planned)
-                    .is_some_and(|it| has_same_selection_and_schema(it, &planned.request))
+                && let Some(options) = earlier.options_if_same_archive(planned)
+                && has_same_selection_and_schema(options, &planned.request)
                 && planned
                     .target
                     .describe_change_since_job(self.session, job, true)
                     .await?
                     .is_none()
-                && self.passes_verify_if_requested(planned, job).await?
             {
-                return Ok(Some(earlier));
+                let verdict =
+                    verify_skipped_collection(self.session, planned, job, options).await?;
+                return Ok((verdict != Verdict::Different).then_some((earlier, verdict)));
             }
         }
         Ok(None)
@@ -269,7 +276,7 @@ impl RestoreOperation<'_> {
         for (planned, result) in group.iter().zip(results) {
             let name = planned.target.name.as_str();
             match result {
-                Triage::Done(earlier) => {
+                Triage::Done(earlier, _) => {
                     let sources = TenantSources::read(&self.session.state, &earlier.job.job, name)?;
                     let gaps = sources.into_iter().flat_map(|it| it.gaps);
                     // A later job may have added the tenants of an unusable holder.
@@ -329,19 +336,6 @@ impl RestoreOperation<'_> {
         Ok((!first.is_empty()).then_some("holds objects"))
     }
 
-    /// True unless `--verify` was given and finds that the collection which the finished `job` has restored lacks
-    /// archived objects. Objects that applications have written since are no difference.
-    async fn passes_verify_if_requested(&self, planned: &ArchivePlan, job: &State) -> Result<bool> {
-        if !planned.request.verify
-            || self.session.is_dry_run
-            || !planned.request.restores_objects(&planned.archive)
-        {
-            return Ok(true);
-        }
-        let found = compare_finished_target(self.session, planned, job, (true, true)).await?;
-        Ok(found.verdict_for_verify_flag() != Verdict::Different)
-    }
-
     /// The indexes of the collections without tenants that a restore of some tenants has no reason to write to. A
     /// collection that the others refer to must be restored only if it is missing on the server.
     pub async fn collections_needing_no_write(&self) -> Result<BTreeSet<usize>> {
@@ -389,6 +383,14 @@ pub(super) fn describe_possible_vector_cost(planned: &ArchivePlan) -> Result<Opt
         .target
         .schemas_for_vector_computation(archive.last_definition())
         .describe_computed_vectors("would compute", objects)
+}
+
+/// The printed command that adds the objects of the `planned` archive to its collection, keeps newer ones, and compares
+/// the result.
+fn verified_merge_command(planned: &ArchivePlan, group: &[ArchivePlan]) -> Result<PrintedCommand> {
+    let mode = [Flag::Merge, Flag::on_conflict("newer"), Flag::Verify];
+    let flags = planned.request.flags_to_repeat(&planned.archive, &mode);
+    Ok(linked_archives_restore_command(planned, group)?.with(flags))
 }
 
 /// The printed command that restores the `planned` archive, together with the archives of the `group` that are linked

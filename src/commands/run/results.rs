@@ -36,10 +36,14 @@ pub struct CollectionResult {
 
 impl CollectionResult {
     /// The result for a collection that needs no job, because the earlier `job` has restored it from this archive.
-    pub(crate) fn for_already_restored_collection(request: &RestoreOptions, job: &JobId) -> Self {
+    pub(crate) fn for_already_restored_collection(
+        request: &RestoreOptions,
+        job: &JobId,
+        verdict: Verdict,
+    ) -> Self {
         CollectionResult {
             collection: restore_target_name(request),
-            exit_code: Some(Verdict::Complete.exit_code()),
+            exit_code: Some(verdict.exit_code()),
             job: Some(job.clone()),
             archive: Some(request.archive.display().to_string()),
             ..CollectionResult::default()

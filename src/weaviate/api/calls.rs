@@ -145,6 +145,11 @@ impl Client {
         Some(time.duration_since(std::time::UNIX_EPOCH).ok()?.as_millis() as i64)
     }
 
+    /// A time by the server's clock that is later than its last reply over REST, which shows only whole seconds.
+    pub(crate) fn time_after_last_reply(&self) -> Option<i64> {
+        self.time_of_last_reply().map(|time| time + 1_000)
+    }
+
     /// The definition of a collection. The server resolves aliases, so an alias is reported as such.
     pub async fn collection(&self, name: &CollectionName) -> Result<Collection> {
         let reply = self.get(&format!("schema/{name}")).await?;

@@ -1,6 +1,8 @@
 //! The wait for the server's indexing queue.
 
-use elysiactl::sandbox::{Rule, When};
+use std::time::Duration;
+
+use elysiactl::sandbox::{Object, Rule, When};
 use serde_json::json;
 
 use super::{assert_says, back_up, world_with};
@@ -20,5 +22,46 @@ fn the_wait_for_the_queue_ends_although_every_other_poll_fails() {
         if code != 0 {
             assert_says(&ended, "the server does not finish the index of `Copy`");
         }
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_queue_that_stands_still_excuses_only_the_writes_during_a_check() {
+    for (has_older_miss, code, words) in [
+        (
+            false,
+            0,
+            "objects that were written during the check were not checked",
+        ),
+        (true, 5, "the server does not finish the index of `Article`"),
+    ] {
+        let world = world_with(&json!({}));
+        let store = world.store().clone();
+        store.fill("Article", 6, 4, 1);
+        if has_older_miss {
+            store.unindex("Article", "", &[store.dump("Article")[0].id], None);
+        }
+        store.queue_vectors(0);
+        let object = json!({"class": "Article", "vector": [1, 2, 3, 4]});
+        let batch = json!({"objects": [object]}).to_string();
+        let before = store.unfindable("Article");
+        support::post(world.sandbox.addr(), "/v1/batch/objects", &batch);
+        let (_, id) = store
+            .unfindable("Article")
+            .into_iter()
+            .find(|it| !before.contains(it))
+            .unwrap();
+        store.advance_clock(Duration::from_mins(2));
+        // An application writes the queued object again while the check waits.
+        world.at_request(2, ("GET", "/v1/nodes/Article"), move || {
+            let mut object = Object::clone(&store.object("Article", "", id).unwrap());
+            object.updated += 3_600_000;
+            store.put("Article", "", id, Some(object));
+        });
+        assert_says(
+            &world.run("col check Article --retry-for 6s").with(code),
+            words,
+        );
     }
 }

@@ -1,6 +1,6 @@
 //! What applications do to a new server before or while `col restore --all` fills it.
 
-use elysiactl::sandbox::{Store, sample_definition};
+use elysiactl::sandbox::{Object, Store, sample_definition};
 use serde_json::json;
 use support::program::World;
 
@@ -107,4 +107,54 @@ fn a_rate_limit_does_not_bring_deleted_objects_back() {
         ))
         .with(3);
     assert_eq!(world.store().count("Article"), 29);
+}
+
+const UNVERIFIED: &str = "col restore --from all --all --resume";
+
+#[test]
+fn a_later_verify_excuses_only_the_writes_after_the_restore() {
+    let world = World::with(3);
+    back_up_and_lose(&world);
+    world.run(UNVERIFIED).with(0);
+    assert_says(
+        &world.run(RUNBOOK).with(0),
+        "compared `Article` with 3 archived objects",
+    );
+    let store = world.store();
+    let id = store.dump("Article")[2].id;
+    let mut object = Object::clone(&store.object("Article", "", id).unwrap());
+    object.properties = json!({"title": "other"}).to_string().into();
+    store.put("Article", "", id, Some(object.clone()));
+    assert_says(&world.run(RUNBOOK).with(7), &id.to_string());
+    object.updated += 3_600_000;
+    store.put("Article", "", id, Some(object));
+    assert_says(
+        &world.run(RUNBOOK).with(0),
+        "objects changed after the restore: 1",
+    );
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_later_verify_is_incomplete_for_tenants_that_nobody_has_compared() {
+    for (first, code) in [(UNVERIFIED, 3), (RUNBOOK, 0)] {
+        for has_holder in [false, true] {
+            let scene = Scene::new(Verb::Copy);
+            let world = &scene.world;
+            scene.set_b(super::Cold);
+            world
+                .run("col backup --all -o all --activate-tenants")
+                .with(0);
+            if has_holder {
+                world.run("col backup --all -o all --skip-inactive").with(0);
+            }
+            scene.store().restore(&Store::new().snapshot());
+            world.run(first).with(0);
+            let ended = world.run(RUNBOOK).with(code);
+            assert_eq!(
+                ended.stderr.contains("`Doc` is not wholly verified"),
+                code == 3
+            );
+        }
+    }
 }

@@ -161,6 +161,9 @@ pub(crate) struct RestoredPart<'a> {
     pub merged: bool,
     /// True if `--on-conflict` may have kept existing objects that differ from those in the archive.
     pub keeps: bool,
+    /// For a finished job, the time from which every write is that of another program, in Unix milliseconds by the
+    /// server's clock. An object that was updated since may differ from the archive.
+    pub ended: Option<i64>,
 }
 
 /// Compares the restored objects with the archive, before activated tenants are deactivated.
@@ -183,6 +186,7 @@ pub(crate) async fn verify_restore_activating_tenants(
         rejected: std::mem::take(&mut part.rejected),
         merged: part.merged,
         keeps: part.keeps,
+        ended: part.ended,
         computed: ComputedVectors {
             names: part.definition.computed_vectors()?,
             is_target_first: false,
@@ -490,6 +494,7 @@ struct RestoreJudge {
     rejected: BTreeSet<Key>,
     merged: bool,
     keeps: bool,
+    ended: Option<i64>,
 }
 
 impl Judge for RestoreJudge {
@@ -501,11 +506,17 @@ impl Judge for RestoreJudge {
         Some(&self.computed)
     }
 
-    fn classify_difference(&self, change: Change, key: &Key, _: Option<Times>) -> Judgement {
+    fn classify_difference(&self, change: Change, key: &Key, times: Option<Times>) -> Judgement {
+        let is_later = times
+            .zip(self.ended)
+            .is_some_and(|(it, ended)| it.updated >= ended);
         match change {
             Change::Extra if self.merged => Judgement::Ignored,
             Change::Missing | Change::Different if self.rejected.contains(key) => {
                 Judgement::Explained("objects that the job has reported")
+            }
+            Change::Different if is_later => {
+                Judgement::Explained("objects changed after the restore")
             }
             Change::Different if self.keeps => Judgement::Explained(KEPT),
             _ => Judgement::Differs,
@@ -607,6 +618,7 @@ mod tests {
             rejected: BTreeSet::from([Key::of(ObjectId::from_u128(9))]),
             merged,
             keeps: false,
+            ended: None,
             computed: ComputedVectors::default(),
         };
         for (merged, change, id, expected) in [

@@ -12,7 +12,7 @@ use serde_json::value::RawValue;
 use crate::commands::compare::diff::{Comparison, DELETED_SINCE};
 use crate::commands::session::{Session, add_to_report};
 use crate::error::{Error, Kind, Result};
-use crate::event::Notice;
+use crate::event::{Event, Notice};
 use crate::job::Verdict;
 use crate::journal::{Flag, JobFolder, VERIFY};
 
@@ -51,6 +51,12 @@ pub(crate) async fn run_verification(
     comparison: impl Future<Output = Result<Comparison>>,
 ) -> Result<Verification> {
     let found = session.stop.cuts_short(comparison).await?;
+    if found.is_resumed {
+        session.reporter.event(&Event::Note(
+            "the comparison has continued from an earlier attempt, and does not show later \
+             changes to the objects that were compared then",
+        ));
+    }
     // The details go to a file, because the list of tenants may be too long for the journal.
     let details = found.to_job_report();
     folder.stream_verification(&|file| Ok(serde_json::to_writer_pretty(file, &details)?))?;

@@ -185,7 +185,7 @@ impl<'a> Standby<'a> {
     }
 
     /// Checks after an error whether tenants that are being synced were deleted or deactivated in the source, and
-    /// decides anew what the sync does with each of them. Returns true if there are any such tenants.
+    /// decides again what the sync does with each of them. Returns true if there are any such tenants.
     pub async fn exclude_unavailable_source_tenants(&mut self, error: &Error) -> Result<bool> {
         if error.kind() != Kind::SourceRefused || !self.now.source.has_tenants()? {
             return Ok(false);

@@ -53,7 +53,7 @@ pub(in crate::commands) struct HolderSearch<'a> {
 enum Candidate {
     /// The archive can be used. The value is what a restore reads from it, or `None` if it was not opened.
     Usable(Option<HeldTenants>),
-    /// The archive's copy of the tenants is damaged or incomplete, so the search goes on to the next older archive.
+    /// The archive's copy of the tenants is damaged or incomplete, so the search continues with an older archive.
     Damaged(String),
     /// The archive cannot be used now, but its copy of the tenants may be intact, so no older archive may take its
     /// place.

@@ -37,12 +37,15 @@ pub(crate) struct Witness {
 
 /// The tenants and object counts of a target collection after a restore or a copy has written everything. A repeated
 /// command compares them with the server to see whether the target has changed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct FinishedContents {
     /// All tenants of the target with their states at the end of the job; empty for a collection without tenants.
     pub tenants: Vec<TenantState>,
     /// The number of objects at the end of the job, for each tenant of the target that was counted.
     pub counts: Vec<(Tenant, u64)>,
+    /// A time after the job's last write, in Unix milliseconds by the server's clock. Jobs of 0.1.5 and earlier lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ended: Option<i64>,
 }
 
 /// What a job records to tell its collection from others with the same name: shard names, witnesses and the schema.

@@ -277,7 +277,7 @@ async fn identify_by_witnesses(
     }))
 }
 
-/// How a resumed job goes on after the identity of its collection was checked.
+/// How a resumed job continues after the identity of its collection was checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Resumption {
     /// The job continues where it has stopped, because the collection is the same or the user vouches for it with

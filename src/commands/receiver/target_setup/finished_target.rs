@@ -28,9 +28,11 @@ impl Target<'_> {
     pub async fn count_objects_and_record(&self) -> Result<Vec<(Tenant, u64)>> {
         let counts = self.object_counts_by_tenant(&self.definition).await?;
         self.guard.update_and_save_marks(|marks| {
-            let tenants = Vec::new();
-            let counts = counts.clone();
-            marks.left = Some(FinishedContents { tenants, counts });
+            marks.left = Some(FinishedContents {
+                tenants: Vec::new(),
+                counts: counts.clone(),
+                ended: self.client.time_after_last_reply(),
+            });
         })?;
         Ok(counts)
     }
@@ -57,14 +59,19 @@ impl Target<'_> {
         };
         self.guard.update_and_save_marks(|marks| {
             marks.definition = Some(definition);
-            let counts = marks.left.take().map(|left| left.counts);
-            let counts = counts.unwrap_or_default();
-            marks.left = Some(FinishedContents { tenants, counts });
+            marks.left.get_or_insert_default().tenants = tenants;
         })
     }
 }
 
 impl TargetPlan {
+    /// What the job with this `state` has recorded about the target; `None` if it has no such record.
+    pub fn marks_of_job(&self, session: &Session, state: &State) -> Result<Option<IdentityMarks>> {
+        let key = IdentityMarks::storage_key(&state.spec.identity, &self.name);
+        let text = session.state.identity_of(&state.job, key.as_deref())?;
+        text.map(|it| IdentityMarks::parse(&it)).transpose()
+    }
+
     /// Compares the target with what a finished job has recorded about it. Returns `None` if it is proven to be the
     /// same collection, with the same schema, tenants, tenant states and counts; otherwise the reason why not. With
     /// `may_grow`, applications may have added to the collection and changed the states of tenants.
@@ -76,12 +83,10 @@ impl TargetPlan {
     ) -> Result<Option<String>> {
         let client = &self.client;
         let name = &self.name;
-        let key = IdentityMarks::storage_key(&state.spec.identity, name);
-        let Some(text) = session.state.identity_of(&state.job, key.as_deref())? else {
+        let Some(mut marks) = self.marks_of_job(session, state)? else {
             let why = "the job was run by an earlier release and cannot identify it";
             return Ok(Some(why.to_owned()));
         };
-        let mut marks = IdentityMarks::parse(&text)?;
         marks.may_gain_properties |= may_grow;
         match identify_collection(&session.context().policy, client, name, &marks).await? {
             IsSameCollection::Yes(_) => {}
@@ -107,7 +112,11 @@ impl TargetPlan {
         let counts = readable.into_iter().zip(counts).collect();
         Ok(describe_tenant_or_count_change(
             &left,
-            &FinishedContents { tenants, counts },
+            &FinishedContents {
+                tenants,
+                counts,
+                ended: None,
+            },
             may_grow,
         ))
     }
@@ -225,6 +234,7 @@ mod tests {
 
     fn left(counts: &[(&str, u64)]) -> FinishedContents {
         FinishedContents {
+            ended: None,
             tenants: pair_tenants_with_status(counts.iter().map(|it| it.0), TenantStatus::Hot),
             counts: counts
                 .iter()

@@ -219,7 +219,7 @@ impl Precheck<'_> {
         let restore = restore_command_for_archive(self.archive, &self.request.archive)
             .with([Flag::Name(name.to_string())])
             .with(tenant)
-            .with([Flag::Replace]);
+            .with(self.request.flags_to_repeat(self.archive, &[Flag::Replace]));
         Ok(format!("run `{clear}`,{between} and then `{restore}`"))
     }
 }
