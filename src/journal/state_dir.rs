@@ -249,14 +249,15 @@ impl StateDir {
     }
 
     /// Returns the index entry for a job that is done, is not running, and has neither a journal nor obligations left.
-    /// `None` for any other job, and for a job at a checkpoint.
+    /// `None` for any other job.
     fn index_entry_if_finished(&self, job: &Listed) -> Option<IndexEntry> {
         let state = job.state.as_ref().ok()?;
-        // A job at a checkpoint is never indexed, because its folder is replaced. And until the journal is gone, a
-        // power cut may bring back an earlier state.
+        // Until the journal is gone, a power cut may bring back an earlier state.
         let is_final = state.is_done
             && !job.is_running
-            && self.checkpoint().is_none()
+            && self
+                .checkpoint()
+                .is_none_or(|it| it.has_final_record_of(&job.id))
             && !self.folder(&job.id).join("journal").try_exists().ok()?
             && self.obligations_of(&job.id).ok()?.is_empty();
         let (run, started) = (

@@ -131,6 +131,15 @@ impl Log {
         self.lock_cached_record().folders.clone()
     }
 
+    /// True if the job in the folder `name` is recorded as finished, with nothing to undo.
+    pub fn has_finished_folder(&self, name: &str) -> bool {
+        let known = self.lock_cached_record();
+        known
+            .folders
+            .get(name)
+            .is_some_and(Folder::is_finished_without_obligations)
+    }
+
     pub fn recorded_folder_paths(&self) -> Vec<String> {
         self.lock_cached_record().folders.keys().cloned().collect()
     }

@@ -48,6 +48,8 @@ pub(crate) struct Checkpoint {
     /// The path of the user's own state directory, as opposed to the scratch one.
     home: PathBuf,
     logs: Mutex<BTreeMap<String, Arc<Log>>>,
+    /// The logs that this process has taken. It may have released some of them since.
+    taken: Mutex<Vec<Arc<Log>>>,
     /// The log that stores each local folder, by the folder's path.
     homes: Mutex<BTreeMap<PathBuf, Arc<Log>>>,
     /// The name of the log of each unfinished job, by the job's key. It can differ from the key, because earlier
@@ -82,6 +84,7 @@ impl Checkpoint {
             scratch,
             home: home.to_owned(),
             logs: Mutex::default(),
+            taken: Mutex::default(),
             homes: Mutex::default(),
             unfinished: Mutex::default(),
             focus: Mutex::default(),
@@ -184,6 +187,15 @@ impl Checkpoint {
         Some(log.name.clone())
     }
 
+    /// True if the checkpoint has recorded the job as finished, so that no later copy of its folder has work left. That
+    /// is never so for a partitioned job, whose finished shares have the same id.
+    pub(super) fn has_final_record_of(&self, id: &JobId) -> bool {
+        let log = self.log_of_folder(&self.job_folder_path(id));
+        log.is_some_and(|it| {
+            it.name.starts_with(JOBS) && it.has_finished_folder(&format!("jobs/{id}"))
+        })
+    }
+
     /// The names of the logs of all jobs and runs that are not partitioned.
     pub fn list_unpartitioned_logs(&self) -> Result<Vec<String>> {
         let names = self.common.shelf.list_names(JOBS)?.into_iter();
@@ -203,6 +215,13 @@ impl Checkpoint {
 
     fn loaded_logs(&self) -> Vec<Arc<Log>> {
         self.logs.lock().values().cloned().collect()
+    }
+
+    /// The logs that this process holds. They are few, although a run loads one log for each collection.
+    fn held_logs(&self) -> Vec<Arc<Log>> {
+        let mut taken = self.taken.lock();
+        taken.retain(|log| log.is_held_by_us());
+        taken.clone()
     }
 
     fn log_of_folder(&self, folder: &Path) -> Option<Arc<Log>> {
@@ -293,6 +312,10 @@ impl Checkpoint {
     /// Maps the local folders to a `log` that this process has just taken, and starts the heartbeat of that log.
     fn start_heartbeat_for_log(&self, log: Arc<Log>) -> Result<LogOwnership> {
         self.update_folder_map(&log);
+        let mut taken = self.taken.lock();
+        taken.retain(|other| other.is_held_by_us() && other.name != log.name);
+        taken.push(log.clone());
+        drop(taken);
         LogOwnership::start_heartbeat(log, self.on_fenced.lock().clone())
     }
 
@@ -305,15 +328,15 @@ impl Checkpoint {
     /// Like [`Checkpoint::check_no_takeover_known`], but first asks the store about each log whose lease has run out.
     /// With `always`, it asks about every log that this process holds.
     pub fn check_leases(&self, always: bool) -> Result<()> {
-        let logs = self.loaded_logs();
+        self.check_no_takeover_known()?;
+        let logs = self.held_logs();
         logs.iter().try_for_each(|log| log.check_lease(always))
     }
 
     /// Writes a record into each log that this process holds.
     pub fn upload_held_logs(&self) -> Result<()> {
-        let logs = self.loaded_logs().into_iter();
-        logs.filter(|log| log.is_held_by_us())
-            .try_for_each(|it| it.upload_local_changes())
+        let logs = self.held_logs();
+        logs.iter().try_for_each(|it| it.upload_local_changes())
     }
 
     /// Wraps the destination of a backup, so that this process changes it only while it owns the job.

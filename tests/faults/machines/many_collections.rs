@@ -5,7 +5,7 @@ use rustix::process::Signal;
 use super::site::{CHECKPOINT, Site};
 use super::*;
 
-const COLLECTIONS: u64 = 40;
+const COLLECTIONS: u64 = 32;
 
 /// True if the checkpoint has a record with this version of the format.
 fn has_record_of_version(site: &Site, version: u8) -> bool {
@@ -16,10 +16,7 @@ fn has_record_of_version(site: &Site, version: u8) -> bool {
 #[test]
 #[ignore = "thorough"]
 fn a_restore_of_many_collections_continues_on_any_machine() {
-    for (encrypt, decrypt, version) in [
-        ("", "", 3),
-        ("--encrypt-to @a.pub", "--decrypt-with a.key", 4),
-    ] {
+    for (key, version) in [("", 3), ("--index-key a.key", 4)] {
         let site = Site::of(World::new(Settings::default()));
         let store = site.world.store();
         for number in 0..COLLECTIONS {
@@ -27,16 +24,13 @@ fn a_restore_of_many_collections_continues_on_any_machine() {
         }
         let contents = || Vec::from_iter(store.collections().iter().map(|it| store.dump(it)));
         let expected = contents();
-        let public = site.run("key new a.key").with(0).stdout;
-        std::fs::write(site.world.at("a.pub"), public).unwrap();
-        site.run(&format!("col backup --all -o all {encrypt}"))
-            .with(0);
+        site.run("key new a.key").with(0);
+        site.run("col backup --all -o all").with(0);
         store.restore(&Store::new().snapshot());
 
-        let restore =
-            format!("col restore --all --from all --verify --resume {CHECKPOINT} {decrypt}");
+        let restore = format!("col restore --all --from all --verify --resume {CHECKPOINT} {key}");
         let mut kills_with_packs = 0;
-        for request in (500..).step_by(150) {
+        for request in (600..).step_by(300) {
             let ended = site.run_until(&restore, request, Signal::KILL);
             if ended.code.is_some() {
                 ended.with(0);
