@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use elysiactl::sandbox::{Object, Rule, When};
+use elysiactl::sandbox::{Rule, When};
 use serde_json::json;
 
 use super::{assert_says, back_up, world_with};
@@ -37,31 +37,27 @@ fn a_queue_that_stands_still_excuses_only_the_writes_during_a_check() {
         (true, 5, "the server does not finish the index of `Article`"),
     ] {
         let world = world_with(&json!({}));
-        let store = world.store().clone();
+        let store = world.store();
         store.fill("Article", 6, 4, 1);
         if has_older_miss {
             store.unindex("Article", "", &[store.dump("Article")[0].id], None);
         }
         store.queue_vectors(0);
-        let object = json!({"class": "Article", "vector": [1, 2, 3, 4]});
-        let batch = json!({"objects": [object]}).to_string();
-        let before = store.unfindable("Article");
-        support::post(world.sandbox.addr(), "/v1/batch/objects", &batch);
-        let (_, id) = store
-            .unfindable("Article")
-            .into_iter()
-            .find(|it| !before.contains(it))
-            .unwrap();
+        let address = world.sandbox.addr();
+        let write = move |first: u32| {
+            let id = "00000000-0000-4000-8000-000000000001";
+            let object = json!({"class": "Article", "id": id, "vector": [first, 2, 3, 4]});
+            support::post(
+                address,
+                "/v1/batch/objects",
+                &json!({"objects": [object]}).to_string(),
+            );
+        };
+        write(1);
+        let check = world.start("col check Article --retry-for 8s -v");
+        check.says("until the server has indexed");
         store.advance_clock(Duration::from_mins(2));
-        // An application writes the queued object again while the check waits.
-        world.at_request(2, ("GET", "/v1/nodes/Article"), move || {
-            let mut object = Object::clone(&store.object("Article", "", id).unwrap());
-            object.updated += 3_600_000;
-            store.put("Article", "", id, Some(object));
-        });
-        assert_says(
-            &world.run("col check Article --retry-for 6s").with(code),
-            words,
-        );
+        write(2);
+        assert_says(&check.wait().with(code), words);
     }
 }
