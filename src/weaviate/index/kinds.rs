@@ -166,10 +166,16 @@ impl Indexes {
             .all(|it| it.has_own_log && (recovers || !it.is_lossy))
     }
 
+    /// True if the server soon forgets the coordinates of a replaced or deleted object, so that searches in a geo index
+    /// cannot pass through that object to others.
+    pub fn lose_replaced_coordinates(&self, server: &Client) -> bool {
+        !self.geo.is_empty() && !Capability::GeoCache.is_in(server.version())
+    }
+
     /// How long after a write searches may still find objects that it has cut off. They pass through replaced
     /// coordinates until the server drops those from its memory.
     pub fn settling_time(&self, server: &Client) -> Duration {
-        if self.geo.is_empty() || Capability::GeoCache.is_in(server.version()) {
+        if !self.lose_replaced_coordinates(server) {
             return Duration::ZERO;
         }
         Duration::from_millis(3_200)

@@ -1,6 +1,7 @@
 //! A written collection answers searches as its source does: its quantizers, the findings of the check, and its position.
 
 mod findings;
+mod geo;
 mod position;
 mod queues;
 mod training;

@@ -276,7 +276,7 @@ impl<'a> IndexCheck<'a> {
     }
 
     /// Announces to the user what is being done now, as a new stage.
-    fn announce_stage(&self, doing: &str) {
+    pub fn announce_stage(&self, doing: &str) {
         self.mark_stage_as_unannounced();
         self.session.reporter.event(&Event::Stage { doing });
     }
@@ -450,7 +450,7 @@ impl<'a> IndexCheck<'a> {
     }
 
     /// Sleeps for `time`. Fails if the job is stopped first.
-    async fn sleep_unless_stopped(&self, time: Duration) -> Result<()> {
+    pub async fn sleep_unless_stopped(&self, time: Duration) -> Result<()> {
         let pause = async {
             tokio::time::sleep(time).await;
             Ok(())

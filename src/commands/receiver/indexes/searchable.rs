@@ -121,6 +121,9 @@ impl Target<'_> {
                     .await?;
             }
             Box::pin(stage.check_all_tenant_windows(only.as_ref())).await?;
+            if keys.is_none() {
+                Box::pin(stage.await_geo_cleanup()).await?;
+            }
             stage.save_findings()?;
             self.indexing.mender.forget_outages()?;
             *self.indexing.recent.lock() = Some(RecentWrites::default());
@@ -516,6 +519,7 @@ impl<'a> MakeSearchableStage<'a> {
         let mut misses = check
             .confirm_misses(found.misses, OtherWriters::default())
             .await?;
+        self.record_geo_damage(&misses)?;
         let holes = |misses: &[Miss]| misses.iter().filter(|it| !it.is_cut_off).count();
         let holes_before = holes(&misses);
         let missed = keys_of_misses(&misses);
