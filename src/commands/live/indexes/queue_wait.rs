@@ -11,6 +11,7 @@ use crate::commands::live::indexes::IndexCheck;
 use crate::commands::live::indexes::queue::poll_interval;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
+use crate::event::Event;
 use crate::model::Tenant;
 use crate::weaviate::ShardIndexes;
 
@@ -21,6 +22,10 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 const UNSEEN_QUEUE_PATIENCE_FACTOR: u32 = 100;
 /// The time without progress after which an indexing queue counts as standing still.
 const STANDSTILL: Duration = Duration::from_secs(3);
+/// The time after which the user is told about a queue that only grows.
+const ADVICE_AFTER: Duration = Duration::from_secs(30);
+const PAUSE_WRITERS: &str = "the server postpones its indexing queue while writes keep arriving, so \
+    pause the writing applications for a few seconds while the command waits";
 
 /// Tracks how many of the vectors that were in the server's indexing queues at the start are still waiting, by node and
 /// shard. Applications may keep a queue from ever being empty, but the server works it off in order, by at least as
@@ -81,6 +86,7 @@ pub(crate) struct QueueWait<'a> {
     announced: Option<Instant>,
     was_last_poll_retried: bool,
     has_seen_queue: bool,
+    has_advised: bool,
 }
 
 impl<'a> QueueWait<'a> {
@@ -94,6 +100,7 @@ impl<'a> QueueWait<'a> {
             announced: None,
             was_last_poll_retried: false,
             has_seen_queue: false,
+            has_advised: false,
             check,
             tenants,
         }
@@ -174,6 +181,10 @@ impl<'a> QueueWait<'a> {
             ));
             self.announced = Some(Instant::now());
         }
+        if self.backlog.has_grown && self.moved.elapsed() > ADVICE_AFTER && !self.has_advised {
+            check.session.reporter.event(&Event::Note(PAUSE_WRITERS));
+            self.has_advised = true;
+        }
         if !self.has_stalled() {
             return check.sleep_unless_stopped(poll_interval(self.began)).await;
         }
@@ -183,10 +194,7 @@ impl<'a> QueueWait<'a> {
         let mut hint =
             "look at the server's log and memory, or pass a longer --retry-for".to_owned();
         if self.backlog.has_grown {
-            hint = format!(
-                "pause the writing applications for a few seconds, because the server postpones \
-                 its queue while writes keep arriving; if that does not help, {hint}"
-            );
+            hint = format!("{PAUSE_WRITERS}; if that does not help, {hint}");
         }
         Err(Error::new(Kind::Exhausted, message).with_hint(hint))
     }
