@@ -180,7 +180,12 @@ impl Run {
     }
 
     /// Adds a collection to the summary that needs no job, because the earlier `job` has restored it.
-    pub(super) fn add_restored(&self, request: &RestoreOptions, job: &JobId, verdict: Verdict) {
+    pub(super) fn add_restored(
+        &self,
+        request: &RestoreOptions,
+        job: &JobId,
+        verdict: Option<Verdict>,
+    ) {
         let result = CollectionResult::for_already_restored_collection(request, job, verdict);
         self.screen.add_results(None, vec![result]);
     }

@@ -194,7 +194,7 @@ async fn triage(
                 kept.push(request);
             }
             Triage::Done(earlier, verdict) => {
-                is_incomplete |= verdict != Verdict::Complete;
+                is_incomplete |= verdict == Some(Verdict::Incomplete);
                 let id = &earlier.job.job;
                 run.add_restored(&request, id, verdict);
                 run.screen.event(&Event::Note(&format!(

@@ -98,15 +98,15 @@ struct AllowedDifferences {
 /// and these `options` has restored it. Tells the user what was found.
 ///
 /// What applications have written since is no difference. What neither that job nor this comparison has read makes the
-/// verdict incomplete.
+/// verdict incomplete. Returns `None` if no comparison is wanted.
 pub(super) async fn verify_skipped_collection(
     session: &Session,
     planned: &ArchivePlan,
     state: &State,
     options: &RestoreOptions,
-) -> Result<Verdict> {
+) -> Result<Option<Verdict>> {
     if !planned.request.verify || planned.request.skip_data || session.is_dry_run {
-        return Ok(Verdict::Complete);
+        return Ok(None);
     }
     let name = &planned.target.name;
     let was_verified = stage::WANTED.is_in(state);
@@ -141,7 +141,7 @@ pub(super) async fn verify_skipped_collection(
     for finding in found.describe_findings() {
         session.warn(&format!("`{name}`: {finding}"));
     }
-    Ok(found.verdict_for_verify_flag())
+    Ok(Some(found.verdict_for_verify_flag()))
 }
 
 /// Compares the target of a finished job with its archive, because objects may have changed although their number has

@@ -21,6 +21,7 @@ use crate::commands::restore::{ArchivePlan, RestoreOperation};
 use crate::commands::session::notes::HAS_ITS_ARCHIVE;
 use crate::count::counted;
 use crate::error::{Error, Kind, Remedy, Result};
+use crate::event::Event;
 use crate::job::Verdict;
 use crate::journal::State;
 use crate::model::{CollectionName, Definition, Tenant};
@@ -33,8 +34,8 @@ pub(crate) enum Triage {
     /// The restore fills the existing collection, which an application has created again and which is empty.
     Fill,
     /// The archive is skipped, because this earlier job has restored the archive, and its collection is still there.
-    /// The verdict is incomplete if `--verify` could not compare all of it.
-    Done(Box<EarlierRestore>, Verdict),
+    /// The verdict is that of `--verify`, and is incomplete if that could not compare everything.
+    Done(Box<EarlierRestore>, Option<Verdict>),
     Held(Error),
 }
 
@@ -172,10 +173,11 @@ impl RestoreOperation<'_> {
         if (holds.is_some() || planned.expected_object_count() == 0)
             && let Some((earlier, verdict)) = self.find_finished_restore(planned, finished).await?
         {
-            if verdict == Verdict::Incomplete {
+            if verdict == Some(Verdict::Incomplete) {
                 session.warn(&format!(
-                    "`{name}` is not wholly verified; to compare inactive tenants too, and to add \
-                     the archived objects that it lacks, run `{}`",
+                    "`{name}` is not wholly verified, because only a job activates tenants; in the \
+                     place of this command, run `{}` and any merge that it prints, which also \
+                     adds the archived objects that `{name}` lacks",
                     verified_merge_command(planned, group)?
                 ));
             }
@@ -216,21 +218,28 @@ impl RestoreOperation<'_> {
         &self,
         planned: &ArchivePlan,
         finished: &[State],
-    ) -> Result<Option<(EarlierRestore, Verdict)>> {
+    ) -> Result<Option<(EarlierRestore, Option<Verdict>)>> {
+        let mut change = None;
         for job in finished {
             if let Some(earlier) = EarlierRestore::load_for_job(self.session, job.clone())?
                 && let Some(options) = earlier.options_if_same_archive(planned)
                 && has_same_selection_and_schema(options, &planned.request)
-                && planned
-                    .target
+            {
+                let target = &planned.target;
+                if let Some(why) = target
                     .describe_change_since_job(self.session, job, true)
                     .await?
-                    .is_none()
-            {
+                {
+                    change.get_or_insert(format!("job {} has restored `{}`, but the collection may have changed since: {why}", job.job, target.name));
+                    continue;
+                }
                 let verdict =
                     verify_skipped_collection(self.session, planned, job, options).await?;
-                return Ok((verdict != Verdict::Different).then_some((earlier, verdict)));
+                return Ok((verdict != Some(Verdict::Different)).then_some((earlier, verdict)));
             }
+        }
+        if let Some(change) = change {
+            self.session.reporter.event(&Event::Note(&change));
         }
         Ok(None)
     }

@@ -39,11 +39,12 @@ impl CollectionResult {
     pub(crate) fn for_already_restored_collection(
         request: &RestoreOptions,
         job: &JobId,
-        verdict: Verdict,
+        verdict: Option<Verdict>,
     ) -> Self {
         CollectionResult {
             collection: restore_target_name(request),
-            exit_code: Some(verdict.exit_code()),
+            exit_code: Some(verdict.unwrap_or(Verdict::Complete).exit_code()),
+            is_verified: verdict.map(|it| it == Verdict::Complete),
             job: Some(job.clone()),
             archive: Some(request.archive.display().to_string()),
             ..CollectionResult::default()
