@@ -399,7 +399,7 @@ async fn prune(run: &Run, args: &BackupsPruneArgs) -> Result<Done> {
         run.screen.warn_despite_quiet(&warning);
     }
     // The jobs are only read, and their disk may be the one that is full.
-    let session = run.plain_session(StateDir::look(&run.state_dir()?), GRACE)?;
+    let session = run.plain_session(StateDir::look(&run.state_dir()?), Some(GRACE))?;
     let mut scope = scope(&args.scope);
     // The retention of a profile is that of its own server.
     scope.cluster = scope.cluster.or(run.from_profile.server.clone());
@@ -419,7 +419,7 @@ async fn prune(run: &Run, args: &BackupsPruneArgs) -> Result<Done> {
 }
 
 async fn remove(run: &Run, args: &BackupsRmArgs) -> Result<Done> {
-    let session = run.plain_session(StateDir::look(&run.state_dir()?), GRACE)?;
+    let session = run.plain_session(StateDir::look(&run.state_dir()?), Some(GRACE))?;
     let request = PruneRequest {
         from: destination(&args.from)?,
         scope: Scope::default(),

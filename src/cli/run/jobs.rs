@@ -374,7 +374,7 @@ pub(super) async fn retry_rejects(run: &Run, args: &RestoreArgs, id: &str) -> Re
 
 async fn cancel(run: &Run, args: &JobsCancelArgs) -> Result<Done> {
     // Without the check for free space: a full disk must not keep a collection blocked.
-    let mut session = run.plain_session(run.jobs()?, Duration::from_secs(20))?;
+    let mut session = run.plain_session(run.jobs()?, Some(Duration::from_secs(20)))?;
     session.is_moved = args.moved;
     let jobs = &session.state;
     let ended = match JobOrRun::find(jobs, &args.id)? {

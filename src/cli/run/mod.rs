@@ -62,7 +62,7 @@ use crate::engine::{self, Stop};
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter};
 use crate::job::JobId;
-use crate::journal::StateDir;
+use crate::journal::{Obligation, StateDir};
 use crate::printed;
 use checkpoint::JobPlace;
 use connect::Connected;
@@ -278,7 +278,7 @@ pub(super) struct Run {
     screen: Arc<Screen>,
     /// Notified at the end of the grace period after a signal.
     gave_up: Arc<Notify>,
-    /// The number of sessions so far. The last one decides how long the grace period is.
+    /// The number of sessions that have set the grace period. The last of them decides how long it is.
     sessions: Arc<AtomicUsize>,
     resumed: Resumed,
     place: JobPlace,
@@ -308,7 +308,10 @@ impl Run {
             Some(job) => {
                 let owed = || self.jobs()?.obligations_of(&JobId::parse(&job)?);
                 let mut hint = format!("to continue, run `{}`", printed::jobs_resume(&job));
-                if let Some(owed) = owed().unwrap_or_default().first() {
+                // A cancellation keeps the collections that the job has created.
+                let is_undone =
+                    |it: &&Obligation| !matches!(it, Obligation::CreatedCollection { .. });
+                if let Some(owed) = owed().unwrap_or_default().iter().find(is_undone) {
                     hint += &format!("; {owed}, which `{}` undoes", printed::jobs_cancel(&job));
                 }
                 error.with_hint(hint)
@@ -396,7 +399,7 @@ impl Run {
 
     /// A session for jobs. Listens for signals.
     fn session(&self, tuning: &TuningArgs, resume: &ResumeArgs) -> Result<Session> {
-        let mut session = self.plain_session(self.state()?, tuning.grace)?;
+        let mut session = self.plain_session(self.state()?, Some(tuning.grace))?;
         if tuning.report.is_some() {
             self.screen.record(&session.state);
         }
@@ -408,26 +411,26 @@ impl Run {
 
     /// A session for comparisons, which may sort on disk.
     fn comparing_session(&self) -> Result<Session> {
-        self.plain_session(StateDir::look(&self.state_dir()?), Duration::ZERO)
+        self.plain_session(StateDir::look(&self.state_dir()?), None)
     }
 
     /// A session for commands that change nothing; a signal stops them at once.
     fn looking_session(&self) -> Result<Session> {
         // Without a state directory there are no journals to read.
         let state = self.state_dir().unwrap_or_default();
-        let mut session = self.plain_session(StateDir::look(&state), Duration::ZERO)?;
+        let mut session = self.plain_session(StateDir::look(&state), None)?;
         session.policy.first_contact = Some(FIRST_LOOK);
         Ok(session)
     }
 
     /// A session for commands that change something, but have no job to resume.
     fn changing_session(&self) -> Result<Session> {
-        self.plain_session(self.state()?, GRACE)
+        self.plain_session(self.state()?, Some(GRACE))
     }
 
-    fn plain_session(&self, state: StateDir, grace: Duration) -> Result<Session> {
-        let stop = Stop::new(grace);
-        self.hear_signals(&stop)?;
+    /// `grace` is `None` for a session that only reads, and so needs no time after a signal.
+    fn plain_session(&self, state: StateDir, grace: Option<Duration>) -> Result<Session> {
+        let stop = self.stop_on_signals(grace)?;
         let mut session = Session::new(state, self.screen.clone(), stop);
         session.store = connect::journal_store(&self.environment)?;
         session.is_dry_run = self.is_dry_run();
@@ -444,8 +447,12 @@ impl Run {
         }
     }
 
-    fn hear_signals(&self, stop: &Stop) -> Result<()> {
-        let number = self.sessions.fetch_add(1, Ordering::Relaxed) + 1;
+    /// Returns the stop of a new session, which signals trigger. Without a `grace` of its own, the session leaves the
+    /// grace period of an earlier one in force, because the job of that session may still run.
+    fn stop_on_signals(&self, grace: Option<Duration>) -> Result<Stop> {
+        let stop = Stop::new(grace.unwrap_or_default());
+        let sets_grace = grace.is_some() || self.sessions.load(Ordering::Relaxed) == 0;
+        let number = sets_grace.then(|| self.sessions.fetch_add(1, Ordering::Relaxed) + 1);
         for (mut signals, second) in signals::stopping()? {
             let sessions = self.sessions.clone();
             let (stop, screen, gave_up) = (stop.clone(), self.screen.clone(), self.gave_up.clone());
@@ -457,7 +464,7 @@ impl Run {
                         std::process::exit(i32::from(second.0));
                     }
                     stop.ask();
-                    if sessions.load(Ordering::Relaxed) != number {
+                    if Some(sessions.load(Ordering::Relaxed)) != number {
                         continue;
                     }
                     screen.event(&Event::Stopping);
@@ -469,7 +476,7 @@ impl Run {
                 }
             });
         }
-        Ok(())
+        Ok(stop)
     }
 }
 

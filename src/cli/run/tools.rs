@@ -13,7 +13,6 @@ use crate::cli::flags::tools::{CompletionsArgs, DemoArgs, ManArgs, SandboxArgs};
 use crate::commands;
 use crate::count::counted;
 use crate::disk;
-use crate::engine::Stop;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::event::{Event, Reporter};
 use crate::sandbox::{Sandbox, Settings};
@@ -64,8 +63,7 @@ pub(super) fn manual(run: &Run, args: &ManArgs) -> Result<Done> {
 
 /// Runs the sandbox until a signal arrives.
 pub(super) async fn sandbox(run: &Run, args: &SandboxArgs) -> Result<Done> {
-    let stop = Stop::new(std::time::Duration::ZERO);
-    run.hear_signals(&stop)?;
+    let stop = run.stop_on_signals(Some(std::time::Duration::ZERO))?;
     let grpc_port = args.grpc_port.unwrap_or(match args.port {
         0 => 0,
         _ => 50051,

@@ -426,6 +426,7 @@ pub(in crate::commands) async fn create_or_check_targets(
     all.sort_by_key(|(target, _)| target.has_references());
     let mut results = BTreeMap::new();
     for (target, filled) in all {
+        target.session.stop.check()?;
         let made = target.create_or_adopt_collection(filled).await;
         results.insert(
             target.member,

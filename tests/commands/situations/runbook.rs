@@ -1,6 +1,9 @@
 //! What applications do to a new server before or while `col restore --all` fills it.
 
-use elysiactl::sandbox::{Object, Store, sample_definition};
+use std::time::Duration;
+
+use elysiactl::sandbox::{Fault, Object, Rule, Store, When, sample_definition};
+use rustix::process::Signal;
 use serde_json::json;
 use support::program::World;
 
@@ -157,4 +160,25 @@ fn a_later_verify_is_incomplete_for_tenants_that_nobody_has_compared() {
             );
         }
     }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn after_a_signal_a_restore_finishes_its_request_and_creates_no_further_collection() {
+    let world = World::with(3);
+    world.store().fill("Author", 3, 4, 2);
+    back_up_and_lose(&world);
+    let delay = Fault::Stall(Some(Duration::from_secs(3)));
+    let rule = world
+        .sandbox
+        .faults()
+        .add(Rule::new("POST", "/v1/schema", When::Always, delay));
+    let running = world.start(&format!("{RUNBOOK} --grace 5m"));
+    world.wait_until_struck(rule);
+    running.signal(Signal::INT);
+    let ended = running.wait().with(4);
+    assert!(!ended.stderr.contains("--grace"), "{ended:#?}");
+    assert_eq!(world.store().collections(), ["Article"]);
+    let cancel = format!("jobs cancel {} --force", world.unfinished().unwrap());
+    assert_says(&world.run(&cancel).with(0), "col check Article --url");
 }

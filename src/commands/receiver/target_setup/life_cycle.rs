@@ -330,9 +330,14 @@ pub(in crate::commands) async fn cancel_restore_or_copy(
         if remove_target {
             delete_created_collections(session, client, &all, (&folder, state), false).await?;
         }
+        for name in state.spec.identity.targets().filter(|_| !remove_target) {
+            let name = CollectionName::parse(name)?;
+            if let Ok(Collection::Missing) = client.collection(&name).await {
+                missing.push(name);
+            }
+        }
         for CreatedCollection { name, .. } in all.iter().filter(|_| !remove_target) {
-            let note = if let Ok(Collection::Missing) = client.collection(name).await {
-                missing.push(name.clone());
+            let note = if missing.contains(name) {
                 format!("collection `{name}` does not exist")
             } else {
                 describe_kept_collection(client, state, name).await
