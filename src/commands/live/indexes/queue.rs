@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::commands::live::indexes::queue_wait::QueueWait;
 use crate::commands::live::indexes::{IndexCheck, map_concurrently, map_with_concurrency_limit};
 use crate::error::{Reaction, Result};
 use crate::model::Tenant;
@@ -88,12 +87,6 @@ impl IndexCheck<'_> {
         };
         let left = shards.iter().map(|it| it.vector_queue_length).sum();
         Ok((left > 0).then_some(left))
-    }
-
-    /// Waits until the server has indexed the vectors of these tenants that are queued now. Returns true if the server
-    /// was seen to have an indexing queue. Fails if a queue stalls.
-    pub async fn wait_for_indexing_queue(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
-        QueueWait::new(self, tenants).until_indexed().await
     }
 
     /// Flushes the indexes of these tenants, waits for the server's indexing queue, and flushes again if there is a

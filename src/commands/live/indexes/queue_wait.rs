@@ -70,6 +70,14 @@ impl IndexingQueueBacklog {
     }
 }
 
+impl IndexCheck<'_> {
+    /// Waits until the server has indexed the vectors of these tenants that are queued now. Returns true if the server
+    /// was seen to have an indexing queue. Fails if a queue stalls.
+    pub async fn wait_for_indexing_queue(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
+        QueueWait::new(self, tenants).until_indexed().await
+    }
+}
+
 /// One wait for the vectors of some tenants that are in the server's indexing queues at its first poll.
 pub(crate) struct QueueWait<'a> {
     check: &'a IndexCheck<'a>,
@@ -107,7 +115,7 @@ impl<'a> QueueWait<'a> {
     }
 
     /// Waits until the vectors are indexed. Returns true if the server was seen to have an indexing queue.
-    pub async fn until_indexed(mut self) -> Result<bool> {
+    async fn until_indexed(mut self) -> Result<bool> {
         while !self.poll().await? {
             self.pause().await?;
         }
