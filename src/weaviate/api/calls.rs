@@ -294,7 +294,7 @@ impl Client {
         let reply = self
             .post(&format!("schema/{name}/tenants"), &json!(tenants))
             .await?;
-        self.expect_json("create tenants", &reply)
+        self.expect_tenants_changed("create tenants", &reply)
     }
 
     /// Sets the status of tenants, at most 100 in each call, which is the server's limit.
@@ -305,6 +305,13 @@ impl Client {
         self.shared.abandoned.wait().await;
         (self.tenant_lists).widen_focus(name, tenants.iter().map(|it| &it.name));
         for some in tenants.chunks(100) {
+            let activated = some
+                .iter()
+                .filter(|it| it.status == TenantStatus::Hot)
+                .count() as u32;
+            if activated > 0 {
+                self.shared.activations.wait_for_turn(activated).await;
+            }
             let body = Bytes::from(json!(some).to_string());
             let reply = self
                 .send(
@@ -314,9 +321,29 @@ impl Client {
                     Patience::Write,
                 )
                 .await?;
-            self.expect_json("set the status of tenants", &reply)?;
+            self.expect_tenants_changed("set the status of tenants", &reply)?;
+            self.shared.activations.note_accepted(activated);
         }
         Ok(())
+    }
+
+    /// Waits until tenants may be activated, for a caller that must read their states just before it activates them.
+    pub(crate) async fn wait_for_activation_turn(&self) {
+        self.shared.activations.wait_for_turn(0).await;
+    }
+
+    /// Checks the reply to a request that may activate tenants. If the server has no room to load them, the error is
+    /// transient. It lists them as active all the same, and loads them at a later request (1.39).
+    fn expect_tenants_changed(&self, doing: &str, reply: &Reply) -> Result<()> {
+        self.expect_json(doing, reply).map_err(|error| {
+            if !reply.words().contains("memory pressure") {
+                return error;
+            }
+            self.shared.activations.note_refused();
+            Error::transient(error.message()).with_hint(
+                "deactivate other tenants, or give the server more memory and a higher `vm.max_map_count`; then resume",
+            )
+        })
     }
 
     /// The next objects of a collection, as the server returned them.

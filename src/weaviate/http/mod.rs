@@ -1,6 +1,7 @@
 //! The REST connection: addresses, keys, TLS, proxies, requests, and the evaluation of replies.
 
 pub(super) mod abandoned;
+pub(super) mod activation_pace;
 pub(super) mod client;
 pub(super) mod connection;
 mod errors;

@@ -1,6 +1,7 @@
 //! Network failures of every kind. A job must have the same result as a clean run, or the right exit code without
 //! losing progress.
 
+mod activations;
 mod answers;
 mod away;
 mod calls;

@@ -73,6 +73,7 @@ async fn activate_recording_time_and_counts(
     name: &CollectionName,
     tenants: &[String],
 ) -> Result<BTreeMap<Tenant, u64>> {
+    client.wait_for_activation_turn().await;
     // The time is taken first: an application may activate a tenant and write to it between our request for its state
     // and our own activation.
     let time = Timestamp::now().as_millisecond();

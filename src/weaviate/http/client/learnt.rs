@@ -9,6 +9,7 @@ use bytes::Bytes;
 use crate::sync::Mutex;
 use crate::weaviate::grpc::Method;
 use crate::weaviate::http::abandoned::Abandoned;
+use crate::weaviate::http::activation_pace::ActivationPace;
 use crate::weaviate::http::throttle::Throttle;
 
 /// What the clients of one command share about their server.
@@ -20,6 +21,7 @@ pub(crate) struct SharedFacts {
     /// Their requests to change definitions, tenants, shards or aliases.
     pub(in crate::weaviate) schema_changes: AtomicU64,
     pub(in crate::weaviate) throttle: Arc<Throttle>,
+    pub(in crate::weaviate) activations: ActivationPace,
     pub(in crate::weaviate) abandoned: Arc<Abandoned>,
     pub(in crate::weaviate) routes: Routes,
     pub(in crate::weaviate) readiness: Readiness,

@@ -1,0 +1,85 @@
+//! Slows down the activations of tenants once the server has refused one for lack of memory or memory mappings.
+//!
+//! Each activation reserves mappings for a minute, even if the tenant is deactivated again (1.39). Applications need the
+//! same mappings, and the server does not show its limit. So nothing waits before the first refusal. After it, a command
+//! activates half as many tenants in a minute as it did in the minute before. The pace eases with time, because others
+//! may have caused the refusal.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep_until};
+
+use crate::sync::Mutex;
+
+/// How long the server reserves the mappings of an activation.
+const RESERVATION: Duration = Duration::from_secs(62);
+/// The longest pause for one tenant. A command that activates so few is not the cause of a refusal.
+const LONGEST_GAP: Duration = Duration::from_secs(2);
+/// The time without a refusal in which the pause halves.
+const HALF_LIFE: Duration = Duration::from_mins(15);
+
+/// The pace of the activations of one command at one server.
+#[derive(Default)]
+pub(in crate::weaviate) struct ActivationPace(Mutex<PaceState>);
+
+#[derive(Default)]
+struct PaceState {
+    /// The times of the accepted requests whose mappings may still be reserved, with their numbers of tenants.
+    recent: VecDeque<(Instant, u32)>,
+    /// The time of the last refusal, and the pause for each tenant from then on.
+    refusal: Option<(Instant, Duration)>,
+    next_start: Option<Instant>,
+}
+
+impl ActivationPace {
+    /// Waits until this number of `tenants` may be activated.
+    pub async fn wait_for_turn(&self, tenants: u32) {
+        loop {
+            let Some(start) = self.0.lock().take_turn(Instant::now(), tenants) else {
+                return;
+            };
+            sleep_until(start).await;
+        }
+    }
+
+    pub fn note_accepted(&self, tenants: u32) {
+        self.0.lock().accept(Instant::now(), tenants);
+    }
+
+    pub fn note_refused(&self) {
+        self.0.lock().refuse(Instant::now());
+    }
+}
+
+impl PaceState {
+    /// Lets the activation of `tenants` start `now`, or returns the time at which to ask again.
+    fn take_turn(&mut self, now: Instant, tenants: u32) -> Option<Instant> {
+        if self.next_start.is_some_and(|start| start > now) {
+            return self.next_start;
+        }
+        if let Some((refused, gap)) = self.refusal {
+            let gap = gap.mul_f64(0.5_f64.powf((now - refused).div_duration_f64(HALF_LIFE)));
+            self.next_start = Some(now + (gap * tenants).min(RESERVATION));
+        }
+        None
+    }
+
+    fn accept(&mut self, now: Instant, tenants: u32) {
+        self.forget_expired(now);
+        self.recent.push_back((now, tenants));
+    }
+
+    fn refuse(&mut self, now: Instant) {
+        self.forget_expired(now);
+        let reserved: u32 = self.recent.iter().map(|it| it.1).sum();
+        let gap = (RESERVATION * 2 / reserved.max(1)).min(LONGEST_GAP);
+        // The refused request waits as any retry does.
+        (self.refusal, self.next_start) = (Some((now, gap)), None);
+    }
+
+    fn forget_expired(&mut self, now: Instant) {
+        let expired = self.recent.partition_point(|it| now - it.0 > RESERVATION);
+        self.recent.drain(..expired);
+    }
+}
