@@ -265,7 +265,24 @@ STAGED_SINCE_9F697FAC = {
     ),
     "backup": Job(f"col backup Note -o out --activate-tenants --verify {SMALL}", "", 0, stages="[objects] verify"),
 }
-STAGED_BY_COMMIT = {"9f697fac": STAGED_SINCE_089ECC31, "1d5e8d88": STAGED_SINCE_9F697FAC}
+
+# These have the progress of a stage, which a small job records only if it has a rate limit, or a safety archive.
+RATE = "--rate 1000/s"
+TEST_KEY = Path(__file__).with_name("91d56b5f") / "differentials/test.key"
+RECIPIENT = re.search(r"age1\w+", TEST_KEY.read_text())[0]
+STAGED_SINCE_1D5E8D88 = {
+    "restore": staged(f"{RESTORE} in/Author.json.zst --verify {RATE}", f"{FILLED} make-searchable [count] verify", lose_everything),
+    "copy": staged(f"{COPY} --verify {RATE}", f"{FILLED} [make-searchable] compare verify"),
+    "backup": STAGED_SINCE_9F697FAC["backup"],
+    "replace-saved": staged(
+        f"{RESTORE} --replace --backup-to saved", "[create] [create-tenants] objects [references] delete", import_notes
+    ),
+}
+STAGED_BY_COMMIT = {"9f697fac": STAGED_SINCE_089ECC31, "1d5e8d88": STAGED_SINCE_9F697FAC, "5044785b": STAGED_SINCE_1D5E8D88}
+SINCE_1D5E8D88 = {
+    "clear-saved": Job(f"col clear Article --force --method by-id --backup-to saved {SMALL}", "DELETE /v1/batch/objects", 2),
+}
+JOBS_BY_COMMIT = {"f60ddd8b": SINCE_F60DDD8B, "5044785b": SINCE_1D5E8D88}
 
 # From 91d56b5f on. These are stopped by a signal, or run to their end if they name no request.
 STATES = {
@@ -277,6 +294,26 @@ STATES = {
     ),
     "standby": Job("col copy Article Copy --sync", "", 0),
 }
+
+
+def lose_many_collections(world):
+    """Saves enough collections in `in` for a checkpoint of their restore to have packs, and deletes them."""
+    article = json.loads(Path(__file__).with_name("server.json").read_text())[0]
+    names = [f"Shelf{number}" for number in range(32)]
+    for number, name in enumerate(names, 1):
+        objects = [{"tenant": "", "numbers": [number]}]
+        world.create(article | {"definition": article["definition"] | {"class": name}, "objects": objects})
+    world.output(f"col backup Shelf* -o in --compression zstd {world.label()}")
+    for path in [*world.root.glob("in/.*"), world.root / "state"]:
+        remove(path)
+    for name in [*names, "Article", "Author"]:
+        world.request("DELETE", f"/v1/schema/{name}")
+
+
+STATES_SINCE_1D5E8D88 = {
+    "packs": Job(f"col restore --all --from in --checkpoint shared {SMALL}", BATCH, 16, prepare=lose_many_collections),
+}
+STATES_BY_COMMIT = {"91d56b5f": STATES, "5044785b": STATES_SINCE_1D5E8D88}
 # A checkpoint stores the length of each text, so paths and their placeholder have this fixed length.
 ROOT_LENGTH = 120
 
@@ -408,7 +445,7 @@ class Proxy(http.server.BaseHTTPRequestHandler):
         world.requests.setdefault(stage, []).append(request)
         if world.job and world.job.stage == stage and re.match(world.job.request, request):
             world.seen += 1
-            if world.seen == world.job.count and world.job in STATES.values():
+            if world.seen == world.job.count and any(world.job in it.values() for it in STATES_BY_COMMIT.values()):
                 world.child.terminate()
             elif world.seen == world.job.count:
                 world.child.kill()
@@ -586,11 +623,11 @@ class World:
             if path.name.startswith(".claim-") or path.name.endswith(".json.tmp") or ".readers" in path.parts:
                 continue
             content, to = path.read_bytes(), target / path.relative_to(source)
-            if content.startswith(b"elysiactl checkpoint"):
+            if content.startswith(b"elysiactl checkpoint") or path.match("shared/jobs/*/data/*"):
                 content = self.without_machine(content)
             is_of_a_job = "state" in path.parts or path.name.endswith((".lease", ".report.json"))
             is_text = is_of_a_job and "journal" not in path.parts and path.name.endswith((".json", ".lease", "lock"))
-            if is_text or path.name == "config.toml" or path.suffix == ".awaited" or "unlinked" in path.parts:
+            if is_text or path.name == "config.toml" or path.suffix in (".awaited", ".restored") or "unlinked" in path.parts:
                 text = content.decode()
                 for value, placeholder in own.items():
                     text = text.replace(value, placeholder)
@@ -598,7 +635,9 @@ class World:
                     for pattern, placeholder in MOMENTS.items():
                         text = re.sub(pattern, placeholder, text)
                 content = text.encode()
-            assert not any(value.encode() in content for value in own), path
+            # An archive keeps every byte, and so the address of the sandbox if it records one.
+            is_archived = path.relative_to(source).parts[0] in ("vault", "saved", "out", "in")
+            assert not any(value.encode() in content for value in own if not (is_archived and value == self.url)), path
             if "journal" in path.parts:
                 content, to = gzip.compress(content, mtime=0), to.with_name(to.name + ".packed")
             to.parent.mkdir(parents=True, exist_ok=True)
@@ -642,7 +681,7 @@ def record_job(options, job, target):
 
 
 def record_jobs(options, target):
-    for name, job in (SINCE_F60DDD8B if options.commit == "f60ddd8b" else JOBS).items():
+    for name, job in JOBS_BY_COMMIT.get(options.commit, JOBS).items():
         if job.only in ("", options.commit) and not (target / "jobs" / name).exists():
             record_job(options, job, target / "jobs" / name)
 
@@ -665,13 +704,16 @@ def record_stages(options, target):
 
 
 def record_states(options, target):
-    for name, job in STATES.items():
+    for name, job in STATES_BY_COMMIT[options.commit].items():
         with World(options) as world:
             world.request("DELETE", "/v1/schema/Note")
+            if job.prepare:
+                job.prepare(world)
             world.job = job
             ended, code = world.run(job.words)
             assert code == (4 if job.request else 0), (code, ended)
             folder = target / "states" / name
+            remove(world.root / "state/elysiactl/scratch")  # A checkpoint is continued on another machine.
             world.save(world.root, folder / "files")
             (folder / "command.txt").write_text(job.words + "\n")
             (folder / "server.json").write_text(world.collections())
@@ -803,6 +845,8 @@ def record_points(options, target):
         customers.back_up()
         world.output(f"col restore --all --at {before} --tenant e --merge --force")
         customers.deactivate("e")
+        if options.commit != "1d5e8d88":
+            customers.save(target / "points/marked")
         customers.back_up()
         customers.save(target / "points/restored")
     with World(options) as world:
@@ -817,10 +861,7 @@ def record_points(options, target):
         customers.back_up()
         customers.save(target / "points/awaited")
     with World(options) as world:
-        shutil.copy(target.parent / "91d56b5f/differentials/test.key", world.root)
-        public = re.search(r"age1\w+", (world.root / "test.key").read_text())[0]
-        remove(world.root / "test.key")
-        customers = Customers(world, f"--encrypt-to {public}", "differential = true\n")
+        customers = Customers(world, f"--encrypt-to {RECIPIENT}", "differential = true\n")
         customers.write("d", [35])
         customers.deactivate("e")
         customers.back_up()

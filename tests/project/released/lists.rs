@@ -122,6 +122,7 @@ fn released_variables_are_read() {
         "74c35ea/other-variables.txt",
         "91d56b5f/variables.txt",
         "f60ddd8b/variables.txt",
+        "5044785b/variables.txt",
     ];
     for line in lists.into_iter().flat_map(list) {
         let [variables, words, expected] = line.split(" | ").collect::<Vec<_>>()[..] else {
@@ -155,8 +156,8 @@ fn released_configuration_keys_are_accepted() {
     let world = World::with(0);
     let folder = world.path().join("config/elysiactl");
     std::fs::create_dir_all(&folder).unwrap();
-    // The later releases added no key.
-    let profiles = RELEASES[1..4]
+    // The other releases added no key.
+    let profiles = ["74c35ea", "91d56b5f", "f60ddd8b", "5044785b"]
         .iter()
         .map(|it| read(&released(it).join("config.toml")));
     std::fs::write(folder.join("config.toml"), profiles.collect::<String>()).unwrap();
@@ -270,7 +271,8 @@ fn the_json_schema_has_the_released_lines_members_and_types() {
     for (kind, line) in schema::schema()["$defs"].as_object().unwrap() {
         describe(line, kind, &mut today);
     }
-    for release in &RELEASES[1..] {
+    // The last release added none.
+    for release in &RELEASES[1..7] {
         assert_none_is_missing(&list(&format!("{release}/schema.txt")), &today);
     }
 }
@@ -303,7 +305,8 @@ fn members(value: &Value, path: &str, lines: &mut BTreeSet<String>) {
 #[test]
 #[ignore = "thorough"]
 fn commands_print_the_json_members_and_exit_codes_of_every_release() {
-    for release in RELEASES {
+    // The last release added none.
+    for release in &RELEASES[..7] {
         let world = world();
         for command in sections(&format!("{release}/output.txt")) {
             let (code, words) = command.head.split_once(' ').unwrap();

@@ -21,6 +21,9 @@ mod library_of_089ecc31;
 #[path = "../../released/1d5e8d88/library.rs"]
 mod library_of_1d5e8d88;
 #[rustfmt::skip]
+#[path = "../../released/5044785b/library.rs"]
+mod library_of_5044785b;
+#[rustfmt::skip]
 #[path = "../../released/9f697fac/library.rs"]
 mod library_of_9f697fac;
 #[rustfmt::skip]
@@ -37,8 +40,8 @@ use support::program::World;
 use uuid::Uuid;
 
 /// The released commits, oldest first.
-const RELEASES: [&str; 7] = [
-    "791078a", "74c35ea", "91d56b5f", "f60ddd8b", "089ecc31", "9f697fac", "1d5e8d88",
+const RELEASES: [&str; 8] = [
+    "791078a", "74c35ea", "91d56b5f", "f60ddd8b", "089ecc31", "9f697fac", "1d5e8d88", "5044785b",
 ];
 
 /// A path below this folder.
@@ -77,6 +80,7 @@ fn copy_folder(from: &Path, to: &Path, change: &dyn Fn(&mut PathBuf, &mut Vec<u8
 /// Copies the recorded files of jobs, and replaces the first text of each pair by the second.
 fn unpack(from: &Path, to: &Path, replacements: &[(String, String)]) {
     copy_folder(from, to, &|path, content| {
+        let recorded = from.join(path.strip_prefix(to).unwrap());
         let ending = path.extension().unwrap_or_default();
         if ending == "packed" {
             let packed = std::mem::take(content);
@@ -86,6 +90,7 @@ fn unpack(from: &Path, to: &Path, replacements: &[(String, String)]) {
         } else if ending == "lease"
             || ending == "toml"
             || ending == "awaited"
+            || ending == "restored"
             || ending == "json" && path.starts_with(to.join("state"))
         {
             let mut text = String::from_utf8(std::mem::take(content)).unwrap();
@@ -95,18 +100,36 @@ fn unpack(from: &Path, to: &Path, replacements: &[(String, String)]) {
             *content = text.into_bytes();
         } else if content.starts_with(b"elysiactl checkpoint") {
             content.truncate(content.len() - blake3::OUT_LEN);
-            for (then, now) in replacements {
-                let then = format!("{then:_<0$}", now.len());
-                for at in 0..content.len() {
-                    if content[at..].starts_with(then.as_bytes()) {
-                        content[at..at + then.len()].copy_from_slice(now.as_bytes());
-                    }
-                }
-            }
+            renew(content, &recorded.with_file_name("data"), replacements);
             let checksum = blake3::hash(content);
             content.extend(checksum.as_bytes());
+        } else if let Some(blobs) = recorded.parent().filter(|it| it.ends_with("data")) {
+            renew(content, blobs, replacements);
         }
     });
+}
+
+/// Makes the replacements in a record or a blob of a checkpoint, and renews the hash that follows the name of each blob.
+fn renew(content: &mut [u8], blobs: &Path, replacements: &[(String, String)]) {
+    let places = |content: &[u8], text: &str| {
+        let all = 0..content.len();
+        Vec::from_iter(all.filter(|at| content[*at..].starts_with(text.as_bytes())))
+    };
+    for (then, now) in replacements {
+        let then = format!("{then:_<0$}", now.len());
+        for at in places(content, &then) {
+            content[at..at + then.len()].copy_from_slice(now.as_bytes());
+        }
+    }
+    for path in blobs.exists().then(|| entries(blobs)).into_iter().flatten() {
+        let name = path.file_name().unwrap().to_str().unwrap();
+        for at in places(content, name) {
+            let mut blob = std::fs::read(&path).unwrap();
+            renew(&mut blob, blobs, replacements);
+            let hash = blake3::hash(&blob);
+            content[at + name.len()..][..blake3::OUT_LEN].copy_from_slice(hash.as_bytes());
+        }
+    }
 }
 
 /// A collection as `record.py` describes it.

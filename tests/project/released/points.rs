@@ -1,6 +1,8 @@
-//! Destinations of `1d5e8d88` whose last archives leave inactive tenants out, and whose archives record no restore point.
+//! Destinations whose last archives leave inactive tenants out. Those of `5044785b` record their restore points, and those
+//! of `1d5e8d88` do not.
 //!
 //! `Doc` refers to `User`, and both have the tenants `a` to `e`. In `restored`, `e` was deleted, brought back and deactivated.
+//! In `marked`, no backup has seen the mark of that restore yet.
 //! In `awaited`, a restore has left `e` missing. In `encrypted`, the archives are differentials, and `d` and `e` are inactive.
 
 use elysiactl::sandbox::{Settings, Store};
@@ -10,9 +12,10 @@ use crate::released::jobs::replacements;
 use crate::released::{released, server, unpack};
 
 const NAMES: [&str; 2] = ["Doc", "User"];
+const RELEASES: [&str; 2] = ["1d5e8d88", "5044785b"];
 
-fn recorded(name: &str) -> World {
-    let folder = released("1d5e8d88/points").join(name);
+fn recorded(release: &str, name: &str) -> World {
+    let folder = released(release).join("points").join(name);
     let world = server(&folder.join("server.json"));
     unpack(
         &folder.join("files"),
@@ -41,19 +44,31 @@ fn back_up_and_prune(world: &World) {
 
 #[test]
 fn a_tenant_that_a_release_has_brought_back_keeps_its_holder() {
-    let world = recorded("restored");
-    assert_is_recovered(&world);
+    for release in RELEASES {
+        let world = recorded(release, "restored");
+        assert_is_recovered(&world);
+        back_up_and_prune(&world);
+        assert_is_recovered(&world);
+        world.run("status").with(0);
+    }
+}
+
+#[test]
+fn the_mark_of_a_release_keeps_the_only_copy_of_a_restored_tenant() {
+    let world = recorded("5044785b", "marked");
+    world.run("backups prune --keep-last 1 --force").with(0);
     back_up_and_prune(&world);
     assert_is_recovered(&world);
-    world.run("status").with(0);
 }
 
 #[test]
 fn encrypted_differentials_of_a_release_stay_the_holders_of_their_tenants() {
-    let world = recorded("encrypted");
-    assert_is_recovered(&world);
-    back_up_and_prune(&world);
-    assert_is_recovered(&world);
+    for release in RELEASES {
+        let world = recorded(release, "encrypted");
+        assert_is_recovered(&world);
+        back_up_and_prune(&world);
+        assert_is_recovered(&world);
+    }
 }
 
 /// The restores in the remedies of `status`.
@@ -67,15 +82,17 @@ fn printed_restores(status: &Ended) -> Vec<Vec<String>> {
 
 #[test]
 fn a_tenant_that_a_release_awaits_is_kept_and_reported_until_it_is_restored() {
-    let world = recorded("awaited");
-    back_up_and_prune(&world);
-    for words in printed_restores(&world.run("status --json").with(13)) {
-        let mut command = world.command("col restore --force");
-        command.args(words);
-        start(command).wait().with(0);
-    }
-    let saved = server(&released("1d5e8d88/points/restored/server.json"));
-    for name in NAMES {
-        assert_eq!(world.store().dump(name), saved.store().dump(name));
+    for release in RELEASES {
+        let world = recorded(release, "awaited");
+        back_up_and_prune(&world);
+        for words in printed_restores(&world.run("status --json").with(13)) {
+            let mut command = world.command("col restore --force");
+            command.args(words);
+            start(command).wait().with(0);
+        }
+        let saved = server(&released("1d5e8d88/points/restored/server.json"));
+        for name in NAMES {
+            assert_eq!(world.store().dump(name), saved.store().dump(name));
+        }
     }
 }

@@ -1,5 +1,6 @@
 //! Restores, merges, replaces and copies that `089ecc31` left unfinished in each of their stages, and later releases
-//! in some. `1d5e8d88` has also left a backup in its verification.
+//! in some. `1d5e8d88` has also left a backup in its verification. The jobs of `5044785b` have the progress of a stage, or
+//! a safety archive.
 //!
 //! A recording is named `JOB.STAGE`. Its collection has an active and an inactive tenant, references and an alias.
 
@@ -13,8 +14,8 @@ use crate::released::{entries, released};
 
 /// Runs the check on every recording whose name starts with `prefix`, and names those that fail.
 fn for_each_stage(prefix: &str, check: fn(&KilledJob)) {
-    let mut folders = ["089ecc31/jobs", "9f697fac/jobs", "1d5e8d88/jobs"]
-        .map(|it| entries(&released(it)))
+    let mut folders = ["089ecc31", "9f697fac", "1d5e8d88", "5044785b"]
+        .map(|it| entries(&released(it).join("jobs")))
         .concat();
     folders.retain(|it| {
         it.file_name()
@@ -65,6 +66,11 @@ fn a_restore_is_continued_from_each_stage() {
 #[test]
 fn a_backup_is_continued_from_its_verification() {
     for_each_stage("backup", resume_by_id);
+}
+
+#[test]
+fn a_clear_by_id_is_continued_with_its_safety_archive() {
+    for_each_stage("clear", resume_by_id);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Runs, checkpoints, partitioned jobs and standbys of `91d56b5f` continue.
+//! Runs, checkpoints, partitioned jobs and standbys of `91d56b5f` continue, and a checkpoint of `5044785b` with packs.
 
 use std::path::PathBuf;
 
@@ -20,7 +20,11 @@ struct Recorded {
 
 impl Recorded {
     fn named(name: &str) -> Recorded {
-        let folder = released("91d56b5f/states").join(name);
+        Recorded::of_release("91d56b5f", name)
+    }
+
+    fn of_release(release: &str, name: &str) -> Recorded {
+        let folder = released(release).join("states").join(name);
         let world = server(&folder.join("server.json"));
         let collections = Collection::all_in(&folder.join("server.json"));
         for collection in &collections {
@@ -106,6 +110,21 @@ fn a_job_continues_from_its_checkpoint() {
         true
     );
     recorded.world.assert_equal("Article", "Copy");
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_restore_of_many_collections_continues_from_its_packs() {
+    let recorded = Recorded::of_release("5044785b", "packs");
+    let ended = recorded.run(&format!("{} --resume --json", recorded.words));
+    assert_eq!(
+        ended.with(0).json().pop().unwrap()["jobs"][0]["resumed"],
+        true
+    );
+    for number in 1..=32 {
+        let objects = recorded.world.store().dump(&format!("Shelf{}", number - 1));
+        assert_eq!(Vec::from_iter(objects.iter().map(|it| it.id)), [id(number)]);
+    }
 }
 
 #[test]
