@@ -4,6 +4,7 @@
 //! which the server lists objects.
 
 mod access;
+pub(crate) mod address;
 mod beacon;
 mod definitions;
 mod filter;
@@ -19,6 +20,7 @@ mod similar;
 mod tenant;
 
 pub(crate) use access::{AccessItem, AccessRules, Assignment, HolderKind, Permission, User};
+pub(crate) use address::Address;
 pub use beacon::{Beacon, Renames};
 pub use filter::{Evaluation, Filter};
 pub use ids::IdSet;

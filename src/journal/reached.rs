@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::Result;
 use crate::journal::store::record::other_version_error;
+use crate::model::Address;
 
 const VERSION: u8 = 1;
 
@@ -18,6 +19,9 @@ pub struct Reached {
     pub url: String,
     /// The gRPC address.
     pub grpc_url: Option<String>,
+    /// True if the user has given a gRPC address that earlier releases would have guessed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_grpc_url_given: bool,
     /// The flag, variable or profile that the address came from, for display.
     pub origin: String,
     /// The profile that was used.
@@ -70,6 +74,7 @@ impl Reached {
             version: VERSION,
             url: url.to_owned(),
             grpc_url: None,
+            is_grpc_url_given: false,
             origin: origin.to_owned(),
             profile: None,
             key: KeyFrom::Nowhere,
@@ -79,6 +84,23 @@ impl Reached {
             client_key: None,
         }
     }
+
+    /// Records the gRPC address that this release uses.
+    pub(crate) fn set_grpc_url(&mut self, grpc_url: Option<String>) {
+        self.grpc_url = grpc_url;
+        self.is_grpc_url_given = self.has_dropped_guess();
+    }
+
+    /// The gRPC address, if an earlier release may have guessed it and this one would not.
+    pub(crate) fn guessed_grpc_url(&self) -> Option<&str> {
+        let is_guessed = !self.is_grpc_url_given && self.has_dropped_guess();
+        self.grpc_url.as_deref().filter(|_| is_guessed)
+    }
+
+    fn has_dropped_guess(&self) -> bool {
+        let both = Address::parse(&self.url).ok().zip(self.grpc_url.as_ref());
+        both.is_some_and(|(url, grpc_url)| url.is_dropped_guess(grpc_url))
+    }
 }
 
 /// Fails if stored connection settings have another `version` than this release reads. Call this before their fields
@@ -87,5 +109,22 @@ pub(super) fn check_version(version: u64) -> Result<()> {
     match version == u64::from(VERSION) {
         true => Ok(()),
         false => Err(other_version_error("connections of jobs", version, VERSION)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_address_of_an_earlier_release_counts_as_guessed() {
+        let usual = Some("http://db:50051".to_owned());
+        let mut reached = Reached::at("http://db:8081", "flag --url");
+        reached.grpc_url.clone_from(&usual);
+        assert_eq!(reached.guessed_grpc_url(), usual.as_deref());
+        reached.set_grpc_url(usual);
+        let stored = serde_json::to_string(&reached).unwrap();
+        let read: Reached = serde_json::from_str(&stored).unwrap();
+        assert_eq!(read.guessed_grpc_url(), None);
     }
 }

@@ -4,7 +4,10 @@
 //! never sent to another host because a flag or a variable changed the address. `access` and `protect` always apply.
 //! Only [`Settings::connect`] reads secrets.
 
-pub mod address;
+/// Server addresses.
+pub mod address {
+    pub use crate::model::address::Address;
+}
 pub(crate) mod backups;
 pub(crate) mod edit;
 #[cfg(test)]
@@ -101,7 +104,7 @@ pub enum Purpose {
 pub struct Settings {
     /// The address of REST.
     pub url: Sourced<String>,
-    /// The address of gRPC.
+    /// The address of gRPC; empty if it is neither given nor guessed.
     pub grpc_url: Sourced<String>,
     /// The key or the token.
     pub credential: Option<Sourced<Credential>>,
@@ -133,6 +136,10 @@ impl Settings {
     /// The address with its origin, for plans and prompts: `http://localhost:8080 (default)`.
     pub fn address(&self) -> String {
         format!("{} ({})", self.url.value, self.url.origin)
+    }
+
+    fn known_grpc_url(&self) -> Option<String> {
+        Some(self.grpc_url.value.clone()).filter(|it| !it.is_empty())
     }
 
     /// Refuses what the profile or the origin of the address does not allow.
@@ -196,7 +203,7 @@ impl Settings {
                 file: header.value.file().map(|file| absolute(&file)),
             });
         let mut reached = Reached::at(&self.url.value, &self.url.origin.to_string());
-        reached.grpc_url = Some(self.grpc_url.value.clone());
+        reached.set_grpc_url(self.known_grpc_url());
         reached.profile = self.profile.as_ref().map(|profile| profile.value.clone());
         reached.key = key;
         reached.headers = headers.collect();
@@ -223,7 +230,7 @@ impl Settings {
         let path = |path: &Option<Sourced<PathBuf>>| path.as_ref().map(|path| path.value.clone());
         let connection = Connection {
             url: self.url.value.clone(),
-            grpc_url: Some(self.grpc_url.value.clone()),
+            grpc_url: self.known_grpc_url(),
             api_key: credential.map(Credential::read).transpose()?,
             key_file: credential.and_then(Credential::file).map(PathBuf::from),
             headers,

@@ -15,11 +15,10 @@ pub fn settings_rows(
 ) -> Vec<[String; 3]> {
     let mut rows = vec![
         row("url", &settings.url.value, &settings.url.origin),
-        row(
-            "grpc-url",
-            &settings.grpc_url.value,
-            &settings.grpc_url.origin,
-        ),
+        match settings.known_grpc_url() {
+            Some(url) => row("grpc-url", &url, &settings.grpc_url.origin),
+            None => row("grpc-url", "(not set)", &Origin::Default),
+        },
         credential(settings),
     ];
     for header in &settings.headers {

@@ -189,13 +189,14 @@ impl<'a> Sources<'a> {
                 origin: Origin::WeaviateCli,
             },
             None => Sourced {
-                value: self.url.value.grpc().to_string(),
+                value: String::from_iter(self.url.value.guessed_grpc().map(|it| it.to_string())),
                 origin: Origin::Url,
             },
         })
     }
 
-    // If only one of the variables is set, the other part comes from the URL.
+    // If only one of the variables is set, the other part comes from the URL. The URL's own host without a port says
+    // no more than the URL does.
     fn grpc_of_host_and_port(&self) -> Result<Option<Sourced<String>>> {
         let host = self.request.variable(&["WEAVIATE_GRPC_HOST"]);
         let port = self.request.variable(&["WEAVIATE_GRPC_PORT"]);
@@ -209,7 +210,7 @@ impl<'a> Sources<'a> {
             return Ok(None);
         };
         let derived = self.url.value.grpc();
-        let number = match port {
+        let number = match &port {
             Some(port) => Some(port.value.parse::<u16>().map_err(|_| {
                 Error::new(
                     Kind::Usage,
@@ -226,10 +227,14 @@ impl<'a> Sources<'a> {
         let scheme = if is_tls { "https" } else { "http" };
         let address = Address::parse(&format!("{scheme}://{host}"))
             .map_err(|error| error.within("WEAVIATE_GRPC_HOST"))?;
+        let has_port = port.is_some() || address.port.is_some();
         let address = Address {
             port: address.port.or(number),
             ..address
         };
+        if !has_port && self.url.value.is_dropped_guess(&address.to_string()) {
+            return Ok(None);
+        }
         Ok(Some(Sourced {
             value: address.to_string(),
             origin,

@@ -141,6 +141,8 @@ fn the_grpc_address_has_its_own_precedence() {
             &[port][..],
             pair("http://p:9", "environment WEAVIATE_GRPC_PORT"),
         ),
+        ("--url http://p:1", &[][..], pair("", "from the URL")),
+        ("--url http://g:1", &[host][..], pair("", "from the URL")),
         // As Kubernetes sets it for a Service.
         (
             "--url http://p:1",
@@ -437,7 +439,7 @@ fn variables_for_another_server_are_reported_and_not_used() {
     ];
     let found = home.read("--url http://b:1", &variables);
     assert!(found.credential.is_none() && found.headers.is_empty());
-    assert_eq!(found.grpc_url.value, "http://b:50051");
+    assert_eq!(found.connect().unwrap().grpc_url, None);
     assert_eq!(
         found.warnings,
         [

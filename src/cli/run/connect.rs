@@ -1,5 +1,6 @@
 //! Connects to the server, with the origin of each setting, and finds the state directory.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use super::super::config::profile::ProfileSettings;
@@ -12,7 +13,7 @@ use crate::cli::flags::servers::TargetArgs;
 use crate::cli::flags::{Environment, Globals};
 use crate::error::{Error, Kind, Result};
 use crate::journal::{Reached, StoreKind};
-use crate::weaviate::{Connection, KEY_HINT};
+use crate::weaviate::{CHECK_GRPC_FLAG, Connection, KEY_HINT, WITH_GRPC_FLAG};
 
 /// A connection with the origin of its address.
 pub(super) struct Connected {
@@ -27,8 +28,49 @@ pub(super) struct Connected {
     pub protect: Vec<String>,
     /// Warnings for the user, one sentence fragment each.
     pub warnings: Vec<String>,
-    /// What to do if the server refuses the credentials.
-    pub key_hint: String,
+    /// The words with which hints name the settings of this server, by the usual words that they replace.
+    pub hints: BTreeMap<&'static str, String>,
+}
+
+impl Connected {
+    /// Lets hints name this profile as the place for the gRPC address.
+    fn advise_grpc_of_profile(&mut self, name: &str) {
+        let setting = format!("`grpc_url` in profile `{name}`");
+        self.hints.insert(WITH_GRPC_FLAG, format!("as {setting}"));
+        self.hints
+            .insert(CHECK_GRPC_FLAG, format!("check {setting}"));
+    }
+
+    /// Lets hints name the flags for the second end of a command.
+    fn advise_flags_of_target(&mut self) {
+        let hints = [
+            (KEY_HINT, "pass a valid key with --target-api-key-file"),
+            (WITH_GRPC_FLAG, "with --target-grpc-url"),
+            (CHECK_GRPC_FLAG, "check --target-grpc-url"),
+        ];
+        self.hints
+            .extend(hints.map(|(usual, own)| (usual, own.to_owned())));
+    }
+
+    /// For an end of a copy that is resumed by its id. The commands of `jobs` take no address for a job with two servers.
+    pub fn advise_repeated_copy(&mut self, recorded: Option<&Reached>, flag: &str) {
+        let is_of_profile = |it: &&Reached| {
+            it.profile
+                .clone()
+                .is_some_and(|name| Origin::Profile(name).to_string() == it.origin)
+        };
+        match recorded
+            .filter(is_of_profile)
+            .and_then(|it| it.profile.as_ref())
+        {
+            Some(name) => self.advise_grpc_of_profile(name),
+            None => {
+                let words =
+                    format!("as {flag} when you run `elysiactl col copy` again with --resume");
+                self.hints.insert(WITH_GRPC_FLAG, words);
+            }
+        }
+    }
 }
 
 /// The connection for a command with this purpose, which the profile may forbid. `job` is the resumed job, if any.
@@ -77,7 +119,7 @@ fn key_hint(settings: &Settings, environment: &Environment) -> String {
 
 fn connected(settings: Settings, environment: &Environment) -> Result<Connected> {
     Ok(Connected {
-        key_hint: key_hint(&settings, environment),
+        hints: BTreeMap::from([(KEY_HINT, key_hint(&settings, environment))]),
         reached: settings.reached(),
         connection: settings.connect()?,
         origin: settings.url.origin.to_string(),
@@ -136,8 +178,10 @@ impl Named<'_> {
             args.client_key.clone_from(&target.target_client_key);
         }
         let mut connected = connect(&globals, &environment, self.purpose, None)?;
-        if target.target_url.is_some() {
-            "pass a valid key with --target-api-key-file".clone_into(&mut connected.key_hint);
+        if let Some(profile) = self.profile {
+            connected.advise_grpc_of_profile(profile);
+        } else if target.target_url.is_some() {
+            connected.advise_flags_of_target();
         }
         match (self.profile, connected.is_default) {
             (Some(profile), true) => Err(Error::new(

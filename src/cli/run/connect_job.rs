@@ -146,7 +146,7 @@ impl Reconnection {
             }
             Some(typed) => !Address::parse(typed)?.is_same_server(&Address::parse(&reached.url)?),
         };
-        if args.grpc_url.is_none() && !is_moved {
+        if args.grpc_url.is_none() && !is_moved && reached.guessed_grpc_url().is_none() {
             args.grpc_url.clone_from(&reached.grpc_url);
             self.job.flags.insert("grpc-url");
         }

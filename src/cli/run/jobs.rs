@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::super::config::Purpose;
 use super::super::render::render_table;
 use super::request::Connections;
-use super::{Done, Run, connect};
+use super::{Done, Run, connect, connect_job};
 use crate::api::{Limits, Request};
 use crate::cli::flags::job::ResumeArgs;
 use crate::cli::flags::job_commands::{
@@ -240,10 +240,22 @@ fn reconnect(
             .with_kept("nothing was changed")
             .with_hint("leave the flag out, or run `elysiactl col copy` again with --resume and both servers"));
     }
-    let source = source.map(|(source, purpose)| run.connect_to_job(source, purpose));
+    let connect =
+        |end, purpose| connect_job::connect(&run.line.globals, &run.environment, end, purpose);
+    let Some((source, purpose_of_source)) = source else {
+        return Ok(Connections::to(run.told(connect(main, purpose)?)));
+    };
+    let mut from = connect(source, purpose_of_source)?;
+    let mut to = connect(main, purpose)?;
+    let flag = match from.connection.url == to.connection.url {
+        true => "--grpc-url",
+        false => "--target-grpc-url",
+    };
+    from.advise_repeated_copy(source.reached.as_ref(), "--grpc-url");
+    to.advise_repeated_copy(main.reached.as_ref(), flag);
     Ok(Connections {
-        source: source.transpose()?,
-        main: run.connect_to_job(main, purpose)?,
+        source: Some(run.told(from)),
+        main: run.told(to),
     })
 }
 

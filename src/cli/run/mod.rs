@@ -57,7 +57,7 @@ use crate::cli::flags::keys::KeyCommand;
 use crate::cli::flags::setup::ConfigCommand;
 use crate::cli::flags::{self, Command, CommandLine, Environment, Refusal, env_file, suggestions};
 use crate::cli::listeners::Ending;
-use crate::commands::{Endpoint, FIRST_LOOK, Session, Unfinished};
+use crate::commands::{FIRST_LOOK, Session, Unfinished};
 use crate::engine::{self, Stop};
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter};
@@ -356,17 +356,11 @@ impl Run {
         Ok(self.told(connected))
     }
 
-    /// The connection of a job: as recorded by the job, independent of the environment.
-    fn connect_to_job(&self, job: &Endpoint, purpose: Purpose) -> Result<Connected> {
-        let connected = connect_job::connect(&self.line.globals, &self.environment, job, purpose)?;
-        Ok(self.told(connected))
-    }
-
     fn told(&self, connected: Connected) -> Connected {
         self.screen.name_origin(&connected.origin);
         self.screen
             .names
-            .set_key_hint(&connected.connection, &connected.key_hint);
+            .set_hints(&connected.connection, &connected.hints);
         for warning in &connected.warnings {
             self.screen.event(&Event::Warning(warning));
         }

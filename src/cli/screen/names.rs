@@ -1,21 +1,30 @@
-//! What a user calls a file that has another path during a run, such as standard input; and the hint for a
-//! server that refuses the credentials.
+//! What a user calls a file that has another path during a run, such as standard input; and the flags that
+//! hints name for each server.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use serde_json::Value;
 
 use crate::error::Error;
 use crate::event::Plan;
 use crate::sync::Mutex;
-use crate::weaviate::{Connection, KEY_HINT};
+use crate::weaviate::Connection;
+
+/// The words that hints have for one server, by the usual words that they replace.
+type Hints = BTreeMap<&'static str, String>;
+
+struct ServerHints {
+    address: String,
+    grpc_address: Option<String>,
+    hints: Hints,
+}
 
 /// Names that are printed instead of paths.
 #[derive(Default)]
 pub struct Names {
     paths: Mutex<Vec<(String, String)>>,
-    /// What is printed in the place of [`KEY_HINT`], by the addresses of the servers.
-    key_hints: Mutex<Vec<(String, String)>>,
+    servers: Mutex<Vec<ServerHints>>,
 }
 
 impl Names {
@@ -27,43 +36,47 @@ impl Names {
         names.push((path.to_owned(), name.to_owned()));
     }
 
-    /// Prints `hint` from now on if this server refuses the credentials.
-    pub(crate) fn set_key_hint(&self, connection: &Connection, hint: &str) {
-        let addresses = connection.grpc_url.iter().chain([&connection.url]);
-        let hints = addresses.map(|address| (address.clone(), hint.to_owned()));
-        self.key_hints.lock().extend(hints);
-    }
-
-    /// `text` with the hint for the server whose address is in `message`, or else for the first one.
-    fn with_key_hint(&self, text: &str, message: &str) -> Option<String> {
-        let hints = text.contains(KEY_HINT).then(|| self.key_hints.lock())?;
-        let named = hints.iter().filter(|it| message.contains(&it.0));
-        let (_, hint) = named.max_by_key(|it| it.0.len()).or(hints.first())?;
-        Some(text.replace(KEY_HINT, hint))
+    /// Prints these words from now on in the hints about this server.
+    pub(crate) fn set_hints(&self, connection: &Connection, hints: &Hints) {
+        self.servers.lock().push(ServerHints {
+            address: connection.address().unwrap_or_default(),
+            grpc_address: connection.grpc_url.clone(),
+            hints: hints.clone(),
+        });
     }
 
     /// A text with the names.
     pub fn in_text<'a>(&self, text: &'a str) -> Cow<'a, str> {
-        let mut text = Cow::Borrowed(text);
-        if let Some(with_hint) = self.with_key_hint(&text, &text) {
-            text = Cow::Owned(with_hint);
-        }
-        for (path, name) in &*self.paths.lock() {
-            if text.contains(path) {
-                text = Cow::Owned(text.replace(path, name));
-            }
-        }
-        text
+        self.in_text_about(text, text)
     }
 
     /// An error with the names.
     pub fn in_error(&self, error: Error) -> Error {
         let message = error.message().to_owned();
-        error.map_texts(|text| {
-            let with_hint = self.with_key_hint(text, &message);
-            self.in_text(with_hint.as_deref().unwrap_or(text))
-                .into_owned()
-        })
+        error.map_texts(|text| self.in_text_about(text, &message).into_owned())
+    }
+
+    /// `text` with the names, and with the hints for the server whose address is in `message`, or else for the first one.
+    fn in_text_about<'a>(&self, text: &'a str, message: &str) -> Cow<'a, str> {
+        let (servers, paths) = (self.servers.lock(), self.paths.lock());
+        // Two servers may have been given the same gRPC address, so that counts last.
+        let by_rest = servers
+            .iter()
+            .filter(|it| has_address(message, &it.address));
+        let by_grpc = |it: &&ServerHints| it.grpc_address.iter().any(|it| has_address(message, it));
+        let server = by_rest
+            .max_by_key(|it| it.address.len())
+            .or_else(|| servers.iter().rfind(by_grpc))
+            .or(servers.first());
+        let hints = server.into_iter().flat_map(|it| &it.hints);
+        let hints = hints.map(|(usual, own)| (*usual, own));
+        let mut text = Cow::Borrowed(text);
+        for (old, new) in hints.chain(paths.iter().map(|(path, name)| (path.as_str(), name))) {
+            if text.contains(old) {
+                text = Cow::Owned(text.replace(old, new));
+            }
+        }
+        text
     }
 
     /// Replaces the paths in a plan.
@@ -80,4 +93,13 @@ impl Names {
             }
         }
     }
+}
+
+/// True if `message` has this address, and not only one that begins alike and has another port.
+fn has_address(message: &str, address: &str) -> bool {
+    let is_port = |rest: &str| {
+        rest.trim_start_matches(':')
+            .starts_with(|it: char| it.is_ascii_digit())
+    };
+    message.split(address).skip(1).any(|rest| !is_port(rest))
 }

@@ -51,7 +51,7 @@ use crate::commands::session::notes::is_sync_job;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::{ConflictPolicy, Identity};
-use crate::journal::{JobFolder, Obligation, State};
+use crate::journal::{JobFolder, Obligation, Reached, State};
 use crate::model::{CollectionName, matches_glob};
 pub(super) use cancel::cancel;
 use collection_copy::CollectionCopy;
@@ -237,6 +237,10 @@ impl Operation for CopyOperation<'_> {
 
     fn unfinished_job_lookup_key(&self) -> &Identity {
         &self.identity
+    }
+
+    fn source_reached(&self) -> Option<&Reached> {
+        self.source.reached.as_ref()
     }
 
     fn check_same_servers(&self, job: &State) -> Result<()> {

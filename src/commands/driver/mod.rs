@@ -31,7 +31,7 @@ use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Notice};
 use crate::job::{Identity, JobId, JobKind, Spec};
 use crate::journal::checkpoint::LogOwnership;
-use crate::journal::{InheritedFile, JobFolder, Obligation, State};
+use crate::journal::{InheritedFile, JobFolder, Obligation, Reached, State};
 
 /// The steps of the life cycle that differ between backup, restore, copy and clear. [`Driver`] calls the methods in
 /// about the order in which they are declared.
@@ -45,6 +45,11 @@ pub(super) trait Operation {
 
     /// Fails if the unfinished `job` was started against other servers than those that this command connects to.
     fn check_same_servers(&self, job: &State) -> Result<()>;
+
+    /// The settings with which this command reaches the source server of a copy.
+    fn source_reached(&self) -> Option<&Reached> {
+        None
+    }
 
     /// Fails if a repeated command must not take the unfinished job over from a process that may still be alive. Only
     /// `jobs resume` may then take the job over.
@@ -306,6 +311,9 @@ impl<'a> Driver<'a> {
                 }
                 Box::pin(operation.check_source_and_undo_changes(earlier)).await?;
                 earlier.state = earlier.folder.state()?;
+            }
+            if earlier.will_be_resumed() {
+                earlier.replace_guessed_grpc(session, operation.source_reached())?;
             }
         }
 

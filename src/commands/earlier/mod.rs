@@ -2,6 +2,7 @@
 //! resumed, restarted or replaced, or makes the command fail.
 
 pub(super) mod first_release;
+mod guessed_grpc;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -52,10 +52,13 @@ pub async fn health(session: &Session, connection: &Connection) -> Result<Plan> 
     plan.field("server", client.address())
         .field("version", version)
         .flag("ready", is_ready);
-    let words = match (client.transport(), grpc) {
+    let words = match (client.transport(), client.require_grpc_address().and(grpc)) {
         (Transport::Rest, _) => "not used".to_owned(),
         (_, Ok(())) => "yes".to_owned(),
         (Transport::Grpc, Err(error)) => return Err(error),
+        (Transport::Auto, Err(error)) if connection.grpc_url.is_none() => {
+            format!("no: {error}; {}", error.hint().unwrap_or_default())
+        }
         (Transport::Auto, Err(error)) => format!("no: {error}"),
     };
     plan.typed("grpc", words, client.reaches_grpc());

@@ -124,6 +124,16 @@ async fn connect_grpc_or_use_rest(session: &Session, client: &Client, meta: &Met
     if !Capability::CurrentApi.is_in(meta.version_numbers()) {
         return use_rest_for_old_server(client, meta);
     }
+    if let Err(error) = client.require_grpc_address() {
+        if client.transport() == Transport::Grpc {
+            return Err(error);
+        }
+        session.warn(&format!(
+            "{error}; using REST for objects, which is slower; {}",
+            error.hint().unwrap_or_default()
+        ));
+        return Ok(());
+    }
     let limit = meta.grpc_max_message_size;
     // gRPC is retried only if the user demands it; otherwise REST is good enough.
     let reached = match client.transport() {

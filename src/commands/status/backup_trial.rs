@@ -13,7 +13,7 @@ use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::storage::{Writing, open_for_backup};
-use crate::weaviate::{Client, Connection, Role, TenantStatus, Transport};
+use crate::weaviate::{Client, Connection, Role, TenantStatus, Transport, WITH_GRPC_FLAG};
 
 /// The number of inactive tenants above which `config init` notes that activating all of them makes a nightly backup
 /// slow.
@@ -75,18 +75,18 @@ impl BackupTrial {
             "rest",
             format!("{}, Weaviate {version}", client.address()),
         ));
-        let remedy = "open the server's gRPC port, or pass its address with --grpc-url";
-        match (client.transport(), client.reach_grpc(None).await) {
+        let reached = client.reach_grpc(None).await;
+        match (
+            client.transport(),
+            client.require_grpc_address().and(reached),
+        ) {
             (Transport::Rest, _) => self.findings.push(Finding::good_news("grpc", "not used")),
-            (Transport::Auto, Err(error)) => self.findings.push(Finding {
-                remedy: Some(remedy.to_owned()),
-                ..Finding::neutral_note(
-                    "grpc",
-                    format!("{error}; backups use REST, which is slower"),
-                )
-            }),
-            (_, reached) => {
-                self.add_finding_for_check("grpc", reached.map(|()| "reached".to_owned()), remedy)
+            (_, Ok(())) => self.findings.push(Finding::good_news("grpc", "reached")),
+            (transport, Err(error)) => {
+                if transport == Transport::Grpc {
+                    self.failure.get_or_insert(error.kind());
+                }
+                self.findings.push(unusable_grpc_finding(&client, &error));
             }
         }
         let policy = session.context().policy;
@@ -142,6 +142,27 @@ impl BackupTrial {
         });
         let remedy = "let this user write there, or pass another --output";
         self.add_finding_for_check("destination", outcome.await, remedy);
+    }
+}
+
+/// The finding for gRPC that cannot be used because of `error`. It is a problem only if `--transport` demands gRPC.
+pub(super) fn unusable_grpc_finding(client: &Client, error: &Error) -> Finding {
+    let remedy = format!("open the server's gRPC port, or pass its address {WITH_GRPC_FLAG}");
+    if client.transport() == Transport::Grpc {
+        return Finding::problem_from_error("grpc", error, &remedy);
+    }
+    let unknown = client.require_grpc_address().err();
+    Finding {
+        remedy: Some(
+            unknown
+                .as_ref()
+                .and_then(Error::hint)
+                .map_or(remedy, str::to_owned),
+        ),
+        ..Finding::neutral_note(
+            "grpc",
+            format!("{error}; backups use REST, which is slower"),
+        )
     }
 }
 

@@ -14,7 +14,9 @@ use crate::model::{CollectionName, Key, ObjectId, Tenant, Times};
 use crate::sync::erased;
 use crate::weaviate::api::calls::{Collection, ObjectRequest, PageRequest};
 use crate::weaviate::grpc::Grpc;
+use crate::weaviate::hints::WITH_GRPC_FLAG;
 use crate::weaviate::http::client::Client;
+use crate::weaviate::http::connection::Transport;
 use crate::weaviate::read::list_page::ListedPage;
 use crate::weaviate::read::search_page::{FoundPage, Parts};
 
@@ -40,6 +42,16 @@ fn places() -> Vec<Option<ObjectId>> {
 }
 
 impl Client {
+    /// Fails if gRPC may be used, but has no address.
+    pub(crate) fn require_grpc_address(&self) -> Result<()> {
+        if self.connection.grpc_url.is_some() || self.transport() == Transport::Rest {
+            return Ok(());
+        }
+        let message = format!("the gRPC address of {} is not known", self.address());
+        Err(Error::new(Kind::Usage, message)
+            .with_hint(format!("pass it {WITH_GRPC_FLAG}, or use --transport rest")))
+    }
+
     /// Checks that gRPC reaches the same server as REST. Otherwise another server could be read, written or cleared.
     /// Both protocols must return the same first objects.
     pub async fn confirm_grpc(&self, name: &CollectionName, tenant: &Tenant) -> Result<()> {
@@ -224,9 +236,9 @@ impl Client {
             grpc.address(),
             self.address()
         );
-        Error::new(self.role().refused(), message).with_hint(
-            "pass the gRPC address of this server with --grpc-url, or use --transport rest",
-        )
+        Error::new(self.role().refused(), message).with_hint(format!(
+            "pass the gRPC address of this server {WITH_GRPC_FLAG}, or use --transport rest"
+        ))
     }
 
     /// The times of an object over REST; `None` if the object or its tenant does not exist.

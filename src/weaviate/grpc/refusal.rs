@@ -3,9 +3,9 @@
 use tonic::{Code, Status};
 
 use crate::error::{Error, Kind, Reaction};
-use crate::weaviate::KEY_HINT;
 use crate::weaviate::grpc::Grpc;
 use crate::weaviate::grpc::status::{is_too_large, is_unauthorised};
+use crate::weaviate::hints::{CHECK_GRPC_FLAG, KEY_HINT};
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::reply::parse_retry_after;
 use crate::weaviate::http::text::{clean, is_read_only};
@@ -56,7 +56,9 @@ impl Client {
             }
             Code::Unavailable => transient("is not available")
                 .with_reaction(Reaction::Transient { after })
-                .with_hint("start the server or check --grpc-url, then resume"),
+                .with_hint(format!(
+                    "start the server or {CHECK_GRPC_FLAG}, then resume"
+                )),
             Code::Cancelled | Code::Aborted | Code::ResourceExhausted => {
                 transient("is not available").with_reaction(Reaction::Transient { after })
             }

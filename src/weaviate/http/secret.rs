@@ -4,9 +4,6 @@ use secrecy::SecretString;
 
 use crate::error::{Error, Kind, Result};
 
-/// The hint for credentials that a server refuses. The command line replaces it, because it knows where keys come from.
-pub(crate) const KEY_HINT: &str = "pass a valid key with --api-key-file or WEAVIATE_API_KEY";
-
 /// Checks the key from a file or a variable. One line break at the end is allowed.
 pub fn usable_key(bytes: &[u8], what: &str) -> Result<SecretString> {
     let text = checked(bytes, what)?;

@@ -8,6 +8,7 @@ use crate::error::{Error, Reaction, Result};
 use crate::model::{CollectionName, ObjectId, Tenant};
 use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::grpc::Method as GrpcMethod;
+use crate::weaviate::hints::CHECK_GRPC_FLAG;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
 use crate::weaviate::index::kinds::Index;
@@ -147,7 +148,7 @@ impl Client {
             return Err(self
                 .unexpected("search", &reply)
                 .with_reaction(Reaction::Forbidden)
-                .with_hint("a search needs GraphQL or gRPC; check --grpc-url"));
+                .with_hint(format!("a search needs GraphQL or gRPC; {CHECK_GRPC_FLAG}")));
         }
         let value: Value = self.parse("search", &reply)?;
         if let Some(said) = value.pointer("/errors/0/message").and_then(Value::as_str) {

@@ -140,7 +140,7 @@ impl Servers<'_> {
         self.run
             .screen
             .names
-            .set_key_hint(&connected.connection, &connected.key_hint);
+            .set_hints(&connected.connection, &connected.hints);
         if let Some(Second {
             typed,
             first: Some((profile, first)),

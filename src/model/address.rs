@@ -1,9 +1,14 @@
-//! Parses server addresses, and derives the address of gRPC.
+//! Parses server addresses, and decides when the address of gRPC may be guessed.
+//!
+//! No sample of objects can tell a server from a copy of its volume. A second server on a host has another port or a
+//! path, and the default port of gRPC then belongs to the first one. So nothing is guessed for such an address.
 
 use std::fmt;
 
 use crate::error::{Error, Kind, Result};
 
+/// Weaviate's default REST port.
+const REST_PORT: u16 = 8080;
 /// Weaviate's default gRPC port.
 const GRPC_PORT: u16 = 50051;
 /// The domains of Weaviate Cloud.
@@ -75,8 +80,27 @@ impl Address {
         }
     }
 
+    /// The default address of gRPC, if it may be used although nobody has named it: for Weaviate Cloud, and for a URL
+    /// without a path whose port is 8080 or that of its scheme.
+    pub(crate) fn guessed_grpc(&self) -> Option<Address> {
+        let has_usual_port = [REST_PORT, self.port_of_scheme()].contains(&self.effective_port());
+        let is_usual = has_usual_port && self.own_path().is_empty();
+        (is_usual || self.cloud_url().is_some()).then(|| self.grpc())
+    }
+
+    /// True if `grpc_url` is the address that releases up to 0.1.6 have guessed for this server, and that is no longer
+    /// guessed.
+    pub(crate) fn is_dropped_guess(&self, grpc_url: &str) -> bool {
+        self.guessed_grpc().is_none() && self.grpc().to_string() == grpc_url
+    }
+
+    /// The path without the `/v1` that every server has.
+    pub(crate) fn own_path(&self) -> &str {
+        self.path.trim_end_matches("/v1")
+    }
+
     /// The address by which Weaviate Cloud knows the cluster; `None` for any other server.
-    pub(super) fn cloud_url(&self) -> Option<String> {
+    pub(crate) fn cloud_url(&self) -> Option<String> {
         (self.is_tls && is_cloud(&self.host)).then(|| format!("https://{}", self.host))
     }
 
@@ -93,7 +117,11 @@ impl Address {
     }
 
     fn effective_port(&self) -> u16 {
-        self.port.unwrap_or(if self.is_tls { 443 } else { 80 })
+        self.port.unwrap_or(self.port_of_scheme())
+    }
+
+    fn port_of_scheme(&self) -> u16 {
+        if self.is_tls { 443 } else { 80 }
     }
 }
 
@@ -243,6 +271,29 @@ mod tests {
             ),
         ] {
             assert_eq!(Address::parse(url).unwrap().grpc().to_string(), grpc);
+        }
+    }
+
+    #[test]
+    fn grpc_is_guessed_only_for_the_usual_address_of_a_server() {
+        for (url, is_guessed) in [
+            ("http://localhost:8080", true),
+            ("https://db:8080/v1/", true),
+            ("http://db", true),
+            ("http://db:80", true),
+            ("https://db:443", true),
+            ("https://abc.gcp.weaviate.cloud:8443", true),
+            ("http://localhost:8081", false),
+            ("http://db:443", false),
+            ("https://db:80", false),
+            ("https://gateway/second", false),
+            ("http://gateway:8080/second/v1", false),
+        ] {
+            let address = Address::parse(url).unwrap();
+            assert_eq!(address.guessed_grpc().is_some(), is_guessed, "{url}");
+            let usual = address.grpc().to_string();
+            assert_eq!(address.is_dropped_guess(&usual), !is_guessed, "{url}");
+            assert!(!address.is_dropped_guess("http://localhost:50052"));
         }
     }
 

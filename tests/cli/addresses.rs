@@ -1,0 +1,178 @@
+//! No guess decides which server a command reads or changes.
+//!
+//! A sandbox has a random port, so the program may not guess its gRPC address.
+
+use std::process::Command;
+
+use elysiactl::sandbox::Settings;
+use serde_json::Value;
+use support::program::{Ended, Moment, World, start};
+
+const BATCH: (&str, &str) = ("POST", "/v1/batch/objects");
+
+/// The command without a gRPC address in its environment.
+fn without_grpc(world: &World, words: &str) -> Command {
+    let mut command = world.command(words);
+    command.env_remove("WEAVIATE_GRPC_URL");
+    command
+}
+
+#[track_caller]
+fn run(world: &World, words: &str) -> Ended {
+    start(without_grpc(world, words)).wait()
+}
+
+#[track_caller]
+fn assert_has(text: &str, words: &str) {
+    assert!(text.contains(words), "`{words}` is not in: {text}");
+}
+
+fn unknown(world: &World) -> String {
+    format!("the gRPC address of {} is not known", world.sandbox.url())
+}
+
+fn write_profile(world: &World, settings: &str) {
+    let folder = world.path().join("config/elysiactl");
+    std::fs::create_dir_all(&folder).unwrap();
+    std::fs::write(folder.join("config.toml"), settings).unwrap();
+}
+
+#[test]
+fn without_a_grpc_address_a_job_uses_rest_and_names_the_flag() {
+    let world = World::with(30);
+    let saved = run(&world, "col backup Article -o b --verify").with(0);
+    assert_has(&saved.stderr, &unknown(&world));
+    assert_has(&saved.stderr, "pass it with --grpc-url");
+    assert_eq!(world.jobs()[0].reached.as_ref().unwrap().grpc_url, None);
+    let quiet = run(&world, "col backup Article -o b --transport rest").with(0);
+    assert!(!quiet.stderr.contains("gRPC"), "{quiet:?}");
+    let refused = run(&world, "col backup Article -o c --transport grpc").with(2);
+    assert_has(&refused.stderr, &unknown(&world));
+    assert!(world.archives("c").is_empty());
+}
+
+#[test]
+fn the_commands_that_check_a_setup_say_that_grpc_has_no_address() {
+    let world = World::with(3);
+    run(&world, "col backup Article -o b --verify").with(0);
+    for (words, code) in [
+        ("health", 2),
+        ("status --from b", 13),
+        ("config init -o b", 2),
+    ] {
+        let refused = run(&world, &format!("{words} --transport grpc")).with(code);
+        let noted = run(&world, words).with(0);
+        for said in [refused, noted].map(|it| it.stdout + &it.stderr) {
+            assert_has(&said, &unknown(&world));
+            assert_has(&said, "pass it with --grpc-url");
+        }
+    }
+    let profile = std::fs::read_to_string(world.at("config/elysiactl/config.toml")).unwrap();
+    assert!(!profile.contains("grpc_url"), "{profile}");
+}
+
+#[test]
+fn the_warning_names_the_setting_of_the_end_that_lacks_the_address() {
+    let (world, other) = (World::with(30), World::new(Settings::default()));
+    let url = other.sandbox.url();
+    write_profile(&world, &format!("[profile.new]\nurl = '{url}'\n"));
+    for (words, advice) in [
+        (format!("col copy * --to {url}"), "with --target-grpc-url"),
+        (
+            format!("col diff Article Article --target-url {url}"),
+            "with --target-grpc-url",
+        ),
+        (
+            "col diff new:Article Article".to_owned(),
+            "as `grpc_url` in profile `new`",
+        ),
+    ] {
+        let said = world.run(&words).with(0).stderr;
+        assert_has(&said, &unknown(&other));
+        assert_has(&said, &format!("pass it {advice}"));
+        assert!(!said.contains("--grpc-url"), "{said}");
+    }
+    assert!(world.store().dump("Article") == other.store().dump("Article"));
+}
+
+/// Gives the unfinished job the gRPC address that an earlier release would have recorded for its server, and returns
+/// the job's id. Nothing connects to that address.
+fn record_guess(world: &World) -> String {
+    let id = world.unfinished().unwrap();
+    let path = world.state_dir().join(format!("jobs/{id}/state.json"));
+    let mut state: Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
+    state["reached"]["grpc_url"] = "http://127.0.0.1:50051".into();
+    std::fs::write(path, state.to_string()).unwrap();
+    id
+}
+
+/// An unfinished restore of `Article` into `Copy` with a guessed address, which was killed at this request.
+fn restore_with_guess(number: u64, request: (&str, &str)) -> (World, String, String) {
+    let world = World::with(60);
+    let archive = world.run("col backup Article -o b").with(0).path();
+    let words = format!(
+        "col restore {} --name Copy --batch-size 10 --workers 1",
+        archive.display()
+    );
+    world.kill_command(
+        without_grpc(&world, &words),
+        number,
+        request,
+        Moment::Before,
+    );
+    let id = record_guess(&world);
+    (world, id, words)
+}
+
+#[test]
+fn a_job_that_has_moved_objects_with_a_guessed_address_continues_only_once_that_is_confirmed() {
+    let (world, id, words) = restore_with_guess(3, BATCH);
+    let before = world.writes().len();
+    for again in [format!("jobs resume {id}"), format!("{words} --resume")] {
+        let said = run(&world, &again).with(8).stderr;
+        assert_has(&said, "gRPC address with --grpc-url; otherwise");
+        assert_has(&said, "--restart");
+    }
+    assert_eq!(world.writes().len(), before);
+    let confirmed = format!("jobs resume {id} --grpc-url {}", world.sandbox.grpc_url());
+    let killed = world.kill_command(without_grpc(&world, &confirmed), 2, BATCH, Moment::Before);
+    assert_has(&killed.stderr, "if another server was there");
+    run(&world, &format!("jobs resume {id}")).with(0);
+    world.assert_equal("Article", "Copy");
+}
+
+#[test]
+fn a_job_with_a_guessed_address_starts_over_without_it() {
+    let (world, id, _) = restore_with_guess(3, BATCH);
+    let restarted = run(&world, &format!("jobs resume {id} --restart --force")).with(0);
+    assert_has(&restarted.stderr, &unknown(&world));
+    world.assert_equal("Article", "Copy");
+}
+
+#[test]
+fn a_job_that_has_moved_nothing_continues_without_its_guessed_address() {
+    let (world, id, _) = restore_with_guess(1, BATCH);
+    let resumed = run(&world, &format!("jobs resume {id}")).with(0);
+    assert_has(&resumed.stderr, &unknown(&world));
+    world.assert_equal("Article", "Copy");
+}
+
+#[test]
+fn a_copy_with_a_guessed_target_names_a_command_that_takes_the_address() {
+    let (world, other) = (World::with(60), World::new(Settings::default()));
+    let url = other.sandbox.url();
+    let words = format!("col copy Article --to {url} --batch-size 10 --workers 1");
+    other.kill_command(world.command(&words), 3, BATCH, Moment::Before);
+    let id = record_guess(&world);
+    let said = world.run(&format!("jobs resume {id}")).with(8).stderr;
+    assert_has(
+        &said,
+        "as --target-grpc-url when you run `elysiactl col copy` again with --resume",
+    );
+    let said = world.run(&format!("{words} --resume")).with(8).stderr;
+    assert_has(&said, "gRPC address with --target-grpc-url;");
+    let grpc = other.sandbox.grpc_url();
+    let confirmed = format!("{words} --resume --target-grpc-url {grpc}");
+    world.run(&confirmed).with(0);
+    assert!(world.store().dump("Article") == other.store().dump("Article"));
+}
