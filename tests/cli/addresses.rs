@@ -4,7 +4,7 @@
 
 use std::process::Command;
 
-use elysiactl::sandbox::Settings;
+use elysiactl::sandbox::{Settings, sample_definition};
 use serde_json::Value;
 use support::program::{Ended, Moment, World, start};
 
@@ -175,4 +175,41 @@ fn a_copy_with_a_guessed_target_names_a_command_that_takes_the_address() {
     let confirmed = format!("{words} --resume --target-grpc-url {grpc}");
     world.run(&confirmed).with(0);
     assert!(world.store().dump("Article") == other.store().dump("Article"));
+}
+
+/// Two servers with an empty `Cache`, and with an `Article` whose objects have the same ids and other contents.
+fn two_servers_with_an_empty_collection() -> (World, World) {
+    let (first, second) = (World::with(20), World::with(20));
+    second.store().fill("Article", 20, 0, 1);
+    for world in [&first, &second] {
+        world.store().create(&sample_definition("Cache")).unwrap();
+    }
+    assert!(first.store().dump("Article") != second.store().dump("Article"));
+    (first, second)
+}
+
+#[test]
+fn an_empty_collection_does_not_confirm_grpc_for_the_reading_of_another() {
+    let (first, second) = two_servers_with_an_empty_collection();
+    let wrong = first.sandbox.grpc_url();
+    let words = format!("col copy Cache Article --to : --name-suffix Copy --grpc-url {wrong}");
+    assert_has(
+        &second.run(&words).with(0).stderr,
+        "belongs to another server",
+    );
+    second.assert_equal("Article", "ArticleCopy");
+}
+
+#[test]
+fn an_empty_collection_does_not_confirm_grpc_for_the_comparisons_of_a_merge() {
+    let (first, second) = two_servers_with_an_empty_collection();
+    let (url, wrong) = (second.sandbox.url(), first.sandbox.grpc_url());
+    let before = first.store().dump("Article");
+    let words =
+        format!("col copy Cache Article --to {url} --target-grpc-url {wrong} --merge --force");
+    let refused = first.run(&format!("{words} --transport grpc")).with(7);
+    assert_has(&refused.stderr, "this server with --target-grpc-url");
+    first.run(&format!("{words} --resume")).with(0);
+    assert!(second.store().dump("Article") == before);
+    assert!(first.store().dump("Article") == before);
 }

@@ -122,21 +122,21 @@ impl Client {
             return Ok(counts);
         }
         let messages = some.iter().map(Counted::message).collect();
-        if let Some(counts) = self.aggregate_each(messages).await? {
+        if let Some(counts) = self.aggregate_each(name, messages).await? {
             return Ok(counts);
         }
         Ok(vec![self.count_these(&some[0]).await?])
     }
 
     async fn count_these(&self, of: &Counted<'_>) -> Result<u64> {
-        if let Some(count) = self.aggregate(of.message()).await? {
+        if let Some(count) = self.aggregate(of.collection, of.message()).await? {
             return Ok(count);
         }
         if let Some([count]) = self.query(slice::from_ref(of)).await?.as_deref() {
             return Ok(*count);
         }
         if self.confirm_to_count(of).await?
-            && let Some(count) = self.aggregate(of.message()).await?
+            && let Some(count) = self.aggregate(of.collection, of.message()).await?
         {
             return Ok(count);
         }
@@ -152,8 +152,8 @@ impl Client {
 /// Counting over gRPC.
 impl Client {
     /// `None` if gRPC is not confirmed or cannot count.
-    async fn aggregate(&self, message: Bytes) -> Result<Option<u64>> {
-        let Some(grpc) = self.grpc() else {
+    async fn aggregate(&self, name: &CollectionName, message: Bytes) -> Result<Option<u64>> {
+        let Some(grpc) = self.grpc_for(name) else {
             return Ok(None);
         };
         if self.count_methods.has_no_aggregate.load(Ordering::Relaxed) {
@@ -169,8 +169,12 @@ impl Client {
         read_count(&reply).map(Some)
     }
 
-    async fn aggregate_each(&self, messages: Vec<Bytes>) -> Result<Option<Vec<u64>>> {
-        let counts = stream::iter(messages).map(|message| self.aggregate(message));
+    async fn aggregate_each(
+        &self,
+        name: &CollectionName,
+        messages: Vec<Bytes>,
+    ) -> Result<Option<Vec<u64>>> {
+        let counts = stream::iter(messages).map(|message| self.aggregate(name, message));
         let counts: Vec<Option<u64>> = counts.buffered(CALLS_AT_ONCE).try_collect().await?;
         Ok(counts.into_iter().collect())
     }

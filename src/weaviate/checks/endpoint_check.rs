@@ -1,9 +1,11 @@
 //! Checks that gRPC reaches the same server as REST. A default address or a port-forward may lead to another one.
 //!
-//! Reading detects this only if the two servers have different objects. When writing, the effect of the first write
-//! is checked.
+//! Each collection confirms the address for itself, and only with objects: both protocols return the same ones, or gRPC
+//! shows the first object that a job has written over REST (`write/sink/grpc_probe.rs`). Until then, the collection is
+//! read over REST. Nothing is written only to confirm the address.
+//!
+//! Reading detects another server only if the compared objects differ.
 
-use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use reqwest::StatusCode;
@@ -16,20 +18,13 @@ use crate::weaviate::api::calls::{Collection, ObjectRequest, PageRequest};
 use crate::weaviate::grpc::Grpc;
 use crate::weaviate::hints::WITH_GRPC_FLAG;
 use crate::weaviate::http::client::Client;
+use crate::weaviate::http::client::confirmations::Shown;
 use crate::weaviate::http::connection::Transport;
 use crate::weaviate::read::list_page::ListedPage;
 use crate::weaviate::read::search_page::{FoundPage, Parts};
 
 /// The number of objects that are compared.
 const SOME: u32 = 16;
-
-/// The result of comparing both protocols.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::weaviate) enum Shown {
-    Objects,
-    /// Neither protocol returned an object.
-    Nothing,
-}
 
 /// Cursors that divide all ids evenly, from the start on.
 fn places() -> Vec<Option<ObjectId>> {
@@ -53,26 +48,54 @@ impl Client {
     }
 
     /// Checks that gRPC reaches the same server as REST. Otherwise another server could be read, written or cleared.
-    /// Both protocols must return the same first objects.
+    /// Both protocols must return the same first objects. If there are none, the collection is still read over REST.
     pub async fn confirm_grpc(&self, name: &CollectionName, tenant: &Tenant) -> Result<()> {
-        let Some(grpc) = self.grpc.get() else {
-            return Ok(());
-        };
-        if !self.is_confirmed.load(Ordering::Relaxed) {
-            self.compare_first(grpc, name, tenant).await?;
-            self.is_confirmed.store(true, Ordering::Relaxed);
+        match self.grpc.get() {
+            Some(grpc) if self.grpc_for(name).is_none() => self.confirm(grpc, name, tenant).await,
+            _ => Ok(()),
         }
+    }
+
+    async fn confirm(&self, grpc: &Grpc, name: &CollectionName, tenant: &Tenant) -> Result<()> {
+        let known = &self.confirmations;
+        if let Some(seen) = known.other_server.get() {
+            return Err(self.leads_elsewhere(grpc, seen));
+        }
+        let Some(shown) = self.compare_first(grpc, name, tenant).await? else {
+            let seen = known
+                .other_server
+                .get_or_init(|| format!("it has other objects in `{name}`"));
+            return Err(self.leads_elsewhere(grpc, seen));
+        };
+        known.add(name, shown);
         Ok(())
     }
 
-    /// Called after `bytes` of objects were moved. If gRPC was unreachable, tries it again from time to time. It is used
-    /// only once it shows the same objects as REST; after any failure the job continues over REST.
+    /// Lets a `tenant` that has objects confirm gRPC, if the collection had shown none before. This is tried once;
+    /// after a failure the job continues over REST.
+    pub(in crate::weaviate) async fn confirm_grpc_late(
+        &self,
+        name: &CollectionName,
+        tenant: &Tenant,
+    ) {
+        if !self.reaches_grpc() || self.grpc_for(name).is_some() {
+            return;
+        }
+        let mut compared = self.confirmations.compared_late.lock().await;
+        if compared.insert(name.clone()) {
+            let _ = erased(self.confirm_grpc(name, tenant)).await;
+        }
+    }
+
+    /// Called after `bytes` of objects were moved over REST. If gRPC was unreachable, tries it again from time to time.
+    /// It is used only once it shows the same objects as REST; after any failure the job continues over REST.
     pub(in crate::weaviate) async fn retry_grpc(
         &self,
         name: &CollectionName,
         tenant: &Tenant,
         bytes: usize,
     ) {
+        self.confirm_grpc_late(name, tenant).await;
         let due = self
             .next_grpc_attempt
             .lock()
@@ -84,43 +107,37 @@ impl Client {
         let reach = erased(async {
             let grpc = self.new_grpc(address, attempt.limit)?;
             self.check_grpc(&grpc).await?;
-            let shown = self.compare_first(&grpc, name, tenant).await?;
-            Ok::<_, Error>((grpc, shown))
+            self.confirm(&grpc, name, tenant).await.map(|()| grpc)
         });
         match reach.await {
-            Ok((grpc, Shown::Objects)) => {
-                self.grpc.get_or_init(|| grpc.into());
-                self.is_confirmed.store(true, Ordering::Relaxed);
-            }
-            _ => *self.next_grpc_attempt.lock() = Some(attempt.after(began.elapsed())),
+            Ok(grpc) => drop(self.grpc.set(grpc.into())),
+            Err(_) => *self.next_grpc_attempt.lock() = Some(attempt.after(began.elapsed())),
         }
     }
 
-    /// Like [`Client::confirm_grpc`], but compares more objects, and two empty collections prove nothing. True if
-    /// gRPC is confirmed now.
+    /// Like [`Client::confirm_grpc`], but compares several positions, and every object must match. It is used if nothing
+    /// else is read over REST, so that a copy without some of the objects is detected here. True if gRPC is confirmed
+    /// now.
     pub(in crate::weaviate) async fn confirm_grpc_by_objects(
         &self,
         name: &CollectionName,
         tenant: &Tenant,
     ) -> Result<bool> {
-        let Some(grpc) = self.grpc.get() else {
-            return Ok(false);
-        };
-        if !self.is_confirmed.load(Ordering::Relaxed)
-            && self.compare_all_over(grpc, name, tenant).await? == Shown::Objects
+        if let Some(grpc) = self.grpc.get().filter(|_| self.grpc_for(name).is_none())
+            && self.agrees_all_over(grpc, name, tenant).await?
         {
-            self.is_confirmed.store(true, Ordering::Relaxed);
+            self.confirmations.add(name, Shown::Objects);
         }
-        Ok(self.is_confirmed.load(Ordering::Relaxed))
+        Ok(self.grpc_for(name).is_some())
     }
 
-    /// Fails if the first objects over gRPC and REST differ.
-    pub(in crate::weaviate) async fn compare_first(
+    /// `None` if the first objects over gRPC and REST differ.
+    async fn compare_first(
         &self,
         grpc: &Grpc,
         collection: &CollectionName,
         tenant: &Tenant,
-    ) -> Result<Shown> {
+    ) -> Result<Option<Shown>> {
         let request = first(collection, tenant);
         let unreadable = match self.compare(grpc, &request, may_be_one_server).await {
             Err(error) if error.reaction() == Reaction::Suspect => error,
@@ -134,7 +151,7 @@ impl Client {
                 ..first(collection, tenant)
             };
             match self.compare(grpc, &single, may_be_one_server).await {
-                Ok(Shown::Objects) => return Ok(Shown::Objects),
+                Ok(shown @ (Some(Shown::Objects) | None)) => return Ok(shown),
                 Err(error) if error.reaction() != Reaction::Suspect => return Err(error),
                 _ => {}
             }
@@ -142,38 +159,39 @@ impl Client {
         Err(unreadable)
     }
 
-    /// Like [`Client::compare_first`], but compares several positions, and every object must match. It is used if nothing
-    /// else is read over REST, so that a copy without some of the objects is detected here.
-    pub(in crate::weaviate) async fn compare_all_over(
+    /// True if there are objects, and both protocols return the same ones at several positions.
+    async fn agrees_all_over(
         &self,
         grpc: &Grpc,
         collection: &CollectionName,
         tenant: &Tenant,
-    ) -> Result<Shown> {
-        let mut shown = Shown::Nothing;
+    ) -> Result<bool> {
+        let mut has_objects = false;
         for after in places() {
             let request = PageRequest {
                 after,
                 ..first(collection, tenant)
             };
             match self.compare(grpc, &request, is_one_server).await {
-                Ok(Shown::Objects) => shown = Shown::Objects,
-                Ok(Shown::Nothing) => {}
+                Ok(Some(Shown::Nothing)) if after.is_none() => return Ok(false),
+                Ok(Some(shown)) => has_objects |= shown == Shown::Objects,
+                Ok(None) => return Ok(false),
                 // An object at this position may be unreadable. The other positions are sufficient.
                 Err(error) if error.reaction() == Reaction::Suspect => {}
                 Err(error) => return Err(error),
             }
         }
-        Ok(shown)
+        Ok(has_objects)
     }
 
-    /// Repeats the comparison a few times, because other clients may write at the same time.
+    /// `None` if the protocols differ. Repeats the comparison a few times, because other clients may write at the same
+    /// time.
     async fn compare(
         &self,
         grpc: &Grpc,
         request: &PageRequest<'_>,
         is_alike: fn(&[Timed], &[Timed]) -> bool,
-    ) -> Result<Shown> {
+    ) -> Result<Option<Shown>> {
         const TRIES: u32 = 3;
         let mut request = PageRequest { ..*request };
         let mut tries = 0;
@@ -194,10 +212,10 @@ impl Client {
                     let (listed, mut found) = (times_listed(&listed), times_found(&found));
                     found.truncate(sample.limit as usize);
                     if is_alike(&listed, &found) {
-                        return Ok(match listed.is_empty() {
+                        return Ok(Some(match listed.is_empty() {
                             true => Shown::Nothing,
                             false => Shown::Objects,
-                        });
+                        }));
                     }
                 }
             }
@@ -207,15 +225,11 @@ impl Client {
         if matches!(self.collection(request.collection).await?, Collection::Found(found) if found.has_ttl()?)
             && self.find(grpc, &request, Parts::Keys).await?.len() == 0
         {
-            return Ok(Shown::Nothing);
+            return Ok(Some(Shown::Nothing));
         }
-        if self.replication(request.collection).is_some()
-            && self.shows_true_object(grpc, &request).await?
-        {
-            return Ok(Shown::Objects);
-        }
-        let seen = format!("it has other objects in `{}`", request.collection);
-        Err(self.leads_elsewhere(grpc, &seen))
+        let is_same = self.replication(request.collection).is_some()
+            && self.shows_true_object(grpc, &request).await?;
+        Ok(is_same.then_some(Shown::Objects))
     }
 
     /// True if gRPC returns an object with the times that a quorum has. Behind a balancer the two listings may come from

@@ -15,6 +15,7 @@ use bytes::{Bytes, BytesMut};
 use reqwest::{Method, StatusCode, header};
 
 use crate::error::{Error, Kind, Reaction, Result};
+use crate::model::CollectionName;
 use crate::retry::Policy;
 use crate::sync::{Mutex, erased};
 use crate::weaviate::capabilities::Release;
@@ -30,10 +31,12 @@ use crate::weaviate::replicas::state::ReplicatedCollections;
 use crate::weaviate::tenant_memory::TenantLists;
 
 mod absence;
+pub(in crate::weaviate) mod confirmations;
 mod far;
 pub(in crate::weaviate) mod learnt;
 mod repeats;
 
+use confirmations::{Confirmations, Shown};
 use far::FAR;
 use learnt::{Answers, CountMethods, MissingReplicas, NextGrpcAttempt, SharedFacts};
 
@@ -89,7 +92,7 @@ pub struct Client {
     /// True after the first attempt to connect to gRPC, whatever its result.
     is_grpc_tried: AtomicBool,
     pub(in crate::weaviate) next_grpc_attempt: Mutex<Option<NextGrpcAttempt>>,
-    pub(in crate::weaviate) is_confirmed: AtomicBool,
+    pub(in crate::weaviate) confirmations: Confirmations,
     /// True after a successful call: this address belongs to a Weaviate server.
     pub(super) is_met: AtomicBool,
     pub(in crate::weaviate) count_methods: CountMethods,
@@ -186,7 +189,7 @@ impl Client {
             connections_opened: Mutex::new(Instant::now()),
             is_near: AtomicBool::new(earlier.is_some_and(|it| !it.is_far())),
             shared: Arc::default(),
-            is_confirmed: AtomicBool::new(false),
+            confirmations: Confirmations::default(),
             is_met: AtomicBool::new(earlier.is_some()),
             is_known_ready: AtomicBool::new(earlier.is_some()),
             usual_reply: AtomicUsize::new(0),
@@ -395,17 +398,21 @@ impl Client {
         self.grpc.get().is_some()
     }
 
-    /// True if objects are transferred over gRPC where it is exact.
+    /// True if the objects of any collection are transferred over gRPC where it is exact.
     pub fn has_grpc(&self) -> bool {
         self.grpc().is_some()
     }
 
-    /// The gRPC client, if it is connected and confirmed.
+    /// The gRPC client, if any collection has confirmed it. It is not for objects.
     pub(in crate::weaviate) fn grpc(&self) -> Option<&Grpc> {
-        self.grpc
-            .get()
-            .filter(|_| self.is_confirmed.load(Ordering::Relaxed))
-            .map(Arc::as_ref)
+        let grpc = self.grpc.get().filter(|_| self.confirmations.has_any());
+        grpc.map(Arc::as_ref)
+    }
+
+    /// The gRPC client, if the objects of this collection have confirmed it.
+    pub(in crate::weaviate) fn grpc_for(&self, name: &CollectionName) -> Option<&Grpc> {
+        let is_confirmed = self.confirmations.shown_by(name) == Some(Shown::Objects);
+        self.grpc.get().filter(|_| is_confirmed).map(Arc::as_ref)
     }
 
     pub(in crate::weaviate) async fn get(&self, path: &str) -> Result<Reply> {

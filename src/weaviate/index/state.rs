@@ -233,7 +233,7 @@ impl Client {
         tenant: &Tenant,
         limit: u32,
     ) -> Result<Vec<Key>> {
-        if !self.has_grpc() {
+        if self.grpc_for(collection).is_none() {
             let page = PageRequest {
                 collection,
                 tenant,

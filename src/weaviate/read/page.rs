@@ -52,7 +52,8 @@ pub enum ReadPlan {
 impl ReadPlan {
     /// The fastest plan that is exact for this definition and that the client supports.
     pub fn choose(client: &Client, definition: &Definition, wanted: Wanted) -> Result<Self> {
-        Self::choose_for(client.has_grpc(), definition, wanted)
+        let has_grpc = client.grpc_for(&definition.name()?).is_some();
+        Self::choose_for(has_grpc, definition, wanted)
     }
 
     pub(in crate::weaviate) fn choose_for(
@@ -116,7 +117,7 @@ impl Client {
         request: &PageRequest<'_>,
         read_ahead: &mut ReadAhead,
     ) -> Result<ReadPage> {
-        let page = match (plan, self.grpc()) {
+        let page = match (plan, self.grpc_for(request.collection)) {
             (ReadPlan::Grpc, Some(grpc)) => {
                 let found = self.find_in_turn(grpc, request, Parts::All, read_ahead);
                 ReadPage::of_found(found.await?)

@@ -33,7 +33,7 @@ pub struct CollectionSource {
     /// Sorted; a single [`Tenant::NONE`] for a collection without tenants.
     tenants: Vec<Tenant>,
     plan: ReadPlan,
-    /// The plan of pages once gRPC, which was unreachable, works.
+    /// The plan of pages once gRPC, which was unreachable or unconfirmed, works.
     later_plan: Option<ReadPlan>,
     /// The number of objects in tenants that were counted a moment ago.
     counted: HashMap<Tenant, u64>,
@@ -100,11 +100,11 @@ impl CollectionSource {
         self
     }
 
-    /// Tells the source the definition of its collection. It then hides stray time stamps, and changes from REST to gRPC if
-    /// that was unreachable and returns.
+    /// Tells the source the definition of its collection. It then hides stray time stamps, and changes from REST to gRPC as
+    /// soon as that is reachable and confirmed.
     pub(crate) fn defined_by(mut self, definition: &Definition) -> Self {
         self.stamps = StrayStamps::of(definition);
-        if self.plan == ReadPlan::Rest && !self.client.reaches_grpc() {
+        if self.plan == ReadPlan::Rest {
             self.later_plan = ReadPlan::choose_for(true, definition, Wanted::Everything).ok();
         }
         self
@@ -174,7 +174,8 @@ impl CollectionSource {
         const MAX_KEYS: usize = 10_000;
         const LEAST: usize = 100;
         const OBJECT_BYTES: usize = 64 << 20;
-        let is_cheap = self.plan == ReadPlan::KeysOverGrpc && self.client.has_grpc();
+        let is_cheap =
+            self.plan == ReadPlan::KeysOverGrpc && self.client.grpc_for(&self.name).is_some();
         let fitting = OBJECT_BYTES / self.client.usual_object().max(1);
         is_cheap.then_some(fitting.clamp(LEAST, MAX_KEYS) as u32)
     }
@@ -225,7 +226,7 @@ impl CollectionSource {
                 Purpose::Probe(plan) => plan,
                 Purpose::Page(_) => self
                     .later_plan
-                    .filter(|_| self.client.has_grpc())
+                    .filter(|_| self.client.grpc_for(&self.name).is_some())
                     .unwrap_or(self.plan),
             };
             loop {

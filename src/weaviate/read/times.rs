@@ -149,7 +149,7 @@ impl Client {
             limit,
         };
         loop {
-            let page = match self.grpc() {
+            let page = match self.grpc_for(collection) {
                 Some(grpc) => self.find(grpc, &request, Parts::Keys).await.map(|page| {
                     let times = (0..page.len()).map(|at| page.times(at).updated);
                     (Vec::from_iter(page.keys().cloned()), Vec::from_iter(times))

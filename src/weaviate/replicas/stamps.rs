@@ -78,7 +78,7 @@ impl Client {
         if level != Level::One && !self.may_list_above_one(request.collection) {
             return Ok(None);
         }
-        let Some(grpc) = self.grpc() else {
+        let Some(grpc) = self.grpc_for(request.collection) else {
             return self.stamps_over_graphql(level, request, keys).await;
         };
         let mut search = request.search(Parts::KeysAt(level));

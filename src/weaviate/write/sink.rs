@@ -300,7 +300,7 @@ impl CollectionSink {
     async fn call(&self, request: &mut Request, range: &Range<usize>) -> Result<Vec<Outcome>> {
         let mut message = request.part(range);
         let level = self.client.level_of_all(&self.name);
-        let (Language::Grpc, Some(grpc)) = (request.language(), self.client.grpc()) else {
+        let (Language::Grpc, Some(grpc)) = (request.language(), self.client.grpc.get()) else {
             let reply = self.client.store_at(level, message).await?;
             return of_rest(&reply, range.clone().map(|at| request.key(at)));
         };
@@ -379,7 +379,9 @@ impl CollectionSink {
     }
 
     fn language(&self) -> Language {
-        match self.client.has_grpc() && self.renaming.is_none() {
+        // A collection that was empty on both ports is enough, because `prove_grpc` comes before the first write.
+        let may_be_same = self.client.confirmations.shown_by(&self.name).is_some();
+        match may_be_same && self.client.reaches_grpc() && self.renaming.is_none() {
             true => Language::Grpc,
             false => Language::Rest,
         }
@@ -495,7 +497,7 @@ impl Sink for CollectionSink {
             batch.doubt_range(0..batch.request.len());
         }
         batch.unreadable.extend_from_slice(&page.unreadable);
-        if page.is_last && self.client.has_grpc() {
+        if page.is_last && self.language() == Language::Grpc {
             self.client.expect_checks();
         }
         // One page for each request, because larger requests only add latency.

@@ -52,9 +52,12 @@ fn client(sandbox: &Sandbox, transport: Transport) -> Client {
 async fn confirmed(sandbox: &Sandbox) -> Client {
     let client = client(sandbox, Transport::Auto);
     client.reach_grpc(None).await.unwrap();
-    let article = name("Article");
-    let compared = client.confirm_grpc(&article, &Tenant::NONE);
-    compared.await.unwrap();
+    for (collection, tenant) in [("Article", Tenant::NONE), ("Kind", Tenant::named("t002"))] {
+        client
+            .confirm_grpc(&name(collection), &tenant)
+            .await
+            .unwrap();
+    }
     client
 }
 

@@ -31,7 +31,7 @@ impl Client {
             limit: u32::try_from(keys.len()).unwrap_or(u32::MAX),
         };
         let is_replicated = self.checks_replicas(collection);
-        let mut page = match (plan, self.grpc()) {
+        let mut page = match (plan, self.grpc_for(collection)) {
             (ReadPlan::Grpc, Some(grpc))
                 if !is_replicated || self.may_list_above_one(collection) =>
             {

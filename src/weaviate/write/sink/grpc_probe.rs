@@ -7,6 +7,7 @@ use std::time::Duration;
 use crate::error::{Reaction, Result};
 
 use crate::weaviate::grpc::Grpc;
+use crate::weaviate::http::client::confirmations::Shown;
 use crate::weaviate::write::request::Language;
 use crate::weaviate::write::sink::{Batch, CollectionSink};
 
@@ -30,7 +31,7 @@ impl CollectionSink {
     /// servers with the same empty collection look the same, and so does a copy. The other lanes wait. A batch that
     /// proves nothing is sent over REST. `is_first` for the first batch of a job.
     pub(super) async fn prove_grpc(&self, batch: &mut Batch, is_first: bool) -> Result<()> {
-        let Some(grpc) = self.client.grpc() else {
+        let Some(grpc) = self.client.grpc.get() else {
             return Ok(());
         };
         if batch.request.language() == Language::Rest {
@@ -50,7 +51,10 @@ impl CollectionSink {
         }
         match &*lead {
             GrpcTarget::Elsewhere(seen) => Err(self.client.leads_elsewhere(grpc, seen)),
-            GrpcTarget::Here => Ok(()),
+            GrpcTarget::Here => {
+                self.client.confirmations.add(&self.name, Shown::Objects);
+                Ok(())
+            }
             GrpcTarget::Unknown | GrpcTarget::Hidden => self.turn_to_rest(batch),
         }
     }

@@ -1,0 +1,46 @@
+//! Remembers which collections have confirmed that gRPC reaches the same server as REST. `checks/endpoint_check.rs` has
+//! the rule.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
+
+use crate::model::CollectionName;
+use crate::sync::Mutex;
+
+/// What gRPC and REST have shown alike.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::weaviate) enum Shown {
+    /// Neither protocol returned an object.
+    Nothing,
+    Objects,
+}
+
+/// What each collection has shown about the server that gRPC reaches.
+#[derive(Default)]
+pub(in crate::weaviate) struct Confirmations {
+    shown: Mutex<BTreeMap<CollectionName, Shown>>,
+    /// How another server was detected. It overrules what any collection has shown, because a copy may have some
+    /// collections unchanged.
+    pub other_server: OnceLock<String>,
+    /// The collections that were compared after their first objects had come over REST. Locked during that comparison.
+    pub compared_late: tokio::sync::Mutex<BTreeSet<CollectionName>>,
+}
+
+impl Confirmations {
+    pub fn add(&self, name: &CollectionName, shown: Shown) {
+        let mut all = self.shown.lock();
+        let known = all.entry(name.clone()).or_insert(shown);
+        *known = shown.max(*known);
+    }
+
+    /// `None` if the protocols were not compared in this collection, or gRPC belongs to another server.
+    pub fn shown_by(&self, name: &CollectionName) -> Option<Shown> {
+        let shown = self.shown.lock().get(name).copied();
+        shown.filter(|_| self.other_server.get().is_none())
+    }
+
+    pub fn has_any(&self) -> bool {
+        self.other_server.get().is_none()
+            && self.shown.lock().values().any(|it| *it == Shown::Objects)
+    }
+}
