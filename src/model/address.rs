@@ -95,7 +95,7 @@ impl Address {
     }
 
     /// The path without the `/v1` that every server has.
-    pub(crate) fn own_path(&self) -> &str {
+    fn own_path(&self) -> &str {
         self.path.trim_end_matches("/v1")
     }
 
@@ -111,6 +111,21 @@ impl Address {
                 address.is_tls,
                 address.host.clone(),
                 address.effective_port(),
+            )
+        };
+        key(self) == key(other)
+    }
+
+    /// True if both lead to the same server under the same path. The usual names of this machine count as one.
+    pub(crate) fn is_same_place(&self, other: &Address) -> bool {
+        let key = |it: &Address| {
+            let host =
+                Some(it.host.clone()).filter(|host| host != "localhost" && host != "127.0.0.1");
+            (
+                it.is_tls,
+                host,
+                it.effective_port(),
+                it.own_path().to_owned(),
             )
         };
         key(self) == key(other)

@@ -213,3 +213,46 @@ fn an_empty_collection_does_not_confirm_grpc_for_the_comparisons_of_a_merge() {
     assert!(second.store().dump("Article") == before);
     assert!(first.store().dump("Article") == before);
 }
+
+#[test]
+fn a_file_that_names_another_server_keeps_a_command_from_the_default_one() {
+    let (first, second) = (World::with(5), World::with(5));
+    let (url, grpc) = (second.sandbox.url(), second.sandbox.grpc_url());
+    let profiles = format!(
+        "[profile.default]\nurl = '{}'\n[profile.named]\nurl = '{url}'\n",
+        first.sandbox.url()
+    );
+    write_profile(&first, &profiles);
+    let with_file = |text: &str, words: &str| {
+        std::fs::write(first.at("app.env"), text).unwrap();
+        let mut command = without_grpc(&first, &format!("{words} --env-file app.env"));
+        command.env_remove("WEAVIATE_URL");
+        start(command).wait()
+    };
+    let elysia = |is_custom: &str, host: &str, world: &World| {
+        let port = world.sandbox.addr().port();
+        format!(
+            "WEAVIATE_IS_CUSTOM={is_custom}\nCUSTOM_HTTP_HOST={host}\nCUSTOM_HTTP_PORT={port}\n"
+        )
+    };
+    let dify = format!("WEAVIATE_ENDPOINT={url}\nWEAVIATE_GRPC_ENDPOINT={grpc}\n");
+    let flags = format!("--url {url} --grpc-url {grpc}");
+    let refused = with_file(&dify, "col clear Article --force").with(2);
+    assert_has(&refused.stderr, &flags);
+    let refused = with_file(
+        &elysia("True", "127.0.0.1", &second),
+        "col backup --all -o b",
+    );
+    assert_has(&refused.with(2).stderr, &format!("--url {url}"));
+    assert!(first.sandbox.requests().is_empty() && second.sandbox.requests().is_empty());
+
+    with_file(&elysia("False", "127.0.0.1", &second), "col ls").with(0);
+    with_file(&elysia("True", "localhost", &first), "col ls").with(0);
+    let named = with_file(&dify, "col ls --profile named").with(0);
+    assert!(!named.stderr.contains("warning"), "{named:?}");
+    with_file(&dify, &format!("col clear Article --force {flags}")).with(0);
+    assert_eq!(
+        [&first, &second].map(|it| it.store().count("Article")),
+        [5, 0]
+    );
+}

@@ -30,10 +30,45 @@ pub fn resolve(request: Request<'_>) -> Result<Settings> {
         }
         _ => None,
     };
+    let is_named = |it: &Chosen| it.name.origin != Origin::Default && it.address.is_some();
+    let is_given = given.is_some() || chosen.as_ref().is_some_and(is_named);
     let from = Sources::new(request, given, chosen, fallback)?;
     let settings = from.settings()?;
+    if !is_given {
+        check_is_server_of_file(request.environment, &settings)?;
+    }
     settings.allow(request.purpose)?;
     Ok(settings)
+}
+
+/// Refuses a default address if the file of `--env-file` names another server in variables that are not followed.
+fn check_is_server_of_file(environment: &Environment, settings: &Settings) -> Result<()> {
+    let (Some(path), Some(unfollowed)) = (
+        environment.get(env_file::USED),
+        environment.get(env_file::UNFOLLOWED),
+    ) else {
+        return Ok(());
+    };
+    let mut words = unfollowed.split(' ');
+    let (variable, url, grpc_url) = (words.next().unwrap_or_default(), words.next(), words.next());
+    let used = Address::parse(&settings.url.value)?;
+    if url.is_some_and(|it| Address::parse(it).is_ok_and(|it| it.is_same_place(&used))) {
+        return Ok(());
+    }
+    let hint = match (url, grpc_url) {
+        (Some(url), Some(grpc_url)) => {
+            format!("to use that server, pass --url {url} --grpc-url {grpc_url}")
+        }
+        (Some(url), None) => format!("to use that server, pass --url {url}"),
+        (None, _) => "pass the address of the server with --url".to_owned(),
+    };
+    let message = format!(
+        "`{path}` names its server with `{variable}`, which is not followed; the command would use {}",
+        settings.address()
+    );
+    Err(Error::new(Kind::Usage, message)
+        .with_kept("nothing was changed")
+        .with_hint(hint))
 }
 
 /// Refuses to delete or overwrite data at an address from the environment if the command names a profile or a file with

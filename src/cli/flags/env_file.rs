@@ -10,15 +10,21 @@ use std::process::Command;
 
 use super::Environment;
 use crate::error::{Error, IoContext, Kind, Result};
+use crate::model::Address;
 use crate::storage::read_small_text;
 
 const FLAG: &str = "--env-file";
 const VARIABLE: &str = "ELYSIACTL_ENV_FILE";
+const ELYSIA_IS_CUSTOM: &str = "WEAVIATE_IS_CUSTOM";
+const DIFY_ADDRESS: &str = "WEAVIATE_ENDPOINT";
 
 /// Set for the new program, to the path of the file, if its server is not the one in the environment.
 pub const OVERRIDDEN: &str = "ELYSIACTL_ENV_FILE_OVERRIDDEN";
 /// Set for the new program, to the absolute path of the file, which a job records.
 pub(crate) const USED: &str = "ELYSIACTL_ENV_FILE_USED";
+/// Set for the new program if the file names a server in variables that are not followed: the name of that variable,
+/// then the addresses of REST and gRPC as far as they are valid, with blanks between them.
+pub(crate) const UNFOLLOWED: &str = "ELYSIACTL_ENV_FILE_UNFOLLOWED";
 /// The variables with a server's address, in order of precedence.
 pub const ADDRESSES: [&str; 3] = ["ELYSIACTL_URL", "WEAVIATE_URL", "WCD_URL"];
 /// How the names of variables start that belong to one server.
@@ -57,6 +63,7 @@ pub fn apply(words: &[OsString], environment: &Environment) -> Result<()> {
         variables.retain(|(name, _)| !OF_SERVER.iter().any(|start| name.starts_with(start)));
         variables.push((OVERRIDDEN.to_owned(), shown.to_string()));
     }
+    variables.extend(unfollowed_server(&variables).map(|it| (UNFOLLOWED.to_owned(), it)));
     let is_new = |name: &str| std::env::var_os(name).is_none_or(|value| value.is_empty());
     let mut words = words.into_iter();
     let doing = || "cannot start elysiactl again with the variables of --env-file".to_owned();
@@ -91,6 +98,48 @@ fn names_another_server(variables: &[(String, String)], environment: &Environmen
         .find_map(|name| environment.get(name).or(file.get(name)));
     own.zip(used)
         .is_some_and(|(own, used)| own.trim_end_matches('/') != used.trim_end_matches('/'))
+}
+
+/// The value of [`UNFOLLOWED`] for a file with Dify's settings, or with those of Elysia for a custom connection.
+fn unfollowed_server(variables: &[(String, String)]) -> Option<String> {
+    let file = Environment::of(variables.iter().map(|(name, value)| (&**name, &**value)));
+    let is_true = |name: &str| {
+        file.get(name)
+            .is_some_and(|it| it.eq_ignore_ascii_case("true"))
+    };
+    let of_elysia = |protocol: &str, usual_port| {
+        let scheme = if is_true(&format!("CUSTOM_{protocol}_SECURE")) {
+            "https"
+        } else {
+            "http"
+        };
+        let host = file.get(&format!("CUSTOM_{protocol}_HOST"))?;
+        let port = file
+            .get(&format!("CUSTOM_{protocol}_PORT"))
+            .unwrap_or(usual_port);
+        Some(format!("{scheme}://{host}:{port}"))
+    };
+    let of_dify = |name: &str| {
+        let value = file.get(name)?;
+        let scheme = if value.contains("://") { "" } else { "http://" };
+        Some(format!("{scheme}{value}"))
+    };
+    let (name, addresses) = if is_true(ELYSIA_IS_CUSTOM) {
+        (
+            ELYSIA_IS_CUSTOM,
+            [of_elysia("HTTP", "8080"), of_elysia("GRPC", "50051")],
+        )
+    } else {
+        let rest = of_dify(DIFY_ADDRESS)?;
+        (
+            DIFY_ADDRESS,
+            [Some(rest), of_dify("WEAVIATE_GRPC_ENDPOINT")],
+        )
+    };
+    let valid = addresses
+        .into_iter()
+        .map_while(|it| Address::parse(&it?).ok());
+    Some(valid.fold(name.to_owned(), |all, it| format!("{all} {it}")))
 }
 
 /// The path after the flag, and the words without both. After `--` everything is a name.
@@ -189,6 +238,32 @@ mod tests {
                 &Environment::of(shell.iter().copied()),
             );
             assert_eq!(found, conflicts, "{file} {shell:?}");
+        }
+    }
+
+    #[test]
+    fn the_servers_of_dify_and_elysia_are_recognised() {
+        let custom =
+            "CUSTOM_HTTP_HOST=db\nCUSTOM_HTTP_SECURE=True\nCUSTOM_GRPC_HOST=g\nCUSTOM_GRPC_PORT=9";
+        for (file, expected) in [
+            (
+                &*format!("WEAVIATE_IS_CUSTOM=True\n{custom}"),
+                Some("WEAVIATE_IS_CUSTOM https://db:8080 http://g:9"),
+            ),
+            (&*format!("WEAVIATE_IS_CUSTOM=False\n{custom}"), None),
+            ("WEAVIATE_IS_CUSTOM=true", Some("WEAVIATE_IS_CUSTOM")),
+            (
+                "WEAVIATE_ENDPOINT=db:1\nWEAVIATE_GRPC_ENDPOINT=grpc://db:2",
+                Some("WEAVIATE_ENDPOINT http://db:1 http://db:2"),
+            ),
+            (
+                "WEAVIATE_ENDPOINT=http://me:secret@db\nWEAVIATE_GRPC_ENDPOINT=db:2",
+                Some("WEAVIATE_ENDPOINT"),
+            ),
+            ("WEAVIATE_ENDPOINT=", None),
+        ] {
+            let found = unfollowed_server(&parse(file).unwrap());
+            assert_eq!(found.as_deref(), expected, "{file}");
         }
     }
 
