@@ -62,7 +62,11 @@ pub(crate) async fn list_collection_details(
     lookup::connect_and_check_version(session, &client).await?;
     client.stop_waiting_for_shards();
     let (mut rows, mut names) = (Vec::new(), Vec::new());
-    for definition in session.server_handle(&client).collections().await? {
+    for definition in session
+        .server_handle(&client)
+        .collections_unless_hidden()
+        .await?
+    {
         let name = definition.name()?;
         if patterns.is_empty() || patterns.iter().any(|it| is_meant(it, name.as_str())) {
             rows.push(read_collection_details(session, &client, &definition).await?);
@@ -78,7 +82,7 @@ pub async fn definitions(session: &Session, connection: &Connection) -> Result<V
     let client = Client::new(connection, Role::Source)?;
     lookup::connect_and_check_version(session, &client).await?;
     permissions::warn_of_hidden_collections(session, &client).await?;
-    let listed = session.server_handle(&client).collections();
+    let listed = session.server_handle(&client).collections_unless_hidden();
     let mut all = listed.await?;
     all.retain(|it| !it.name().is_ok_and(|name| is_scratch_collection(&name)));
     Ok(all)

@@ -9,3 +9,5 @@ pub(crate) const KEY_HINT: &str = "pass a valid key with --api-key-file or WEAVI
 pub(crate) const WITH_GRPC_FLAG: &str = "with --grpc-url";
 /// The hint for a gRPC address that does not work.
 pub(crate) const CHECK_GRPC_FLAG: &str = "check --grpc-url";
+/// The flag for a token in a hint.
+pub(crate) const TOKEN_FLAG: &str = "a token with --token-file";

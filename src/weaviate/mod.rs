@@ -44,7 +44,7 @@ pub(crate) use checks::mode::is_about_mode;
 pub use delete::eraser::{CollectionEraser, is_closed};
 pub use delete::ids::IdSource;
 pub use grpc::Method as GrpcMethod;
-pub(crate) use hints::{CHECK_GRPC_FLAG, KEY_HINT, WITH_GRPC_FLAG};
+pub(crate) use hints::{CHECK_GRPC_FLAG, KEY_HINT, TOKEN_FLAG, WITH_GRPC_FLAG};
 pub(crate) use http::client::Gate;
 pub(crate) use http::client::learnt::SharedFacts;
 pub use http::client::{Client, Role};

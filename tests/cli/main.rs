@@ -30,6 +30,7 @@ mod imports;
 mod library;
 mod library_ids;
 mod migrations;
+mod missing_keys;
 mod mistakes;
 mod monitoring;
 mod object_stores;

@@ -13,7 +13,7 @@ use crate::cli::flags::servers::TargetArgs;
 use crate::cli::flags::{Environment, Globals};
 use crate::error::{Error, Kind, Result};
 use crate::journal::{Reached, StoreKind};
-use crate::weaviate::{CHECK_GRPC_FLAG, Connection, KEY_HINT, WITH_GRPC_FLAG};
+use crate::weaviate::{CHECK_GRPC_FLAG, Connection, KEY_HINT, TOKEN_FLAG, WITH_GRPC_FLAG};
 
 /// A connection with the origin of its address.
 pub(super) struct Connected {
@@ -45,6 +45,7 @@ impl Connected {
     fn advise_flags_of_target(&mut self) {
         let hints = [
             (KEY_HINT, "pass a valid key with --target-api-key-file"),
+            (TOKEN_FLAG, "a token with --target-token-file"),
             (WITH_GRPC_FLAG, "with --target-grpc-url"),
             (CHECK_GRPC_FLAG, "check --target-grpc-url"),
         ];

@@ -54,6 +54,7 @@ macro_rules! retried {
 retried! {
     "find the collection": collection(name: &CollectionName) -> Collection;
     "list collections": collections() -> Vec<Definition>;
+    "list collections": collections_unless_hidden() -> Vec<Definition>;
     "list tenants": tenants(name: &CollectionName) -> Vec<TenantState>;
     "list tenants": states_of(name: &CollectionName, tenants: &[String]) -> Vec<TenantState>;
     "list tenants":

@@ -169,7 +169,7 @@ pub(super) fn unusable_grpc_finding(client: &Client, error: &Error) -> Finding {
 /// Checks that the API key has the permissions to back up every collection that it can see. Returns the message for the
 /// finding, or an error that names the permissions that are missing on the first such collection.
 async fn check_backup_permissions(client: &Client) -> Result<String> {
-    let all = client.collections().await?;
+    let all = client.collections_unless_hidden().await?;
     for definition in &all {
         let name = definition.name()?;
         let mut actions = vec!["read_data"];

@@ -67,7 +67,10 @@ impl ServerState {
         permissions::warn_of_hidden_collections(session, client).await?;
         client.stop_waiting_for_shards();
         let policy = session.context().policy;
-        let all = session.server_handle(client).collections().await?;
+        let all = session
+            .server_handle(client)
+            .collections_unless_hidden()
+            .await?;
         let names = all
             .iter()
             .map(Definition::name)

@@ -107,9 +107,7 @@ impl Client {
             Err(error) if error.reaction() == Reaction::Forbidden => {
                 let address = self.address();
                 let message = format!("the key for {address} lacks `{action}` on `*`");
-                Err(Error::new(Kind::Unauthorised, message).with_hint(
-                    "grant the key the permissions listed in docs/reference/permissions.md",
-                ))
+                Err(Error::new(Kind::Unauthorised, message).with_hint(self.permissions_hint()))
             }
             Err(error) => Err(error),
         }

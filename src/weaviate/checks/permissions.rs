@@ -6,17 +6,74 @@ use std::sync::atomic::Ordering::Relaxed;
 use reqwest::StatusCode;
 use serde::Deserialize;
 
-use crate::error::{AdvisedOption, Error, Kind, Result};
-use crate::model::{CollectionName, matches_glob};
+use crate::error::{AdvisedOption, Error, Kind, Reaction, Result};
+use crate::model::{CollectionName, Definition, matches_glob};
 use crate::weaviate::Capability;
+use crate::weaviate::hints::{KEY_HINT, TOKEN_FLAG};
 use crate::weaviate::http::client::Client;
 
 /// A tenant name that is unlikely to match any pattern in a permission.
 const NO_TENANT: &str = "ELYSIACTL_no_such_tenant";
 
+/// The same for a collection.
+const NO_COLLECTION: &str = "ELYSIACTL_no_such_collection";
+
 const READ_COLLECTIONS: &str = "read_collections";
 
 impl Client {
+    /// The hint for credentials that the server has refused with the words `said`.
+    pub(in crate::weaviate) fn credentials_hint(&self, said: &str) -> String {
+        if self.sends_key() {
+            KEY_HINT.to_owned()
+        } else if said.contains("[OIDC]") {
+            format!(
+                "no key was sent, and the server accepts only OIDC; pass {TOKEN_FLAG}, or set `api_key_command` in a profile"
+            )
+        } else {
+            format!("no key was sent; {KEY_HINT}")
+        }
+    }
+
+    /// The hint for a request that the server does not allow.
+    pub(in crate::weaviate) fn permissions_hint(&self) -> String {
+        self.hint_to_grant("the permissions listed in docs/reference/permissions.md")
+    }
+
+    fn hint_to_grant(&self, permissions: &str) -> String {
+        match self.sends_key() {
+            true => format!("grant the key {permissions}"),
+            false => self.credentials_hint(""),
+        }
+    }
+
+    fn sends_key(&self) -> bool {
+        let mut headers = self.connection.headers.iter();
+        self.key().is_some() || headers.any(|(name, _)| name.eq_ignore_ascii_case("authorization"))
+    }
+
+    /// Like [`Client::collections`], for callers that would take an empty list for an empty server. Fails if the server
+    /// hides its collections because no key was sent.
+    pub(crate) async fn collections_unless_hidden(&self) -> Result<Vec<Definition>> {
+        let listed = self.collections().await;
+        let may_hide = match &listed {
+            Ok(all) => all.is_empty(),
+            // Weaviate 1.28 sends an empty reply in the place of the list.
+            Err(error) => error.reaction() == Reaction::Suspect,
+        };
+        if may_hide && !self.sends_key() {
+            match self.get(&format!("schema/{NO_COLLECTION}")).await {
+                Err(error) if error.kind() == Kind::Unauthorised => {
+                    let address = self.address();
+                    let message =
+                        format!("{address} hides its collections from callers without a key");
+                    return Err(Error::new(Kind::Unauthorised, message).with_hint_of(&error));
+                }
+                asked => drop(asked?),
+            }
+        }
+        listed
+    }
+
     /// Refuses a key without permission to read all tenants, because its list of tenants may be incomplete or empty.
     pub async fn check_sees_tenants(&self, name: &CollectionName) -> Result<()> {
         // The tenant does not exist, or the server does not support the request (1.27, which has no roles either).
@@ -28,7 +85,9 @@ impl Client {
                 Kind::Unauthorised,
                 format!("the key has no permission to see all tenants of `{name}`: {error}"),
             )
-            .with_hint("grant the key read_tenants on all tenants, or select tenants with --tenant")
+            .with_hint(
+                self.hint_to_grant("read_tenants on all tenants, or select tenants with --tenant"),
+            )
             .advising(&[AdvisedOption::Tenant]),
             _ => error,
         })
@@ -119,8 +178,7 @@ impl Client {
             return Error::transient(message);
         }
         match said.contains("authorization, forbidden action") {
-            true => Error::new(Kind::Unauthorised, message)
-                .with_hint("grant the key the permissions listed in docs/reference/permissions.md"),
+            true => Error::new(Kind::Unauthorised, message).with_hint(self.permissions_hint()),
             false => Error::new(self.role().refused(), message),
         }
     }

@@ -5,7 +5,7 @@ use tonic::{Code, Status};
 use crate::error::{Error, Kind, Reaction};
 use crate::weaviate::grpc::Grpc;
 use crate::weaviate::grpc::status::{is_too_large, is_unauthorised};
-use crate::weaviate::hints::{CHECK_GRPC_FLAG, KEY_HINT};
+use crate::weaviate::hints::CHECK_GRPC_FLAG;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::reply::parse_retry_after;
 use crate::weaviate::http::text::{clean, is_read_only};
@@ -29,7 +29,7 @@ impl Client {
                 Kind::Unauthorised,
                 format!("{address} does not accept the credentials: {said}"),
             )
-            .with_hint(KEY_HINT);
+            .with_hint(self.credentials_hint(&said));
         }
         if is_too_large(status) {
             return refused("rejects the message as too large").with_reaction(Reaction::TooLarge);
@@ -45,7 +45,7 @@ impl Client {
                 format!("{address} does not allow this: {said}"),
             )
             .with_reaction(Reaction::Forbidden)
-            .with_hint("grant the key the permissions listed in docs/reference/permissions.md"),
+            .with_hint(self.permissions_hint()),
             Code::ResourceExhausted if !status.details().is_empty() => {
                 refused("has reached a usage limit")
                     .of_object_limit(String::from_utf8_lossy(status.details()).contains("objects"))

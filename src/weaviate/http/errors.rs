@@ -3,7 +3,6 @@
 use std::sync::atomic::Ordering;
 
 use crate::error::{Error, Kind, Reaction, Result};
-use crate::weaviate::KEY_HINT;
 use crate::weaviate::http::client::{Client, Role};
 use crate::weaviate::http::proxy;
 use crate::weaviate::http::reply::Reply;
@@ -41,10 +40,10 @@ impl Client {
                 None => return Ok(reply),
             },
             401 => Error::new(Kind::Unauthorised, message("does not accept the credentials"))
-                .with_hint(KEY_HINT),
+                .with_hint(self.credentials_hint(&said)),
             403 => Error::new(Kind::Unauthorised, message("does not allow this"))
                 .with_reaction(Reaction::Forbidden)
-                .with_hint("grant the key the permissions listed in docs/reference/permissions.md"),
+                .with_hint(self.permissions_hint()),
             300..=399 => Error::new(self.role().refused(), message("redirects elsewhere"))
                 .with_hint("pass the final address with --url; redirects are not followed, to protect the key"),
             413 => Error::new(self.role().refused(), message("rejects the request as too large")).with_reaction(Reaction::TooLarge),

@@ -342,7 +342,7 @@ fn the_hint_for_a_missing_key_names_a_place_that_is_read() {
     let said = run(&profile).with(12).stderr;
     assert!(
         said.ends_with(
-            "hint: set `api_key_file` in profile `default` to a file with a valid key\n"
+            "hint: no key was sent; set `api_key_file` in profile `default` to a file with a valid key\n"
         ),
         "{said}"
     );
