@@ -25,6 +25,7 @@ pub(crate) enum Flag {
     ForceSchema,
     From(String),
     Ids(String),
+    InsecureSkipVerify,
     /// `--latest`, followed by these collections.
     Latest(Vec<String>),
     Merge,
@@ -109,6 +110,7 @@ impl Flag {
             Flag::ForceSchema => "force-schema",
             Flag::From(_) => "from",
             Flag::Ids(_) => "ids",
+            Flag::InsecureSkipVerify => "insecure-skip-verify",
             Flag::Latest(_) => "latest",
             Flag::Merge => "merge",
             Flag::Moved => "moved",

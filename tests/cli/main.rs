@@ -26,6 +26,7 @@ mod foreign;
 mod group_copies;
 mod groups;
 mod half_filled;
+mod hints;
 mod imports;
 mod library;
 mod library_ids;

@@ -54,6 +54,9 @@ pub(super) fn about_flag(command: &str, typed: &str) -> Option<String> {
         "--overwrite" if command.ends_with(" backup") => {
             "leave it out; each backup makes a new archive"
         }
+        "--all" if command.ends_with(" copy") => {
+            "write '*' in its place, which selects all collections"
+        }
         "-o" | "--output" => "for output as JSON, pass --json",
         "--host" | "--port" => "pass the whole address, such as --url http://localhost:8080",
         "--as" | "--rename" if command.ends_with(" restore") => {

@@ -161,7 +161,9 @@ fn usage(error: &clap::Error) -> Error {
         _ => words_of(error),
     };
     let hint = hint.unwrap_or_else(|| format!("run `{} --help`", asked_command(error)));
-    Error::new(Kind::Usage, message.replace('\'', "`")).with_hint(hint.replace('\'', "`"))
+    // clap puts names between the quotes that a pattern needs for the shell.
+    let hint = hint.replace('\'', "`").replace("`*`", "'*'");
+    Error::new(Kind::Usage, message.replace('\'', "`")).with_hint(hint)
 }
 
 /// clap's own message, and the hint of a value's parser.

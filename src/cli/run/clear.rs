@@ -13,7 +13,7 @@ use crate::cli::run::{Done, Run};
 use crate::commands::request::EncryptTo;
 use crate::commands::{ClearInactive, ClearMethod, Unfinished};
 use crate::error::{Error, Kind, Result};
-use crate::model::CollectionName;
+use crate::model::{CollectionName, is_pattern};
 use crate::printed;
 
 /// The backup of `--backup-to`.
@@ -112,6 +112,13 @@ pub(super) async fn remove(run: &Run, args: &RmArgs) -> Result<Done> {
 /// Refuses all collections if one is protected, by its name as typed or as the server writes it. Sends no request.
 fn unprotected(names: &[String], protect: &[String]) -> Result<Vec<CollectionName>> {
     let check = |name: &String| {
+        if is_pattern(name) {
+            let message = format!("`{name}` is a pattern, and deletions take only names");
+            return Err(Error::new(Kind::Usage, message).with_kept("nothing was changed").with_hint(format!(
+                "deletions take no pattern; list the matches with `{}`, then pass their names, or a file with them as @FILE",
+                printed::col_ls().operands([name.clone()])
+            )));
+        }
         refuse_protected(name, protect)?;
         let name = CollectionName::parse(name)?;
         refuse_protected(name.as_str(), protect)?;

@@ -35,12 +35,10 @@ pub(super) fn lines(run: &Run, profile: &ProfileSettings) -> Result<Lines> {
         run.profile_flags(),
         run.repeated("transport timeout"),
         run.repeated_paths("state_dir"),
+        run.insecure_flag(),
     ]
     .concat();
-    let mut flags = String::from_iter(flags.iter().map(ToString::to_string));
-    if run.line.globals.connection.insecure_skip_verify {
-        flags += " --insecure-skip-verify";
-    }
+    let flags = String::from_iter(flags.iter().map(ToString::to_string));
     let variables = variables(run, profile);
     let program = quoted(&program(&run.environment)?.to_string_lossy());
     // For cron, `%` ends the command.

@@ -82,7 +82,12 @@ impl Run {
         let profile = flag(("profile", reached.profile.clone())).into_iter();
         printed::set_server_flags(ServerFlags {
             profile: profile.chain(env_file_flag(&self.environment)).collect(),
-            connection: connection.into_iter().filter_map(flag).collect(),
+            connection: Vec::from_iter(
+                connection
+                    .into_iter()
+                    .filter_map(flag)
+                    .chain(self.insecure_flag()),
+            ),
             ..self.typed_server()
         });
         printed::set_server_address(&reached.url);
@@ -113,7 +118,7 @@ impl Run {
             "target_api_key_file target_token_file target_client_cert target_client_key";
         ServerFlags {
             profile: self.profile_flags(),
-            connection: [self.repeated("url grpc_url"), files].concat(),
+            connection: [self.repeated("url grpc_url"), files, self.insecure_flag()].concat(),
             target: [
                 self.repeated("target_grpc_url"),
                 self.repeated_paths(of_target),
@@ -121,6 +126,12 @@ impl Run {
             .concat(),
             keys: self.repeated_paths("decrypt_with passphrase_file"),
         }
+    }
+
+    /// `--insecure-skip-verify`, if this command has it.
+    pub(super) fn insecure_flag(&self) -> Vec<Flag> {
+        let is_insecure = self.line.globals.connection.insecure_skip_verify;
+        Vec::from_iter(is_insecure.then_some(Flag::InsecureSkipVerify))
     }
 
     /// The flags with which a printed command gets the settings of this one.

@@ -159,6 +159,11 @@ impl Source {
                 "the file starts with a Markdown fence",
             )
             .with_hint("remove the lines with ``` around the JSON")),
+            _ if self.is_tar(index) => Err(Error::new(
+                Kind::Incompatible,
+                "this is not an archive of objects, but a tar file",
+            )
+            .with_hint("unpack the tar file first, and pass the file or the folder from it")),
             Some(b'/' | b'#') => Err(Error::new(
                 Kind::Incompatible,
                 "this is not an archive: it starts with a comment",
@@ -171,6 +176,15 @@ impl Source {
                 ),
             ),
         }
+    }
+
+    /// True if the file, once it is decompressed, begins with the header of a tar file.
+    fn is_tar(&self, index: usize) -> bool {
+        let mut header = [0; 262];
+        let is_read = self
+            .decoded(index)
+            .is_ok_and(|mut it| it.read_exact(&mut header).is_ok());
+        is_read && header.ends_with(b"ustar")
     }
 
     fn decoded(&self, index: usize) -> Result<Decoder<BufReader<Stream>>> {

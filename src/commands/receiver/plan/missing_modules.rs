@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::commands::session::Session;
 use crate::error::Result;
-use crate::model::Definition;
+use crate::model::{Address, Definition};
 use crate::weaviate::Client;
 
 /// The Weaviate modules that a schema uses and that are not enabled on the target server.
@@ -21,7 +21,7 @@ pub(in crate::commands) struct MissingModules {
 }
 
 /// Finds the modules that the schema uses and the server does not have; `None` if no missing module would make the
-/// server refuse the schema.
+/// server refuse the schema. Warns of a vectorizer that the server has, but that works only in Weaviate Cloud.
 pub(in crate::commands) async fn find_missing_modules(
     session: &Session,
     client: &Client,
@@ -38,6 +38,9 @@ pub(in crate::commands) async fn find_missing_modules(
     let lacking: Vec<(String, String)> = named.iter().filter(lacks).cloned().collect();
     others.retain(|module| meta.lacks_module(module));
     if lacking.is_empty() && others.is_empty() {
+        if let Some(warning) = cloud_vectorizer_warning(definition, client.address())? {
+            session.warn(&warning);
+        }
         return Ok(None);
     }
     let mut patch = patch_removing_vectorizers(&lacking);
@@ -60,6 +63,21 @@ pub(in crate::commands) async fn find_missing_modules(
         message: format!("{address} does not have {what} of `{name}`: `{names}`"),
         has_vectorizer,
         patch,
+    }))
+}
+
+/// The warning for a schema with a vectorizer of Weaviate Embeddings, if the server at `address` is not in the cloud.
+fn cloud_vectorizer_warning(definition: &Definition, address: &str) -> Result<Option<String>> {
+    if Address::parse(address).is_ok_and(|it| it.cloud_url().is_some()) {
+        return Ok(None);
+    }
+    let name = definition.name()?;
+    let mut modules = definition.vectorizers()?.into_iter().map(|it| it.1);
+    Ok(modules.find(|it| it.ends_with("2vec-weaviate") || it.ends_with("2multivec-weaviate")).map(|module| {
+        format!(
+            "the vectorizer `{module}` of `{name}` needs the credentials of Weaviate Cloud, so {address} may refuse \
+             text searches and new objects without a vector; to change it, see docs/howto/embedding-model.md"
+        )
     }))
 }
 
@@ -108,6 +126,21 @@ pub(in crate::commands::receiver) fn patch_removing_vectorizers(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_vectorizers_of_the_cloud_get_a_warning_only_outside_it() {
+        for (module, address, is_warned) in [
+            ("text2vec-weaviate", "http://localhost:8080", true),
+            ("multi2multivec-weaviate", "https://db", true),
+            ("text2vec-weaviate", "https://a.gcp.weaviate.cloud", false),
+            ("text2vec-ollama", "http://localhost:8080", false),
+        ] {
+            let schema = json!({"class": "Note", "vectorizer": module});
+            let definition = Definition::parse(schema.to_string()).unwrap();
+            let warning = cloud_vectorizer_warning(&definition, address).unwrap();
+            assert_eq!(warning.is_some(), is_warned, "{module} {address}");
+        }
+    }
 
     #[test]
     fn the_patch_removes_each_module() {

@@ -151,6 +151,7 @@ impl Reshape {
         name: &CollectionName,
         renames: &Renames,
     ) -> Result<WantedSchema> {
+        let source_name = source.name()?;
         let source = with_name(source, name)?;
         if self.is_empty() {
             return Ok(WantedSchema {
@@ -173,6 +174,9 @@ impl Reshape {
             reshape.patch = Some(with_names(&saved, renames)?.value()?);
         }
         let definition = reshape.apply_user_changes(base)?;
+        if self.shards.is_some() && definition.has_tenants()? {
+            return Err(shards_with_tenants_error(&source_name));
+        }
         if definition.name()? != *name {
             return Err(invalid_schema_error(
                 "the patch changes the name of the collection",
@@ -333,15 +337,18 @@ fn remove_vectorizers(definition: &Definition, value: &mut Value) -> Result<()> 
     Ok(())
 }
 
+/// The error for `--shards` with a collection that has tenants. `source` is its name before any renaming.
+fn shards_with_tenants_error(source: &CollectionName) -> Error {
+    let message = format!(
+        "--shards does not apply to `{source}`, a collection with tenants: each tenant has one shard"
+    );
+    Error::new(Kind::Usage, message).with_hint(format!(
+        "leave --shards out; or, with several collections, pass --exclude {source} and handle that one separately"
+    ))
+}
+
 /// Sets the number of shards in a schema, and removes the other sharding numbers, which the server derives from it.
-/// Refuses a collection with tenants.
 fn set_shard_count(class: &mut Value, shards: u32) -> Result<()> {
-    if class["multiTenancyConfig"]["enabled"] == Value::Bool(true) {
-        return Err(Error::new(
-            Kind::Usage,
-            "--shards does not apply to a collection with tenants: each tenant has one shard",
-        ));
-    }
     if let Some(sharding) = class
         .get_mut("shardingConfig")
         .and_then(Value::as_object_mut)
@@ -393,7 +400,7 @@ mod tests {
     }
 
     #[test]
-    fn the_number_of_shards_replaces_derived_settings_and_is_refused_with_tenants() {
+    fn the_number_of_shards_replaces_derived_settings() {
         let reshape = Reshape {
             shards: Some(3),
             ..Reshape::default()
@@ -404,11 +411,6 @@ mod tests {
         ));
         let sharding = &made.unwrap().value().unwrap()["shardingConfig"];
         assert_eq!(*sharding, json!({"desiredCount": 3, "key": "_id"}));
-        let tenants = base(r#"{"class":"A","multiTenancyConfig":{"enabled":true}}"#);
-        assert_eq!(
-            reshape.apply_user_changes(tenants).unwrap_err().kind(),
-            Kind::Usage
-        );
     }
 
     #[test]

@@ -1,0 +1,94 @@
+//! Warnings and hints that name the cause, and what to do about it.
+
+use std::process::Command;
+
+use elysiactl::sandbox::Settings;
+use serde_json::json;
+use support::program::World;
+
+#[track_caller]
+fn assert_has(text: &str, all: &[&str]) {
+    assert!(all.iter().all(|it| text.contains(it)), "{all:?}: {text}");
+}
+
+#[test]
+fn a_restore_outside_the_cloud_warns_of_a_vectorizer_that_works_only_there() {
+    let world = World::new(Settings {
+        modules: vec!["text2vec-weaviate".to_owned()],
+        ..Settings::default()
+    });
+    let vector = json!({"vectorIndexType": "hnsw", "vectorizer": {"text2vec-weaviate": {}}});
+    let file = json!({
+        "schema": {
+            "class": "Riddles",
+            "properties": [{"name": "text", "dataType": ["text"]}],
+            "vectorConfig": {"default": vector},
+        },
+        "objects": [{
+            "id": "00000000-0000-4000-8000-000000000001",
+            "properties": {"text": "riddle"},
+            "vectors": {"default": [1.0, 0.25]},
+        }],
+    });
+    std::fs::write(world.at("riddles.json"), file.to_string()).unwrap();
+    let said = world
+        .run("col restore riddles.json --verify")
+        .with(0)
+        .stderr;
+    assert_has(
+        &said,
+        &[
+            "warning: the vectorizer `text2vec-weaviate`",
+            "embedding-model.md",
+        ],
+    );
+}
+
+#[test]
+fn the_command_for_a_disaster_keeps_the_flag_that_accepts_the_certificate() {
+    let world = World::with(3);
+    world.run("col backup --all -o b --verify").with(0);
+    let shown = world
+        .run("status --from b --insecure-skip-verify")
+        .with(0)
+        .stdout;
+    let line = shown.lines().find(|it| it.contains("col restore --all"));
+    assert_has(line.expect(&shown), &[" --insecure-skip-verify"]);
+}
+
+#[test]
+fn a_tar_file_must_be_unpacked_first() {
+    let world = World::new(Settings::default());
+    std::fs::create_dir(world.at("volume")).unwrap();
+    std::fs::write(world.at("volume/schema.db"), "data").unwrap();
+    for (flags, name) in [("czf", "volume.tar.gz"), ("cf", "volume.tar")] {
+        let mut tar = Command::new("tar");
+        tar.current_dir(world.path());
+        assert!(
+            tar.args([flags, name, "-C", "volume", "."])
+                .status()
+                .unwrap()
+                .success()
+        );
+        let said = world.run(&format!("col restore {name}")).with(14).stderr;
+        assert_has(&said, &["unpack the tar file first"]);
+    }
+}
+
+#[test]
+fn deletions_take_no_pattern_and_a_copy_takes_one_for_all() {
+    let world = World::with(3);
+    for verb in ["rm", "clear"] {
+        let said = world
+            .run(&format!("col {verb} Art* --force"))
+            .with(2)
+            .stderr;
+        assert_has(&said, &["take no pattern", "col ls 'Art*'", "@FILE"]);
+    }
+    let said = world
+        .run("col copy --all --to : --name-suffix Copy")
+        .with(2)
+        .stderr;
+    assert_has(&said, &["write '*'"]);
+    assert!(world.sandbox.requests().is_empty());
+}
