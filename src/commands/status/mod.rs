@@ -228,7 +228,7 @@ impl BackupCheck<'_> {
             }
         }
         let server = server.as_deref();
-        let mut recovery = RestoreAllForecast::new(request, &choice);
+        let mut recovery = RestoreAllForecast::new(request, &choice, overview.map(|it| &it.stock));
         if let (Some(server), Some(overview)) = (server, overview) {
             all.extend(
                 self.run_restore_forecasts(&mut recovery, overview, server)
@@ -278,8 +278,8 @@ impl BackupCheck<'_> {
             && server.has_no_objects_or_tenants(self.client).await
         {
             for other in &others {
-                let mut recovery =
-                    RestoreAllForecast::new(request, other).marked_as_from_another_server();
+                let mut recovery = RestoreAllForecast::new(request, other, Some(stock))
+                    .marked_as_from_another_server();
                 checked = checked.and(
                     recovery
                         .run_restore_checks(session, stock, server, target()?)

@@ -88,15 +88,21 @@ pub(super) struct RestoreAllForecast<'a> {
 
 impl<'a> RestoreAllForecast<'a> {
     /// Starts the forecast of a recovery from the chosen archives. It has no results until [`Self::run_restore_checks`]
-    /// has run.
-    pub fn new(request: &'a StatusRequest, choice: &'a Choice<'a>) -> Self {
+    /// has run, which needs the server. `stock` is `None` if the destination does not exist.
+    pub fn new(
+        request: &'a StatusRequest,
+        choice: &'a Choice<'a>,
+        stock: Option<&DestinationContents>,
+    ) -> Self {
+        let saved = last_run_with_roles(choice).zip(stock);
+        let access_flags = saved.map(|(run, stock)| flags_to_restore_access(run, &*stock.storage));
         RestoreAllForecast {
             request,
             choice,
             forecast: Forecast::default(),
             points: BTreeMap::new(),
             is_of_another_server: false,
-            access_flags: Vec::new(),
+            access_flags: access_flags.unwrap_or_default(),
         }
     }
 
@@ -120,9 +126,6 @@ impl<'a> RestoreAllForecast<'a> {
     ) -> Result<()> {
         let choice = self.choice;
         let holdings = self.choice.holdings;
-        if let Some(run) = last_run_with_roles(choice) {
-            self.access_flags = flags_to_restore_access(run, &*stock.storage);
-        }
         let places = Vec::from_iter(choice.collections.values().filter_map(|it| it.archive));
         let mut forecaster = Forecaster::new(session, client, &server.version);
         for some in places.chunks(OPEN_AT_ONCE) {

@@ -1,6 +1,6 @@
 //! One printed command does the whole job.
 
-use elysiactl::sandbox::{Activity, Settings, sample_id};
+use elysiactl::sandbox::{Activity, Rule, Settings, When, sample_id};
 use serde_json::{Value, json};
 use support::program::{Moment, World};
 
@@ -20,6 +20,22 @@ fn with_saved_roles() -> World {
     send(&world, "POST", "users/db/shop", &json!({}));
     world.run(BACKUP).with(0);
     world
+}
+
+#[test]
+fn the_command_for_a_disaster_has_the_roles_and_users_while_the_server_is_down() {
+    let world = with_saved_roles();
+    let recovery = |code| {
+        let shown = world.run(STATUS).with(code).stdout;
+        let mut spans = shown.split('`');
+        let command = spans.find(|it| it.contains("col restore --all"));
+        command.expect(&shown).to_owned()
+    };
+    let usual = recovery(0);
+    assert!(usual.contains("--with-access --new-keys-to"), "{usual}");
+    let faults = world.sandbox.faults();
+    faults.add(Rule::any(When::Always, support::status(501)));
+    assert_eq!(recovery(13), usual);
 }
 
 /// An empty server that sees the archives of `old`.
