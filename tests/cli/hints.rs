@@ -92,3 +92,42 @@ fn deletions_take_no_pattern_and_a_copy_takes_one_for_all() {
     assert_has(&said, &["write '*'"]);
     assert!(world.sandbox.requests().is_empty());
 }
+
+#[test]
+fn the_ids_of_archives_in_a_comparison_need_their_folder() {
+    let world = World::with(3);
+    world.run("col backup Article -o b").with(0);
+    let listed = world.run("backups ls --from b").with(0).stdout;
+    let id = listed
+        .lines()
+        .nth(1)
+        .and_then(|it| it.split(' ').next())
+        .unwrap();
+    for (typed, code) in [("0123abcd", 2), ("abcd0123", 10)] {
+        let said = world
+            .run(&format!("col diff {typed} {typed}"))
+            .with(code)
+            .stderr;
+        assert_has(&said, &["the id of an archive needs --from"]);
+    }
+    world.run(&format!("col diff {id} {id} --from b")).with(0);
+}
+
+#[test]
+fn the_short_help_has_what_the_first_pages_use_and_an_unknown_command_lists_the_others() {
+    let world = World::with(0);
+    let short = world.run("col restore -h").with(0).stdout;
+    assert_has(&short, &["--at 3d", "--on-conflict", "--with-access"]);
+    assert_has(&world.run("--help").with(0).stdout, &["config init"]);
+    for (words, listed) in [
+        ("backups info", "drill"),
+        ("jobs stop", "cancel"),
+        ("config set", "init"),
+        ("key nonsense", "are: new\n"),
+    ] {
+        assert_has(
+            &world.run(words).with(2).stderr,
+            &["the commands of", listed],
+        );
+    }
+}

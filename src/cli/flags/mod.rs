@@ -240,7 +240,24 @@ fn unknown_command(error: &clap::Error) -> (String, Option<String>) {
     };
     let hint = hint.map(|meant| format!("did you mean `{meant}`?"));
     let hint = guesses::about_command(&asked_command(error), &typed).or(hint);
+    // A word that is like a command which deletes must not lead there.
+    let may_list =
+        suggestions::is_harmless(&typed) && error.get(ContextKind::SuggestedSubcommand).is_none();
+    let hint =
+        hint.or_else(|| list_of_commands(&command, &asked_command(error)).filter(|_| may_list));
     (format!("unknown command `{typed}`"), hint)
+}
+
+/// The hint that lists the commands of `group`, such as `elysiactl jobs`.
+fn list_of_commands(program: &clap::Command, group: &str) -> Option<String> {
+    let mut path = group.split(' ').skip(1);
+    let found = path.try_fold(program, |command, name| command.find_subcommand(name))?;
+    let shown = found.get_subcommands().filter(|it| !it.is_hide_set());
+    let names = Vec::from_iter(shown.map(clap::Command::get_name));
+    Some(format!(
+        "the commands of `{group}` are: {}",
+        names.join(", ")
+    ))
 }
 
 fn context(error: &clap::Error, kind: ContextKind) -> String {

@@ -36,6 +36,8 @@ pub(crate) const USUAL_FOLDER: &str = "./backups";
 #[command(after_help = "Examples:\n  \
     elysiactl col restore --from ./backups --all --verify --resume\n  \
     elysiactl col restore --from ./backups --latest Article --verify --resume\n  \
+    elysiactl col restore --from ./backups --all --at 3d --with-access\n  \
+    elysiactl col restore --latest Article --merge --on-conflict skip\n  \
     elysiactl col restore ./backups/Article_full_20260201_103000.json --name ArticleCopy")]
 #[command(mut_arg("vectorizer", |it| it.conflicts_with("revectorize")))]
 pub(crate) struct RestoreArgs {

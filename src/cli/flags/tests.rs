@@ -358,8 +358,8 @@ fn an_invalid_command_line_is_an_error_with_a_hint() {
             "unknown command `lst`\n  hint: did you mean `elysiactl col ls`?",
         ),
         (
-            "col nonsense",
-            "unknown command `nonsense`\n  hint: run `elysiactl col --help`",
+            "key nonsense",
+            "unknown command `nonsense`\n  hint: the commands of `elysiactl key` are: new",
         ),
         (
             "health now",

@@ -69,7 +69,7 @@ pub(crate) enum Command {
     /// Show whether the server is ready, its version and its nodes
     #[command(after_help = "Example:\n  elysiactl health --url http://localhost:8080")]
     Health,
-    /// Set up nightly backups, and show the settings
+    /// Set up nightly backups with `config init`, and show the settings
     #[command(subcommand, after_help = "Example:\n  elysiactl config show")]
     Config(ConfigCommand),
     /// Print a completion script for a shell

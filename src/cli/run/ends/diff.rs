@@ -26,8 +26,17 @@ use crate::retry::Policy;
 use crate::weaviate::Replicas;
 
 pub(in crate::cli::run) async fn diff(run: &Run, args: &DiffArgs) -> Result<Done> {
-    // Without --from, `latest` is the name of a collection or of a profile.
-    let hint_for = |word: &str| hint_for_latest(word, args.from.as_deref());
+    // Without --from, `latest` and an id are the names of collections or of profiles.
+    let hint_for = |word: &str| {
+        let is_id = word.len() == 8
+            && word
+                .bytes()
+                .all(|it| matches!(it, b'0'..=b'9' | b'a'..=b'f'));
+        let lacks_folder = is_id && args.from.is_none() && !Path::new(word).exists();
+        let hint =
+            "the id of an archive needs --from with the folder or the address of the archives";
+        hint_for_latest(word, args.from.as_deref()).or(lacks_folder.then_some(hint))
+    };
     let hint = hint_for(&args.one).or(hint_for(&args.two));
     compare(run, args).await.map_err(|error| match hint {
         Some(hint) if matches!(error.kind(), Kind::NotFound | Kind::Usage) => error.with_hint(hint),
