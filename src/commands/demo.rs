@@ -1,6 +1,7 @@
 //! `demo`: runs this program against a sandbox with data; kills it, interrupts the network, and resumes.
 //!
-//! Every number in the output comes from a comparison of the two collections, from searches or from the sandbox.
+//! Every number in the output comes from a comparison of the two collections, from searches, from the sandbox or from
+//! the history of a job.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -9,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use crate::count::{counted, grouped};
 use crate::error::{Error, IoContext, Kind, Result};
+use crate::journal::StateDir;
 use crate::model::{CollectionName, Tenant};
 use crate::sandbox::{Fault, RequestInfo, Rule, Sandbox, Settings, When};
 use crate::sync::Mutex;
@@ -49,7 +51,7 @@ pub async fn demo(objects: usize, folder: &Path, say: &(dyn Fn(&str) + Sync)) ->
         grouped(objects as u64)
     ));
 
-    let archive = kill_and_resume_backup(&stage, &sandbox, objects, say).await?;
+    let archive = kill_and_resume_backup(&stage, objects, say).await?;
     verify_archive(&stage, &archive, say).await?;
     restore_with_faults(&stage, &sandbox, &archive, objects, say).await?;
     check_collections_equal(&sandbox, COPY, say)?;
@@ -248,7 +250,6 @@ fn read_to_string_lossy(stream: Option<impl std::io::Read>) -> String {
 
 async fn kill_and_resume_backup(
     stage: &ChildEnvironment,
-    sandbox: &Sandbox,
     objects: usize,
     say: &(dyn Fn(&str) + Sync),
 ) -> Result<PathBuf> {
@@ -266,23 +267,32 @@ async fn kill_and_resume_backup(
         &batch,
         "--resume",
     ];
+    // Several pages make one batch of the archive, and a kill loses the open batch. So the kill comes late.
     let pages = objects / BATCH;
     stage
-        .run_expecting_kill(&words, ("POST", READ, (pages / 2).max(2)))
+        .run_expecting_kill(&words, ("POST", READ, pages.max(2)))
         .await?;
-    let before = sandbox.count("POST", READ);
-    say(&format!(
-        "backup: killed (SIGKILL) after {before} of about {pages} pages"
-    ));
     let ended = stage.run_expecting_success(&words).await?;
     let archive = PathBuf::from(ended.stdout.trim());
-    let pages_read = sandbox.count("POST", READ);
+    let saved = objects_saved_by_first_attempt(&StateDir::look(&stage.folder.join("state")))?;
     say(&format!(
-        "backup: resumed and complete, {} pages read in the second attempt: {}",
-        pages_read - before,
+        "backup: killed (SIGKILL) with {} of {} objects saved",
+        grouped(saved),
+        grouped(objects as u64)
+    ));
+    say(&format!(
+        "backup: resumed and complete; the second attempt added the other {}: {}",
+        grouped((objects as u64).saturating_sub(saved)),
         archive.display()
     ));
     Ok(archive)
+}
+
+/// The number of objects that the first attempt of the newest job has committed, according to the job's history.
+fn objects_saved_by_first_attempt(jobs: &StateDir) -> Result<u64> {
+    let history = jobs.jobs()?.pop().map(|job| jobs.read_history(&job.id));
+    let saved = history.and_then(|it| Some(it.runs.first()?.done));
+    saved.ok_or_else(|| Error::new(Kind::Failed, "the backup has recorded no attempt"))
 }
 
 async fn verify_archive(

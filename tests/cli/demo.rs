@@ -18,6 +18,13 @@ fn the_demonstration_kills_a_backup_resumes_it_and_compares_the_result() {
     let said = |words: &str| ended.stdout.matches(words).count();
     assert_eq!(said("killed (SIGKILL)"), 2, "{}", ended.stdout);
     assert_eq!(said("resumed and complete"), 2, "{}", ended.stdout);
+    let (_, rest) = ended
+        .stdout
+        .split_once("backup: killed (SIGKILL) with ")
+        .unwrap();
+    let (saved, _) = rest.split_once(" of 10,000 objects saved").unwrap();
+    let saved: u64 = saved.replace(',', "").parse().unwrap();
+    assert!((4_000..10_000).contains(&saved), "{}", ended.stdout);
     let compared = "compared 10,000 objects of `Article` and `ArticleRestored`";
     assert_eq!(said(compared), 2, "{}", ended.stdout);
     assert_eq!(said("stored and not indexed"), 1, "{}", ended.stdout);
