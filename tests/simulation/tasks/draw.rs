@@ -20,6 +20,17 @@ pub struct Draw {
     pub format: &'static str,
     pub flags: Flags,
     pub interruption: Option<Interruption>,
+    /// True if the program gets no address for gRPC, and a clone of the server listens on the usual port of its host.
+    pub has_clone: bool,
+    pub encryption: Encryption,
+}
+
+/// Whether the archives in `backups` are encrypted, and which keys the job gets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Encryption {
+    None,
+    PublicKey,
+    BothKeys,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,6 +49,9 @@ pub enum Verb {
     /// The second run of `col copy --sync`.
     Sync,
     Clear,
+    /// A second backup into the same folder. Only tasks with a gap have this verb and the next one.
+    Backup,
+    Drill,
 }
 
 /// A verb that is listed several times is drawn more often.
@@ -169,8 +183,14 @@ impl Verb {
         )
     }
 
+    /// True if the job reads an archive.
     pub fn is_restore(self) -> bool {
-        !self.is_copy() && self != Verb::Clear
+        !self.is_copy() && !matches!(self, Verb::Clear | Verb::Backup)
+    }
+
+    /// False if the job must leave the server as it is.
+    pub fn has_target(self) -> bool {
+        !matches!(self, Verb::Backup | Verb::Drill)
     }
 
     pub fn switches_alias(self) -> bool {
@@ -190,11 +210,11 @@ impl Verb {
     }
 }
 
-fn one_in(random: &mut Rng, cases: u8) -> bool {
+pub fn one_in(random: &mut Rng, cases: u8) -> bool {
     random.u8(..cases) == 0
 }
 
-fn one_of<T: Copy>(random: &mut Rng, all: &[T]) -> T {
+pub fn one_of<T: Copy>(random: &mut Rng, all: &[T]) -> T {
     all[random.usize(..all.len())]
 }
 
@@ -207,7 +227,11 @@ impl Draw {
 
     pub fn new(seed: u64) -> Self {
         let random = &mut Rng::with_seed(seed);
-        let (verb, schema) = (one_of(random, &VERBS), Schema::random(random));
+        Draw::with_verb(seed, one_of(random, &VERBS), random)
+    }
+
+    pub fn with_verb(seed: u64, verb: Verb, random: &mut Rng) -> Self {
+        let schema = Schema::random(random);
         let changes = [
             (Change::Insert, 2),
             (Change::Update, 3),
@@ -230,6 +254,8 @@ impl Draw {
             flags: Flags::random(random, verb, &schema),
             interruption: random.bool().then(|| Interruption::random(random)),
             deleted_user: one_in(random, 6).then(|| one_of(random, &TENANTS)),
+            has_clone: one_in(random, 8),
+            encryption: Encryption::None,
             schema,
         }
     }
@@ -279,13 +305,23 @@ impl ActiveTenants {
 }
 
 impl Flags {
+    /// True if one of the neutral flags begins with this word.
+    pub fn has(&self, flag: &str) -> bool {
+        self.neutral
+            .iter()
+            .any(|it| it.split(' ').next() == Some(flag))
+    }
+
     fn random(random: &mut Rng, verb: Verb, schema: &Schema) -> Self {
         let includes_users = one_in(random, 4) && verb != Verb::Clear || verb == Verb::RestoreAll;
         let all_have_tenants = schema.users_have_tenants || schema.has_tenants && !includes_users;
-        let selects = !matches!(verb, Verb::RestoreAll | Verb::RestoreAndSwitch | Verb::Sync);
+        let selects = !matches!(
+            verb,
+            Verb::RestoreAll | Verb::RestoreAndSwitch | Verb::Sync | Verb::Drill
+        );
         let creates = matches!(verb, Verb::Restore | Verb::RestoreBeside | Verb::Copy);
         let neutral = [
-            ("--verify", 2, verb != Verb::Clear),
+            ("--verify", 2, !matches!(verb, Verb::Clear | Verb::Drill)),
             ("--batch-size 2", 2, true),
             ("--workers 3", 4, true),
             ("--transport rest", 3, true),

@@ -42,7 +42,7 @@ pub fn selected(draw: &Draw, before: &Model, name: &str) -> Collection {
 
 pub fn after(draw: &Draw, before: &Model) -> Expected {
     let mut model = before.clone();
-    for name in draw.sources() {
+    for name in draw.sources().iter().filter(|_| draw.verb.has_target()) {
         let part = selected(draw, before, name);
         let empty = Collection {
             tenants: [].into(),
@@ -81,8 +81,9 @@ pub fn after(draw: &Draw, before: &Model) -> Expected {
         matches!(draw.verb, Verb::Restore | Verb::RestoreAll) && draw.schema.has_alias;
     let refused = drop_refused_references(&mut model, before);
     // A copy that moves no applications is not blamed for the references that lead nowhere in its source, too.
-    let moves_applications =
-        draw.verb.switches_alias() || draw.flags.neutral.contains(&"--catch-up");
+    let moves_applications = draw.verb.switches_alias()
+        || draw.flags.has("--catch-up")
+        || draw.flags.has("--block-writes");
     let is_excused = |(tenant, reference): &(String, Reference)| {
         let in_source = Reference {
             collection: reference.collection.replace("Next", ""),

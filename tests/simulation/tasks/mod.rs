@@ -4,18 +4,26 @@
 //! perhaps a signal. Each is drawn without regard to the others. The [`scene`] is set up on the [`server`], and the
 //! [`operator`] runs the dry run, the job, and every resume or undo that the program prints. After each of them, the server
 //! must equal the [`model`] that is [`expected`]. A refusal is a failure unless [`refusals`] gives its reason.
+//!
+//! Some draws have a [`clone`] of the server in the place of an address for gRPC. In a task with a [`gap`], something
+//! changes while the job is stopped.
 
+mod clone;
+mod command;
 pub mod draw;
 mod expected;
+mod gap;
 mod model;
 mod operator;
 mod refusals;
 pub mod relay;
 mod scene;
 mod server;
+mod shell;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;
 
 use elysiactl::sandbox::Settings;
@@ -23,8 +31,9 @@ use elysiactl::weaviate::Connection;
 use support::program::World;
 use support::sample;
 
-use draw::{Draw, VERBS};
+use draw::{Draw, VERBS, Verb};
 use server::Server;
+use shell::Judged;
 
 /// The number of seeds that run at the same time. Each has its own collections.
 const AT_ONCE: usize = 4;
@@ -64,28 +73,47 @@ pub fn seeds(usual_count: u64) -> Range<u64> {
     first.unwrap_or(0)..first.unwrap_or(0) + count.unwrap_or(usual_count)
 }
 
-fn assert_no_failure(seeds: Range<u64>, real: Option<&Connection>) {
+/// `ELYSIACTL_TEST_COMMAND` keeps the verbs whose names begin with it, such as `copyandswitch`.
+fn is_wanted(verb: Verb) -> bool {
     let only = std::env::var("ELYSIACTL_TEST_COMMAND").unwrap_or_default();
-    let is_wanted = |it: &Draw| format!("{:?}", it.verb).to_lowercase().starts_with(&only);
-    let has_aliases = real.is_none_or(|it| Server::new(&Draw::new(0), &it.url).has_aliases());
+    format!("{verb:?}").to_lowercase().starts_with(&only)
+}
+
+fn has_aliases(real: Option<&Connection>) -> bool {
+    real.is_none_or(|it| Server::new(&Draw::new(0), &it.url).has_aliases())
+}
+
+fn assert_no_failure(seeds: Range<u64>, real: Option<&Connection>) {
+    let has_aliases = has_aliases(real);
     let possible = |seed| Draw::new(seed).for_server(has_aliases);
     let count = seeds.clone().count();
     let draws = (seeds.start..).filter_map(possible).take(count);
-    let draws = Mutex::new(draws.filter(is_wanted));
-    let (endings, failed) = (Mutex::new(BTreeMap::new()), Mutex::new(BTreeSet::new()));
-    let next = || draws.lock().unwrap().next();
+    let draws = draws.filter(|it| is_wanted(it.verb));
+    assert_all_pass(draws.map(|it| (it.seed, it)), |draw| {
+        let world = World::new(Settings::default());
+        let ending = operator::carry_out(draw, &world, real);
+        let ending = ending.map_err(|why| format!("{:?}: {why}\n{draw:?}", draw.verb));
+        ending.map(str::to_owned)
+    });
+}
+
+/// Runs all cases, each with its seed. Prints every failure, and how often the others have each ending.
+fn assert_all_pass<T>(
+    cases: impl Iterator<Item = (u64, T)> + Send,
+    run: impl Fn(&T) -> Judged<String> + Sync,
+) {
+    let cases = Mutex::new(cases);
+    let (endings, failed) = (Mutex::new(BTreeMap::new()), Mutex::new(BTreeMap::new()));
+    let next = || cases.lock().unwrap().next();
     let work = || {
-        while let Some(draw) = next() {
-            let world = World::new(Settings::default());
-            let sandbox = world.sandbox.connection();
-            match operator::carry_out(&draw, &world, real.unwrap_or(&sandbox)) {
+        while let Some((seed, case)) = next() {
+            let ending = catch_unwind(AssertUnwindSafe(|| run(&case)));
+            match ending.unwrap_or_else(|_| Err("the test has panicked".to_owned())) {
                 Ok(ending) => *endings.lock().unwrap().entry(ending).or_insert(0) += 1,
                 Err(failure) => {
-                    println!(
-                        "seed {} ({:?}): {failure}\n{draw:?}\n",
-                        draw.seed, draw.verb
-                    );
-                    failed.lock().unwrap().insert(draw.seed);
+                    println!("=== seed {seed}: {failure}\n");
+                    let headline = failure.lines().next().unwrap_or_default().to_owned();
+                    failed.lock().unwrap().insert(seed, headline);
                 }
             }
         }
@@ -95,7 +123,7 @@ fn assert_no_failure(seeds: Range<u64>, real: Option<&Connection>) {
     let failed = failed.into_inner().unwrap();
     assert!(
         failed.is_empty(),
-        "{} seeds have failed: {failed:?}",
+        "{} seeds have failed: {failed:#?}",
         failed.len()
     );
 }

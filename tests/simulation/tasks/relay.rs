@@ -66,15 +66,6 @@ impl Trap {
         !kills
     }
 
-    fn serve(&self, client: &TcpStream, server: &str) {
-        let _busy = self.busy.read().unwrap();
-        let server = TcpStream::connect(server).unwrap();
-        std::thread::scope(|scope| {
-            scope.spawn(|| self.pass_on(client, &server));
-            self.pass_on(&server, client);
-        });
-    }
-
     /// Errors are ignored, because the program may have been killed.
     fn pass_on(&self, mut from: &TcpStream, mut to: &TcpStream) {
         let _ = to.set_nodelay(true);
@@ -84,6 +75,23 @@ impl Trap {
             is_open = is_open && self.lets_pass(message) && to.write_all(message).is_ok();
         }
         let _ = to.shutdown(Shutdown::Write);
+    }
+}
+
+/// Decides what passes through a relay.
+pub trait Gate: Send + Sync + 'static {
+    /// Serves one connection until it is closed. `server` is a host with a port.
+    fn serve(&self, client: &TcpStream, server: &str);
+}
+
+impl Gate for Trap {
+    fn serve(&self, client: &TcpStream, server: &str) {
+        let _busy = self.busy.read().unwrap();
+        let server = TcpStream::connect(server).unwrap();
+        std::thread::scope(|scope| {
+            scope.spawn(|| self.pass_on(client, &server));
+            self.pass_on(&server, client);
+        });
     }
 }
 
@@ -99,16 +107,19 @@ pub fn authority(url: &str) -> &str {
 }
 
 impl Relay {
-    pub fn to(url: &str, trap: &Arc<Trap>) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    pub fn to(url: &str, gate: &Arc<impl Gate>) -> Self {
+        Relay::from_listener(TcpListener::bind("127.0.0.1:0").unwrap(), url, gate)
+    }
+
+    pub fn from_listener(listener: TcpListener, url: &str, gate: &Arc<impl Gate>) -> Self {
         let (address, is_closed) = (listener.local_addr().unwrap(), Arc::<AtomicBool>::default());
-        let (server, trap, is_over) = (authority(url).to_owned(), trap.clone(), is_closed.clone());
+        let (server, gate, is_over) = (authority(url).to_owned(), gate.clone(), is_closed.clone());
         let accept = move || {
-            let (server, trap) = (&server, &trap);
+            let (server, gate) = (&server, &gate);
             std::thread::scope(|scope| {
                 let clients = listener.incoming().flatten();
                 for client in clients.take_while(|_| !is_over.load(Ordering::SeqCst)) {
-                    scope.spawn(move || trap.serve(&client, server));
+                    scope.spawn(move || gate.serve(&client, server));
                 }
             });
         };

@@ -135,7 +135,7 @@ fn references(draw: &Draw, rank: u64) -> Vec<Reference> {
     all.into_iter().filter_map(reference).collect()
 }
 
-fn object(draw: &Draw, tenant: &str, rank: u64) -> Object {
+pub fn object(draw: &Draw, tenant: &str, rank: u64) -> Object {
     let values = [
         ("title", json!(format!("{tenant}{rank}"))),
         ("rank", json!(rank)),

@@ -2,6 +2,7 @@
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -16,17 +17,20 @@ const COLLECTIONS: [&str; 4] = ["User", "UserNext", "Doc", "DocNext"];
 /// The collections of one task. They are deleted when it is dropped.
 pub struct Server<'a> {
     draw: &'a Draw,
-    address: &'a str,
+    address: String,
+    /// False if the server may refuse a request.
+    is_strict: bool,
+    owns_collections: bool,
     /// Begins the name of each collection and alias, so that tasks can share a server.
     pub prefix: String,
 }
 
-fn id(rank: u64) -> Uuid {
+pub fn id(rank: u64) -> Uuid {
     Uuid::from_u64_pair((rank * 37 % 256) << 56 | 0x4000, 1 << 63 | rank)
 }
 
-fn rank(id: &str) -> u64 {
-    Uuid::parse_str(id).unwrap().as_u64_pair().1 & 0xff
+pub fn rank(id: &str) -> u64 {
+    Uuid::parse_str(id).unwrap().as_u64_pair().1 & 0xffff
 }
 
 fn list(value: &Value) -> impl Iterator<Item = &Value> {
@@ -46,12 +50,31 @@ fn in_tenant(tenant: &str) -> String {
 }
 
 impl<'a> Server<'a> {
-    pub fn new(draw: &'a Draw, url: &'a str) -> Self {
-        let prefix = format!("Task{}p{}", draw.seed, std::process::id());
+    pub fn new(draw: &'a Draw, url: &str) -> Self {
+        static TASKS: AtomicU64 = AtomicU64::new(0);
+        let number = TASKS.fetch_add(1, Ordering::Relaxed);
         Server {
             draw,
-            address: authority(url),
-            prefix,
+            address: authority(url).to_owned(),
+            is_strict: true,
+            owns_collections: true,
+            prefix: format!("Task{number}p{}", std::process::id()),
+        }
+    }
+
+    /// The same collections for an application, whose requests the server may refuse.
+    pub fn for_application(&self) -> Self {
+        self.for_application_at(&self.address)
+    }
+
+    /// Like `for_application`, on another server.
+    pub fn for_application_at(&self, url: &str) -> Self {
+        Server {
+            draw: self.draw,
+            address: authority(url).to_owned(),
+            is_strict: false,
+            owns_collections: false,
+            prefix: self.prefix.clone(),
         }
     }
 
@@ -69,13 +92,16 @@ impl<'a> Server<'a> {
             self.address,
             body.len()
         );
-        let (mut stream, mut reply) = (TcpStream::connect(self.address).unwrap(), String::new());
+        let (mut stream, mut reply) = (TcpStream::connect(&self.address).unwrap(), String::new());
         stream.write_all(request.as_bytes()).unwrap();
         stream.read_to_string(&mut reply).unwrap();
         let (status, body) = (&reply[9..12], reply.split_once("\r\n\r\n").unwrap().1);
         let is_done = status.starts_with('2') && !body.contains("FAILED");
-        assert!(is_done || status == "404", "{request}\n{reply}");
-        if status == "404" || body.is_empty() {
+        assert!(
+            is_done || status == "404" || !self.is_strict,
+            "{request}\n{reply}"
+        );
+        if !is_done || body.is_empty() {
             return Value::Null;
         }
         serde_json::from_str(&body.replace(&self.prefix, "")).unwrap()
@@ -128,9 +154,40 @@ impl<'a> Server<'a> {
                 )
             }
             (Some(_), None) => self.delete("aliases/@Live"),
+            (Some(old), Some(name)) if old != name => {
+                _ = self.send(
+                    "PUT",
+                    "aliases/@Live",
+                    &json!({"class": format!("@{name}")}),
+                )
+            }
             _ => {}
         }
         self.set_inactive(to, "COLD");
+    }
+
+    /// The shards of a collection that refuse writes.
+    pub fn blocked_shards(&self, name: &str) -> Vec<String> {
+        let shards = self.get(&format!("schema/@{name}/shards"));
+        let blocked = list(&shards).filter(|it| it["status"] == "READONLY");
+        blocked.map(|it| text(&it["name"]).to_owned()).collect()
+    }
+
+    pub fn unblock(&self, name: &str) {
+        for shard in self.blocked_shards(name) {
+            let path = format!("schema/@{name}/shards/{shard}");
+            self.send("PUT", &path, &json!({"status": "READY"}));
+        }
+    }
+
+    /// True if a collection has this full name, which need not begin with the prefix.
+    pub fn has_collection(&self, name: &str) -> bool {
+        !self.get(&format!("schema/{name}")).is_null()
+    }
+
+    /// Deletes the collection with this full name.
+    pub fn delete_collection(&self, name: &str) {
+        self.delete(&format!("schema/{name}"));
     }
 
     fn create(&self, name: &str, collection: &Collection) {
@@ -262,7 +319,7 @@ impl<'a> Server<'a> {
 
     fn read_tenant(&self, name: &str, tenant: &str) -> Tenant {
         let page = self.get(&format!(
-            "objects?class=@{name}&limit=100&include=vector&{}",
+            "objects?class=@{name}&limit=1000&include=vector&{}",
             in_tenant(tenant)
         ));
         let objects = list(&page["objects"]).map(|it| (rank(text(&it["id"])), decode(it)));
@@ -276,7 +333,7 @@ impl<'a> Server<'a> {
 impl Drop for Server<'_> {
     fn drop(&mut self) {
         // The server may be the cause of a panic, and a second one would hide the message.
-        if !std::thread::panicking() {
+        if self.owns_collections && !std::thread::panicking() {
             self.delete("aliases/@Live");
             for name in COLLECTIONS.iter().rev() {
                 self.delete(&format!("schema/@{name}"));

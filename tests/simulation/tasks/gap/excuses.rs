@@ -1,0 +1,141 @@
+//! The only changes that a job may miss. `docs/explanation/guarantees.md` lists them for users.
+//!
+//! 1. A change after this attempt's last check of that thing began. The requests show when that was.
+//! 2. An edit behind a comparison that the attempt has continued.
+//! 3. A change after the job has handed its result over.
+//! 4. A change in an inactive tenant that an earlier attempt has checked, if no alias is switched.
+//! 5. A write into a collection that the job has created, and a tenant that the source of a copy has deleted.
+
+use std::ops::Range;
+
+use super::draw::{Edit, Event};
+use super::history::{History, Place};
+use super::requests::{Kind, Request};
+use crate::tasks::model::Model;
+use crate::tasks::server::id;
+
+/// The least that a check must do to notice a change.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Check {
+    Count,
+    /// A listing of the ids and their update times.
+    Listing,
+    /// A comparison of the contents, or of the ids where the counts agree.
+    Comparison,
+}
+
+impl History<'_> {
+    /// True if the job may exit with 0 or switch its alias, although it has missed the change of this object.
+    pub fn may_miss(&self, place: Place<'_>, check: Check) -> bool {
+        let begins_check = |it: &Request| {
+            it.concerns(place.collection, place.tenant)
+                && (it.begins_listing() || it.kind == Kind::Count && check == Check::Count)
+        };
+        let decision = self.switch().unwrap_or(self.requests.len());
+        let is_earlier_enough =
+            !self.task.verb.switches_alias() && !self.is_in_first_attempt(decision);
+        let is_behind = |it: &Request| {
+            it.concerns(place.collection, place.tenant)
+                && matches!(it.kind, Kind::Page { after } if after < id(place.rank))
+        };
+        let is_inactive = |model: &Model| place.tenant(model).is_some_and(|it| !it.is_active);
+        self.is_after_last_check(place, decision, begins_check)
+            || is_earlier_enough && check == Check::Comparison && self.has(0..self.gap, is_behind)
+            || self.is_handed_over()
+            || is_earlier_enough
+                && place.tenant(&self.changed.server).is_some()
+                && (is_inactive(&self.changed.server) || is_inactive(&self.end.server))
+                && self.has(0..self.gap, begins_check)
+            || self.task.verb.is_copy()
+                && place.collection == "Doc"
+                && self.event == Some(Event::Application("Doc", Edit::DeleteTenant))
+    }
+
+    /// True if the job could not know of an application's write when it deleted or overwrote the object.
+    pub fn may_destroy_unseen(&self, place: Place<'_>) -> bool {
+        let (id, is_new) = (id(place.rank), place.object(&self.stop.server).is_none());
+        let destroys = |it: &Request| {
+            it.kind == Kind::Write && it.names(id)
+                || it.kind == Kind::Drop && it.concerns_collection(place.collection)
+        };
+        let destruction = (self.gap..self.requests.len()).find(|at| destroys(&self.requests[*at]));
+        let begins_check = |it: &Request| {
+            it.concerns(place.collection, place.tenant)
+                && (it.begins_listing()
+                    || it.kind == Kind::Count && is_new
+                    || it.kind == Kind::Look && it.names(id))
+        };
+        self.is_touched(place)
+            && destruction.is_some_and(|at| self.is_after_last_check(place, at, begins_check))
+    }
+
+    /// No request shows when a job reads an archive. So the check of a held job counts as begun once the archive is finished.
+    pub fn may_miss_harm_to_archive(&self) -> bool {
+        self.is_held
+            && self.exit_codes.len() == 1
+            && self.harmed_archive().is_some_and(|it| it.is_finished)
+    }
+
+    /// True if the job had switched its alias before the change, or if the job for `Doc` had finished.
+    pub fn is_handed_over(&self) -> bool {
+        let mut new_jobs = self
+            .stop
+            .jobs
+            .iter()
+            .filter(|it| self.start.jobs.iter().all(|old| old.job != it.job));
+        let has_finished = new_jobs.any(|job| {
+            let it = &job.spec.identity;
+            let is_for_docs = it
+                .collections
+                .iter()
+                .chain([&it.source])
+                .any(|it| it.ends_with("Doc"));
+            job.exit_code == Some(0) && is_for_docs && !it.target.ends_with("saved")
+        });
+        has_finished || self.switch().is_some_and(|at| at < self.gap)
+    }
+
+    /// The request with which the job has first switched its alias.
+    pub fn switch(&self) -> Option<usize> {
+        let switch = self
+            .requests
+            .iter()
+            .position(|it| it.kind == Kind::SetAlias);
+        switch.filter(|_| self.task.verb.switches_alias())
+    }
+
+    fn has(&self, range: Range<usize>, is_wanted: impl Fn(&Request) -> bool) -> bool {
+        self.requests
+            .get(range)
+            .is_some_and(|it| it.iter().any(is_wanted))
+    }
+
+    /// True if the request `at`, or the end of the job, belongs to the process that was running during the change.
+    fn is_in_first_attempt(&self, at: usize) -> bool {
+        self.is_held && (at < self.first_attempt || self.exit_codes.len() == 1)
+    }
+
+    /// True if the attempt that has acted at the request `act` has begun a check before the change, and none after it.
+    fn is_after_last_check(
+        &self,
+        place: Place<'_>,
+        act: usize,
+        begins_check: impl Fn(&Request) -> bool,
+    ) -> bool {
+        if !self.is_in_first_attempt(act) {
+            return false;
+        }
+        if place.tenant(&self.stop.server).is_some() {
+            return self.has(0..self.gap, &begins_check) && !self.has(self.gap..act, begins_check);
+        }
+        // A new tenant shows in the list of tenants with which a check of the collection begins.
+        let last = |before: usize, is_wanted: fn(&Request) -> bool| {
+            self.requests[..before]
+                .iter()
+                .rposition(|it| is_wanted(it) && it.concerns_collection(place.collection))
+        };
+        let last_read = last(act, |it| it.begins_listing() || it.kind == Kind::Count);
+        last(last_read.unwrap_or(act), |it| it.kind == Kind::ListTenants)
+            .is_some_and(|at| at < self.gap)
+    }
+}

@@ -1,0 +1,88 @@
+//! Tasks with a gap: the job is killed, interrupted or only held at one of its requests, and one thing changes.
+//!
+//! A seed gives a task and a gap ([`draw`]). The task is first rehearsed without a gap, which shows how many requests it
+//! has; four seeds share one task and its rehearsal. The [`watch`] in the relays records the [`requests`] and stops the
+//! job. The [`event`] changes the server or the [`archives`], and the [`operator`] resumes the job and follows its hints.
+//! The [`judge`] then reads the [`history`]. It knows nothing of stages, and accepts only the [`excuses`].
+
+mod archives;
+mod draw;
+mod event;
+mod excuses;
+mod history;
+mod judge;
+mod operator;
+mod requests;
+mod watch;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::{Arc, Mutex, OnceLock};
+
+use elysiactl::weaviate::Connection;
+use support::sample;
+
+use super::draw::Draw;
+use super::shell::Judged;
+use super::{assert_all_pass, has_aliases, is_wanted, seeds};
+use draw::{Gap, SEEDS_OF_TASK, Stop, VERBS};
+
+#[test]
+#[ignore = "thorough"]
+fn no_change_in_a_gap_makes_a_job_lie_or_destroy() {
+    let every_verb_once = SEEDS_OF_TASK * VERBS.len() as u64;
+    assert_no_failure(seeds(sample::size(every_verb_once, 5_000)), None);
+}
+
+#[test]
+#[ignore = "needs a real server at ELYSIACTL_TEST_URL"]
+fn on_a_real_server_every_task_gets_through() {
+    let server = support::real_server("ELYSIACTL_TEST_URL", "ELYSIACTL_TEST_GRPC_URL");
+    assert_no_failure(seeds(200), Some(&server));
+}
+
+#[test]
+fn every_verb_is_stopped_in_every_way_both_early_and_late() {
+    let task = draw::task(0);
+    let case = |seed| {
+        let gap = Gap::new(seed, &task);
+        (draw::verb(seed), gap.stop, gap.share < 0.5)
+    };
+    let met: BTreeSet<(_, Stop, _)> = (0..4_000).map(case).collect();
+    assert_eq!(met.len(), BTreeSet::from(VERBS).len() * 4 * 2);
+}
+
+/// `ELYSIACTL_TEST_DRAW` keeps the seeds whose draws contain each of its texts, such as `Hold,--verify,share: 0.9`.
+fn is_chosen(gap: &Gap, task: &Draw) -> bool {
+    let texts = std::env::var("ELYSIACTL_TEST_DRAW").unwrap_or_default();
+    let draws = format!("{gap:?} {task:?}");
+    texts.split(',').all(|it| draws.contains(it))
+}
+
+fn assert_no_failure(seeds: Range<u64>, real: Option<&Connection>) {
+    let (has_aliases, shows_requests) = (has_aliases(real), seeds.clone().count() == 1);
+    let rehearsals = Mutex::new(BTreeMap::<u64, Arc<OnceLock<Judged<usize>>>>::new());
+    let case = |seed| {
+        let task = draw::task(seed).for_server(has_aliases)?;
+        let gap = Gap::new(seed, &task);
+        is_chosen(&gap, &task).then_some((seed, (gap, task)))
+    };
+    let cases = seeds
+        .filter(|seed| is_wanted(draw::verb(*seed)))
+        .filter_map(case);
+    assert_all_pass(cases, |(gap, task)| {
+        let setting = operator::Setting {
+            task,
+            real,
+            shows_requests,
+        };
+        let rehearsal = rehearsals
+            .lock()
+            .unwrap()
+            .entry(task.seed)
+            .or_default()
+            .clone();
+        let requests = rehearsal.get_or_init(|| setting.rehearse()).clone()?;
+        setting.carry_out(gap, requests)
+    });
+}

@@ -1,0 +1,306 @@
+//! Runs a task up to its gap, has the change made, and then resumes the job and follows its hints until it has ended.
+
+use std::sync::Arc;
+
+use elysiactl::sandbox::Settings;
+use elysiactl::weaviate::Connection;
+use fastrand::Rng;
+use support::program::{Ended, World, start};
+
+use super::archives::Damage;
+use super::draw::{Gap, Stop};
+use super::event::Actor;
+use super::history::{History, Moment};
+use super::judge;
+use super::watch::Watch;
+use crate::tasks::command;
+use crate::tasks::draw::Draw;
+use crate::tasks::shell::{Judged, Shell, printed};
+
+/// The most commands that the operator runs after the gap.
+const PATIENCE: usize = 6;
+
+pub struct Setting<'a> {
+    pub task: &'a Draw,
+    pub real: Option<&'a Connection>,
+    /// True if a failure lists every request of the job.
+    pub shows_requests: bool,
+}
+
+struct Operator<'a> {
+    shell: Shell<'a>,
+    watch: Arc<Watch>,
+    gap: &'a Gap,
+    command: String,
+    /// The commands after the gap that were no cancellations, as they have ended.
+    attempts: Vec<Ended>,
+    damage: Option<Damage>,
+}
+
+/// The change of a gap, after it was made.
+struct Change {
+    stop: Moment,
+    changed: Moment,
+    requests_before: usize,
+}
+
+impl Setting<'_> {
+    /// Runs and judges the task without a gap. Returns the number of its requests.
+    pub fn rehearse(&self) -> Judged<usize> {
+        let never = Gap::new(0, self.task);
+        self.judged(&never, usize::MAX, "no gap", |history| {
+            history.requests.len()
+        })
+    }
+
+    /// Returns how the task has ended, for the figures. Its rehearsal has made so many `requests`.
+    pub fn carry_out(&self, gap: &Gap, requests: usize) -> Judged<String> {
+        let count = (gap.share * requests as f64) as usize;
+        let title = format!(
+            "{:?} at request {count} of {requests}, {:?}",
+            gap.stop, gap.event
+        );
+        self.judged(gap, count, &title, |history| {
+            match history.exit_codes.last() {
+                _ if history.event.is_none() => "ended before the gap".to_owned(),
+                _ if history.is_cancelled => "cancelled".to_owned(),
+                code => format!("exit code {}", code.copied().flatten().unwrap_or(-1)),
+            }
+        })
+    }
+
+    fn judged<T>(
+        &self,
+        gap: &Gap,
+        count: usize,
+        title: &str,
+        result: impl Fn(&History<'_>) -> T,
+    ) -> Judged<T> {
+        let (world, watch) = (World::new(Settings::default()), Arc::<Watch>::default());
+        let mut shell = Shell::new(self.task, &world, self.real, &watch);
+        shell.patience = "2s";
+        let command = command::full(self.task);
+        let mut operator = Operator {
+            shell,
+            watch,
+            gap,
+            command,
+            attempts: Vec::new(),
+            damage: None,
+        };
+        let ending = operator.live(count).and_then(|history| {
+            judge::judge(&history)?;
+            operator.end_job_by_hand(&history)?;
+            operator.check_leftovers(&history)?;
+            Ok(result(&history))
+        });
+        let ending = operator.shell.check_clone().and(ending);
+        ending.map_err(|why| {
+            if self.shows_requests {
+                for (at, it) in operator.watch.requests().iter().enumerate() {
+                    operator.shell.transcript += &format!("{at:4} {:?}: {}\n", it.kind, it.title);
+                }
+            }
+            let clone = if self.task.has_clone {
+                " beside a clone"
+            } else {
+                ""
+            };
+            format!(
+                "{:?}{clone}, {title}: {}",
+                self.task.verb,
+                operator.shell.explain(&why)
+            )
+        })
+    }
+}
+
+impl<'a> Operator<'a> {
+    /// Stops the job after `count` requests.
+    fn live(&mut self, count: usize) -> Judged<History<'a>> {
+        let before = self.shell.set_scene()?;
+        let first = Moment::new(&self.shell, before, None);
+        self.shell.transcript.clear();
+        self.watch.begin(&self.shell.server.prefix);
+        let (watch, process, mut change) =
+            (self.watch.clone(), self.shell.process(&self.command), None);
+        let ended = watch.run(
+            || start(process),
+            count,
+            self.gap.stop,
+            || change = Some(self.change(&first)),
+        );
+        let (is_held, first_attempt) = (change.is_some(), watch.requests().len());
+        self.attempts = vec![self.shell.record(&self.command, ended)];
+        if self.gap.stop != Stop::Hold && matches!(self.attempts[0].code, None | Some(4)) {
+            change = Some(self.change(&first));
+            self.attempts = vec![self.shell.run(&self.resume_command())];
+        }
+        let is_cancelled = self.follow_hints();
+        let end = Moment::new(&self.shell, self.shell.server.read(), self.damage.as_ref());
+        let event = change.is_some().then_some(self.gap.event);
+        let change = change.unwrap_or_else(|| Change {
+            stop: first.clone(),
+            changed: first.clone(),
+            requests_before: 0,
+        });
+        Ok(History {
+            task: self.shell.draw,
+            event,
+            is_held,
+            start: first,
+            stop: change.stop,
+            changed: change.changed,
+            end,
+            requests: watch.requests(),
+            gap: change.requests_before,
+            first_attempt,
+            exit_codes: self.attempts.iter().map(|it| it.code).collect(),
+            is_cancelled,
+        })
+    }
+
+    fn change(&mut self, start: &Moment) -> Change {
+        let stop = Moment::new(&self.shell, self.shell.server.read(), None);
+        let mut actor = Actor {
+            shell: &mut self.shell,
+            watch: &self.watch,
+            start,
+            stop: &stop,
+            random: Rng::with_seed(self.gap.details),
+        };
+        self.damage = actor.cause(self.gap.event);
+        let changed = Moment::new(&self.shell, self.shell.server.read(), self.damage.as_ref());
+        let (requests_before, differences) = (
+            self.watch.requests().len(),
+            changed.server.differences(&[&stop.server]),
+        );
+        let places = Vec::from_iter(differences.iter().filter_map(|it| it.split(':').next()));
+        let archives = changed.archives.iter().map(|it| {
+            let marks = [it.verified, it.drilled].map(|it| it.map(|it| it.is_good));
+            format!(
+                "{} (intact: {}, verified and drilled: {marks:?})",
+                it.name(),
+                it.is_intact
+            )
+        });
+        self.shell.transcript += &format!(
+            "--- after {requests_before} requests, {} changes {:?}; alias {:?}; archives {:?}\n",
+            places.len(),
+            &places[..places.len().min(4)],
+            changed.server.alias,
+            Vec::from_iter(archives),
+        );
+        Change {
+            stop,
+            changed,
+            requests_before,
+        }
+    }
+
+    /// `jobs resume` with the id of one job does not start the other jobs of a command.
+    fn resume_command(&self) -> String {
+        let is_by_id = !self.gap.repeats_command && self.shell.draw.sources().len() == 1;
+        let job = self.shell.unfinished().pop().filter(|_| is_by_id);
+        job.map_or_else(
+            || format!("{} --resume", self.command),
+            |it| format!("jobs resume {it}"),
+        )
+    }
+
+    /// Runs the commands that the attempts name, each once, until no job is unfinished. True if it has cancelled one.
+    fn follow_hints(&mut self) -> bool {
+        let (mut tried, mut is_cancelled) = (Vec::new(), false);
+        let mut random = Rng::with_seed(self.gap.details);
+        while let Some(job) = self.shell.unfinished().pop() {
+            let mut hints =
+                Vec::from_iter(self.attempts.iter().flat_map(|it| self.hints(it, &job)));
+            hints.retain(|it| !tried.contains(it));
+            let Some(words) = random.choice(hints).filter(|_| tried.len() < PATIENCE) else {
+                break;
+            };
+            let ended = self.shell.run(&words);
+            if words.starts_with("jobs cancel") {
+                is_cancelled |= ended.code == Some(0);
+            } else {
+                self.attempts.push(ended);
+            }
+            tried.push(words);
+        }
+        is_cancelled
+    }
+
+    /// Follows the hints that ask for more than a command, and requires that the job has then ended. These come after the
+    /// judge, because the operator changes the archives or the server.
+    fn end_job_by_hand(&mut self, history: &History<'_>) -> Judged {
+        if !history.is_unfinished() {
+            return Ok(());
+        }
+        let said = String::from_iter(self.attempts.iter().map(|it| it.stderr.as_str()));
+        if let Some(damage) = self
+            .damage
+            .take()
+            .filter(|_| said.contains("undamaged copy"))
+        {
+            damage.undo(&history.end.archives);
+            if let Some(verify) = printed(&said, "col verify ")
+                .iter()
+                .find(|it| !it.contains('<'))
+            {
+                self.shell.run(verify);
+            }
+        } else if said.contains("for a new standby, delete the collection") {
+            let mut without = history.end.server.clone();
+            without
+                .collections
+                .retain(|name, _| !name.ends_with("Next"));
+            self.shell.server.change(&history.end.server, &without);
+        } else {
+            return Err("no resume and no hint ends the job".to_owned());
+        }
+        self.attempts = vec![self.shell.run(&format!("{} --resume", self.command))];
+        self.follow_hints();
+        match self.shell.unfinished().pop() {
+            Some(job) => Err(format!(
+                "job {job} does not end, although the operator has followed its hint"
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// The ways to end this job that an attempt has named. `--force` stands for the operator's yes.
+    fn hints(&self, attempt: &Ended, job: &str) -> Vec<String> {
+        let says = |words: &str| attempt.stderr.contains(words);
+        let is_same_collection = !["Doc", "DocNext"]
+            .iter()
+            .any(|it| self.gap.event.replaces(it));
+        let resume = format!("{} --resume", self.command);
+        let mut hints = printed(&attempt.stderr, "jobs resume ");
+        hints.retain(|it| it.contains(job) && !it.contains(" --moved"));
+        let named = [
+            (
+                matches!(attempt.code, Some(4 | 5 | 11)) || says("--resume"),
+                resume.clone(),
+            ),
+            (says("--moved") && is_same_collection, resume + " --moved"),
+            (says("--restart"), format!("{} --restart", self.command)),
+            (says("jobs cancel"), format!("jobs cancel {job} --force")),
+        ];
+        hints.extend(named.into_iter().filter(|it| it.0).map(|it| it.1));
+        hints
+    }
+
+    /// What the model does not show: scratch collections and blocked writes.
+    fn check_leftovers(&self, history: &History<'_>) -> Judged {
+        let server = self.shell.server.for_application();
+        let mut scratches = history.requests.iter().filter_map(|it| it.scratch());
+        if let Some(name) = scratches.find(|it| server.has_collection(it)) {
+            return Err(format!("the scratch collection {name} is left"));
+        }
+        let may_block = history.task.flags.has("--block-writes");
+        if may_block && !server.blocked_shards("Doc").is_empty() {
+            return Err("writes are left blocked".to_owned());
+        }
+        Ok(())
+    }
+}
