@@ -49,6 +49,7 @@ pub(crate) use layout::folder::version_2::{BaseIndex, Opening};
 pub(crate) use layout::foreign::{ColumnOptions, Told};
 pub use layout::foreign::{Foreign, Reading};
 pub use open::Archive;
+pub(crate) use open::split_path;
 pub use reseal::reseal;
 pub(crate) use restore_point::{HeldTenants, open_holder};
 pub use salvage::{Salvaged, salvage};

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::assurance::Assurance;
 use super::encryption::keyring;
@@ -22,7 +23,7 @@ use crate::error::{Error, Kind, Result};
 use crate::format::Conversion;
 use crate::model::{CollectionName, Definition};
 use crate::pipe::TenantMove;
-use crate::printed;
+use crate::printed::{self, PrintedCommand, Verb};
 use crate::retry::Policy;
 use crate::storage::{self, Storage};
 use crate::sync::Mutex;
@@ -51,6 +52,8 @@ pub(crate) struct Opened {
     foreign: Option<Foreign>,
     /// The units that a source has read to their end, and found as the table of contents describes them.
     pub(super) read_whole: Mutex<BTreeSet<u64>>,
+    /// True once a unit was found damaged.
+    is_damaged: AtomicBool,
 }
 
 impl Opened {
@@ -60,7 +63,7 @@ impl Opened {
         trailer.integrity.frames.get(index as usize)
     }
 
-    /// Adds the damaged unit and a hint to an error.
+    /// If an error means that a unit is damaged, remembers that, and adds the unit and a hint to the error.
     pub(crate) fn blame(&self, error: Error, index: u64) -> Error {
         let Some(frame) = self
             .frame(index)
@@ -68,6 +71,7 @@ impl Opened {
         else {
             return error;
         };
+        self.is_damaged.store(true, Ordering::Relaxed);
         let sort = match frame.path.is_empty() {
             true => "frame",
             false => "file",
@@ -79,7 +83,8 @@ impl Opened {
                 path.display()
             ))
             .with_salvage_hint(format!(
-                "replace it with an undamaged copy, or save what is intact with `{}`",
+                "replace it with an undamaged copy and run `{}`, or save what is intact with `{}`",
+                PrintedCommand::of(Verb::Verify, printed::absolute(&path)),
                 printed::verify_salvage()
             ))
     }
@@ -173,6 +178,24 @@ impl Archive {
         })
     }
 
+    /// True if anything that could be opened as an archive is at `path`.
+    pub(crate) fn exists_at(path: &Path, policy: &Policy) -> Result<bool> {
+        let (storage, name) = split_path(path, policy)?;
+        exists(&Location::new(&storage, name))
+    }
+
+    /// True if a read has found a damaged unit since the archive was opened. A read that has failed is no damage.
+    pub(crate) fn is_found_damaged(&self) -> bool {
+        self.0.is_damaged.load(Ordering::Relaxed)
+    }
+
+    /// The names of this archive and its holders, as far as reads have found them damaged.
+    pub(crate) fn names_found_damaged(&self) -> Vec<String> {
+        let mut names = self.0.units.damaged_holder_names();
+        names.extend(self.is_found_damaged().then(|| self.0.at.key.clone()));
+        names
+    }
+
     /// For a file that cannot be opened because it has several collections: all of them. Otherwise none.
     pub(crate) fn collections_at(
         path: &Path,
@@ -207,7 +230,7 @@ impl Archive {
 
     pub(super) fn find(storage: Arc<dyn Storage>, key: &str, told: &Told) -> Result<Self> {
         let at = Location::new(&storage, key);
-        if !storage.exists(key)? && !formats::is_export(&at)? {
+        if !exists(&at)? {
             return Err(Error::new(
                 Kind::NotFound,
                 format!("there is no archive `{}`", at.path().display()),
@@ -311,6 +334,7 @@ impl Archive {
                 doubt: found.doubt,
                 foreign: found.foreign,
                 read_whole: Mutex::default(),
+                is_damaged: AtomicBool::new(false),
             })
         });
         opened
@@ -459,6 +483,10 @@ impl Archive {
     pub fn path(&self) -> PathBuf {
         self.0.at.path()
     }
+}
+
+fn exists(at: &Location) -> Result<bool> {
+    Ok(at.storage.exists(&at.key)? || formats::is_export(at)?)
 }
 
 /// A message may quote a file, whose values have any length.

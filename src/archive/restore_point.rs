@@ -153,6 +153,7 @@ impl Archive {
                 parts,
                 places,
                 open: Mutex::default(),
+                damaged: Mutex::default(),
             }),
         };
         Archive::of(&Location::new(storage, name), Ok(found))
@@ -221,6 +222,8 @@ struct PointUnits {
     places: Vec<StoredUnit>,
     /// The holders that were read last, each with the number of its part.
     open: Mutex<VecDeque<(usize, Archive)>>,
+    /// The names of the holders in which a read has found damage.
+    damaged: Mutex<BTreeSet<String>>,
 }
 
 impl PointUnits {
@@ -252,7 +255,11 @@ impl PointUnits {
         }
         let holder = self.holder(stored.part)?;
         let done = work(&*holder.0.units, stored.index);
-        done.map_err(|error| lost_holder(holder.0.blame(error, stored.index)))
+        done.map_err(|error| {
+            let error = holder.0.blame(error, stored.index);
+            self.damaged.lock().extend(holder.names_found_damaged());
+            lost_holder(error)
+        })
     }
 }
 
@@ -302,6 +309,10 @@ impl Units for PointUnits {
 
     fn holder_names(&self) -> Vec<&str> {
         self.parts[1..].iter().map(|it| it.name.as_str()).collect()
+    }
+
+    fn damaged_holder_names(&self) -> Vec<String> {
+        self.damaged.lock().iter().cloned().collect()
     }
 
     fn envelope(&self) -> Option<&Arc<Envelope>> {

@@ -95,33 +95,25 @@ impl Archive {
     }
 
     /// Compares the stored bytes with their checksums without decoding them, except those that a source has just read.
-    /// It skips the first `checked` units or files. After each further one, `on_checked` gets their number so far.
-    pub(crate) fn verify_stored(
-        &self,
-        checked: u64,
-        mut on_checked: impl FnMut(u64) -> Result<()>,
-    ) -> Result<()> {
+    /// `stop` may end that early.
+    pub(crate) fn verify_stored(&self, stop: impl Fn() -> Result<()>) -> Result<()> {
         if self.is_readable() {
             let read = self.0.read_whole.lock().clone();
-            for index in (checked..self.0.units.count()).filter(|it| !read.contains(it)) {
+            for index in (0..self.0.units.count()).filter(|it| !read.contains(it)) {
+                stop()?;
                 let intact = self.0.units.check(index);
                 intact.map_err(|error| self.0.blame(error, index))?;
-                on_checked(index + 1)?;
             }
             return self.check_files();
         }
-        let mut passed = 0;
-        let mut check_envelope = |archive: &Archive| {
+        let check_envelope = |archive: &Archive| {
             let Some(envelope) = archive.envelope() else {
                 return Ok(());
             };
             let named = |error: Error| error.within(format_args!("`{}`", archive.path().display()));
             for file in envelope.files() {
-                passed += 1;
-                if passed > checked {
-                    envelope.check(file).map_err(named)?;
-                    on_checked(passed)?;
-                }
+                stop()?;
+                envelope.check(file).map_err(named)?;
             }
             envelope.check_all_added().map_err(named)
         };

@@ -2,8 +2,8 @@
 //!
 //! `request` holds what the user has asked for, `run` carries it out, and `driver` is the life cycle of each job in it.
 //!
-//! A module imports only from the modules before it: `session`, `listing`, `live`, `earlier`, `inventory`, `compare`,
-//! `receiver`, `request`, `access`, `driver`, the verbs, `run`, and `status`.
+//! A module imports only from the modules before it: `session`, `listing`, `live`, `earlier`, `proof`, `inventory`,
+//! `compare`, `receiver`, `request`, `access`, `driver`, the verbs, `run`, and `status`.
 
 mod access;
 mod backup;
@@ -20,6 +20,7 @@ mod fuzz_tests;
 mod inventory;
 mod listing;
 mod live;
+mod proof;
 mod receiver;
 #[path = "../compat/commands/mod.rs"]
 mod released;
@@ -94,6 +95,7 @@ pub(crate) use run::jobs::{
     partitioned_run_id, run_id_of_job, status_of_run,
 };
 pub use run::jobs::{Pruned, describe_job, find_job, list_jobs, prune_jobs, state_of_job, status};
+pub(crate) use run::missing_archives::{mention_job_without_archive, refuse_missing_archive};
 pub(crate) use run::recorded_request::{Endpoint, RecordedCommand, check_resumable};
 pub(crate) use run::released_runs::has_unfinished_unlabelled_backup;
 pub use session::pipes;

@@ -18,6 +18,8 @@ pub(crate) enum Remedy {
     EndReadOnlyMode,
     /// Start a node that holds a replica, or continue without that node.
     StartNode,
+    /// Put back an archive that an unfinished job needs, or cancel that job.
+    PutArchiveBack,
 }
 
 /// An option that a hint advises, and that not every kind of restore accepts.

@@ -137,7 +137,7 @@ const ROWS: [Row; 19] = [
         how: "an archive with one flipped bit",
         reach: flipped_bit,
         says: "error: frame * of `flipped` is damaged: its checksum is *, expected *\n  \
-               hint: replace it with an undamaged copy, or save what is intact with `elysiactl col verify <ARCHIVE> --salvage <DEST>`\n",
+               hint: replace it with an undamaged copy and run `elysiactl col verify *, or save what is intact with `elysiactl col verify <ARCHIVE> --salvage <DEST>`\n",
     },
     Row {
         code: 14,

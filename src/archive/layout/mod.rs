@@ -272,6 +272,11 @@ pub(crate) trait Units: Send + Sync {
         Vec::new()
     }
 
+    /// The names of those older archives in which a read has found damage.
+    fn damaged_holder_names(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// What an archive of version 2.0 shows without a key.
     fn envelope(&self) -> Option<&Arc<folder::version_2::Envelope>> {
         None

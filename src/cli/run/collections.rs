@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::super::config::Purpose;
 use super::ends::{copy, diff, verify};
-use super::{Done, Run, backup, check, clear, restore, restore_all};
+use super::{Done, Run, backup, check, clear, restore, restore_all, same_selection};
 use crate::cli::flags::collections::{ColCommand, CreateArgs, LsArgs, ShowArgs};
 use crate::cli::render::render_plan;
 use crate::commands;
@@ -23,10 +23,14 @@ pub(super) async fn run(run: &Run, command: &ColCommand) -> Result<Done> {
         ColCommand::Create(args) => create(run, args).await,
         ColCommand::Rm(args) => clear::remove(run, args).await,
         ColCommand::Backup(args) => backup::run(run, args).await,
-        ColCommand::Restore(args) if args.choice.all && !args.changes_existing() => {
-            restore_all::run(run, args).await
+        ColCommand::Restore(args) => {
+            let done = if args.choice.all && !args.changes_existing() {
+                restore_all::run(run, args).await
+            } else {
+                restore::run(run, args).await
+            };
+            done.map_err(|error| same_selection::mention_job_without_archive(run, error))
         }
-        ColCommand::Restore(args) => restore::run(run, args).await,
         ColCommand::Clear(args) => clear::run(run, args).await,
         ColCommand::Verify(args) => verify::verify(run, args).await,
         ColCommand::Copy(args) => copy::run(run, args).await,

@@ -14,7 +14,7 @@ use crate::cli::flags::backups::{DrillArgs, destination};
 use crate::cli::numbers;
 use crate::cli::render::render_table;
 use crate::cli::run::request::Connections;
-use crate::cli::run::{Done, Run};
+use crate::cli::run::{Done, Run, same_selection};
 use crate::commands::request::{DrillSettings, Work};
 use crate::commands::{
     self, ArchiveChoice, Archived, CheckedCollection, DrillResult, Scope, Session,
@@ -60,7 +60,9 @@ pub(super) async fn run(run: &Run, args: &DrillArgs) -> Result<Done> {
             latest(vec![name.to_string()], Vec::new())
         })
     });
-    let work = Work::Drill(groups.await?);
+    let groups = groups.await;
+    let work =
+        Work::Drill(groups.map_err(|it| same_selection::mention_job_without_archive(run, it))?);
     let mut request = Request::new(work, run.tuned(&args.tuning, Limits::default()));
     request.selector = Some(selector);
     let ends = Connections::to(run.connect(Purpose::Write)?);

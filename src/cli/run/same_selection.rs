@@ -49,8 +49,21 @@ pub(super) async fn is_continued(
             .with_kept("nothing was changed")
             .with_hint(hint));
     }
+    // An archive that was found damaged is chosen again.
+    let is_intact = earlier.archives_with_damage_state().all(|it| !it.2);
+    if is_intact && args.choice.use_archive.is_empty() {
+        commands::refuse_missing_archive(&session.state, job)?;
+    }
     Box::pin(mention_newer(run, args, earlier)).await;
     Ok(true)
+}
+
+/// Adds to the `error` of a restore or a drill that has not found an archive the way on for the job that needs it.
+pub(super) fn mention_job_without_archive(run: &Run, error: Error) -> Error {
+    match run.jobs() {
+        Ok(jobs) => commands::mention_job_without_archive(&jobs, error),
+        Err(_) => error,
+    }
 }
 
 /// The archives of the `earlier` job and what it has left out, if `--resume` continues it. Otherwise it is cancelled, because

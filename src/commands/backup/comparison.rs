@@ -1,7 +1,8 @@
 //! `--verify`: checks the finished archive for damage and compares it with the collection.
 //!
 //! The archive already has its final name, and keeps it whatever the result is. If the server does not answer or a
-//! signal arrives, the next attempt continues the comparison.
+//! signal arrives, the next attempt continues the comparison. The check for damage follows the comparison, and starts
+//! again in each attempt, because it permits the mark "verified" and a prune.
 
 use crate::archive::Archive;
 use crate::commands::backup::DECRYPTED;
@@ -18,17 +19,19 @@ use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::identity::{IdentityDoubt, IsSameCollection};
 use crate::commands::live::progress::is_not_worth_recording;
 use crate::commands::live::{lookup, obligations};
+use crate::commands::proof::{IntactArchive, announce_check_from_start};
 use crate::commands::session::run_on_blocking_thread;
 use crate::error::{Error, Kind, Result};
-use crate::event::Event;
+use crate::event::{Event, Notice};
 use crate::job::{Job, Verdict};
 use crate::journal::StageProgress;
 
-/// An undamaged archive, and its comparison with the collection if its objects can be read.
-type ReadBack = (Archive, Option<Result<Comparison>>);
-
-/// The name of the progress note that counts the archive's files or frames whose stored bytes were checked so far.
-const CHECKED_PIECES: &str = "checked pieces";
+/// The comparison of an archive with its collection.
+enum Compared {
+    Objects(Result<Box<Comparison>>),
+    /// Without a private key: the result of comparing hashes, and its details for the report.
+    Hashes(Result<(Verification, String)>),
+}
 
 impl Backup<'_> {
     /// Opens the recorded progress of the named stage. No progress is recorded for a short stage, nor in a backup
@@ -77,7 +80,7 @@ impl Backup<'_> {
         self.session.reporter.event(&Event::Stage {
             doing: &format!("verify the archive of `{}`", self.request.collection),
         });
-        let (archive, compared) = match self.check_for_damage_and_compare(job, facts).await {
+        let (archive, proof, compared) = match self.compare_and_check_for_damage(job, facts).await {
             Err(error) if is_archive_damage(&error) => {
                 return self.handle_damaged_archive(facts, &error);
             }
@@ -98,13 +101,15 @@ impl Backup<'_> {
         if archive.is_encrypted() && archive.is_readable() {
             self.folder.update_state(|state| DECRYPTED.set(state))?;
         }
-        let made = if let Some(compared) = compared {
-            stage::run_verification(self.session, &self.folder, std::future::ready(compared)).await
-        } else {
-            let progress = self.open_verify_progress(&archive)?;
-            let comparison =
-                self.with_identity_checks(self.verify_against_index_hashes(job, &progress));
-            self.session.stop.cuts_short(Box::pin(comparison)).await
+        *self.checked.lock() = Some((archive, proof));
+        let made = match compared {
+            Compared::Objects(found) => {
+                let found = std::future::ready(found.map(|it| *it));
+                stage::run_verification(self.session, &self.folder, found).await
+            }
+            Compared::Hashes(found) => found.and_then(|(found, report)| {
+                self.folder.write_verification(&report).map(|()| found)
+            }),
         };
         if made
             .as_ref()
@@ -130,13 +135,48 @@ impl Backup<'_> {
         })
     }
 
-    /// Reads every byte of the finished archive, and compares its objects with the collection if they can be decrypted.
+    /// Marks the archive of a complete backup as verified. If an earlier attempt has finished `--verify`, the stored bytes
+    /// are checked again first. Returns the damage if the archive is no longer intact.
+    pub(super) fn mark_verified_or_find_damage(
+        &self,
+        facts: &BackupFacts,
+    ) -> Result<Option<Error>> {
+        let (session, checked) = (self.session, self.checked.lock().take());
+        let check_again = || {
+            let name = &facts.created_archive()?.archive;
+            let archive = record::open_for_check(&self.storage, name)?;
+            announce_check_from_start(session, &archive.path());
+            let proof = record::check_stored_bytes(&archive, || session.stop.check())?;
+            Ok::<_, Error>((archive, proof))
+        };
+        let is_decrypted = DECRYPTED.is_in(&self.folder.state()?);
+        let marked = checked
+            .map_or_else(check_again, Ok)
+            .and_then(|(archive, proof)| {
+                record::mark_verified_or_warn(session, &archive, &proof, is_decrypted)
+                    .map(|()| proof)
+            });
+        match (marked, self.new_archives) {
+            (Ok(proof), Some(new)) => new.keep_proof(proof),
+            (Ok(_), None) => {}
+            (Err(error), _) if is_archive_damage(&error) => {
+                session
+                    .reporter
+                    .notice(Notice::Verified(Verdict::Different));
+                return Ok(Some(error));
+            }
+            (Err(error), _) => return Err(error),
+        }
+        Ok(None)
+    }
+
+    /// Compares the finished archive with the collection, and reads all of its bytes that the comparison has not read.
     /// Damage is returned as the error, whatever the comparison has found.
-    async fn check_for_damage_and_compare(
+    async fn compare_and_check_for_damage(
         &self,
         job: &Job,
         facts: &BackupFacts,
-    ) -> Result<ReadBack> {
+    ) -> Result<(Archive, IntactArchive, Compared)> {
         let (storage, name) = (
             self.storage.clone(),
             facts.created_archive()?.archive.clone(),
@@ -149,35 +189,34 @@ impl Backup<'_> {
                         .await?
                 }
             };
-            let mut compared = None;
-            if archive.is_readable() {
-                compared =
-                    Some(Box::pin(self.compare_if_same_collection(job, facts, &archive)).await);
+            let compared = if archive.is_readable() {
+                let found = Box::pin(self.compare_if_same_collection(job, facts, &archive)).await;
+                Compared::Objects(found.map(Box::new))
+            } else {
+                let progress = self.open_verify_progress(&archive)?;
+                let comparison = self.verify_against_index_hashes(job, &progress);
+                Compared::Hashes(Box::pin(self.with_identity_checks(comparison)).await)
+            };
+            if self.resumed > 0 {
+                announce_check_from_start(self.session, &archive.path());
             }
-            let (progress, stop) = (
-                self.open_verify_progress(&archive)?,
-                self.session.stop.clone(),
-            );
+            let stop = self.session.stop.clone();
             run_on_blocking_thread(move || {
-                let check_stored = || {
-                    let checked = progress.last_note(CHECKED_PIECES)?.unwrap_or(0);
-                    archive.verify_stored(checked, |checked| {
-                        stop.check()?;
-                        progress.record_note(CHECKED_PIECES, &checked)
-                    })
-                };
-                match &compared {
-                    None => check_stored()?,
+                let check_stored = || IntactArchive::by_stored_bytes(&archive, || stop.check());
+                let proof = match &compared {
+                    Compared::Hashes(_) => check_stored()?,
                     // What earlier attempts have decoded may have been damaged since.
-                    Some(Ok(found))
+                    Compared::Objects(Ok(found))
                         if found.is_resumed && archive.has_objects(&found.one.tenants) =>
                     {
                         check_stored()?
                     }
-                    Some(Ok(found)) => archive.verify_after(&found.one.tenants)?,
-                    Some(Err(_)) => drop(archive.verify()?),
-                }
-                Ok((archive, compared))
+                    Compared::Objects(Ok(found)) => {
+                        IntactArchive::after_comparison(&archive, &found.one.tenants)?
+                    }
+                    Compared::Objects(Err(_)) => IntactArchive::by_decoding(&archive)?.0,
+                };
+                Ok((archive, proof, compared))
             })
             .await
         };

@@ -9,7 +9,7 @@ use crate::commands::backup::base_and_keys::Lineage;
 use crate::commands::backup::lease::{self, Lease};
 use crate::commands::backup::sidecar_files::write_sidecar_file;
 use crate::commands::backup::stream::PipedDocument;
-use crate::commands::backup::{BackupOptions, DECRYPTED, recorded_archive_name};
+use crate::commands::backup::{BackupOptions, recorded_archive_name};
 use crate::commands::compare::verify::stage;
 use crate::commands::inventory::description::save_summary_file;
 use crate::commands::inventory::new_archives::NewArchives;
@@ -21,6 +21,7 @@ use crate::commands::live::source::{Inactive, InspectedSource};
 use crate::commands::live::tenants::activation::{
     ActivatingSource, CollectionBackedSource, IfUnreadable,
 };
+use crate::commands::proof::IntactArchive;
 use crate::commands::session::report;
 use crate::commands::session::report::ArchiveDetails;
 use crate::commands::session::{Session, has_published_archive};
@@ -29,6 +30,7 @@ use crate::job::{Summary, Verdict};
 use crate::journal::{Encoding, JobFolder, JobRecord, OnDamage, OnRestart, OneFile, State};
 use crate::model::Tenant;
 use crate::storage::Storage;
+use crate::sync::Mutex;
 use crate::weaviate::{Client, CollectionSource};
 
 /// The job's record of the trailer of its sealed archive of version 2.0, without the list of frames. The report is
@@ -70,6 +72,10 @@ pub(super) struct Backup<'a> {
     /// The finished archive as it was opened after its publication, kept so that it need not be opened again. Unset for
     /// an archive of version 2.0, which may need a key or a base.
     pub(super) published: OnceLock<Archive>,
+    /// The finished archive with the proof of this attempt's `--verify`, until the archive is marked as verified.
+    pub(super) checked: Mutex<Option<(Archive, IntactArchive)>>,
+    /// Takes that proof for what follows the backup: a prune, a clear or a replace.
+    pub(super) new_archives: Option<&'a NewArchives>,
 }
 
 /// A backup whose job is done. Its lease is removed after the files beside its archive are written.
@@ -160,18 +166,13 @@ impl FinishedBackup<'_> {
         put("rejects.jsonl", &rejects).map(drop)
     }
 
-    /// Adds the archive to the catalogue, and its verification to the files beside it. A failure is only a warning,
+    /// Adds the archive to the catalogue, and a failed verification to the files beside it. A failure is only a warning,
     /// because the backup is complete without either.
     fn record_in_catalogue(&self, summary: &Summary, archive: Result<Archive>) -> Result<()> {
-        let state = self.folder.state()?;
-        let (is_verified, is_decrypted) = (stage::WANTED.is_in(&state), DECRYPTED.is_in(&state));
+        let is_compared = stage::WANTED.is_in(&self.folder.state()?);
         let recorded = archive.and_then(|archive| {
-            match summary.verdict {
-                Verdict::Complete if is_verified => {
-                    record::save_verification_with_decrypted_flag(&archive, true, is_decrypted)?
-                }
-                Verdict::Different if is_verified => record::mark_failed_verification(&archive)?,
-                _ => {}
+            if is_compared && summary.verdict == Verdict::Different {
+                record::mark_failed_verification(&archive)?;
             }
             save_summary_file(&archive)?;
             if let Some(new) = self.new_archives {

@@ -19,6 +19,7 @@ mod plan;
 mod point;
 mod point_start;
 mod replicas;
+pub(super) mod safety_archive;
 pub(super) mod safety_backup;
 mod second_attempt;
 mod shares;
@@ -63,6 +64,7 @@ use crate::journal::{Flag, JobFolder, Note, Obligation, State};
 use crate::model::matches_glob;
 use crate::pipe::Selection;
 use crate::storage::{Places, Storage, Writing};
+use crate::sync::Mutex;
 use crate::weaviate::{Client, Role};
 use base_and_keys::{BaseRequirements, Lineage};
 pub(crate) use destination::{check_destination_not_vanished, mark_as_backup_destination};
@@ -664,6 +666,8 @@ impl Operation for BackupOperation<'_> {
             version: plan.found.version,
             held: OnceLock::new(),
             published: OnceLock::new(),
+            checked: Mutex::default(),
+            new_archives: self.new_archives,
             session,
         };
         let outcome = session

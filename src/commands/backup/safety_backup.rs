@@ -1,10 +1,14 @@
 //! `--backup-to`: the verified archive that is made before a job deletes or overwrites objects.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use crate::archive::{Archive, Assurance, Format};
+use crate::commands::backup::safety_archive::SafetyArchive;
 use crate::commands::backup::{FollowUpBackup, back_up, map_destination_error};
 use crate::commands::driver::Driver;
+use crate::commands::inventory::new_archives::NewArchives;
+use crate::commands::inventory::record;
 use crate::commands::listing::reconcile;
 use crate::commands::live::assurance::check_completeness_provable;
 use crate::commands::request::BackupOptions;
@@ -21,6 +25,8 @@ pub(in crate::commands) struct SafetyBackup {
     pub unarchived: u64,
     /// The time up to which the archive has every update, in Unix milliseconds by the server's clock.
     pub last_update: i64,
+    /// Protects the archive, and has the proof that it is intact.
+    pub kept: Arc<SafetyArchive>,
     archive: Archive,
 }
 
@@ -48,17 +54,25 @@ impl SafetyBackup {
         wanted.verify = true;
         check_completeness_provable(session, client, &wanted.collection, "--backup-to").await?;
         let storage = wanted.open_destination_storage(session).map_err(unsaved)?;
-        let outcome = back_up(driver, server, &wanted, storage, FollowUpBackup::Always).await;
+        let own = NewArchives::default();
+        let new = driver.new_archives.unwrap_or(&own);
+        let driver = Driver {
+            new_archives: Some(new),
+            ..driver.clone()
+        };
+        let outcome = back_up(&driver, server, &wanted, storage, FollowUpBackup::Always).await;
         let outcome = outcome.map_err(unsaved)?;
-        let (0, Some(path)) = (outcome.exit_code, &outcome.archive) else {
+        let proof = outcome.archive.as_ref().and_then(|it| new.take_proof(it));
+        let (0, Some(proof)) = (outcome.exit_code, proof) else {
             let found = outcome
                 .notes
                 .first()
                 .map_or("it is incomplete", String::as_str);
             return Err(unsaved(Error::new(Kind::Difference, found)));
         };
-        let policy = session.context().policy;
-        let (archive, path) = (Archive::open_by(path, &policy)?, path.display().to_string());
+        let (policy, path) = (session.context().policy, proof.path().display().to_string());
+        let archive = Archive::open_by(proof.path(), &policy).map_err(unsaved)?;
+        let kept = SafetyArchive::protect_new(session, proof).map_err(unsaved)?;
         if archive
             .assurance()
             .is_some_and(|it| it != Assurance::Proven)
@@ -68,8 +82,10 @@ impl SafetyBackup {
                 "stop all writes to the collection, or pass the address of each node with --node-url",
             )));
         }
+        let last_update = reconcile::latest_update_in_archive(&policy, &archive).await;
         Ok(SafetyBackup {
-            last_update: reconcile::latest_update_in_archive(&policy, &archive).await?,
+            last_update: last_update.inspect_err(|_| mark_if_found_damaged(&archive))?,
+            kept,
             unarchived: outcome.unarchived,
             path,
             archive,
@@ -83,7 +99,8 @@ impl SafetyBackup {
         live: &CollectionSource,
     ) -> Result<()> {
         let policy = session.context().policy;
-        let unarchived = reconcile::count_unarchived_objects(&policy, live, &self.archive).await?;
+        let unarchived = reconcile::count_unarchived_objects(&policy, live, &self.archive).await;
+        let unarchived = unarchived.inspect_err(|_| mark_if_found_damaged(&self.archive))?;
         let first = unarchived.earliest.unwrap_or(i64::MAX);
         self.last_update = self.last_update.min(first - 1);
         Ok(())
@@ -117,6 +134,11 @@ impl SafetyBackup {
         map_destination_error(storage.check_permitted(), "--backup-to")
             .map_err(|error| backup_failed_error(error, verb))
     }
+}
+
+fn mark_if_found_damaged(archive: &Archive) {
+    // A failure is ignored, because the error of the read reports the damage.
+    let _ = record::mark_damage_found_by_reads(archive);
 }
 
 fn backup_failed_error(error: Error, verb: &str) -> Error {

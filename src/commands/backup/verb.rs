@@ -182,6 +182,12 @@ impl Verb for Backup<'_> {
             let found = facts.recorded_verification()?;
             notes.extend(found.findings.iter().cloned());
             verdict = verdict.max(found.verdict);
+            if verdict == Verdict::Complete
+                && let Some(damage) = self.mark_verified_or_find_damage(facts)?
+            {
+                notes.push(damage.to_string());
+                verdict = Verdict::Different;
+            }
         }
         notes.extend(self.describe_differential_outcome(job)?);
         Ok(Summary {

@@ -146,11 +146,12 @@ impl Backup<'_> {
         }
     }
 
+    /// Returns the result of the comparison, and its details for `verification.json`.
     pub(super) async fn verify_against_index_hashes(
         &self,
         job: &Job,
         progress: &StageProgress,
-    ) -> Result<Verification> {
+    ) -> Result<(Verification, String)> {
         let since = self.change_evidence_since_start()?;
         let ComparedHashes {
             digests,
@@ -186,14 +187,14 @@ impl Backup<'_> {
             "objects": objects, "digest": digests[1].to_string(), "differences": differences,
             "explained": explained, "is_decrypted": false,
         });
-        self.folder.write_verification(&report.to_string())?;
-        Ok(Verification {
+        let found = Verification {
             verdict: match differences {
                 0 => Verdict::Complete,
                 _ => Verdict::Different,
             },
             findings,
             digests: Some(digests.map(|digest| digest.to_string())),
-        })
+        };
+        Ok((found, report.to_string()))
     }
 }

@@ -5,21 +5,20 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::archive::Archive;
+use crate::commands::backup::safety_archive::{SafetyArchive, SafetyCheck};
 use crate::commands::listing::reconcile;
 use crate::commands::live::assurance::ReadCompletenessCheck;
 use crate::commands::live::handle::{CollectionHandle, Fields};
-use crate::commands::live::lookup::absolute_path;
 use crate::commands::live::obligations::blocked_writes::is_write_block;
 use crate::commands::live::obligations::definition;
 use crate::commands::live::tenants::activation::ActivatingSource;
+use crate::commands::proof::SafetyPromise;
 use crate::count::counted;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::journal::{JobFolder, Note, State};
 use crate::model::{Definition, Tenant};
 use crate::weaviate::{TenantState, TenantStatus};
 
-/// The note with the path of the archive that was made before the clear.
-const SAVED: Note<String> = Note::named("saved");
 /// The note with the latest update time that the archive of `--backup-to` covers, in Unix milliseconds.
 const LAST_UPDATE: Note<i64> = Note::named("last update archived");
 
@@ -27,6 +26,8 @@ const LAST_UPDATE: Note<i64> = Note::named("last update archived");
 #[derive(Clone)]
 pub(in crate::commands) struct ArchivedCopy {
     pub path: String,
+    /// Set if this attempt has made the archive.
+    pub made: Option<Arc<SafetyArchive>>,
     /// The latest update time that the archive covers, in Unix milliseconds by the server's clock. Objects that were
     /// updated later are not in it.
     pub last_update: i64,
@@ -43,7 +44,8 @@ impl ArchivedCopy {
         activates: bool,
         live: &CollectionHandle,
     ) -> Result<Option<Self>> {
-        let Some(path) = SAVED.of(state)? else {
+        let promise = SafetyPromise::of_job(state, 0)?;
+        let Some(path) = promise.path() else {
             return Ok(None);
         };
         let last_update = LAST_UPDATE.of(state)?.ok_or_else(|| {
@@ -54,7 +56,8 @@ impl ArchivedCopy {
             .with_restart_hint(Restart::pass_to("make a new archive"))
         })?;
         Ok(Some(ArchivedCopy {
-            path,
+            path: path.display().to_string(),
+            made: None,
             last_update,
             activates,
             live: live.clone(),
@@ -64,7 +67,7 @@ impl ArchivedCopy {
     /// Checks right before a deletion that the archive holds every object with the same update time.
     pub async fn check_holds_all_objects(
         &self,
-
+        safety: &SafetyCheck,
         definition: &Definition,
         tenants: &[TenantState],
         folder: &Arc<JobFolder>,
@@ -91,12 +94,14 @@ impl ArchivedCopy {
                 client.note_blocked(name);
             }
         }
-        let archive = Archive::open_by(Path::new(&self.path), &policy)?;
+        let archive = Archive::open_by(Path::new(&self.path), &policy);
+        let archive = archive.map_err(|error| safety.explain_failed_read(error))?;
         let active = all.iter().filter(|tenant| !to_activate.contains(tenant));
         let mut counts =
             ReadCompletenessCheck::new(&policy, client, name, active.cloned().collect());
         counts.reset_and_count_before_read().await?;
-        let unarchived = reconcile::count_unarchived_objects(&policy, &source, &archive).await?;
+        let unarchived = reconcile::count_unarchived_objects(&policy, &source, &archive).await;
+        let unarchived = unarchived.map_err(|error| safety.explain_failed_read(error))?;
         if unarchived.count > 0 {
             return Err(changed_since_backup_error(unarchived.count, &self.path));
         }
@@ -110,9 +115,9 @@ impl ArchivedCopy {
 
     /// Records the archive in the job's state, for an attempt that resumes the job.
     pub fn record_in_state(&self, state: &mut State) {
-        // Record the absolute path, because a later attempt may have another working directory.
-        let path = absolute_path(Path::new(&self.path));
-        SAVED.set(state, path.as_ref().unwrap_or(&self.path));
+        if let Some(made) = &self.made {
+            made.record_in_state(state, 0);
+        }
         LAST_UPDATE.set(state, &self.last_update);
     }
 }

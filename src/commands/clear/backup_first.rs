@@ -53,6 +53,7 @@ pub(super) async fn back_up_before_clear(
     }
     Ok(ArchivedCopy {
         path: saved.path,
+        made: Some(saved.kept),
         last_update: saved.last_update,
         activates: request.inactive == ClearInactive::Activate,
         live: plan.live.clone(),

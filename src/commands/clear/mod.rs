@@ -23,6 +23,7 @@ mod verb;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use super::backup::safety_archive::{SafetyCheck, release_safety_archives};
 use super::backup::safety_backup::SafetyBackup;
 use super::driver::{Driver, NewJob, Operation};
 use super::earlier::{Earlier, Fate};
@@ -35,7 +36,7 @@ use super::session::notes::SERVER_START_TIME;
 use super::session::question::{Question, Risk};
 use super::session::server::Server;
 use super::session::{ClaimedJob, OperationFuture, Outcome, Session};
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Remedy, Result};
 use crate::job::{Identity, JobKind};
 use crate::journal::{JobFolder, Note, Obligation, State};
 use crate::printed;
@@ -321,6 +322,7 @@ impl Operation for ClearOperation<'_> {
     /// Deletes an earlier job that a new clear replaces. The job's folder stays if the job was marked as finished
     /// because it has the only copy of a deleted collection's schema.
     fn delete_earlier_job(&self, folder: JobFolder, state: &State) -> Result<()> {
+        release_safety_archives(state);
         if folder.state()?.is_done {
             return Ok(());
         }
@@ -355,7 +357,10 @@ impl Operation for ClearOperation<'_> {
             let left = open_still_blocking_backups(session, &plan.client, &request.collection)?;
             blocked_writes::take_over_backup_blocks(&claimed.folder, &left)?;
         }
-        let mut verb = build_clear_verb(session, request, plan, &claimed)?;
+        let made = plan.archived.as_ref().and_then(|it| it.made.clone());
+        // This value outlives the verb, so that it frees the archive of a job that is discarded below.
+        let safety = SafetyCheck::new(session, (&claimed.state, 0), made)?;
+        let mut verb = build_clear_verb(session, request, plan, &claimed, safety.clone())?;
         verb.is_unloaded = self.is_unloaded;
         let outcome = session
             .run_job(&verb, claimed, request.collection.as_str())
@@ -448,6 +453,9 @@ fn discard_job_unless_resumable(
         };
     }
     match Arc::into_inner(folder).map(JobFolder::remove) {
+        Some(Ok(())) if error.remedy() == Some(&Remedy::PutArchiveBack) => {
+            error.with_hint("the job is deleted; run the clear again, which makes a new backup")
+        }
         Some(Ok(())) => error,
         // The folder of the job remains, so the job looks unfinished until `--restart` discards it.
         _ => error.with_hint("run the command again, with --restart"),
@@ -459,6 +467,7 @@ fn build_clear_verb<'a>(
     request: &ClearOptions,
     plan: ClearPlan,
     claimed: &ClaimedJob,
+    safety: Arc<SafetyCheck>,
 ) -> Result<Clear<'a>> {
     let chosen = unfinished_job::tenants_to_clear(request, &plan, claimed)?;
     let guard = IdentityGuard::new(
@@ -475,6 +484,7 @@ fn build_clear_verb<'a>(
             counts: plan.counts.clone(),
             tenants: plan.tenants.clone(),
             archive: plan.archived.clone(),
+            safety,
             with_new: request.with_new,
             is_blocked: request.block_writes,
             delete_schema: request.delete_schema,

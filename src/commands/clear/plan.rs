@@ -19,8 +19,8 @@ use crate::commands::live::obligations::definition::{self, SavedSchema};
 use crate::commands::live::permissions::{self, StepNeedingPermission};
 use crate::commands::live::source;
 use crate::commands::live::tenants::TENANTS_PER_WINDOW;
-use crate::commands::session::Session;
 use crate::commands::session::estimate::{self, RequestCost};
+use crate::commands::session::{Session, advise_cancelling_first};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
@@ -123,7 +123,11 @@ pub(in crate::commands) async fn plan_clear(
     let inactive = inactive_tenant_names(request, &tenants)?;
     let (method, why) = choose_method(request, &inactive)?;
     if found.is_there {
-        check_inactive_and_offloaded_tenants(request, &tenants, &inactive, method)?;
+        let checked = check_inactive_and_offloaded_tenants(request, &tenants, &inactive, method);
+        checked.map_err(|error| match earlier.filter(|it| it.will_be_resumed()) {
+            Some(earlier) => advise_cancelling_first(error, &earlier.state),
+            None => error,
+        })?;
     }
     check_permissions(session, &client, request, method, &found, &tenants).await?;
     let to_activate: BTreeSet<Tenant> = match (method, request.inactive) {

@@ -19,6 +19,7 @@ use crate::commands::live::obligations::definition;
 use crate::commands::live::progress::{is_not_worth_recording, valid_until_server_restart};
 use crate::commands::live::tenants::TENANTS_PER_WINDOW;
 use crate::commands::live::tenants::temporary_activation;
+use crate::commands::proof::SafetyProof;
 use crate::commands::session::Session;
 use crate::commands::session::notes::{RESUME_COUNT, job_start_millis};
 use crate::count::counted;
@@ -109,11 +110,15 @@ impl Clear<'_> {
         Ok(SchemaCheck::Failed(error.message().to_owned()))
     }
 
-    fn deletion_source(&self, facts: &ClearFacts, fields: Fields) -> CollectionSource {
-        let tenants = match self.deletes_by_id(facts) {
-            true => self.tenants_to_clear(),
-            false => Vec::new(),
-        };
+    /// The proof that objects may be deleted by id; `None` if the clear deletes none in that way.
+    fn prove_deletion_by_id(&self, facts: &ClearFacts) -> Result<Option<SafetyProof>> {
+        let prove = || self.recreation.prove_safety();
+        self.deletes_by_id(facts).then(prove).transpose()
+    }
+
+    /// The objects to delete by id; none without a `proof`.
+    fn deletion_source(&self, proof: Option<&SafetyProof>, fields: Fields) -> CollectionSource {
+        let tenants = proof.map_or_else(Vec::new, |_| self.tenants_to_clear());
         let source = self.live.new_object_source(fields, tenants);
         // If only a few ids are selected, they are requested by id.
         let all = self.counts.iter().map(|(_, count)| count).sum();
@@ -166,9 +171,10 @@ impl Clear<'_> {
         if all > 0 && self.deletes_by_id(facts) {
             let policy = self.session.context().policy;
             let began = job_start_millis(&self.folder.state()?)?;
+            let proof = self.recreation.prove_safety()?;
             // The ids are listed over REST, because the gRPC address may lead to a stale copy that shows other objects.
-            let source = self.deletion_source(facts, Fields::KeysOverRest);
-            self.wait_until_replicas_agree(facts).await?;
+            let source = self.deletion_source(Some(&proof), Fields::KeysOverRest);
+            self.wait_until_replicas_agree(&proof).await?;
             let times = (began, self.updated_until);
             let progress = self.open_final_count_progress(all).await?;
             let remains = reconcile::retry_deletes_and_count_remaining(
@@ -202,8 +208,8 @@ impl Clear<'_> {
 
     /// Lists the ids to delete until the replicas agree on them. Objects that the answering replica lacks would neither
     /// be deleted nor reported.
-    async fn wait_until_replicas_agree(&self, facts: &ClearFacts) -> Result<()> {
-        let source = self.deletion_source(facts, Fields::KeysOverRest);
+    async fn wait_until_replicas_agree(&self, proof: &SafetyProof) -> Result<()> {
+        let source = self.deletion_source(Some(proof), Fields::KeysOverRest);
         let (name, tenants) = (&self.request.collection, self.tenants_to_clear());
         assurance::list_until_replicas_agree(self.session, &self.client, name, tenants, &source)
             .await
@@ -231,6 +237,7 @@ impl Clear<'_> {
             self.guard.require_same_collection().await?;
             return Ok(0);
         }
+        let proof = self.recreation.prove_safety()?;
         self.record_identity_before_witness_deletion().await?;
         let mut deleted = 0;
         for witness in &marks.witnesses {
@@ -242,12 +249,17 @@ impl Clear<'_> {
                 times.created == witness.created && is_archived
             });
             if is_it && self.is_object_still_selected(&witness.key).await? {
-                self.client.delete_object(name, &witness.key).await?;
+                self.delete_witness(&proof, &witness.key).await?;
             }
             let is_left = self.client.created(name, &witness.key).await?.is_some();
             deleted += u64::from(!is_left);
         }
         Ok(deleted)
+    }
+
+    async fn delete_witness(&self, _: &SafetyProof, key: &Key) -> Result<()> {
+        let name = &self.request.collection;
+        self.client.delete_object(name, key).await
     }
 
     /// Checks the collection's identity for the last time, and records its schema and tenants, because its witnesses
@@ -448,13 +460,14 @@ impl Verb for Clear<'_> {
 
     async fn ends(&self, _: Pass, _: &Job, facts: &ClearFacts) -> Result<Ends> {
         replicas::record_missing_replicas(self.session, &self.client, &self.folder)?;
+        let proof = self.prove_deletion_by_id(facts)?;
         if self.activate_tenants_to_clear(facts).await? {
             self.record_new_witnesses().await?;
         }
         let (client, name) = (self.client.clone(), self.request.collection.clone());
         let eraser = CollectionEraser::new(client, name, self.guard.clone())
             .sparing_updated_since(self.updated_until);
-        let source = self.deletion_source(facts, Fields::Keys);
+        let source = self.deletion_source(proof.as_ref(), Fields::Keys);
         let source = source.counted(self.counts.iter().cloned());
         let witnesses = self.guard.current_identity_marks().witnesses.into_iter();
         let source = IdSource::new(source)

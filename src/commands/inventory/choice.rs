@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use jiff::Timestamp;
 
 use crate::catalog::{self, Absence, Choice, CollectionChoice, RunMember};
+use crate::commands::inventory::archived::Status;
 use crate::commands::inventory::chooser::{
     ArchiveChoice, Chooser, ChosenArchives, Paths, WantedState, cluster_choice_hint,
     nothing_selected_error,
@@ -20,6 +21,7 @@ use crate::commands::inventory::{describe_run_briefly, format_to_minute, record}
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::model::{Selector, is_meant};
+use crate::printed::{self, PrintedCommand, Verb};
 
 /// The paths of the last complete archives of the collections that names or patterns select, or of all. A collection
 /// without a complete archive is an error.
@@ -287,6 +289,23 @@ impl Chooser<'_> {
         }
     }
 
+    /// The start of a hint that says how to lift the mark from the last damaged archive of the collection `name`; empty
+    /// if no archive has such a mark.
+    pub(super) fn advice_on_marked_archive(&self, name: &str) -> String {
+        let all = self.stock.listing.archives.iter();
+        let marked = all.filter(|it| it.entry.collection == name && it.status() == Status::Bad);
+        let Some(last) = marked.max_by_key(|it| it.entry.timestamp) else {
+            return String::new();
+        };
+        let file = &last.entry.file;
+        let path = printed::absolute(&self.stock.storage.path(file));
+        format!(
+            "`{file}` is marked as damaged; once an undamaged copy is in its place, run `{}`, which \
+             lifts the mark; otherwise ",
+            PrintedCommand::of(Verb::Verify, path)
+        )
+    }
+
     /// Adds to `error` a hint with the flags that help if the collection `name` has no single last archive.
     fn add_archive_choice_hint(&self, error: Error, name: &str) -> Error {
         let with_last = |it: &Choice<'_>| it.collection_by_name_or_alias(name)?.newest;
@@ -299,7 +318,8 @@ impl Chooser<'_> {
         let cluster = |at: usize| &self.holdings.entry_of_archive(at).cluster;
         match (error.kind(), &last[..]) {
             (Kind::NotFound, _) => error.with_hint(format!(
-                "name the collections that you want, or pass --exclude {name}"
+                "{}name the collections that you want, or pass --exclude {name}",
+                self.advice_on_marked_archive(name)
             )),
             (Kind::Usage, &[.., other, last]) => {
                 error.with_hint(cluster_choice_hint(cluster(last), cluster(other)))

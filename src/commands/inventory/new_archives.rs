@@ -13,6 +13,7 @@ use crate::commands::inventory::Listing;
 use crate::commands::inventory::archived::{entry_from_archive, read_catalog_entry_at};
 use crate::commands::inventory::related::SharedDestinations;
 use crate::commands::inventory::runs::Runs;
+use crate::commands::proof::IntactArchive;
 use crate::commands::session::Session;
 use crate::error::Result;
 use crate::storage::{MANIFEST, Places, Storage};
@@ -26,6 +27,8 @@ pub(crate) struct NewArchives {
     /// The entries of the new archives, by their paths. Archives of version 2.0 are missing, because an entry cannot
     /// describe them.
     entries: Mutex<BTreeMap<PathBuf, Entry>>,
+    /// The proofs of the archives that this attempt has verified, by their paths.
+    proofs: Mutex<BTreeMap<PathBuf, IntactArchive>>,
     /// The records of the runs at each destination, as the first job that needed them has read them.
     runs: Mutex<BTreeMap<PathBuf, Arc<Vec<RunRecord>>>>,
     /// The catalogue of each destination, as the first job that needed it has read it.
@@ -43,6 +46,15 @@ impl NewArchives {
                 .lock()
                 .insert(archive.path(), entry_from_archive(archive));
         }
+    }
+
+    pub(in crate::commands) fn keep_proof(&self, proof: IntactArchive) {
+        self.proofs.lock().insert(proof.path().to_owned(), proof);
+    }
+
+    /// The proof of the archive at `path`; `None` unless this attempt has verified that archive.
+    pub(in crate::commands) fn take_proof(&self, path: &Path) -> Option<IntactArchive> {
+        self.proofs.lock().remove(path)
     }
 
     /// The runs at a destination, oldest first. They are read once for all collections of the command.

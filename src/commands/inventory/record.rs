@@ -1,5 +1,8 @@
 //! Writes the files at a destination that the `backups` commands read later: the result of an archive's verification,
 //! and the catalogue entry of a new archive.
+//!
+//! Whoever finds damage has the archive marked here. A read that fails is no damage. The mark "verified" takes a proof,
+//! and replaces a mark of damage only after the stored bytes were read again.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
@@ -10,48 +13,150 @@ use jiff::Timestamp;
 use crate::archive::Archive;
 use crate::catalog::{self, Entry, Verification};
 use crate::commands::inventory::archived::entry_from_archive;
-use crate::error::{Kind, Result};
-use crate::storage::{self, Storage, hurried};
+use crate::commands::proof::IntactArchive;
+use crate::commands::session::Session;
+use crate::error::{Error, Kind, Result};
+use crate::storage::{self, Storage, hurried, small_file};
 
-/// Records the result of a verification beside one of our archives.
-pub(in crate::commands) fn save_verification(archive: &Archive, is_good: bool) -> Result<()> {
-    save_verification_with_decrypted_flag(
-        archive,
-        is_good,
-        archive.is_encrypted() && archive.is_readable(),
-    )
-}
-
-/// Records the result of a verification like [`save_verification`], but is told whether the archive `is_decrypted`.
-/// That is needed for an archive that was opened again without its key.
-pub(in crate::commands) fn save_verification_with_decrypted_flag(
+/// Marks one of our archives as verified. `is_decrypted` is true if a check has decrypted it.
+///
+/// Another process may have found damage after the check that has made the `proof`. So an archive that is marked as
+/// damaged is read again, and the error is of the kind [`Kind::Difference`] if it is still damaged.
+pub(in crate::commands) fn mark_verified(
     archive: &Archive,
-    is_good: bool,
+    proof: &IntactArchive,
     is_decrypted: bool,
 ) -> Result<()> {
     if !archive.is_ours() {
         return Ok(());
     }
-    if is_good {
-        unmark_repaired_base(archive)?;
-    } else {
-        mark_damaged_base(archive)?;
-    }
     let earlier = last_verification(archive)?;
-    let differs = earlier.as_ref().is_some_and(|it| it.differs_from_source);
-    let is_decrypted = is_decrypted || earlier.is_some_and(|it| it.is_decrypted());
-    write_verification_file(
-        archive,
-        &new_verification(archive, is_good, differs).with_decrypted(is_decrypted),
-    )
+    if proof.seal() != archive.hash() || earlier.as_ref().is_some_and(says_damaged) {
+        let (storage, name) = archive.place();
+        check_stored_bytes(&open_for_check(storage, name)?, || Ok(()))?;
+    }
+    if let Some(base) = archive.base()?
+        && let Some(earlier) = last_verification(&base)?.filter(|it| !it.is_good)
+        && IntactArchive::by_decoding(&base).is_ok()
+    {
+        write_verification_file(&base, &updated(&base, Some(earlier), true, false))?;
+    }
+    write_verification_file(archive, &updated(archive, earlier, true, is_decrypted))
+}
+
+/// Like [`mark_verified`], for a job. It fails only if the archive is damaged, because a destination may be read-only or
+/// take each file only once.
+pub(in crate::commands) fn mark_verified_or_warn(
+    session: &Session,
+    archive: &Archive,
+    proof: &IntactArchive,
+    is_decrypted: bool,
+) -> Result<()> {
+    mark_verified(archive, proof, is_decrypted).or_else(|error| {
+        if error.kind() == Kind::Difference {
+            return Err(error);
+        }
+        let name = archive.place().1;
+        session.warn(&format!(
+            "the verification is not recorded beside `{name}`: {error}"
+        ));
+        Ok(())
+    })
+}
+
+/// Marks one of our archives as damaged, and its base if the damage is there.
+pub(in crate::commands) fn mark_damaged(archive: &Archive) -> Result<()> {
+    if !archive.is_ours() {
+        return Ok(());
+    }
+    find_damaged_base(archive).map_or(Ok(()), |base| mark_damaged(&base))?;
+    let is_decrypted = archive.is_encrypted() && archive.is_readable();
+    let found = updated(archive, last_verification(archive)?, false, is_decrypted);
+    write_verification_file(archive, &found)
+}
+
+/// Marks a holder that is not intact as damaged.
+pub(in crate::commands) fn save_verification(holder: &Archive, is_intact: bool) -> Result<()> {
+    if is_intact {
+        return Ok(());
+    }
+    mark_damaged(holder)
+}
+
+/// Marks `archive`, its base or its holders, if reads have found damage in them that nobody has marked yet.
+pub(in crate::commands) fn mark_damage_found_by_reads(archive: &Archive) -> Result<()> {
+    let storage = archive.place().0;
+    for name in archive.names_found_damaged() {
+        if !is_marked_damaged(&**storage, &name)? {
+            let damaged = open_for_check(storage, &name)?;
+            mark_damaged(&find_damaged_base(&damaged).unwrap_or(damaged))?;
+        }
+    }
+    Ok(())
+}
+
+/// True if the last verification of the archive `name` has found damage. The archive is not opened.
+pub(in crate::commands) fn is_marked_damaged(storage: &dyn Storage, name: &str) -> Result<bool> {
+    let found: Option<Verification> = small_file::read(storage, &Verification::key(name))?;
+    Ok(found.as_ref().is_some_and(says_damaged))
+}
+
+fn says_damaged(found: &Verification) -> bool {
+    !found.is_good && !found.is_intact
+}
+
+/// Opens an archive that a backup has finished, for [`check_stored_bytes`]. That needs no key. Marks the archive if it
+/// is too damaged to be opened.
+pub(in crate::commands) fn open_for_check(
+    storage: &Arc<dyn Storage>,
+    name: &str,
+) -> Result<Archive> {
+    let path = storage.path(name);
+    if !storage.exists(name)? {
+        let message = format!("there is no archive `{}`", path.display());
+        return Err(Error::new(Kind::NotFound, message));
+    }
+    let error = match Archive::find_ours(storage, name) {
+        Ok(Some(archive)) => return Ok(archive),
+        Ok(None) => {
+            let message = format!("`{}` is no longer a whole archive", path.display());
+            Error::new(Kind::Difference, message)
+        }
+        Err(error) if matches!(error.kind(), Kind::Difference | Kind::Incompatible) => error,
+        Err(error) => return Err(error),
+    };
+    remove_from_catalogue(&path);
+    // Only the earlier mark still has the seal. A failure is ignored, because the error itself reports the damage.
+    let earlier = small_file::read::<Verification>(&**storage, &Verification::key(name));
+    if let Ok(Some(mut mark)) = earlier {
+        (mark.is_good, mark.is_intact, mark.time) = (false, false, Timestamp::now());
+        let _ = mark.save(&**storage, name);
+    }
+    Err(error.with_kind(Kind::Difference))
+}
+
+/// Proves that an archive is intact like [`IntactArchive::by_stored_bytes`], and marks it if it is damaged.
+pub(in crate::commands) fn check_stored_bytes(
+    archive: &Archive,
+    stop: impl Fn() -> Result<()>,
+) -> Result<IntactArchive> {
+    IntactArchive::by_stored_bytes(archive, stop).inspect_err(|error| {
+        if error.kind() == Kind::Difference {
+            // A failure is ignored, because the error itself reports the damage.
+            let _ = mark_damaged(archive);
+        }
+    })
 }
 
 /// Records that a new archive has failed its verification: it is damaged, or differs from its collection.
 pub(in crate::commands) fn mark_failed_verification(archive: &Archive) -> Result<()> {
-    if verification_finds_damage(archive) {
-        return save_verification(archive, false);
-    }
-    write_verification_file(archive, &new_verification(archive, true, true))
+    let is_intact = match IntactArchive::by_decoding(archive) {
+        Ok(_) => true,
+        Err(error) if error.kind() == Kind::Difference => return mark_damaged(archive),
+        // A read that has failed neither sets a mark of damage nor lifts one.
+        Err(_) => !last_verification(archive)?.is_some_and(|it| says_damaged(&it)),
+    };
+    write_verification_file(archive, &new_verification(archive, is_intact, true))
 }
 
 /// Clears the recorded difference of an intact archive that once differed from its collection, and is now found equal
@@ -77,6 +182,18 @@ fn new_verification(archive: &Archive, is_intact: bool, differs: bool) -> Verifi
     found
 }
 
+/// The result of a new check, with what only the `earlier` one could find out.
+fn updated(
+    archive: &Archive,
+    earlier: Option<Verification>,
+    is_intact: bool,
+    is_decrypted: bool,
+) -> Verification {
+    let differs = earlier.as_ref().is_some_and(|it| it.differs_from_source);
+    let is_decrypted = is_decrypted || earlier.is_some_and(|it| it.is_decrypted());
+    new_verification(archive, is_intact, differs).with_decrypted(is_decrypted)
+}
+
 fn write_verification_file(archive: &Archive, found: &Verification) -> Result<()> {
     found.save(
         &*storage_with_archive_permissions(archive)?,
@@ -98,36 +215,11 @@ pub(in crate::commands) fn storage_with_archive_permissions(
     }
 }
 
-fn verification_finds_damage(archive: &Archive) -> bool {
-    archive
-        .verify()
-        .is_err_and(|it| it.kind() == Kind::Difference)
-}
-
-/// If the base of this differential is recorded as damaged but now passes verification, records the base as good.
-fn unmark_repaired_base(archive: &Archive) -> Result<()> {
-    match archive.base()? {
-        Some(base)
-            if last_verification(&base)?.is_some_and(|it| !it.is_good) && base.verify().is_ok() =>
-        {
-            save_verification(&base, true)
-        }
-        _ => Ok(()),
-    }
-}
-
 /// Verifies the base of a damaged differential, and returns the base if it is damaged itself. No other differential of
 /// that base could then be restored either.
 pub(in crate::commands) fn find_damaged_base(archive: &Archive) -> Option<Archive> {
-    archive
-        .base()
-        .ok()
-        .flatten()
-        .filter(verification_finds_damage)
-}
-
-fn mark_damaged_base(archive: &Archive) -> Result<()> {
-    find_damaged_base(archive).map_or(Ok(()), |base| save_verification(&base, false))
+    let is_damaged = |it: &Archive| it.verify().is_err_and(|it| it.kind() == Kind::Difference);
+    archive.base().ok().flatten().filter(is_damaged)
 }
 
 /// Adds a new archive to the catalogue file at its destination. An archive of version 2.0 is not added, because an
@@ -146,6 +238,13 @@ pub(in crate::commands) fn add_to_catalogue(archive: &Archive) -> Result<()> {
         entries.retain(|entry| entry.file != new.file);
         entries.push(new.clone());
     })
+}
+
+/// Calls [`remove_from_catalogue`] if `error` says that the archive is too damaged to be opened, except in a dry run.
+pub(in crate::commands) fn forget_if_damaged(session: &Session, archive: &Path, error: &Error) {
+    if error.kind() == Kind::Difference && !session.is_dry_run {
+        remove_from_catalogue(archive);
+    }
 }
 
 /// Removes an archive that cannot be opened from the catalogue file, so that `backups ls` no longer shows it as good.

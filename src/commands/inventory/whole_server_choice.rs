@@ -265,7 +265,8 @@ impl<'a> Chooser<'a> {
                         format!("there is no complete archive of `{name}`"),
                     )
                     .with_hint(format!(
-                        "`{}` lists what is left of it; to do without it, run {without}",
+                        "{}`{}` lists what is left of it; to do without it, run {without}",
+                        self.advice_on_marked_archive(name),
                         printed::backups_ls()
                     )),
                 }

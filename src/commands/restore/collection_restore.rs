@@ -6,6 +6,7 @@ use std::sync::Arc;
 use tokio::sync::OnceCell;
 
 use crate::archive::{Archive, ArchiveSource, Selection};
+use crate::commands::backup::safety_archive::SafetyCheck;
 use crate::commands::compare::diff::{self, Change, Comparison, Difference, RestoredPart};
 use crate::commands::compare::verify::stage::{self, Verification};
 use crate::commands::listing::reconcile;
@@ -14,6 +15,7 @@ use crate::commands::live::identity::replicas;
 use crate::commands::live::lookup;
 use crate::commands::live::tenants::activation::TenantsToActivate;
 use crate::commands::live::tenants::visits::WindowVisitor;
+use crate::commands::proof::SafetyProof;
 use crate::commands::receiver::{
     ContentHasher, RestoreOrCopyWording, SinkFactory, Supplier, Target, TargetFacts, conflict_error,
 };
@@ -49,6 +51,7 @@ pub(super) struct CollectionRestore<'a> {
     pub number: job::Member,
 
     pub target: Target<'a>,
+    pub safety: Arc<SafetyCheck>,
 }
 
 impl CollectionRestore<'_> {
@@ -117,7 +120,16 @@ impl CollectionRestore<'_> {
         Versions::open(&self.target.folder.prepare_versions_file_path(self.number)?)
     }
 
+    /// The factory of all sinks that write to the collection. Fails unless the job may overwrite objects.
     pub fn sink_factory<'s>(&'s self, facts: &'s MemberFacts) -> Result<SinkFactory<'s>> {
+        self.sink_factory_with_proof(&self.safety.prove()?, facts)
+    }
+
+    fn sink_factory_with_proof<'s>(
+        &'s self,
+        _: &SafetyProof,
+        facts: &'s MemberFacts,
+    ) -> Result<SinkFactory<'s>> {
         let (target, taken) = (&self.target, facts.selected_archive_part()?);
         // The objects in the archive refer to the old names.
         let archived = with_names(&target.definition, &target.renames.reversed())?;

@@ -173,7 +173,7 @@ impl RestoreOperation<'_> {
             let archive = base.as_ref().unwrap_or(&part.archive);
             let path = archive.path();
             if !session.is_dry_run
-                && let Err(failed) = record::save_verification(archive, false)
+                && let Err(failed) = record::mark_damaged(archive)
             {
                 session.warn(&format!(
                     "cannot mark `{}` as damaged: {failed}",

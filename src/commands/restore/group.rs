@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::archive::Archive;
+use crate::commands::inventory::record;
 use crate::commands::receiver::check_reference_properties;
 use crate::commands::restore::job_identity::{ArchiveToRestore, build_restore_job_identity};
 use crate::commands::restore::replacement_checks::require_whole_archive;
@@ -34,7 +35,10 @@ impl Group {
             let archive = match &request.opened {
                 Some(archive) => archive.clone(),
                 None => {
-                    Archive::open_with(&request.archive, &policy, &request.foreign_file_options())?
+                    let told = request.foreign_file_options();
+                    Archive::open_with(&request.archive, &policy, &told).inspect_err(|it| {
+                        record::forget_if_damaged(session, &request.archive, it)
+                    })?
                 }
             };
             // The check, both passes and --verify each read the archive, so downloads are kept in a scratch file. If

@@ -6,6 +6,7 @@ use serde_json::json;
 use crate::archive::{Archive, ColumnOptions, Reading, Selection};
 use crate::commands::compare::verify::stage;
 use crate::commands::live::lookup;
+use crate::commands::proof::SafetyPromise;
 use crate::commands::receiver::{WantedSchema, check_all_distance_metrics, incompatible_error};
 use crate::commands::request::{RestoreAllRequest, RestoreOptions, Retry};
 use crate::commands::restore::precheck::tenants::foreign_file_tenant_states;
@@ -228,7 +229,7 @@ pub(super) fn build_restore_job_identity(
     settings.extend(moved.map(|from| ("moved tenant".to_owned(), from.to_owned())));
     let yes = |name: &str| (name.to_owned(), "yes".to_owned());
     settings.extend(replace.then(|| yes("replace")));
-    settings.extend(backup_to.as_ref().map(|_| yes("backup first")));
+    settings.extend(backup_to.as_ref().map(|_| yes(SafetyPromise::SETTING)));
     settings.extend(settings_for_switched_aliases(requests, &names));
     settings.extend(retry.iter().map(Retry::job_identity_setting));
     let retry = retry.as_ref();

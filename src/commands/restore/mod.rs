@@ -44,6 +44,7 @@ use std::sync::Arc;
 use tokio::sync::OnceCell;
 
 use super::access::WithAccess;
+use super::backup::safety_archive::{SafetyArchive, release_safety_archives};
 use super::compare::verify::stage;
 use super::driver::{Driver, NewJob, Operation};
 use super::earlier::{Earlier, Fate};
@@ -176,6 +177,8 @@ pub(super) struct ArchivePlan {
     /// The differences between the archive and the target, for `--replace`. `None` without that flag, if the collection
     /// is missing, or if an earlier job continues.
     survey: Option<Survey>,
+    /// The archive of `--backup-to`, if this attempt has made it.
+    safety_archive: Option<Arc<SafetyArchive>>,
 }
 
 impl ArchivePlan {
@@ -501,6 +504,7 @@ impl Group {
                 selection,
                 contents: OnceCell::new(),
                 survey: None,
+                safety_archive: None,
                 target: TargetPlan {
                     client: client.clone(),
                     version: version.to_owned(),
@@ -754,6 +758,11 @@ impl Operation for RestoreOperation<'_> {
         Ok(Vec::new())
     }
 
+    fn delete_earlier_job(&self, folder: JobFolder, state: &State) -> Result<()> {
+        release_safety_archives(state);
+        folder.remove()
+    }
+
     fn options_to_record(&self) -> Work {
         Work::Restore(self.requests.clone())
     }
@@ -812,14 +821,16 @@ impl Operation for RestoreOperation<'_> {
             group.iter().for_each(|it| it.record_holder_paths(state));
             let archives = requests.iter().map(|request| request.archive.display());
             state.archives = archives.map(|archive| archive.to_string()).collect();
-            starts
-                .iter()
-                .for_each(|start| start.record_latest_overwritable_update_time(state));
+            starts.iter().for_each(|start| start.record_in_state(state));
 
             if let Some(copied) = &copied {
                 copied.record_server_start_time(state);
             }
         })?;
+        let made = Vec::from_iter(starts.into_iter().map(ReplaceStart::into_safety_archive));
+        for (member, archive) in made {
+            group[member as usize].safety_archive = archive;
+        }
         match copied {
             Some(copied) => {
                 Box::pin(copied.identify_targets_or_delete_job(self.session, group, claimed)).await
@@ -864,6 +875,8 @@ impl Operation for RestoreOperation<'_> {
         {
             session.warn(&format!("the report is missing: {failed}"));
         }
+        // These values outlive the collections, so that they free the safety archives of a job that is discarded.
+        let _checks = Vec::from_iter(verb.receiver.members.iter().map(|it| it.safety.clone()));
         Err(verb.receiver.clean_up_and_annotate_error(error).await)
     }
 }
@@ -884,18 +897,22 @@ fn build_restore_verb<'a>(
         }
     }
     let targets = Target::open_all(session, &target_plans(&group), claimed)?;
-    let members = group
-        .into_iter()
-        .zip(targets)
-        .map(|(planned, target)| CollectionRestore {
+    let checks = group
+        .iter()
+        .map(|it| it.open_safety_check(session, claimed));
+    let checks = checks.collect::<Result<Vec<_>>>()?;
+    let members = group.into_iter().zip(targets.into_iter().zip(checks)).map(
+        |(planned, (target, safety))| CollectionRestore {
             session,
+            safety,
             request: planned.request,
             archive: Arc::new(planned.archive),
             contents: planned.contents,
             selection: planned.selection,
             number: target.member,
             target,
-        });
+        },
+    );
     Ok(Restore {
         receiver: Receiver::new(session, claimed.folder.clone(), members.collect()),
         judged: Mutex::default(),

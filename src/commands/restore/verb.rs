@@ -369,7 +369,7 @@ impl Verb for Restore<'_> {
             {
                 if member.request.replace {
                     let made = &facts.result_of_create_stage()?.definition;
-                    gone += delete_objects_archive_lacks(&member.target, made, member.number)
+                    gone += delete_objects_archive_lacks(&member.target, made, &member.safety)
                         .await?
                         .gone;
                 }
@@ -475,7 +475,7 @@ impl Supplier for CollectionRestore<'_> {
                 Stage::Delete if request.replace => {
                     let made = &facts.result_of_create_stage()?.definition;
                     facts.deleted =
-                        Box::pin(delete_objects_archive_lacks(target, made, self.number)).await?;
+                        Box::pin(delete_objects_archive_lacks(target, made, &self.safety)).await?;
                     target.folder.update_state(|state| {
                         DELETED_OBJECTS
                             .of_member(self.number)

@@ -8,8 +8,10 @@ use std::time::Duration;
 
 use serde_json::json;
 
+use super::missing_archives::archives_read_by_job;
 use super::recorded_request::RecordedCommand;
 use super::{RunState, RunStatus, is_verdict_exit_code};
+use crate::commands::backup::safety_archive::release_safety_archives;
 use crate::commands::driver::checkpoint::{take_over_log, with_lease_check};
 use crate::commands::driver::partitioned::PartitionedJobShares;
 use crate::commands::earlier::first_release;
@@ -288,20 +290,13 @@ pub(crate) fn cancel_and_undo_job<'a>(
             let message = format!("job {id} is finished; there is nothing to cancel");
             return Err(Error::new(Kind::Usage, message));
         }
-        match state.spec.identity.kind {
+        let cancelled = match state.spec.identity.kind {
             JobKind::Backup => backup::cancel_unfinished_backup(session, server, folder).await,
             JobKind::Restore if state.spec.identity.is_repair() => {
                 check::cancel_repair(session, server, folder).await
             }
             JobKind::Restore => {
-                // A damaged request must not keep the job from being cancelled.
-                let archives = match RecordedCommand::load_from_job(&session.state, &state)
-                    .map(|it| it.request.work)
-                {
-                    Ok(Work::Restore(all)) => all.into_iter().map(|it| it.archive).collect(),
-                    Ok(Work::Drill(all)) => all.into_iter().flat_map(|it| it.archives).collect(),
-                    _ => Vec::new(),
-                };
+                let archives = archives_read_by_job(&session.state, &state);
                 if state.spec.identity.is_drill() {
                     return restore::drill::cancel_drill(session, server, folder, &archives).await;
                 }
@@ -318,7 +313,8 @@ pub(crate) fn cancel_and_undo_job<'a>(
                 )
                 .await
             }
-        }
+        };
+        cancelled.map(|()| release_safety_archives(&state))
     })
 }
 

@@ -3,6 +3,7 @@
 mod confirmed_collections;
 mod deleted_collections;
 pub(super) mod jobs;
+pub(super) mod missing_archives;
 mod open;
 mod outcomes;
 mod partition_task;
@@ -108,7 +109,11 @@ impl Caller {
                 let error = checkpoint::prefer_lost_ownership_error(&session, error);
                 outcomes.add_job_result(&*session.reporter, &subject, Err(error));
             }
-
+            if matches!(request.work, Work::Restore(_) | Work::Drill(_)) {
+                let explain =
+                    |it| missing_archives::mention_job_without_archive(&session.state, it);
+                outcomes.error = outcomes.error.map(|(subject, it)| (subject, explain(it)));
+            }
             outcomes
         })
     }
@@ -258,7 +263,7 @@ impl Caller {
                 outcomes.add_job_result(&*session.reporter, "--keep-last", Err(error))
             }
             (Ok(()), Work::Backup(all)) if !outcomes.is_interrupted() => {
-                retention::apply_retention(session, all, outcomes).await;
+                retention::apply_retention(session, all, new, outcomes).await;
             }
             _ => {}
         }

@@ -18,6 +18,7 @@ use crate::commands::clear;
 use crate::commands::compare::verify::stage;
 use crate::commands::driver::Driver;
 use crate::commands::driver::checkpoint;
+use crate::commands::inventory::record;
 use crate::commands::live::lookup;
 use crate::commands::request::{BackupOptions, ClearMethod, ClearOptions, Request, Work};
 use crate::commands::run::confirmed_collections::ConfirmedCollections;
@@ -424,19 +425,23 @@ fn check_server_address_matches(session: &Session, run: &RunState, here: &str) -
         )))
 }
 
-/// True if a finished job has made the archive that is asked for, recently, and the archive is still there.
+/// True if a finished job has made the archive that is asked for, recently, and the archive is still there and not
+/// marked as damaged.
 fn can_reuse_finished_backup(
     session: &Session,
     options: &BackupOptions,
     job: &State,
 ) -> Result<bool> {
-    let exists = |name: &str| options.open_destination_storage(session)?.exists(name);
+    let is_usable = |name: &str| {
+        let storage = options.open_destination_storage(session)?;
+        Ok::<_, Error>(storage.exists(name)? && !record::is_marked_damaged(&*storage, name)?)
+    };
     Ok(job.exit_code == Some(0)
         && job.spec.identity == backup::backup_job_identity(options)?
         && (!options.verify || stage::WANTED.is_in(job))
         && is_recent_enough_to_reuse(session, time_since(job.started_at()?))
         // If the destination cannot be reached, the new backup reports it.
-        && archive_name_of_job(job).is_some_and(|name| exists(name).unwrap_or(false)))
+        && archive_name_of_job(job).is_some_and(|name| is_usable(name).unwrap_or(false)))
 }
 
 /// True if the finished `job` has already done the clear that `options` ask for. With `delete_schema`, that is true

@@ -47,6 +47,20 @@ impl Session {
     }
 }
 
+/// Rewords a hint that advises other flags for a command that resumes `job`, because a job refuses other settings. A hint
+/// with a remedy stays as it is.
+pub(in crate::commands) fn advise_cancelling_first(error: Error, job: &State) -> Error {
+    let Some(advice) = error.hint().filter(|_| error.remedy().is_none()) else {
+        return error;
+    };
+    let hint = format!(
+        "job {} cannot take other flags, so run `{}`; then repeat its command, and {advice}",
+        job.job,
+        printed::jobs_cancel(&job.job)
+    );
+    error.with_hint(hint)
+}
+
 /// The recorded outcome of a finished job, for a command that asks for the same work again. If the job was no success,
 /// warns and repeats the notes of its report.
 pub(in crate::commands) fn outcome_of_finished_job(

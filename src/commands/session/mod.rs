@@ -32,7 +32,7 @@ use crate::job::{Identity, JobId, JobKind, Summary, Tally, Tuning};
 use crate::journal::{Claim, JobFolder, Opened, Reached, State, StateDir, StoreKind};
 use crate::printed;
 use crate::retry::Policy;
-pub(super) use earlier_jobs::outcome_of_finished_job;
+pub(super) use earlier_jobs::{advise_cancelling_first, outcome_of_finished_job};
 use notes::{PUBLISHED, RESUME_COUNT};
 pub(super) use report::add_to_report;
 use shares::{PLANNED, PartOfPartitionedJob, SHARE};

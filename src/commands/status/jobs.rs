@@ -12,6 +12,7 @@ use super::server::ServerState;
 use crate::commands::copy::StandbyLag;
 use crate::commands::live::identity::IdentityMarks;
 use crate::commands::run::jobs::run_id_of_job;
+use crate::commands::run::missing_archives::find_missing_archive;
 use crate::commands::run::{RunState, RunStatus};
 use crate::error::{Kind, Result};
 use crate::job::{JobId, JobKind};
@@ -48,11 +49,22 @@ impl StateDirFindings {
                 .filter(|it| it.address == address)
                 .map(|it| (&it.key, it)),
         );
+        let stopped = listed.iter().filter(|it| !it.is_running);
+        let stopped = stopped.flat_map(|it| &it.state);
+        let missing = BTreeMap::from_iter(
+            stopped
+                .filter(|job| !job.is_done && job_concerns_server(job, address))
+                .filter_map(|job| Some((job.job.as_str(), find_missing_archive(state, job)?))),
+        );
         // The runs that are reported instead of their single jobs, and whether each run is running.
         let mut reported = BTreeMap::new();
         for run in last.into_values() {
             let is_running = state.is_run_locked(&run.id)?;
-            if is_running || run.status(&listed) == RunStatus::Unfinished {
+            // No resume of its run helps a job whose archive is gone.
+            let is_stuck = run
+                .members(&listed)
+                .any(|it| missing.contains_key(it.job.as_str()));
+            if is_running || run.status(&listed) == RunStatus::Unfinished && !is_stuck {
                 let names = Vec::from_iter(run.collections.iter().map(String::as_str));
                 let own = run
                     .members(&listed)
@@ -92,9 +104,12 @@ impl StateDirFindings {
                 lost = server.and_then(|server| find_deleted_target_collection(state, job, server));
             }
             let run = run_id_of_job(job).and_then(|id| reported.get(&id).copied());
+            let archive = missing.get(it.id.as_str());
             // One command solves all problems of a job, and a resume of its run includes the job.
             let command = match run_id_of_job(job).filter(|_| run.is_some()) {
-                _ if job.is_done || lost.is_some() => printed::jobs_cancel(&it.id),
+                _ if job.is_done || lost.is_some() || archive.is_some() => {
+                    printed::jobs_cancel(&it.id)
+                }
                 Some(run) => printed::jobs_resume(&run),
                 None => printed::jobs_resume(&it.id),
             };
@@ -105,6 +120,16 @@ impl StateDirFindings {
                     format!("{noun} {id} is unfinished, and its target `{name}` no longer exists");
                 let finding = Finding::problem_of_job("jobs", message, &command);
                 self.findings.push(finding.with_collections(&[name]));
+            } else if let Some(path) = archive {
+                let message = format!(
+                    "{} {} is unfinished, and needs the archive `{}`, which is gone; put it back, or cancel the job",
+                    identity.noun_for_messages(),
+                    it.id,
+                    path.display()
+                );
+                let finding = Finding::problem_of_job("jobs", message, &command);
+                self.findings
+                    .push(finding.with_collections(&[job.collection()]));
             } else if !job.is_done && run.is_none() {
                 self.add_unfinished_job_finding(
                     &it.id,

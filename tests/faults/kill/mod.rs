@@ -1,6 +1,7 @@
 //! The real program, killed with SIGKILL or stopped by a signal while the sandbox serves a request, and then resumed.
 //! The result must be that of an undisturbed run.
 
+mod changed_archives;
 mod moments;
 mod once;
 mod replica_crashes;

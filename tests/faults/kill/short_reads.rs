@@ -70,8 +70,9 @@ impl Site {
         self.attempt(words, usize::MAX).0
     }
 
-    /// Resumes a job until it ends, with at most `most` parts in each attempt. It may read the archive `passes` times.
-    fn finish(&self, words: &str, most: usize, passes: usize) -> Ended {
+    /// Resumes a job until it ends, with at most `most` parts in each attempt. It may read the archive `passes` times. Once
+    /// the job has said that a check needs a whole attempt, it gets one that can read every part once.
+    fn finish(&self, words: &str, mut most: usize, passes: usize) -> Ended {
         let mut all = 0;
         loop {
             let (ended, parts) = self.attempt(&format!("{words} --resume"), most);
@@ -82,6 +83,9 @@ impl Site {
             );
             if ended.signal.is_none() {
                 return ended;
+            }
+            if ended.stderr.contains("needs one whole attempt") {
+                most = PARTS;
             }
         }
     }
@@ -159,7 +163,7 @@ fn a_drill_measures_the_same_recall_in_short_attempts() {
     site.run(BACKUP).with(0);
     site.run(DRILL).with(0);
     let expected = site.recalls();
-    site.finish(DRILL, PARTS / 2, 7).with(0);
+    site.finish(DRILL, PARTS / 2, 8).with(0);
     assert_eq!(site.recalls(), expected);
 }
 
@@ -173,6 +177,6 @@ fn a_resumed_drill_reads_its_sample_of_an_encrypted_archive_again() {
     let words = format!("{DRILL} --decrypt-with a.key");
     site.run(&words).with(0);
     let expected = site.recalls();
-    site.finish(&words, PARTS - 10, 12).with(0);
+    site.finish(&words, PARTS - 10, 13).with(0);
     assert_eq!(site.recalls(), expected);
 }

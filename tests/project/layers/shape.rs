@@ -5,11 +5,12 @@ use crate::layers::product;
 use crate::layers::source::Source;
 
 /// The modules of `commands`, from the bottom.
-const COMMANDS: [&str; 19] = [
+const COMMANDS: [&str; 20] = [
     "session",
     "listing",
     "live",
     "earlier",
+    "proof",
     "inventory",
     "compare",
     "receiver",

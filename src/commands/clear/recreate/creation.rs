@@ -10,6 +10,7 @@ use crate::commands::clear::recreate::creator::{Creator, SchemaMatch};
 use crate::commands::clear::recreate::{CREATED, Recreation};
 use crate::commands::live::obligations::definition::SavedSchema;
 use crate::commands::live::tenants::change;
+use crate::commands::proof::SafetyProof;
 use crate::error::{Error, Result};
 use crate::model::Definition;
 use crate::model::set_member;
@@ -30,9 +31,13 @@ impl Recreation {
     /// Deletes the collection and creates it again although applications write to it all the time. If auto-schema
     /// creates it first, that collection is deleted, too: all its objects were written during the deletion, and the user
     /// has asked for new objects to be deleted. True if the collection is created.
-    pub(super) async fn recreate_despite_auto_schema(&self, kept: &SavedSchema) -> Result<bool> {
+    pub(super) async fn recreate_despite_auto_schema(
+        &self,
+        kept: &SavedSchema,
+        proof: &SafetyProof,
+    ) -> Result<bool> {
         for _ in 0..MAX_RACES {
-            if self.delete_and_race_to_create(kept).await? {
+            if self.delete_and_race_to_create(kept, proof).await? {
                 return Ok(true);
             }
             match self.client.collection(&self.name).await? {
@@ -46,11 +51,15 @@ impl Recreation {
     /// Deletes the collection, and requests its creation until the server accepts it, which it does as soon as the old
     /// one is gone. Otherwise an application that writes all the time would create it first, by auto-schema and with
     /// another schema. True if the collection is created.
-    async fn delete_and_race_to_create(&self, kept: &SavedSchema) -> Result<bool> {
+    async fn delete_and_race_to_create(
+        &self,
+        kept: &SavedSchema,
+        proof: &SafetyProof,
+    ) -> Result<bool> {
         let wanted = requests_to_recreate_collection(&kept.definition)?.create;
         let (is_deleted, is_created) = (AtomicBool::new(false), AtomicBool::new(false));
         let deletion = async {
-            let deleted = self.client.delete(&self.name).await;
+            let deleted = self.send_deletion(proof).await;
             is_deleted.store(true, Ordering::Relaxed);
             deleted
         };

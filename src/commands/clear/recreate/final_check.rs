@@ -17,9 +17,13 @@ impl Recreation {
             return Ok(());
         };
         if let Some(copy) = &planned.archive {
-            let kept_tenants = &kept.tenants;
-            copy.check_holds_all_objects(&kept.definition, kept_tenants, &self.folder)
-                .await?;
+            copy.check_holds_all_objects(
+                &planned.safety,
+                &kept.definition,
+                &kept.tenants,
+                &self.folder,
+            )
+            .await?;
             if planned.is_blocked {
                 return self.check_no_new_tenant(kept).await;
             }

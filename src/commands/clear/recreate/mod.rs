@@ -10,10 +10,12 @@ mod final_check;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use crate::commands::backup::safety_archive::SafetyCheck;
 use crate::commands::clear::archived_copy::ArchivedCopy;
 use crate::commands::live::identity::{IdentityDoubt, IdentityMarks, identify_existing_collection};
 use crate::commands::live::obligations::blocked_writes;
 use crate::commands::live::obligations::definition::SavedSchema;
+use crate::commands::proof::SafetyProof;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::journal::{Flag, JobFolder, Note, Obligation};
 use crate::model::{CollectionName, Definition, Tenant};
@@ -47,6 +49,7 @@ pub(in crate::commands) struct ConfirmedDeletion {
     pub tenants: Vec<TenantState>,
     /// The archive of `--backup-to`, which must hold every object before the collection is deleted.
     pub archive: Option<ArchivedCopy>,
+    pub safety: Arc<SafetyCheck>,
     /// True if objects that were written after the plan are deleted, too.
     pub with_new: bool,
     /// True if writes are blocked since the start of the backup, so that the comparison with the archive replaces the
@@ -98,6 +101,19 @@ impl Recreation {
         IdentityMarks::read(&self.folder, &self.folder.state()?, &self.name)
     }
 
+    /// Fails unless the user has confirmed a deletion, and the archive of `--backup-to`, if there is one, is intact.
+    pub fn prove_safety(&self) -> Result<SafetyProof> {
+        match &self.planned {
+            Some(planned) => planned.safety.prove(),
+            None => Err(Error::new(Kind::Failed, "no deletion was confirmed")),
+        }
+    }
+
+    /// Sends the request that deletes the collection.
+    async fn send_deletion(&self, _: &SafetyProof) -> Result<()> {
+        self.client.delete(&self.name).await
+    }
+
     /// Deletes the collection after a last check against the confirmed plan; any collection found afterwards is a new
     /// one. Returns the schema of the new collection if this call has also re-created it, as it may with `--with-new`.
     async fn delete_confirmed_collection(
@@ -105,6 +121,7 @@ impl Recreation {
         kept: &SavedSchema,
         is_recreated: bool,
     ) -> Result<Option<Definition>> {
+        let proof = self.prove_safety()?;
         self.refuse_unconfirmed_data(kept).await?;
         if let Some(planned) = &self.planned {
             planned.is_sent.store(true, Ordering::Relaxed);
@@ -115,12 +132,12 @@ impl Recreation {
             )?;
         }
         if is_recreated && self.deletes_objects_newer_than_plan() {
-            if self.recreate_despite_auto_schema(kept).await? {
+            if self.recreate_despite_auto_schema(kept, &proof).await? {
                 self.record_deletion()?;
                 return self.read_created_schema().await.map(Some);
             }
         } else {
-            self.client.delete(&self.name).await?;
+            self.send_deletion(&proof).await?;
         }
         if let Collection::Found(found) = self.client.collection(&self.name).await?
             && identify_existing_collection(
@@ -298,7 +315,7 @@ impl Recreation {
         match self.client.expect_loaded(&self.name, None).await {
             Ok(()) => return Err(self.changed_collection_error("the server has loaded it")),
             Err(error) if error.unloaded().is_none() => return Err(error),
-            Err(_) => self.client.delete(&self.name).await?,
+            Err(_) => self.send_deletion(&self.prove_safety()?).await?,
         }
         match self.client.collection(&self.name).await? {
             Collection::Found(_) => Err(not_deleted_error(&self.name)),

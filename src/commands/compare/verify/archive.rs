@@ -5,6 +5,7 @@ use std::path::Path;
 use crate::archive::{self, Archive, Salvaged, Sealed, Verdict};
 use crate::commands::inventory::read_marks::ArchivesInUse;
 use crate::commands::inventory::{record, runs};
+use crate::commands::proof::IntactArchive;
 use crate::error::{Kind, Result};
 use crate::storage::hurried;
 
@@ -19,15 +20,18 @@ pub fn verify(path: &Path) -> Result<Verdict> {
         }
     })?;
     let mut in_use = ArchivesInUse::mark_for_comparison([&archive])?;
-    let verdict = archive.verify();
-    let is_good = match &verdict {
-        Ok(_) => Some(true),
-        Err(error) => (error.kind() == Kind::Difference).then_some(false),
+    let checked = IntactArchive::by_decoding(&archive);
+    let is_decrypted = archive.is_encrypted() && archive.is_readable();
+    let recorded = match &checked {
+        Ok((proof, _)) => record::mark_verified(&archive, proof, is_decrypted),
+        Err(error) if error.kind() == Kind::Difference => record::mark_damaged(&archive),
+        Err(_) => Ok(()),
     };
-    let recorded = is_good.map_or(Ok(()), |is_good| {
-        record::save_verification(&archive, is_good)
-    });
-    let mut verdict = verdict?;
+    let (_, mut verdict) = checked?;
+    let recorded = match recorded {
+        Err(error) if error.kind() == Kind::Difference => return Err(error),
+        recorded => recorded,
+    };
     runs::check_stored_roles_intact(&archive)
         .map_err(|error| error.with_kept("the archive itself is intact"))?;
     // If the mark of a reader could not be written beside the archive, the record of the verification cannot be either,

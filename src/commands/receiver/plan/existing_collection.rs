@@ -19,9 +19,9 @@ use crate::commands::receiver::target_setup::created_collection::{
     has_only_active_tenants, hint_for_replaced_collection, verify_job_target_identity,
 };
 use crate::commands::receiver::{CreatedCollection, TargetPlan};
-use crate::commands::session::Session;
 use crate::commands::session::notes::LOCAL_START_TIME;
 use crate::commands::session::shares::PLANNED;
+use crate::commands::session::{Session, advise_cancelling_first};
 use crate::count::counted;
 use crate::error::{Error, Kind, Remedy, Result};
 use crate::job::{JobId, JobKind};
@@ -358,8 +358,11 @@ impl TargetPlan {
             // The job has finished this collection, and does not write to it any more.
             Resumption::PlanAgain if !is_claimed && marks.left.is_some() => Ok(Fate::Continues),
             Resumption::PlanAgain if !is_claimed => {
-                self.check_new_or_mergeable(session, Some(&state.job))
-                    .await?;
+                let checked = self.check_new_or_mergeable(session, Some(&state.job)).await;
+                checked.map_err(|error| match error.kind() {
+                    Kind::TargetRefused => advise_cancelling_first(error, state),
+                    _ => error,
+                })?;
                 Ok(Fate::Continues)
             }
             Resumption::PlanAgain => {

@@ -13,6 +13,7 @@ mod unproven_settings;
 mod verb;
 
 use std::path::PathBuf;
+use std::sync::atomic::AtomicBool;
 
 use jiff::Timestamp;
 use serde_json::json;
@@ -20,6 +21,7 @@ use serde_json::json;
 use crate::archive::Archive;
 use crate::commands::driver::{Driver, NewJob, Operation};
 use crate::commands::earlier::{Earlier, Fate};
+use crate::commands::inventory::record;
 use crate::commands::listing::key_merge::KeyStream as _;
 use crate::commands::listing::keys::Keys;
 use crate::commands::live::identity::{
@@ -117,7 +119,8 @@ fn scratch_restore_options(
     options: &DrillOptions,
     path: &std::path::Path,
 ) -> Result<RestoreOptions> {
-    let archive = Archive::open_by(path, &session.context().policy)?;
+    let archive = Archive::open_by(path, &session.context().policy)
+        .inspect_err(|error| record::forget_if_damaged(session, path, error))?;
     let (definition, settings) = (archive.last_definition(), &options.settings);
     let mut patch = definition
         .has_ttl()?
@@ -367,6 +370,8 @@ impl Operation for DrillOperation<'_> {
             session,
             client: client.clone(),
             min_recall: self.options.settings.min_recall,
+            is_resumed: claimed.is_resumed,
+            is_recorded: AtomicBool::new(false),
             restore: restore::build_restore_verb(session, group, &claimed)?,
         };
         match session.run_job(&drill, claimed, &subject).await {

@@ -1,6 +1,7 @@
 //! The stages that a drill adds to those of a restore, and its verdict.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -10,6 +11,7 @@ use crate::archive::Archive;
 use crate::catalog::DrillMark;
 use crate::commands::inventory::record;
 use crate::commands::live::indexes::UNREACHED_BY_SEARCH;
+use crate::commands::proof::{IntactArchive, announce_check_from_start};
 use crate::commands::receiver::{self, TargetFacts};
 use crate::commands::restore::dangling_references::count_provably_dangling_rejects;
 use crate::commands::restore::drill::recall::{self, Recall};
@@ -79,6 +81,9 @@ pub(super) struct Drill<'a> {
     pub session: &'a Session,
     pub client: Arc<Client>,
     pub min_recall: Option<f64>,
+    pub is_resumed: bool,
+    /// True once this attempt has checked the archives and recorded the results.
+    pub is_recorded: AtomicBool,
     pub restore: Restore<'a>,
 }
 
@@ -167,22 +172,41 @@ impl Drill<'_> {
             self.build_results_and_summary(job, facts)?,
             &self.restore.receiver.folder,
         );
-        RESULTS.in_folder(folder).save(&results)?;
         for (member, result) in self.restore.receiver.members.iter().zip(&results) {
-            self.save_drill_mark(&member.archive, &result.mark);
+            let (archive, mark) = (&member.archive, &result.mark);
+            if !mark.is_passed() {
+                self.save_drill_mark(archive, mark);
+                continue;
+            }
+            if self.is_resumed {
+                announce_check_from_start(self.session, &archive.path());
+            }
+            record::check_stored_bytes(archive, || self.session.stop.check())
+                .and_then(|proof| self.mark_as_passed(archive, &proof, mark))
+                .map_err(|error| error.of_member(member.number))?;
         }
+        RESULTS.in_folder(folder).save(&results)?;
+        self.is_recorded.store(true, Ordering::Relaxed);
         folder.update_state(|state| RECORDED.set(state)).map(drop)
     }
 
-    /// Stores the `mark` of the drill beside the archive, and marks the archive as verified if the drill has passed. A
-    /// failure is only a warning, because the destination may be read-only or take each file only once.
+    /// Marks an archive as verified, and stores the `mark` of the drill that it has passed.
+    fn mark_as_passed(
+        &self,
+        archive: &Archive,
+        proof: &IntactArchive,
+        mark: &DrillMark,
+    ) -> Result<()> {
+        record::mark_verified_or_warn(self.session, archive, proof, archive.is_encrypted())?;
+        self.save_drill_mark(archive, mark);
+        Ok(())
+    }
+
+    /// Stores the `mark` of the drill beside the archive. A failure is only a warning, because the destination may be
+    /// read-only or take each file only once.
     fn save_drill_mark(&self, archive: &Archive, mark: &DrillMark) {
         let (storage, name) = archive.place();
-        let mut saved = mark.save(&**storage);
-        if mark.is_passed() {
-            saved = saved.and_then(|()| record::save_verification(archive, true));
-        }
-        match saved {
+        match mark.save(&**storage) {
             // A failure is ignored: an outdated mark does no harm, and the credentials may not allow a deletion.
             Ok(()) => drop(mark.remove_marks_of_deleted_archives(&**storage)),
             Err(error) => self.session.warn(&format!(
@@ -201,14 +225,15 @@ impl Drill<'_> {
     /// Deletes the scratch collections after `error`, and returns the error with a remark on what is left. If the
     /// server cannot be reached they stay, and a resume continues with them.
     pub async fn clean_up_after_error(&self, error: Error) -> Error {
-        let mut members = self.restore.receiver.members.iter();
-        if error.kind() == Kind::Difference
-            && let Some(member) = members.find(|it| Some(it.number) == error.member())
-        {
+        for member in &self.restore.receiver.members {
             let archive = &member.archive;
-            self.save_drill_mark(archive, &new_drill_mark(archive, Verdict::Different));
-            if error.can_be_salvaged()
-                && let Err(failed) = record::save_verification(archive, false)
+            let is_blamed =
+                error.kind() == Kind::Difference && error.member() == Some(member.number);
+            if is_blamed || archive.is_found_damaged() {
+                self.save_drill_mark(archive, &new_drill_mark(archive, Verdict::Different));
+            }
+            if (is_blamed && error.can_be_salvaged() || archive.is_found_damaged())
+                && let Err(failed) = record::mark_damaged(archive)
             {
                 let why = format!("the damage is not recorded beside the archive: {failed}");
                 self.session.warn(&why);
@@ -334,6 +359,10 @@ impl Verb for Drill<'_> {
     }
 
     fn summary(&self, job: &Job, facts: &DrillFacts) -> Result<Summary> {
+        // The archives may have been damaged since an earlier attempt has recorded the results.
+        if !self.is_recorded.load(Ordering::Relaxed) {
+            self.record_results(job, facts)?;
+        }
         self.build_results_and_summary(job, facts)
             .map(|(_, summary)| summary)
     }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::commands::backup::safety_archive::SafetyCheck;
 use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::listing::keys::Keys;
 use crate::commands::listing::pages::Pages;
@@ -11,6 +12,7 @@ use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::identity::{LastDeletion, MAX_FIRST_WITNESSES, Witness};
 use crate::commands::live::obligations::definition::active_tenants_among;
 use crate::commands::live::tenants::presence::none_if_tenant_deleted;
+use crate::commands::proof::SafetyProof;
 use crate::commands::receiver::{Target, write_page_with_retries};
 use crate::commands::restore::facts::DeletionOutcome;
 use crate::commands::restore::replace::deletion_list_path;
@@ -18,7 +20,7 @@ use crate::commands::session::progress_counter::ProgressCounter;
 use crate::engine::Amount;
 use crate::error::Result;
 use crate::event::Event;
-use crate::job::{Bounds, Member};
+use crate::job::Bounds;
 use crate::model::{Definition, Key, ObjectId, Tenant, Times};
 use crate::pipe::{Budget, Page};
 use crate::weaviate::{CollectionEraser, Effect};
@@ -32,28 +34,30 @@ const IN_MEMORY: usize = 20_000;
 pub(in crate::commands::restore) async fn delete_objects_archive_lacks(
     target: &Target<'_>,
     made: &Definition,
-    member: Member,
+    safety: &SafetyCheck,
 ) -> Result<DeletionOutcome> {
-    let surplus = Versions::open(&deletion_list_path(&target.folder, member))?;
+    let surplus = Versions::open(&deletion_list_path(&target.folder, target.member))?;
+    let (mut all, mut some) = (surplus.reader_for_range(None, None), BTreeMap::new());
+    let mut next = all.next().await?;
+    let Some((first, _)) = &next else {
+        return Ok(DeletionOutcome::default());
+    };
     let mut deletion = Deletion {
         target,
         live: target.collection_handle(made),
         done: DeletionOutcome::default(),
+        _proof: safety.prove()?,
     };
-    let (mut all, mut some) = (surplus.reader_for_range(None, None), BTreeMap::new());
-    let mut next = all.next().await?;
     let doing = "delete the objects that the archive lacks";
-    if let Some((first, _)) = &next {
-        target.session.reporter.event(&Event::Stage { doing });
-        target.guard.require_same_collection().await?;
-        let tenant = [first.tenant.clone()];
-        target
-            .with_tenants_active(&tenant, target.confirm_same_grpc_server())
-            .await?;
-        // Only tenants that stay active may give witnesses.
-        target.deactivate_and_list_inactive_tenants().await?;
-        deletion.record_surviving_witnesses(&surplus).await?;
-    }
+    target.session.reporter.event(&Event::Stage { doing });
+    target.guard.require_same_collection().await?;
+    let tenant = [first.tenant.clone()];
+    target
+        .with_tenants_active(&tenant, target.confirm_same_grpc_server())
+        .await?;
+    // Only tenants that stay active may give witnesses.
+    target.deactivate_and_list_inactive_tenants().await?;
+    deletion.record_surviving_witnesses(&surplus).await?;
     let mut counter =
         ProgressCounter::start(target.session, doing, surplus.count().await? as usize);
     while let Some((key, version)) = next {
@@ -76,6 +80,7 @@ struct Deletion<'a> {
     target: &'a Target<'a>,
     live: CollectionHandle,
     done: DeletionOutcome,
+    _proof: SafetyProof,
 }
 
 impl Deletion<'_> {

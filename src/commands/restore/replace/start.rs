@@ -3,22 +3,27 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::Arc;
 
+use crate::commands::backup::safety_archive::{SafetyArchive, SafetyCheck};
 use crate::commands::backup::safety_backup::SafetyBackup;
 use crate::commands::driver::Driver;
 use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::identity::{IdentityMarks, IsSameCollection, identify_collection};
+use crate::commands::live::lookup::absolute_path;
 use crate::commands::live::source::Inactive;
+use crate::commands::proof::SafetyPromise;
 use crate::commands::receiver::{compared_update_times_path, seen_keys_path};
-use crate::commands::request::BackupOptions;
+use crate::commands::request::{BackupOptions, Request, Work};
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::replace::survey::{Survey, find_witnesses};
 use crate::commands::restore::replace::{
     OVERWRITE_UNTIL, deletion_list_path, equal_objects_list_path,
 };
 use crate::commands::session::server::Server;
+use crate::commands::session::{ClaimedJob, Session};
 use crate::error::{Error, Kind, Result};
-use crate::job::Identity;
+use crate::job::{Identity, JobKind, Member};
 use crate::journal::{JobFolder, State};
 use crate::model::Tenant;
 use crate::weaviate::Collection;
@@ -30,6 +35,7 @@ pub(in crate::commands::restore) struct ReplaceStart<'a> {
     live: CollectionHandle,
     marks: IdentityMarks,
     overwrite_until: i64,
+    safety_archive: Option<Arc<SafetyArchive>>,
 }
 
 impl<'a> ReplaceStart<'a> {
@@ -57,29 +63,30 @@ impl<'a> ReplaceStart<'a> {
             ),
             marks: IdentityMarks::from_shard_names(survey.shards.clone()),
             overwrite_until: survey.seen_until,
+            safety_archive: None,
         };
         start.marks.of = IdentityMarks::storage_key(job, &planned.target.name);
         if let Some(destination) = &planned.request.backup_to
             && !survey.replaced.is_empty()
         {
-            let saved_until = start
+            let saved = start
                 .make_safety_backup(driver, server, destination)
                 .await?;
-            start.overwrite_until = saved_until.min(survey.seen_until);
+            start.overwrite_until = saved.last_update.min(survey.seen_until);
+            start.safety_archive = Some(saved.kept);
         }
         let active = start.live.fetch_active_tenants().await?;
         start.check_identity_and_add_witnesses(&active).await?;
         Ok(Some(start))
     }
 
-    /// Backs up the tenants that are replaced to `destination`. Returns the time up to which that archive has every
-    /// update.
+    /// Backs up the tenants that are replaced to `destination`.
     async fn make_safety_backup(
         &self,
         driver: &Driver<'_>,
         server: &Server,
         destination: &Path,
-    ) -> Result<i64> {
+    ) -> Result<SafetyBackup> {
         let (request, live, tenants) = (&self.planned.request, &self.live, &self.survey.replaced);
         let named = tenants.iter().filter(|_| self.survey.has_other_tenants);
         let wanted = BackupOptions {
@@ -102,7 +109,7 @@ impl<'a> ReplaceStart<'a> {
                 .await?;
         }
         saved.announce_archive_path(driver.session);
-        Ok(saved.last_update)
+        Ok(saved)
     }
 
     async fn check_identity_and_add_witnesses(&mut self, active: &[Tenant]) -> Result<()> {
@@ -149,10 +156,76 @@ impl<'a> ReplaceStart<'a> {
         self.marks.save(folder)
     }
 
-    /// Stores in the job's `state` the latest update time of the objects that `--replace` may overwrite.
-    pub fn record_latest_overwritable_update_time(&self, state: &mut State) {
+    /// Stores in the job's `state` the safety archive, and the latest update time of the objects that `--replace` may
+    /// overwrite.
+    pub fn record_in_state(&self, state: &mut State) {
+        let member = self.planned.target.member;
+        match &self.safety_archive {
+            Some(archive) => archive.record_in_state(state, member),
+            None if self.planned.request.backup_to.is_none() => {}
+            None => SafetyPromise::record(state, member, None),
+        }
         OVERWRITE_UNTIL
-            .of_member(self.planned.target.member)
+            .of_member(member)
             .set(state, &self.overwrite_until);
+    }
+
+    /// The number of the collection in its job, and the safety archive that was made of it.
+    pub fn into_safety_archive(self) -> (Member, Option<Arc<SafetyArchive>>) {
+        (self.planned.target.member, self.safety_archive)
+    }
+}
+
+impl ArchivePlan {
+    /// Opens the check that allows the `claimed` job to overwrite and delete objects of this collection.
+    pub(in crate::commands::restore) fn open_safety_check(
+        &self,
+        session: &Session,
+        claimed: &ClaimedJob,
+    ) -> Result<Arc<SafetyCheck>> {
+        let (member, folder, mut state) = (self.target.member, &claimed.folder, &claimed.state);
+        let completed;
+        if SafetyPromise::of_job(state, member)?.lacks_path() {
+            // Without that note, the collection did not exist at the start of the job.
+            let had_objects = OVERWRITE_UNTIL.of_member(member).is_in(state);
+            let found = self.find_unrecorded_safety_archive(session, state)?;
+            let found = found.as_deref().filter(|_| had_objects).map(Path::new);
+            if found.is_some() || !had_objects {
+                let archive = found.map(|path| (path, None));
+                completed = folder.update_state(|it| SafetyPromise::record(it, member, archive))?;
+                state = &completed;
+            }
+        }
+        SafetyCheck::new(session, (state, member), self.safety_archive.clone())
+    }
+
+    /// The path of the safety archive that a `job` of release 0.1.6 or earlier has made without recording it. That is the
+    /// archive of the last backup that began before the job, and has recorded a restore as its request.
+    fn find_unrecorded_safety_archive(
+        &self,
+        session: &Session,
+        job: &State,
+    ) -> Result<Option<String>> {
+        let (Some(destination), jobs) = (&self.request.backup_to, &session.state) else {
+            return Ok(None);
+        };
+        let name = self.target.name.as_str();
+        let backup = Identity::of(JobKind::Backup, name, &absolute_path(destination)?);
+        let is_step_of_restore = |it: &State| {
+            let request =
+                Request::load(&jobs.folder(&it.job), |file| jobs.read_about(&it.job, file));
+            request.is_ok_and(|it| it.is_some_and(|it| matches!(it.work, Work::Restore(_))))
+        };
+        let earlier = jobs.candidate_jobs_for_identity(&backup)?.into_iter();
+        let last = earlier.rev().flat_map(|it| it.state).find(|it| {
+            it.spec.identity.is_about_the_same(&backup)
+                && it.exit_code == Some(0)
+                && it.started <= job.started
+                && is_step_of_restore(it)
+        });
+        let file = last
+            .as_ref()
+            .and_then(|it| Path::new(it.archives.first()?).file_name());
+        Ok(file.map(|it| destination.join(it).display().to_string()))
     }
 }

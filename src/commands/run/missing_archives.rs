@@ -1,0 +1,72 @@
+//! Finds the archives that unfinished jobs need and that are gone, so that errors and `status` can name a way on.
+
+use std::path::PathBuf;
+
+use super::recorded_request::RecordedCommand;
+use crate::archive::Archive;
+use crate::commands::backup::safety_archive::safety_archive_paths;
+use crate::commands::request::Work;
+use crate::error::{Error, Kind, Remedy, Result};
+use crate::job::JobKind;
+use crate::journal::{State, StateDir};
+use crate::printed;
+use crate::storage::hurried;
+
+/// The archives that a restore or a drill reads; none for other jobs, and if the job's request is damaged.
+pub(super) fn archives_read_by_job(jobs: &StateDir, job: &State) -> Vec<PathBuf> {
+    if job.spec.identity.kind != JobKind::Restore {
+        return Vec::new();
+    }
+    match RecordedCommand::load_from_job(jobs, job).map(|it| it.request.work) {
+        Ok(Work::Restore(all)) => all.into_iter().map(|it| it.archive).collect(),
+        Ok(Work::Drill(all)) => all.into_iter().flat_map(|it| it.archives).collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// False if the archive exists, and if its storage does not answer.
+fn is_gone(archive: &std::path::Path) -> bool {
+    Archive::exists_at(archive, &hurried()).is_ok_and(|exists| !exists)
+}
+
+/// The first archive that the unfinished `job` reads, or has made with `--backup-to`, and that is gone.
+pub(in crate::commands) fn find_missing_archive(jobs: &StateDir, job: &State) -> Option<PathBuf> {
+    let mut all = archives_read_by_job(jobs, job);
+    all.extend(safety_archive_paths(job));
+    all.into_iter().find(|it| is_gone(it))
+}
+
+/// Fails if an archive that the unfinished restore `job` reads is gone.
+pub(crate) fn refuse_missing_archive(jobs: &StateDir, job: &State) -> Result<()> {
+    let all = archives_read_by_job(jobs, job);
+    let Some(path) = all.iter().find(|it| is_gone(it)) else {
+        return Ok(());
+    };
+    let (id, path) = (&job.job, path.display());
+    let hint = format!(
+        "job {id} is unfinished and needs `{path}`: put it back and run `{}`, or end the job with `{}`",
+        printed::jobs_resume(id),
+        printed::jobs_cancel(id)
+    );
+    let error = Error::new(Kind::NotFound, format!("there is no archive `{path}`"));
+    Err(error.with_remedy(Remedy::PutArchiveBack, hint))
+}
+
+/// If a restore or a drill has not found something, adds to its `error` the way on for a stopped job whose archive is
+/// gone.
+pub(crate) fn mention_job_without_archive(jobs: &StateDir, error: Error) -> Error {
+    if error.kind() != Kind::NotFound || error.remedy().is_some() {
+        return error;
+    }
+    let listed = jobs.jobs_with_work_left().into_iter().flatten();
+    let stopped = listed.filter(|it| !it.is_running).flat_map(|it| it.state);
+    let mut unfinished = stopped.filter(|job| !job.is_done);
+    match unfinished.find_map(|job| refuse_missing_archive(jobs, &job).err()) {
+        Some(refusal) => {
+            let hints = Vec::from_iter(refusal.hint().into_iter().chain(error.hint()));
+            let hint = hints.join("; ");
+            error.with_remedy(Remedy::PutArchiveBack, hint)
+        }
+        None => error,
+    }
+}
