@@ -208,3 +208,27 @@ fn a_node_that_the_server_no_longer_lists_is_a_problem() {
     let message = "nodes that are not healthy: node3";
     assert_eq!(problem(&world, "", "server")["message"], message);
 }
+
+#[test]
+fn the_tenants_that_a_killed_restore_has_left_active_are_named() {
+    let world = World::with(0);
+    let mut definition = sample_definition("Shop");
+    definition["multiTenancyConfig"] = json!({"enabled": true});
+    world.store().create(&definition).unwrap();
+    world.store().add_tenant("Shop", "amber", Activity::Hot);
+    world.store().fill("Shop", 6, 4, 1);
+    world.run("col backup --all --verify").with(0);
+    world.store().fill("Shop", 6, 0, 1);
+    world.store().set_activity("Shop", "amber", Activity::Cold);
+    let restore = "col restore --latest Shop --merge --force --batch-size 1 --workers 1";
+    world.run_killed(restore, 2, ("POST", "/v1/batch/objects"), Moment::Before);
+    let found = problem(&world, "", "tenants");
+    assert!(
+        found["message"]
+            .as_str()
+            .unwrap()
+            .ends_with("of `Shop` active: amber"),
+        "{found}"
+    );
+    world.run(remedy(&found)).with(0);
+}

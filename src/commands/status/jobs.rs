@@ -11,6 +11,7 @@ use super::finding::{Finding, format_rough_duration, join_first_few_names, time_
 use super::server::ServerState;
 use crate::commands::copy::StandbyLag;
 use crate::commands::live::identity::IdentityMarks;
+use crate::commands::live::tenants::borrowed;
 use crate::commands::run::jobs::run_id_of_job;
 use crate::commands::run::missing_archives::find_missing_archive;
 use crate::commands::run::{RunState, RunStatus};
@@ -139,7 +140,11 @@ impl StateDirFindings {
                 );
             }
             let is_running = it.is_running || run == Some(true);
-            for obligation in state.obligations_of(&it.id)? {
+            let mut owed = state.obligations_of(&it.id)?;
+            if fills && !job.is_done {
+                owed.extend(borrowed::still_active(state, job)?);
+            }
+            for obligation in owed {
                 self.add_obligation_finding(job, &obligation, address, is_running, &command);
             }
         }

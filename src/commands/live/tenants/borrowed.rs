@@ -16,7 +16,8 @@ use crate::commands::live::tenants::writes::{
 use crate::error::Result;
 use crate::job::JobKind;
 use crate::journal::{
-    Encoding, FilePerCollection, JobFolder, JobRecord, OnDamage, OnRestart, OneFile,
+    Encoding, FilePerCollection, JobFolder, JobRecord, Obligation, OnDamage, OnRestart, OneFile,
+    State, StateDir,
 };
 use crate::model::{CollectionName, Tenant};
 use crate::weaviate::{Client, Role, TenantStatus, WatchedTenant};
@@ -50,6 +51,17 @@ pub(super) struct BorrowedTenants {
     /// The tenants that stay active because other programs have written to them. They are listed here until the user
     /// has been warned of them.
     pub in_use: BTreeSet<String>,
+}
+
+/// The borrowed tenants that any job must still deactivate, in the form of obligations. The job need not be locked.
+pub(crate) fn still_active(jobs: &StateDir, job: &State) -> Result<Vec<Obligation>> {
+    let all = BORROWED_TENANTS.read_unlocked(jobs, &job.job)?;
+    let owed = |(collection, tenants): (String, BorrowedTenants)| Obligation::WokenTenants {
+        url: job.address.clone().unwrap_or_default(),
+        collection,
+        tenants: tenants.active.into_keys().collect(),
+    };
+    Ok(all.into_iter().flatten().map(owed).collect())
 }
 
 /// True if the job records its activations at this server as borrowed tenants, as a restore or a copy does at its

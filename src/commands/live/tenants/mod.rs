@@ -11,7 +11,7 @@
 //! how many tenants may be active together, and `visits` lets a stage use the windows of a reader.
 
 pub(crate) mod activation;
-mod borrowed;
+pub(crate) mod borrowed;
 pub(crate) mod change;
 pub(crate) mod inactive;
 pub(crate) mod paused;
