@@ -300,9 +300,41 @@ fn check_folder(path: &Path) -> io::Result<()> {
     }
 }
 
+/// Deletes a folder with its content. A missing folder is not an error.
+///
+/// A network share keeps a deleted file, often under a hidden name, until it is closed. The folders that hold such a file
+/// stay, which is no error either.
+pub(crate) fn remove_folder(path: &Path) -> io::Result<()> {
+    let is_kept = |it: &io::Error| {
+        matches!(
+            it.kind(),
+            ErrorKind::DirectoryNotEmpty | ErrorKind::ResourceBusy
+        )
+    };
+    match fs::remove_dir_all(path) {
+        Err(cause) if is_kept(&cause) => {}
+        Err(cause) if cause.kind() == ErrorKind::NotFound => return Ok(()),
+        outcome => return outcome,
+    }
+    // The deletion has stopped at the first file that is kept.
+    for entry in fs::read_dir(path)?.collect::<io::Result<Vec<_>>>()? {
+        let removed = match entry.file_type() {
+            Ok(kind) if kind.is_dir() => remove_folder(&entry.path()),
+            _ => fs::remove_file(entry.path()),
+        };
+        match removed {
+            Err(cause) if is_kept(&cause) || cause.kind() == ErrorKind::NotFound => {}
+            outcome => outcome?,
+        }
+    }
+    // The share may have let go of the file by now.
+    let _ = fs::remove_dir(path);
+    Ok(())
+}
+
 /// Creates a file in `folder`, passes it to `check`, and removes it whatever the result.
 pub fn probe(folder: &Path, check: impl FnOnce(&File) -> Result<()>) -> Result<()> {
-    let path = folder.join(format!(".probe-{}", uuid::Uuid::new_v4().simple()));
+    let path = probe_path(folder);
     let doing = || format!("cannot write into `{}`", folder.display());
     let file = new_file(&path).doing(doing)?;
     // `rclone mount` stores a file when it is closed, and an empty one only afterwards. Either would outlive its removal.
@@ -311,6 +343,25 @@ pub fn probe(folder: &Path, check: impl FnOnce(&File) -> Result<()>) -> Result<(
     drop(file);
     fs::remove_file(&path).doing(doing)?;
     outcome
+}
+
+fn probe_path(folder: &Path) -> PathBuf {
+    folder.join(format!(".probe-{}", uuid::Uuid::new_v4().simple()))
+}
+
+/// Tries whether a folder with a file can be renamed within `folder`, which some mounted object stores refuse.
+pub(crate) fn can_rename_folders(folder: &Path) -> Result<bool> {
+    let (from, to) = (probe_path(folder), probe_path(folder));
+    let filled = new_folder(&from)
+        .and_then(|()| new_file(&from.join("probe")))
+        .and_then(|file| file.write_all_at(b"probe", 0));
+    let renamed = filled.map(|()| fs::rename(&from, &to));
+    // A leftover probe only takes space.
+    let _ = fs::remove_dir_all(if to.exists() { to } else { from });
+    let renamed = renamed.doing(|| format!("cannot write into `{}`", folder.display()))?;
+    // gcsfuse says "too many open files". Other errors prove nothing, because a share may not have closed the file yet.
+    Ok(!renamed
+        .is_err_and(|it| is_unsupported(&it) || Errno::from_io_error(&it) == Some(Errno::MFILE)))
 }
 
 /// For [`probe`]. Fails on a file system that writes each file once from start to end, as mounted object stores do.

@@ -10,7 +10,7 @@ use crate::error::{IoContext, Result};
 use crate::sync::RwLock;
 
 /// The lock that keeps [`write_without_sync`] from running while a folder is deleted. A file that appears in a folder
-/// during its deletion would make the deletion fail.
+/// during its deletion would keep that folder in place.
 static DELETIONS: RwLock<()> = RwLock::new(());
 
 /// A function that writes the content of a file, so that a large file need not be in memory as a whole.
@@ -143,7 +143,7 @@ pub(super) fn create_folder_without_sync(path: &Path) -> Result<()> {
     disk::make_unsynced_folder(path).doing(|| format!("cannot create `{}`", path.display()))
 }
 
-/// Deletes a folder with its content. A missing folder is not an error.
+/// Deletes a folder with its content, as [`disk::remove_folder`] does; durable on return.
 pub(super) fn delete_folder(path: &Path) -> Result<()> {
     delete_folder_without_sync(path).and_then(|()| sync_parent(path))
 }
@@ -151,12 +151,7 @@ pub(super) fn delete_folder(path: &Path) -> Result<()> {
 /// Deletes a folder like [`delete_folder`], but does not sync its parent folder. The caller syncs the parent later.
 pub(super) fn delete_folder_without_sync(path: &Path) -> Result<()> {
     let _no_new_file = DELETIONS.read();
-    match fs::remove_dir_all(path) {
-        Err(cause) if cause.kind() != std::io::ErrorKind::NotFound => {
-            Err(cause).doing(|| format!("cannot delete `{}`", path.display()))
-        }
-        _ => Ok(()),
-    }
+    disk::remove_folder(path).doing(|| format!("cannot delete `{}`", path.display()))
 }
 
 #[cfg(test)]
@@ -209,7 +204,7 @@ mod tests {
             for name in 0..20 {
                 fs::write(folder.join(name.to_string()), "").unwrap();
             }
-            delete_folder_without_sync(&folder)
+            delete_folder_without_sync(&folder).inspect(|()| assert!(!folder.exists()))
         };
         std::thread::scope(|scope| {
             let deleter = scope.spawn(|| (0..200).try_for_each(|_| fill_and_delete()));

@@ -41,7 +41,7 @@ pub struct JobFolder {
     /// True while the job is being created under a hidden name. The folder is then synced once at the end, and not
     /// after each file.
     is_hidden: bool,
-    _lock: Lock,
+    lock: Lock,
 }
 
 impl JobFolder {
@@ -63,7 +63,7 @@ impl JobFolder {
             parsed: ParsedFiles::default(),
             hooks,
             is_hidden: false,
-            _lock: lock,
+            lock,
         }
     }
 
@@ -75,13 +75,17 @@ impl JobFolder {
         }
     }
 
-    /// Returns the handle for a new job's folder after that folder was renamed from its hidden name to `path`.
-    pub(super) fn with_final_path(self, path: PathBuf) -> Self {
-        JobFolder {
+    /// Renames a new job's folder from its hidden name to `path`; durable on return.
+    pub(super) fn rename_to_final_path(self, path: PathBuf) -> Result<Self> {
+        let what = format!("job {}", self.id);
+        let lock = self.lock.rename_folder(&self.path, &path, &what)?;
+        durable::sync_parent(&path)?;
+        Ok(JobFolder {
             path,
+            lock,
             is_hidden: false,
             ..self
-        }
+        })
     }
 
     /// The id of the job.
@@ -496,11 +500,8 @@ impl JobFolder {
         }
         self.hooks
             .notify_checkpoint(|it| it.remove_folder_from_log(&self.path))?;
-        // Renamed first, so that a crash does not leave an incomplete job.
-        let gone = self.path.with_file_name(format!(".removed-{}", self.id));
-        durable::delete_folder(&gone)?;
-        durable::rename(&self.path, &gone)?;
-        durable::delete_folder(&gone)
+        self.lock
+            .delete_folder(&self.path, &format!("job {}", self.id))
     }
 }
 

@@ -1,9 +1,12 @@
 //! The lock of a job. The operating system releases it when the process ends, even if the process is killed.
 //!
-//! The content of the lock file only tells users who holds the lock.
+//! The content of the lock file tells users who holds the lock. The file lies in the folder that it protects, and network
+//! shares restrict such a folder: SMB does not rename it while a file in it is open, and NFS does not delete it. So this
+//! module renames and deletes the folders of jobs and runs.
 
 use std::fs::{self, File, TryLockError};
-use std::io::{Read, Write};
+use std::io::Read;
+use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -11,11 +14,20 @@ use serde::{Deserialize, Serialize};
 
 use crate::disk;
 use crate::error::{Error, IoContext, Kind, Result};
-use crate::journal::stamp;
+use crate::journal::{durable, stamp};
 
 /// The number of tries to take a lock. One try is not enough, because listing jobs takes each lock for a moment.
 const TRIES: u32 = 5;
 const PAUSE: Duration = Duration::from_millis(10);
+
+/// The retries of a rename, which take about a second. A share may close files late, and a listing of the jobs opens
+/// them for a moment.
+const RENAME_RETRIES: u32 = 7;
+
+/// The start of the hidden name of a folder that is being deleted.
+pub(super) const REMOVED: &str = ".removed-";
+
+const USE_A_LOCAL_FOLDER: &str = "use a folder on a local file system with `--state-dir`";
 
 /// The process that holds a lock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,18 +65,30 @@ impl std::fmt::Display for Holder {
 #[derive(Debug)]
 pub(super) struct Lock {
     file: File,
+    /// This process, as the lock file names it.
+    holder: Holder,
 }
 
 impl Drop for Lock {
     fn drop(&mut self) {
-        // A child process that is just starting shares the file, so closing it may not release the lock.
-        let _ = self.file.unlock();
+        release(&self.file);
     }
+}
+
+fn release(file: &File) {
+    // A child process that is just starting shares the file, so closing it may not release the lock.
+    let _ = file.unlock();
 }
 
 impl Lock {
     /// Takes the lock and writes the holder into its file. `what` names the locked thing in the error.
     pub(super) fn take(path: &Path, what: &str) -> Result<Lock> {
+        Lock::take_after(None, path, what)
+    }
+
+    /// Takes the lock like [`Lock::take`]. Fails with [`Kind::Locked`] if a `previous` holder is given, and another
+    /// process has held the lock since.
+    fn take_after(previous: Option<&Holder>, path: &Path, what: &str) -> Result<Lock> {
         let file = disk::open_private(path);
         let mut file = file.doing(|| format!("cannot open `{}`", path.display()))?;
         if !lock_with_retries(&file).map_err(|cause| lock_failure_error(cause, path))? {
@@ -77,8 +101,59 @@ impl Lock {
                 format!("{what} was just deleted"),
             ));
         }
-        write_holder(&mut file).doing(|| format!("cannot write `{}`", path.display()))?;
-        Ok(Lock { file })
+        let holder = Holder::this();
+        let mut lock = Lock { file, holder };
+        if previous.is_some() && read_holder(&mut lock.file).as_ref() != previous {
+            let message = format!("{what} was just used by another process");
+            return Err(Error::new(Kind::Locked, message).with_hint("run the command again"));
+        }
+        let written = write_holder(&lock.file, &lock.holder);
+        written.doing(|| format!("cannot write `{}`", path.display()))?;
+        Ok(lock)
+    }
+
+    /// Renames the folder that holds this lock, and returns the lock at its new place. The caller syncs the parent
+    /// folder. Fails if the lock had to be closed for the rename, and another process has taken it meanwhile.
+    pub(super) fn rename_folder(self, from: &Path, to: &Path, what: &str) -> Result<Lock> {
+        if fs::rename(from, to).is_ok() {
+            return Ok(self);
+        }
+        let holder = self.holder.clone();
+        drop(self);
+        let mut renamed = fs::rename(from, to);
+        for doublings in 0..RENAME_RETRIES {
+            renamed = renamed.or_else(|_| {
+                std::thread::sleep(PAUSE * (1 << doublings));
+                fs::rename(from, to)
+            });
+        }
+        let doing = || format!("cannot rename `{}` to `{}`", from.display(), to.display());
+        renamed.doing(doing).map_err(|it| match it.kind() {
+            Kind::Failed => it.with_further_hint(USE_A_LOCAL_FOLDER),
+            _ => it,
+        })?;
+        Lock::take_after(Some(&holder), &to.join("lock"), what)
+    }
+
+    /// Deletes the `folder` that holds this lock. The folder is hidden first, so that a crash leaves no incomplete job
+    /// or run; that step is durable on return.
+    pub(super) fn delete_folder(self, folder: &Path, what: &str) -> Result<()> {
+        let name = folder.file_name().unwrap_or_default().display();
+        let hidden = folder.with_file_name(format!("{REMOVED}{name}"));
+        durable::delete_folder_without_sync(&hidden)?;
+        match self.rename_folder(folder, &hidden, what) {
+            Ok(lock) => drop(lock),
+            // The process that has taken the lock keeps its job.
+            Err(error) if error.kind() == Kind::Locked => {
+                return durable::rename(&hidden, folder).and(Err(error));
+            }
+            // Another process has found the hidden folder unlocked, and is deleting it.
+            Err(error) if error.kind() == Kind::NotFound && !folder.exists() => {}
+            Err(error) => return Err(error),
+        }
+        durable::sync_parent(folder)?;
+        // What a share still keeps is deleted by the next process that opens the state directory.
+        durable::delete_folder(&hidden)
     }
 }
 
@@ -92,7 +167,7 @@ pub(super) fn read_lock_status(path: &Path) -> Result<(bool, Option<Holder>)> {
     };
     match file.try_lock_shared() {
         Ok(()) => {
-            drop(Lock { file });
+            release(&file);
             Ok((false, None))
         }
         Err(TryLockError::WouldBlock) => Ok((true, read_holder(&mut file))),
@@ -118,7 +193,7 @@ fn lock_failure_error(cause: std::io::Error, path: &Path) -> Error {
             ),
         )
         .with_cause(cause)
-        .with_hint("use a folder on a local file system with `--state-dir`");
+        .with_hint(USE_A_LOCAL_FOLDER);
     }
     let outcome: std::io::Result<()> = Err(cause);
     match outcome.doing(|| format!("cannot lock `{}`", path.display())) {
@@ -146,10 +221,10 @@ fn lock_in_use_error(file: &mut File, what: &str) -> Error {
         .with_hint("wait until that process ends, or stop it")
 }
 
-fn write_holder(file: &mut File) -> std::io::Result<()> {
-    let text = serde_json::to_vec(&Holder::this())?;
+fn write_holder(file: &File, holder: &Holder) -> std::io::Result<()> {
+    let text = serde_json::to_vec(holder)?;
     file.set_len(0)?;
-    file.write_all(&text)
+    file.write_all_at(&text, 0)
 }
 
 /// Reads the process that the lock file names as its holder; `None` if no holder has been written yet.
@@ -223,6 +298,25 @@ mod tests {
         let _inherited = lock.file.try_clone().unwrap();
         drop(lock);
         Lock::take(&path, "the job").unwrap();
+    }
+
+    #[test]
+    fn a_closed_lock_is_taken_again_only_if_no_other_process_has_held_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("lock");
+        let take_after = |holder: &Holder| Lock::take_after(Some(holder), &path, "the job");
+        let first = Lock::take(&path, "the job").unwrap().holder.clone();
+        let lock = take_after(&first).unwrap();
+        let own = lock.holder.clone();
+        assert_eq!(take_after(&own).unwrap_err().kind(), Kind::Locked);
+        let other = Holder {
+            pid: own.pid + 1,
+            ..own.clone()
+        };
+        write_holder(&lock.file, &other).unwrap();
+        drop(lock);
+        assert_eq!(take_after(&own).unwrap_err().kind(), Kind::Locked);
+        assert_eq!(read_lock_status(&path).unwrap(), (false, None));
     }
 
     #[test]

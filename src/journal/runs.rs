@@ -2,12 +2,12 @@
 //!
 //! This module knows neither the files in the folder nor the jobs that belong to a run.
 
-use std::fs;
 use std::path::PathBuf;
 
 use super::lock::{self, Lock};
+use super::state_dir::list_ids;
 use super::{Hooks, StateDir, durable};
-use crate::error::{IoContext, Result};
+use crate::error::Result;
 use crate::job::JobId;
 
 /// The folder of a run that this process has locked. Dropping it releases the lock.
@@ -16,7 +16,7 @@ pub(crate) struct RunFolder {
     pub id: JobId,
     path: PathBuf,
     hooks: Hooks,
-    _lock: Lock,
+    lock: Lock,
 }
 
 impl RunFolder {
@@ -32,10 +32,8 @@ impl RunFolder {
     pub fn remove(self) -> Result<()> {
         self.hooks
             .notify_checkpoint(|it| it.remove_folder_from_log(&self.path))?;
-        // Renamed first, so that a crash does not leave an incomplete run.
-        let gone = self.path.with_file_name(format!(".removed-{}", self.id));
-        durable::rename(&self.path, &gone)?;
-        durable::delete_folder(&gone)
+        self.lock
+            .delete_folder(&self.path, &format!("run {}", self.id))
     }
 }
 
@@ -47,19 +45,7 @@ impl StateDir {
 
     /// The ids of all runs, in no order.
     pub(crate) fn run_ids(&self) -> Result<Vec<JobId>> {
-        let folder = self.path().join("runs");
-        let listing = || format!("cannot list `{}`", folder.display());
-        let entries = match fs::read_dir(&folder) {
-            Err(cause) if cause.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
-            entries => entries.doing(listing)?,
-        };
-        let mut ids = Vec::new();
-        for entry in entries {
-            ids.extend(JobId::parse(
-                &entry.doing(listing)?.file_name().to_string_lossy(),
-            ));
-        }
-        Ok(ids)
+        list_ids(&self.path().join("runs"))
     }
 
     /// Reads a file of a run without taking its lock; `None` if there is none.
@@ -87,7 +73,7 @@ impl StateDir {
     pub(crate) fn open_run(&self, id: &JobId) -> Result<RunFolder> {
         let path = self.run_folder_path(id);
         Ok(RunFolder {
-            _lock: Lock::take(&path.join("lock"), &format!("run {id}"))?,
+            lock: Lock::take(&path.join("lock"), &format!("run {id}"))?,
             id: id.clone(),
             hooks: self.hooks.clone(),
             path,

@@ -82,7 +82,8 @@ impl StateDir {
             hooks: Hooks::default(),
             warning,
         };
-        state_dir.delete_abandoned_folders();
+        delete_abandoned_folders(&state_dir.jobs);
+        delete_abandoned_folders(&path.join("runs"));
         Ok(state_dir)
     }
 
@@ -229,7 +230,7 @@ impl StateDir {
     /// Every job, oldest first. Jobs with an unreadable state come last, with the reason.
     pub fn jobs(&self) -> Result<Vec<Listed>> {
         // A job may be deleted during the listing.
-        let ids = self.list_job_ids()?;
+        let ids = list_ids(&self.jobs)?;
         Ok(sort_oldest_first(
             ids.iter().filter_map(|id| self.job(id)).collect(),
         ))
@@ -302,28 +303,6 @@ impl StateDir {
         Ok(sort_oldest_first(jobs))
     }
 
-    fn list_job_ids(&self) -> Result<Vec<JobId>> {
-        let names = self.list_folder_names("")?;
-        Ok(names
-            .iter()
-            .filter_map(|name| JobId::parse(name).ok())
-            .collect())
-    }
-
-    fn list_folder_names(&self, start: &str) -> Result<Vec<String>> {
-        let listing = || format!("cannot list `{}`", self.jobs.display());
-        let mut names = Vec::new();
-        let entries = match fs::read_dir(&self.jobs) {
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(names),
-            entries => entries.doing(listing)?,
-        };
-        for entry in entries {
-            let name = entry.doing(listing)?.file_name().into_string().ok();
-            names.extend(name.filter(|it| it.starts_with(start)));
-        }
-        Ok(names)
-    }
-
     /// Creates a job with its first `state.json`, durable and locked.
     pub fn create(&self, spec: &Spec, store: StoreKind) -> Result<JobFolder> {
         self.create_with(spec, store, |_| Ok(()))
@@ -358,11 +337,10 @@ impl StateDir {
             .marked_as_being_created();
         fill(&folder)?;
         durable::sync_folder(&hidden)?;
-        let path = self.folder(&id);
-        durable::rename(&hidden, &path)?;
+        let folder = folder.rename_to_final_path(self.folder(&id))?;
         self.hooks
             .notify_checkpoint(|it| it.add_job(&spec.identity.key(), &id))?;
-        Ok(folder.with_final_path(path))
+        Ok(folder)
     }
 
     pub(super) fn unused_id(&self) -> JobId {
@@ -442,20 +420,38 @@ impl StateDir {
     pub fn remove(&self, id: &JobId) -> Result<()> {
         self.open_job(id)?.remove()
     }
+}
 
-    /// Deletes hidden folders that crashes left behind. Errors are ignored, because such folders do no harm.
-    fn delete_abandoned_folders(&self) {
-        for name in self.list_folder_names(".").unwrap_or_default() {
-            let path = self.jobs.join(&name);
-            let is_left = name.starts_with(".removed-") && !is_folder_locked(&path)
-                || name.starts_with(".new-")
-                    && !is_folder_locked(&path)
-                    && is_older_than(&path, ABANDONED_AFTER);
-            if is_left {
-                let _ = fs::remove_dir_all(&path);
-            }
+/// Deletes the hidden folders that crashes and network shares have left in `parent`. Errors are ignored, because such
+/// folders do no harm.
+fn delete_abandoned_folders(parent: &Path) {
+    for name in list_names(parent).unwrap_or_default() {
+        let path = parent.join(&name);
+        let is_left = name.starts_with(lock::REMOVED)
+            || name.starts_with(".new-") && is_older_than(&path, ABANDONED_AFTER);
+        if is_left && !is_folder_locked(&path) {
+            let _ = fs::remove_dir_all(&path);
         }
     }
+}
+
+/// The ids of the jobs or the runs that have their folders in `parent`, in no order.
+pub(super) fn list_ids(parent: &Path) -> Result<Vec<JobId>> {
+    let names = list_names(parent)?.into_iter();
+    Ok(names.filter_map(|name| JobId::parse(&name).ok()).collect())
+}
+
+fn list_names(folder: &Path) -> Result<Vec<String>> {
+    let listing = || format!("cannot list `{}`", folder.display());
+    let mut names = Vec::new();
+    let entries = match fs::read_dir(folder) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(names),
+        entries => entries.doing(listing)?,
+    };
+    for entry in entries {
+        names.extend(entry.doing(listing)?.file_name().into_string().ok());
+    }
+    Ok(names)
 }
 
 fn sort_oldest_first(mut jobs: Vec<Listed>) -> Vec<Listed> {

@@ -1,5 +1,6 @@
 // Makes every path with `/share/` in it behave as a network share does. SHARE_MODE, in octal, is the mode of all its files,
 // and cannot be changed. Without it, the share is a mounted object store: it has no links and shortens no file.
+// SHARE_RULE adds one rule about folders: that of `nfs`, `smb` or `gcsfuse`.
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
@@ -22,6 +23,34 @@ static const char *path_of(int file) {
     ssize_t length = readlink(link, path, sizeof path - 1);
     path[length < 0 ? 0 : length] = 0;
     return path;
+}
+
+static int has_rule(const char *rule, const char *path) {
+    return getenv("SHARE_RULE") && !strcmp(getenv("SHARE_RULE"), rule) && strstr(path, "/share/");
+}
+
+// A file counts even after it was deleted.
+static int has_open_file(const char *folder) {
+    size_t length = strlen(folder);
+    for (int file = 3; file < 256; file++) {
+        const char *path = path_of(file);
+        if (!strncmp(path, folder, length) && path[length] == '/') return 1;
+    }
+    return 0;
+}
+
+int rename(const char *from, const char *to) {
+    struct stat about;
+    if (has_rule("smb", from) && has_open_file(from)) return errno = EACCES, -1;
+    if (has_rule("gcsfuse", from) && !stat(from, &about) && S_ISDIR(about.st_mode)) return errno = EMFILE, -1;
+    return syscall(SYS_renameat2, AT_FDCWD, from, AT_FDCWD, to, 0);
+}
+
+int unlinkat(int folder, const char *name, int flags) {
+    char path[8192];
+    snprintf(path, sizeof path, "%s%s%s", *name == '/' ? "" : path_of(folder), *name == '/' ? "" : "/", name);
+    if (flags & AT_REMOVEDIR && has_rule("nfs", path) && has_open_file(path)) return errno = ENOTEMPTY, -1;
+    return syscall(SYS_unlinkat, folder, name, flags);
 }
 
 __attribute__((constructor)) static void start(void) { umask(022); }

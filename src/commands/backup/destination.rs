@@ -67,16 +67,22 @@ pub(crate) fn mark_as_backup_destination(
     folder.make_folder(RUNS)
 }
 
-/// Fails if the archive is a single file and the folder cannot change a file in place, as with a mounted object store.
-/// The folder must exist.
+/// Fails if the folder cannot take the archive, as with a mounted object store: a single file is changed in place, and a
+/// folder archive is renamed at the end. The folder must exist.
 pub(super) fn check_folder_supports_format(request: &BackupOptions) -> Result<()> {
     let folder = &request.destination;
-    if request.format != Format::Json
-        || request.is_append_only
-        || storage::is_remote(folder)
-        || request.delivery.is_some()
-    {
+    if request.is_append_only || storage::is_remote(folder) || request.delivery.is_some() {
         return Ok(());
+    }
+    if request.format != Format::Json {
+        if disk::can_rename_folders(folder)? {
+            return Ok(());
+        }
+        let place = folder.display();
+        let message = format!("the file system of `{place}` cannot rename a folder");
+        return Err(Error::new(Kind::Failed, message).with_hint(
+            "if it is a mounted object store, name the bucket itself, such as `gs://BUCKET/FOLDER`",
+        ));
     }
     let hinted = |error: Error| match error.kind() {
         Kind::Failed => error.with_hint("pass --format jsonl, which writes each file once"),

@@ -117,11 +117,9 @@ pub fn outgoing(session: &Session) -> Result<PathBuf> {
 pub fn release(session: &Session, folder: &Path) -> Result<()> {
     match unfinished_job_needs_path(session, folder)? {
         true => Ok(()),
-        false => match fs::remove_dir_all(folder) {
-            // Another command with the same archive has already deleted the folder.
-            Err(cause) if cause.kind() == io::ErrorKind::NotFound => Ok(()),
-            removed => removed.doing(|| format!("cannot delete `{}`", folder.display())),
-        },
+        false => {
+            disk::remove_folder(folder).doing(|| format!("cannot delete `{}`", folder.display()))
+        }
     }
 }
 

@@ -261,8 +261,11 @@ fn folders_that_a_crash_left_incomplete_are_not_listed() {
     for name in [".new-00000001", ".removed-00000002"] {
         fs::create_dir(jobs.join(name)).unwrap();
     }
+    let removed_run = jobs.with_file_name("runs/.removed-00000003");
+    fs::create_dir_all(&removed_run).unwrap();
     assert!(dir.jobs().unwrap().is_empty());
     StateDir::open(&temp.path().join("deep/state")).unwrap();
+    assert!(!removed_run.exists());
     // A folder that is being created right now looks the same, so only old ones are deleted.
     assert!(jobs.join(".new-00000001").exists() && !jobs.join(".removed-00000002").exists());
 }
