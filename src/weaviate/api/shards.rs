@@ -20,6 +20,7 @@ use crate::weaviate::api::calls::{TenantState, TenantStatus};
 use crate::weaviate::api::tenants::for_each_tenant;
 use crate::weaviate::capabilities::Capability;
 use crate::weaviate::checks::mode::{END_THE_MODE, READ_ONLY_MODES};
+use crate::weaviate::checks::replicas::UNAVAILABLE;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
 
@@ -79,7 +80,9 @@ impl From<Listed> for ShardState {
     fn from(listed: Listed) -> Self {
         let nodes = listed.per_node_status.unwrap_or_default();
         let all = nodes.values().chain(&listed.status);
-        let told: Vec<&String> = all.filter(|status| !status.is_empty()).collect();
+        let told: Vec<&String> = all
+            .filter(|it| !it.is_empty() && *it != UNAVAILABLE)
+            .collect();
         let read_only = told.iter().filter(|status| **status == READ_ONLY).count();
         let status = match read_only {
             _ if told.is_empty() => ShardStatus::Inactive,
@@ -295,6 +298,14 @@ mod tests {
                 ShardStatus::ReadOnly,
             ),
             (r#"{"name":"s","vectorQueueSize":0}"#, ShardStatus::Inactive),
+            (
+                r#"{"name":"s","status":"UNAVAILABLE","per_node_status":{"a":"UNAVAILABLE"}}"#,
+                ShardStatus::Inactive,
+            ),
+            (
+                r#"{"name":"s","status":"READONLY","per_node_status":{"a":"READONLY","b":"UNAVAILABLE"}}"#,
+                ShardStatus::ReadOnly,
+            ),
         ] {
             let shard: Listed = serde_json::from_str(listed).unwrap();
             assert_eq!(ShardState::from(shard).status, expected, "{listed}");

@@ -17,6 +17,9 @@ use crate::weaviate::http::client::Client;
 
 const START_THE_NODE: &str = "start the node, or pass --allow-degraded to continue without it";
 
+/// The status of a replica that does not answer. Other servers leave such a replica out.
+pub(in crate::weaviate) const UNAVAILABLE: &str = "UNAVAILABLE";
+
 /// True for an error of [`Client::lacks`].
 pub(in crate::weaviate) fn is_replica_down(error: &Error) -> bool {
     error.remedy() == Some(&Remedy::StartNode)
@@ -33,17 +36,20 @@ pub(in crate::weaviate) struct Shard {
 impl Shard {
     /// The nodes that have answered for it.
     pub fn nodes(&self) -> impl Iterator<Item = &String> {
-        self.per_node_status.iter().flat_map(|nodes| nodes.keys())
+        let all = self.per_node_status.iter().flatten();
+        all.filter(|it| it.1.as_str() != Some(UNAVAILABLE))
+            .map(|it| it.0)
     }
 
     fn is_away(&self) -> bool {
-        self.status.as_deref().unwrap_or_default().is_empty()
+        let status = self.status.as_deref().unwrap_or_default();
+        status.is_empty() || status == UNAVAILABLE && self.nodes().next().is_none()
     }
 
     /// The number of nodes with the shard, if it is lower than configured.
     fn lacks(&self, replicas: usize) -> Option<usize> {
-        let nodes = self.per_node_status.as_ref()?.len();
-        (nodes < replicas).then_some(nodes)
+        let nodes = self.nodes().count();
+        (self.per_node_status.is_some() && nodes < replicas).then_some(nodes)
     }
 }
 
@@ -339,5 +345,13 @@ mod tests {
         let older = shard(r#"{"name":"s","status":"READY"}"#);
         assert_eq!((older.lacks(2), older.is_away()), (None, false));
         assert!(shard(r#"{"name":"s","per_node_status":{}}"#).is_away());
+        let silent = shard(
+            r#"{"name":"s","status":"UNAVAILABLE","per_node_status":{"a":"READY","b":"UNAVAILABLE"}}"#,
+        );
+        assert_eq!((silent.lacks(2), silent.is_away()), (Some(1), false));
+        assert!(
+            shard(r#"{"name":"s","status":"UNAVAILABLE","per_node_status":{"b":"UNAVAILABLE"}}"#)
+                .is_away()
+        );
     }
 }
