@@ -83,3 +83,40 @@ impl PaceState {
         self.recent.drain(..expired);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The tenants that a job activates in the minute from `start` on, if it asks for ten every 10 ms.
+    fn activated_in_a_minute(state: &mut PaceState, start: Instant) -> u32 {
+        let mut activated = 0;
+        for now in (0..6_200).map(|step| start + Duration::from_millis(10) * step) {
+            if state.take_turn(now, 10).is_none() {
+                state.accept(now, 10);
+                activated += 10;
+            }
+        }
+        activated
+    }
+
+    #[test]
+    fn a_refusal_halves_the_pace_for_a_while() {
+        let (mut state, start) = (PaceState::default(), Instant::now());
+        assert_eq!(activated_in_a_minute(&mut state, start), 62_000);
+        let refused = start + RESERVATION * 3;
+        state.accept(refused, 1_000);
+        state.refuse(refused);
+        let slowed = activated_in_a_minute(&mut state, refused);
+        assert!((490..=530).contains(&slowed), "{slowed}");
+        let eased = activated_in_a_minute(&mut state, refused + HALF_LIFE);
+        assert!((980..=1_060).contains(&eased), "{eased}");
+    }
+
+    #[test]
+    fn a_refusal_that_others_have_caused_does_not_stall_the_job() {
+        let (mut state, now) = (PaceState::default(), Instant::now());
+        state.refuse(now);
+        assert_eq!(activated_in_a_minute(&mut state, now), 40);
+    }
+}
