@@ -1,4 +1,7 @@
 //! Finds archives that a lifecycle rule has moved to cold storage. Such rules spare small files, so the archive still opens.
+//!
+//! Only a read shows every kind of cold storage. But S3 Intelligent-Tiering archives each object that nobody reads, so the
+//! part that is read here every day stays available. A second part is therefore only opened, which is no access.
 
 use crate::commands::inventory::listing::{Listing, map_on_threads};
 use crate::error::Error;
@@ -16,11 +19,11 @@ impl Listing {
             return Vec::new();
         }
         let refusal = |file: &str| {
-            let part = self.origins.get(file)?.largest_part.as_ref()?;
-            let part = storage.read(&format!("{file}/{part}"));
-            part.and_then(|it| it.read_exact_at(&mut [0], 0))
-                .err()
-                .filter(is_cold)
+            let parts = &self.origins.get(file)?.parts;
+            let open = |part: &String| storage.read(&format!("{file}/{part}"));
+            let read = open(parts.largest.as_ref()?).and_then(|it| it.read_exact_at(&mut [0], 0));
+            let of_unread = || open(parts.second_largest.as_ref()?).err();
+            read.err().or_else(of_unread).filter(is_cold)
         };
         let with_base = |file: &str| {
             refusal(file)

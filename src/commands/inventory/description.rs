@@ -28,6 +28,9 @@ use crate::storage::{MANIFEST, Storage};
 /// opened, which also checks its seal.
 const MANY_TENANTS: u64 = 1_000;
 
+/// The number of parts above which an archive counts as large. Even the list of their names takes much memory.
+const MANY_PARTS: usize = 1_000;
+
 /// The largest size, in bytes, of a summary file that is read.
 const MAX_FILE_BYTES: u64 = 16 << 20;
 
@@ -46,13 +49,13 @@ pub(super) struct Origin {
     /// The name of the archived collection, also after its entry was filed under an alias.
     pub collection: String,
     pub traits: Vec<String>,
-    pub largest_part: Option<String>,
+    pub parts: PartsOfArchive,
     pub finished: Option<Timestamp>,
     /// The tenants of the archive, if it has no summary of its restore point. For an archive with a summary, only
     /// `lacks_offloaded` is set.
     pub tenants: Arc<TenantsOfArchive>,
     pub summary: Option<Arc<PointSummary>>,
-    /// True if the archive lists so many tenants that only one such archive should be open at a time.
+    /// True if the archive lists so many tenants or parts that only one such archive should be open at a time.
     pub is_large: bool,
     /// True if the archive was made together with those of other collections.
     pub is_of_run: bool,
@@ -60,6 +63,47 @@ pub(super) struct Origin {
     /// The open archive, if the listing keeps it open. That is done for the last archive of each collection in an
     /// object store, because it saves several requests.
     pub opened: Option<Archive>,
+}
+
+/// What a listing remembers about the parts of an archive, or about the frames of a single file, which have no paths.
+pub(super) struct PartsOfArchive {
+    pub are_many: bool,
+    /// The path of the largest part within the archive.
+    pub largest: Option<String>,
+    pub second_largest: Option<String>,
+}
+
+impl PartsOfArchive {
+    fn of(archive: &Archive) -> Self {
+        let files = match (archive.envelope(), archive.trailer()) {
+            (Some(envelope), _) => envelope.files(),
+            (None, Some(trailer)) => &trailer.integrity.frames[..],
+            (None, None) => &[],
+        };
+        let mut by_size = Vec::from_iter(files.iter().filter(|it| !it.path.is_empty()));
+        by_size.sort_by_key(|it| (it.count > 0, it.length));
+        PartsOfArchive {
+            are_many: files.len() > MANY_PARTS,
+            largest: by_size.pop().map(|it| it.path.clone()),
+            second_largest: by_size
+                .pop()
+                .filter(|it| it.count > 0)
+                .map(|it| it.path.clone()),
+        }
+    }
+
+    /// Describes the `listed` paths and lengths of the parts of an archive whose `largest` part is known.
+    fn of_listed(listed: Vec<(String, u64)>, largest: Option<String>) -> Self {
+        let are_many = listed.len() > MANY_PARTS;
+        let others = listed
+            .into_iter()
+            .filter(|it| Some(&it.0) != largest.as_ref());
+        PartsOfArchive {
+            are_many,
+            second_largest: others.max_by_key(|it| it.1).map(|it| it.0),
+            largest,
+        }
+    }
 }
 
 impl Description {
@@ -71,7 +115,7 @@ impl Description {
         has_summary_file: bool,
     ) -> Result<Option<Self>> {
         if has_summary_file && let Some(stored) = SummaryFile::read(&**storage, name)? {
-            return Ok(Some(stored.into_description()));
+            return Ok(Some(stored));
         }
         Ok(Archive::find_ours(storage, name)?.map(|it| Description::from_archive(&it)))
     }
@@ -83,7 +127,9 @@ impl Description {
             .tenants()
             .len()
             .max(header.options.skipped_tenants.len());
-        let is_large = summary.as_ref().map_or(listed as u64, |it| it.tenants) > MANY_TENANTS;
+        let parts = PartsOfArchive::of(archive);
+        let is_large = parts.are_many
+            || summary.as_ref().map_or(listed as u64, |it| it.tenants) > MANY_TENANTS;
         let tenants = match summary {
             Some(_) => empty_tenant_lists(lacks_wanted_offloaded_tenants(archive)),
             None => tenants_of_archive(archive),
@@ -94,7 +140,7 @@ impl Description {
             origin: Origin {
                 collection: header.collection.to_string(),
                 traits: header.options.incarnation.clone(),
-                largest_part: largest_part_path(archive),
+                parts,
                 finished: header.finished,
                 tenants: Arc::new(tenants),
                 summary: summary.map(Arc::new),
@@ -115,17 +161,7 @@ fn empty_tenant_lists(lacks_offloaded: bool) -> TenantsOfArchive {
     }
 }
 
-/// The path of the largest file in a folder archive.
-fn largest_part_path(archive: &Archive) -> Option<String> {
-    let files = match archive.envelope() {
-        Some(envelope) => envelope.files(),
-        None => &archive.trailer()?.integrity.frames,
-    };
-    let largest = files.iter().max_by_key(|it| (it.count > 0, it.length))?;
-    Some(largest.path.clone()).filter(|it| !it.is_empty())
-}
-
-/// Writes the summary file of an archive that is large and has a summary. The archive must have been opened without
+/// Writes the summary file of an archive that has many tenants and a summary. The archive must have been opened without
 /// its key, because the file is not encrypted.
 pub(in crate::commands) fn save_summary_file(archive: &Archive) -> Result<()> {
     if restore_point_summary(archive).is_none_or(|it| it.tenants <= MANY_TENANTS) {
@@ -142,11 +178,11 @@ pub(in crate::commands) fn save_summary_file(archive: &Archive) -> Result<()> {
     };
     let key = summary_file_name(&entry.file);
     let content = to_bytes(&SummaryFile {
-        fingerprint: archive_fingerprint(&*storage, &entry.file)?,
+        fingerprint: fingerprint_and_parts(&*storage, &entry.file)?.0,
         entry,
         outline,
         traits: origin.traits,
-        largest_part: origin.largest_part,
+        largest_part: origin.parts.largest,
         finished: origin.finished.map(|it| it.as_second()),
         lacks_offloaded: origin.tenants.lacks_offloaded,
         is_of_run: origin.is_of_run,
@@ -177,15 +213,15 @@ struct SummaryFile {
 impl SummaryFile {
     /// Reads the summary file of the archive `name`. Returns `None` if the file is missing or damaged, or if it no
     /// longer describes that archive.
-    fn read(storage: &dyn Storage, name: &str) -> Result<Option<Self>> {
-        let checked = || -> Result<Option<Self>> {
+    fn read(storage: &dyn Storage, name: &str) -> Result<Option<Description>> {
+        let checked = || -> Result<Option<Description>> {
             let bytes = read_bytes(storage, &summary_file_name(name), MAX_FILE_BYTES)?;
             let Some(file) = bytes.and_then(|it| SummaryFile::decode(&it)) else {
                 return Ok(None);
             };
-            let fits =
-                file.entry.file == name && file.fingerprint == archive_fingerprint(storage, name)?;
-            Ok(fits.then_some(file))
+            let (fingerprint, parts) = fingerprint_and_parts(storage, name)?;
+            let fits = file.entry.file == name && file.fingerprint == fingerprint;
+            Ok(fits.then(|| file.into_description(parts)))
         };
         match checked() {
             // The archive is opened instead, and that reports what is wrong with it.
@@ -206,12 +242,12 @@ impl SummaryFile {
         (is_intact && file.summary.is_known_version()).then_some(file)
     }
 
-    fn into_description(self) -> Description {
+    fn into_description(self, listed_parts: Vec<(String, u64)>) -> Description {
         Description {
             origin: Origin {
                 collection: self.entry.collection.clone(),
                 traits: self.traits,
-                largest_part: self.largest_part,
+                parts: PartsOfArchive::of_listed(listed_parts, self.largest_part),
                 finished: self.finished.and_then(|it| Timestamp::from_second(it).ok()),
                 tenants: Arc::new(empty_tenant_lists(self.lacks_offloaded)),
                 summary: Some(Arc::new(self.summary)),
@@ -226,18 +262,29 @@ impl SummaryFile {
     }
 }
 
-/// A checksum of the names and lengths of all files of the archive `name`, and of its seal.
-fn archive_fingerprint(storage: &dyn Storage, name: &str) -> Result<String> {
-    let mut hasher = blake3::Hasher::new();
+/// Returns a checksum of the names and lengths of all files of the archive `name`, and of its seal. Also returns the
+/// paths and lengths of its parts.
+fn fingerprint_and_parts(
+    storage: &dyn Storage,
+    name: &str,
+) -> Result<(String, Vec<(String, u64)>)> {
+    let (mut hasher, mut parts) = (blake3::Hasher::new(), Vec::new());
     let mut sealed = name.to_owned();
     if storage.is_folder(name)? {
         sealed = format!("{name}/{MANIFEST}");
         for (file, length) in storage.list(name)? {
             let files = match ["objects", "objects.parquet", "index", "deleted"].contains(&&*file) {
                 true => storage.list(&format!("{name}/{file}"))?,
-                false => vec![(file, length)],
+                false => vec![(file.clone(), length)],
             };
             hasher.update(&to_bytes(&files)?);
+            if file.starts_with("objects") {
+                parts.extend(
+                    files
+                        .into_iter()
+                        .map(|it| (format!("{file}/{}", it.0), it.1)),
+                );
+            }
         }
     }
     let file = storage.read(&sealed)?;
@@ -245,5 +292,5 @@ fn archive_fingerprint(storage: &dyn Storage, name: &str) -> Result<String> {
     let mut end = vec![0; length.min(SEAL_BYTES) as usize];
     file.read_exact_at(&mut end, length.saturating_sub(SEAL_BYTES))?;
     hasher.update(&length.to_le_bytes()).update(&end);
-    Ok(hasher.finalize().to_string())
+    Ok((hasher.finalize().to_string(), parts))
 }

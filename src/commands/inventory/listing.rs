@@ -240,6 +240,24 @@ impl Listing {
         self.orphans.iter().for_each(|it| session.warn(it));
     }
 
+    /// Fails if the listing has no archives: with the store's reason if it has refused one, which may be intact.
+    pub(super) fn check_has_archives(&self, storage: &dyn Storage) -> Result<()> {
+        if !self.archives.is_empty() {
+            return Ok(());
+        }
+        Err(self
+            .refusal_among(|_| true)
+            .unwrap_or_else(|| no_archives_error(storage)))
+    }
+
+    /// The error with which the store has refused the last of the archives whose names satisfy `is_wanted`.
+    pub(super) fn refusal_among(&self, is_wanted: impl Fn(&str) -> bool) -> Option<Error> {
+        let (_, error) = self.unreadable.iter().rfind(|(name, error)| {
+            matches!(error.kind(), Kind::SourceRefused | Kind::Unauthorised) && is_wanted(name)
+        })?;
+        Some(Error::new(error.kind(), error.message()).with_hint_of(error))
+    }
+
     /// Warns if the destination has no archives, because the user may have named the wrong destination.
     pub(super) fn warn_if_empty(&self, session: &Session, storage: &dyn Storage) {
         if self.archives.is_empty() {
@@ -265,11 +283,12 @@ struct ArchiveReader<'a> {
 
 impl ArchiveReader<'_> {
     /// Reads the archives with these names and lengths, and returns the results sorted by name. The last archive of each
-    /// collection comes first. If it is large, the older ones that must be opened are opened one by one.
+    /// collection comes first, and then the oldest, because the last may be a small differential. If either is large, the
+    /// others are opened one by one.
     fn read_all<'n>(&self, shown: &[(&'n str, u64)]) -> BTreeMap<&'n str, Result<Listed>> {
         let split = catalog::split_collection_from_archive_name;
         let stamps = BTreeSet::from_iter(shown.iter().filter_map(|it| split(it.0)));
-        let last = BTreeMap::from_iter(stamps);
+        let last = BTreeMap::from_iter(stamps.iter().copied());
         let is_older = |name| split(name).is_some_and(|it| last.get(it.0) != Some(&it.1));
         let (older, first): (Vec<(&str, u64)>, Vec<_>) =
             shown.iter().partition(|it| is_older(it.0));
@@ -287,19 +306,34 @@ impl ArchiveReader<'_> {
             )
         };
         let mut all = BTreeMap::from_iter(read_together(&first, !self.storage.can_rename()));
-        let large = all.iter().filter_map(|(name, listed)| {
-            let origin = listed.as_ref().ok()?.as_ref()?.2.as_ref()?;
-            Some(split(name).filter(|_| origin.is_large)?.0)
-        });
-        let large = BTreeSet::from_iter(large);
-        let is_costly = |name| {
-            split(name).is_some_and(|it| large.contains(it.0)) && !self.has_summary_file(name)
-        };
-        let (costly, cheap): (Vec<(&str, u64)>, Vec<_>) =
-            older.iter().partition(|it| is_costly(it.0));
-        all.extend(read_together(&cheap, false));
-        for one in costly.chunks(1) {
-            all.extend(read_together(one, false));
+        let oldest = BTreeMap::from_iter(stamps.iter().rev().copied());
+        let is_oldest = |name| split(name).is_some_and(|it| oldest.get(it.0) == Some(&it.1));
+        let rounds: (Vec<(&str, u64)>, Vec<_>) = older.iter().partition(|it| is_oldest(it.0));
+        for round in [rounds.0, rounds.1] {
+            let (mut large, mut with_many_parts) = (BTreeSet::new(), BTreeSet::new());
+            for (&name, listed) in &all {
+                if let (Some((collection, _)), Ok(Some((_, _, Some(origin))))) =
+                    (split(name), listed)
+                {
+                    large.extend(origin.is_large.then_some(collection));
+                    with_many_parts.extend(origin.parts.are_many.then_some(collection));
+                }
+            }
+            // A summary file saves the table of contents, but the parts are still listed.
+            let is_costly = |name| {
+                let costly = if self.has_summary_file(name) {
+                    &with_many_parts
+                } else {
+                    &large
+                };
+                split(name).is_some_and(|it| costly.contains(it.0))
+            };
+            let (costly, cheap): (Vec<(&str, u64)>, Vec<_>) =
+                round.iter().partition(|it| is_costly(it.0));
+            all.extend(read_together(&cheap, false));
+            for one in costly.chunks(1) {
+                all.extend(read_together(one, false));
+            }
         }
         all
     }
@@ -430,8 +464,9 @@ pub(in crate::commands) fn map_on_threads<T: Copy + Sync, R: Send>(
 pub fn list_archives(session: &Session, from: &Path, scope: &Scope) -> Result<Listing> {
     let storage = open_existing_destination(from, &session.context().policy)?;
     let mut known = catalog::cached(&*storage)?;
-    // Folder archives are always opened, because only that shows whether one has lost a file.
-    known.retain(|entry| entry.format == "json");
+    // Folder archives are always opened, because only that shows whether one has lost a file. An archive that has
+    // left out tenants is opened for the size of its restore point.
+    known.retain(|entry| entry.format == "json" && !entry.has_left_out_tenants());
     let mut listing = Listing::read_matching_archives(&storage, &known, |_| true)?;
     let mut entries: Vec<Entry> = listing.archives.iter().map(|it| it.entry.clone()).collect();
     // Archives of version 2.0 are not cached, because an entry cannot express their features.

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use crate::archive::Archive;
 use crate::archive::encryption::Recipients;
-use crate::commands::inventory::listing::{Listing, no_archives_error};
+use crate::commands::inventory::listing::Listing;
 use crate::commands::inventory::{Scope, open_existing_destination, record};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
@@ -25,9 +25,7 @@ pub(crate) fn rekey(
     let storage = open_existing_destination(from, &session.context().policy)?;
     let mut listing = Listing::read(&storage)?;
     listing.warn_of_unusable_archives(session);
-    if listing.archives.is_empty() {
-        return Err(no_archives_error(&*storage));
-    }
+    listing.check_has_archives(&*storage)?;
     listing.retain_archives_in_scope(scope)?;
     let add = |file: &str| {
         session.stop.check()?;

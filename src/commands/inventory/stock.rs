@@ -15,16 +15,14 @@ use crate::catalog::{
 use crate::commands::inventory::archived::{
     Archived, Status, aliases_and_references, timestamp_in_archive_name,
 };
-use crate::commands::inventory::listing::{
-    Listing, map_on_threads, no_archives_error, unknown_collection_error,
-};
+use crate::commands::inventory::listing::{Listing, map_on_threads, unknown_collection_error};
 use crate::commands::inventory::runs::{Runs, with_clusters_from_runs};
 use crate::commands::inventory::tenants::tenants_of_archive;
 use crate::commands::inventory::{accept_loss_command, open_existing_destination, quoted};
 use crate::commands::session::Session;
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
-use crate::model::Selector;
+use crate::model::{Selector, is_meant};
 use crate::storage::Storage;
 
 /// Everything that was read from a destination. The archives of the listing have the same indexes in the holdings; the
@@ -334,7 +332,15 @@ impl DestinationContents {
     /// Finds the archive that a user names by id, by file name or as `latest`. Warns if `latest` passes over a newer
     /// archive.
     pub(super) fn find_named_archive(&self, session: &Session, wanted: &str) -> Result<&Archived> {
-        let place = catalog::find_archive_named_by_user(&self.holdings, wanted)?;
+        let place =
+            catalog::find_archive_named_by_user(&self.holdings, wanted).map_err(|error| {
+                let refusal = self
+                    .listing
+                    .refusal_among(|file| may_be_named(file, wanted));
+                refusal
+                    .filter(|_| error.kind() == Kind::NotFound)
+                    .unwrap_or(error)
+            })?;
         let entry = self.holdings.entry_of_archive(place);
         if wanted.starts_with("latest") && wanted != entry.file {
             let choice = catalog::choose_archives_to_restore(&self.holdings, &entry.cluster);
@@ -439,6 +445,16 @@ impl DestinationContents {
             _ => Error::new(Kind::Difference, message)
                 .with_hint("back the collection up again, or name the other collections"),
         })
+    }
+}
+
+/// True if the user's word `wanted` may mean the archive `file`, of which only that name is known.
+fn may_be_named(file: &str, wanted: &str) -> bool {
+    let split = split_collection_from_archive_name;
+    match wanted.strip_prefix("latest:") {
+        Some(name) => split(file).is_some_and(|it| is_meant(&short_name(name), it.0)),
+        // An id, or a plain `latest`, may mean any archive.
+        None => file == wanted || split(wanted).is_none(),
     }
 }
 
@@ -553,9 +569,7 @@ fn skipped_newer_archive_message(holdings: &Holdings, taken: usize, place: usize
 pub fn find_archives(session: &Session, from: &Path, wanted: &[String]) -> Result<Vec<PathBuf>> {
     let stock = DestinationContents::read(session, from)?;
     stock.listing.warn_of_unusable_archives(session);
-    if stock.listing.archives.is_empty() {
-        return Err(no_archives_error(&*stock.storage));
-    }
+    stock.listing.check_has_archives(&*stock.storage)?;
     let find = |wanted: &String| {
         Ok(stock
             .storage

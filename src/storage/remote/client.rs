@@ -1,6 +1,7 @@
 //! The client of a bucket. It does without what a store with the API of S3 turns out to lack.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use object_store::{Error as Cause, ObjectStore};
@@ -11,6 +12,10 @@ use super::reply::{Reply, Trouble};
 use super::service::Service;
 use crate::error::Result;
 use crate::sync::Mutex;
+
+/// For each [`Service`], whether it has served this process. All clients of a service have the same source of
+/// credentials, and later jobs of a command get new clients.
+static HAS_SERVED: [AtomicBool; 3] = [const { AtomicBool::new(false) }; 3];
 
 pub(super) struct Client {
     pub address: Address,
@@ -65,6 +70,8 @@ impl Client {
     where
         F: Future<Output = object_store::Result<T>>,
     {
+        let service = self.address.service;
+        let has_served = &HAS_SERVED[service as usize];
         loop {
             let Connection {
                 bucket,
@@ -72,10 +79,12 @@ impl Client {
                 credentials,
             } = self.current.lock().clone();
             let cause = match request(bucket).await {
-                Ok(value) => return Ok(value),
+                Ok(value) => {
+                    has_served.store(true, Ordering::Relaxed);
+                    return Ok(value);
+                }
                 Err(cause) => cause,
             };
-            let service = self.address.service;
             let fewer = without_refused(features, action, &cause);
             // MinIO calls expired credentials unknown, and denies revoked ones.
             let has_expired = |it: Reply| {
@@ -90,7 +99,8 @@ impl Client {
                     .credentials_in_file()
                     .is_some_and(|now| Some(now) != credentials);
             if service != Service::S3 || fewer == features && !is_renewed {
-                return Err(meaning::of(cause, doing, action, service));
+                let had_credentials = has_served.load(Ordering::Relaxed);
+                return Err(meaning::of(cause, doing, action, service, had_credentials));
             }
             *self.current.lock() = Connection::to(&self.address, fewer)?;
         }

@@ -36,14 +36,27 @@ impl Action {
     }
 }
 
-/// Converts the error. `doing` is the failed operation.
-pub(super) fn of(cause: Cause, doing: &str, action: Action, service: Service) -> Error {
+/// Converts the error. `doing` is the failed operation. `had_credentials` is true if the store has served this process
+/// before.
+pub(super) fn of(
+    cause: Cause,
+    doing: &str,
+    action: Action,
+    service: Service,
+    had_credentials: bool,
+) -> Error {
     let Some(reply) = Reply::of(&cause) else {
         return unanswered(cause, doing);
     };
     // If the machine's service for credentials fails or does not respond, that may be temporary.
     let text = cause.to_string();
-    if reply.status < 500 && CREDENTIAL_SERVICES.iter().any(|it| text.contains(it)) {
+    if CREDENTIAL_SERVICES.iter().any(|it| text.contains(it)) {
+        // Azure's service also answers 404 while it is updated, but Amazon's does so for a machine without a role.
+        let status = reply.status;
+        if matches!(status, 408 | 410 | 429 | 500..) || status == 404 && had_credentials {
+            let why = format!("the service for credentials answered with status {status}");
+            return Error::transient(format!("{doing}: {why}"));
+        }
         let message = format!("{doing}: there are no credentials for the object store");
         return Error::new(Kind::Unauthorised, message)
             .with_hint(format!("set {}", service.credentials()));
@@ -127,6 +140,10 @@ fn has_session_ended() -> bool {
 fn permission_hint(action: Action, service: Service) -> String {
     let key = format!("check the permissions of {}", service.credentials());
     match (action, service) {
+        (Action::Read, Service::S3) => format!(
+            "{key}; some stores, such as older versions of Ceph, also need s3:ListBucket on the whole bucket \
+             to say that an object is missing"
+        ),
         (Action::Read | Action::List, _) => key,
         (Action::Remove, _) => {
             "use credentials that may delete; with --append-only, a backup deletes nothing".into()
@@ -192,5 +209,40 @@ pub(super) fn found<T>(outcome: Result<T>) -> Result<Option<T>> {
     match outcome {
         Err(error) if error.kind() == Kind::NotFound => Ok(None),
         outcome => outcome.map(Some),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_service_for_credentials_is_retried_unless_it_says_that_there_are_none() {
+        for (status, at_first, later) in [
+            (400, false, false),
+            (403, false, false),
+            (404, false, true),
+            (410, true, true),
+            (429, true, true),
+            (503, true, true),
+        ] {
+            for (had_credentials, is_retried) in [(false, at_first), (true, later)] {
+                let text = format!(
+                    "Error performing GET http://169.254.169.254/metadata/identity/oauth2/token in 1ms - \
+                     Server returned non-2xx status code: {status} Refused: "
+                );
+                let (store, source) = ("MicrosoftAzure", text.into());
+                let cause = Cause::Generic { store, source };
+                let error = of(
+                    cause,
+                    "cannot read",
+                    Action::Read,
+                    Service::Azure,
+                    had_credentials,
+                );
+                assert_eq!(error.is_transient(), is_retried, "{status}: {error}");
+                assert_eq!(error.kind() == Kind::Unauthorised, !is_retried, "{status}");
+            }
+        }
     }
 }

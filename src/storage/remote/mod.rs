@@ -42,7 +42,7 @@ use self::kept::Kept;
 use self::meaning::{Action, found};
 use self::reply::Reply;
 use self::requests::Requests;
-use self::transport::Lock;
+use self::transport::{InArchiveTier, Lock};
 use super::{AppendFile, Durable, Handle, Storage, Swapped, Written, too_long};
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::retry::Policy;
@@ -165,12 +165,6 @@ impl Remote {
         })
     }
 
-    fn about(&self, key: &str) -> Result<ObjectMeta> {
-        self.look(key, |store, location| async move {
-            head(&*store, &location).await.map(|about| about.meta)
-        })
-    }
-
     /// Bytes of one version of an object that is at most `limit` long. After a broken connection, the download continues
     /// at its offset.
     fn download(&self, key: &str, range: Option<Range<u64>>, limit: u64) -> Result<Vec<u8>> {
@@ -248,6 +242,26 @@ async fn head(store: &dyn ObjectStore, location: &Path) -> object_store::Result<
         }
         outcome => outcome,
     }
+}
+
+/// Like [`head`], but fails as a download would if the reply shows that the object is in an archive tier. Unlike a
+/// download, this does not count as an access, which would keep the object out of that tier.
+async fn head_of_readable(
+    store: &dyn ObjectStore,
+    location: &Path,
+) -> object_store::Result<ObjectMeta> {
+    let about = head(store, location).await?;
+    if about.extensions.get::<InArchiveTier>().is_none() {
+        return Ok(about.meta);
+    }
+    Err(object_store::Error::Generic {
+        store: "store",
+        source: Box::new(Reply {
+            status: 403,
+            code: "InvalidObjectState".to_owned(),
+            ..Reply::default()
+        }),
+    })
 }
 
 /// Keys of parts are many: their hashes take less memory.
@@ -335,7 +349,9 @@ impl Storage for Remote {
     }
 
     fn read(&self, key: &str) -> Result<Box<dyn Handle>> {
-        let about = self.about(key)?;
+        let about = self.look(key, |store, location| async move {
+            head_of_readable(&*store, &location).await
+        })?;
         Ok(Box::new(RemoteObject {
             length: about.size,
             version: format!(
@@ -364,7 +380,10 @@ impl Storage for Remote {
     }
 
     fn has_file(&self, key: &str) -> Result<bool> {
-        Ok(found(self.about(key))?.is_some())
+        let about = self.look(key, |store, location| async move {
+            head(&*store, &location).await.map(drop)
+        });
+        Ok(found(about)?.is_some())
     }
 
     fn is_folder(&self, key: &str) -> Result<bool> {
@@ -426,9 +445,9 @@ impl Storage for Remote {
 
     fn remove(&self, key: &str) -> Result<()> {
         self.written.lock().remove(&hash(key));
-        let service = self.client.address.service;
+        let (service, progress) = (self.client.address.service, self.requests.progress());
         self.ask(Action::Remove, key, move |store, location| {
-            removal::remove(store, location, service)
+            removal::remove(store, location, service, progress.clone())
         })
     }
 

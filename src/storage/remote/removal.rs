@@ -9,15 +9,19 @@ use object_store::{Error as Cause, ObjectStore, ObjectStoreExt as _, Result};
 
 use super::reply::{Reply, Trouble};
 use super::service::Service;
+use crate::retry::Progress;
 
+/// Each object that is deleted counts as `progress`, because a large folder can take longer than the retries may last.
 pub(super) async fn remove(
     store: Arc<dyn ObjectStore>,
     location: Path,
     service: Service,
+    progress: Progress,
 ) -> Result<()> {
     let within = store.list(Some(&location));
     let within = within.map_ok(|object| object.location).boxed();
-    let removed = store.delete_stream(within).map(gone);
+    let removed = store.delete_stream(within);
+    let removed = removed.inspect_ok(|_| progress.touch()).map(gone);
     removed.try_for_each(|()| ready(Ok(()))).await?;
     // With a hierarchical namespace, directories remain, and only an empty one can be deleted.
     let (mut paths, mut next) = (vec![location], 0);

@@ -109,6 +109,8 @@ const PHRASES: [(Trouble, &[&str]); 6] = [
             "token is expired",
             "token has expired",
             "signed expiry time",
+            "not valid in the specified time frame",
+            "not valid in the specified key time frame",
         ],
     ),
     (Trouble::WrongClock, &["date header too"]),

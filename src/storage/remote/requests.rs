@@ -12,7 +12,7 @@ use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
 use tokio_util::sync::CancellationToken;
 
 use crate::error::{Error, IoContext as _, Kind, Result};
-use crate::retry::Policy;
+use crate::retry::{Policy, Progress};
 
 /// How long a run that was asked to stop waits for an answer. It still has to undo its changes at the server.
 const AFTER_STOP: Duration = Duration::from_secs(4);
@@ -57,6 +57,11 @@ impl Requests {
             policy,
             given_up: CancellationToken::new(),
         }
+    }
+
+    /// The progress by which the retries of these requests are limited.
+    pub fn progress(&self) -> Progress {
+        self.policy.progress.clone()
     }
 
     /// Sends a request and waits for its result; transient errors are retried.

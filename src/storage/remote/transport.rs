@@ -1,7 +1,7 @@
 //! What happens to each HTTP request below the client of an object store, which has no settings for it.
 //!
 //! An upload gets time according to its size, and a checksum where the client sends none. The headers of a reply that name
-//! a region or a lock are passed on.
+//! a region, a lock or an archive tier are passed on.
 
 use std::collections::HashMap;
 use std::sync::OnceLock;
@@ -109,6 +109,9 @@ impl HttpService for Transport {
             if let Some(lock) = Lock::of(response.headers()) {
                 response.extensions_mut().insert(lock);
             }
+            if response.headers().contains_key("x-amz-archive-status") {
+                response.extensions_mut().insert(InArchiveTier);
+            }
             if is_listing && response.status().is_success() {
                 let (head, body) = response.into_parts();
                 let body = listing::without_foreign_keys(&body.bytes().await?);
@@ -213,6 +216,10 @@ fn failed(cause: impl std::error::Error + Send + Sync + 'static) -> HttpError {
 fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     headers.get(name)?.to_str().ok()
 }
+
+/// Marks the reply about an object that S3 Intelligent-Tiering has moved to one of its archive tiers.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct InArchiveTier;
 
 /// The end of the lock on an object, among the extensions of a reply. A legal hold has the last possible time.
 #[derive(Clone, Copy, Debug)]

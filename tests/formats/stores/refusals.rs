@@ -220,6 +220,118 @@ fn a_holder_in_cold_storage_is_a_problem_and_costs_only_its_tenants() {
 }
 
 #[test]
+fn an_archive_tier_is_noticed_although_status_keeps_one_part_out_of_it() {
+    let desk = Desk::with(30);
+    desk.run(&format!("{BACKUP} --batch-size 10 --part-size 1 --verify"))
+        .with(0);
+    let status = "status --from s3://backups/a";
+    desk.store.requests();
+    desk.run(status).with(0);
+    let requests = desk.store.requests();
+    desk.store.fail(move |method, path| {
+        let is_warm = requests.contains(&(Method::GET, path.to_owned()));
+        (is_part(path) && !is_warm).then(|| match *method {
+            Method::HEAD => StoreFault::Header("x-amz-archive-status", "ARCHIVE_ACCESS"),
+            _ => refusal!(403, "InvalidObjectState", "Not valid for the access tier"),
+        })
+    });
+    assert!(desk.run(status).with(13).stdout.contains("cold storage"));
+}
+
+#[test]
+fn archives_that_may_be_listed_and_not_read_are_not_called_missing() {
+    let desk = Desk::with(3);
+    desk.world.store().fill("Other", 3, 4, 1);
+    desk.run(BACKUP).with(0);
+    desk.store
+        .fail(|_, path| path.contains("/Article_full_").then_some(DENIED));
+    let refused = |words: &str| {
+        let ended = desk.run(&format!("{words} --from s3://backups/a")).with(12);
+        let (_, error) = ended.stderr.split_once("error:").unwrap();
+        assert!(error.contains("(AccessDenied)"), "{ended:#?}");
+    };
+    refused("col restore latest --name Copy");
+    desk.run("col backup Other -o s3://backups/a").with(0);
+    refused("col restore latest:Article --name Copy");
+    refused("backups show latest:Article");
+    desk.run("col restore latest:Missing --from s3://backups/a")
+        .with(10);
+}
+
+#[test]
+fn a_store_that_denies_missing_objects_gets_its_hint() {
+    let desk = Desk::with(3);
+    desk.store
+        .fail(|_, path| path.ends_with("/.append-only").then_some(DENIED));
+    let ended = desk.run(BACKUP).with(12);
+    assert!(ended.stderr.contains("s3:ListBucket"), "{ended:#?}");
+}
+
+#[test]
+fn an_azure_token_with_a_start_time_expires() {
+    let mut desk = Desk::with(3);
+    let (_, url) = desk.store.environment()[0].clone();
+    let variables = [
+        ("AZURE_STORAGE_ENDPOINT", url.as_str()),
+        ("AZURE_STORAGE_ACCOUNT_NAME", "account"),
+        ("AZURE_STORAGE_SAS_TOKEN", "sv=1&sig=x"),
+        ("AZURE_ALLOW_HTTP", "true"),
+    ];
+    desk.variables = variables
+        .map(|it| (it.0.to_owned(), it.1.to_owned()))
+        .into();
+    let expired = refusal!(
+        403,
+        "AuthenticationFailed",
+        "Server failed to authenticate the request.",
+        "<AuthenticationErrorDetail>Signature not valid in the specified time frame: Start [Mon, 01 Jun 2026 \
+         00:00:00 GMT] - Expiry [Tue, 02 Jun 2026 00:00:00 GMT]</AuthenticationErrorDetail>"
+    );
+    desk.store.fail(move |_, _| Some(expired));
+    let ended = desk.run("col backup Article -o az://backups/a").with(5);
+    assert!(ended.stderr.contains("have expired"), "{ended:#?}");
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_deletion_that_takes_longer_than_the_retries_survives_a_failure() {
+    let mut desk = Desk::with(60);
+    desk.variables
+        .push(("AWS_DISABLE_BULK_DELETE".to_owned(), "true".to_owned()));
+    desk.run(&format!("{BACKUP} --batch-size 1 --part-size 1"))
+        .with(0);
+    let old = desk.store.keys();
+    // Twenty objects are deleted at a time, so the failure comes after two delays, and just after a success.
+    let (seen, slow) = (AtomicU32::new(0), Duration::from_millis(1_100));
+    desk.store.fail(move |method, path| match *method {
+        Method::DELETE if is_part(path) => Some(match seen.fetch_add(1, Ordering::SeqCst) {
+            45 => StoreFault::SlowDown,
+            _ => StoreFault::Late(slow),
+        }),
+        // The emulator fails to delete the name of a folder, which is no object in a real store.
+        Method::DELETE if !path.contains('.') => Some(StoreFault::Answer(204, "")),
+        _ => None,
+    });
+    let archive = old
+        .iter()
+        .find_map(|it| it.strip_prefix("a/")?.strip_suffix("/manifest.json"));
+    let mark = desk.store.file(&format!("a/.{}.deleted", archive.unwrap()));
+    std::fs::remove_file(
+        desk.store
+            .file(&format!("a/{}/manifest.json", archive.unwrap())),
+    )
+    .unwrap();
+    std::fs::write(mark, r#"{"version":1,"time":"2020-01-01T00:00:00Z"}"#).unwrap();
+    desk.run(&format!("{BACKUP} --verify --keep-last 1 --retry-for 2s"))
+        .with(0);
+    let left = desk.store.keys();
+    assert!(
+        !left.iter().any(|it| is_part(it) && old.contains(it)),
+        "{left:?}"
+    );
+}
+
+#[test]
 fn credentials_that_were_renewed_in_their_file_are_read_again() {
     let desk = Desk::with(3);
     let file = desk.world.at("credentials");

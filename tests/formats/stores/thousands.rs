@@ -1,4 +1,4 @@
-//! How long the commands take at a destination with thousands of archives.
+//! What the commands cost at a destination with thousands of archives or parts.
 
 use std::time::Instant;
 
@@ -6,6 +6,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::stores::backups::places;
 use crate::stores::desk::Desk;
+use crate::stores::object_store::StoreFault;
 
 /// Prints the times; `cargo test --test formats -- --ignored --nocapture thousands`.
 #[test]
@@ -41,4 +42,47 @@ fn thousands_of_archives() {
             );
         }
     }
+}
+
+/// Each open archive holds the list of its parts in memory.
+#[test]
+#[ignore = "thorough"]
+fn archives_with_many_parts_are_opened_one_at_a_time() {
+    let desk = Desk::with(1_001);
+    let backup = format!(
+        "col backup Article --format jsonl -o {}",
+        desk.store.file("a").display()
+    );
+    let archive = desk
+        .run(&format!("{backup} --batch-size 1 --part-size 1"))
+        .with(0)
+        .path();
+    for day in 1..=3 {
+        let copy = archive.with_file_name(format!("Article_full_2020010{day}_000000"));
+        let mut link = std::process::Command::new("cp");
+        assert!(
+            link.arg("-Rl")
+                .args([&archive, &copy])
+                .status()
+                .unwrap()
+                .success()
+        );
+    }
+    // The newest archive is small, as a differential would be.
+    desk.run(&backup).with(0);
+    let late = StoreFault::Late(std::time::Duration::from_millis(100));
+    desk.store
+        .fail(move |_, path| path.ends_with("/manifest.json").then_some(late));
+    desk.run("backups prune --from s3://backups/a --keep-last 1 --dry-run")
+        .with(0);
+    let mut reads = desk.store.requests();
+    reads.retain(|it| {
+        it.0 == "GET"
+            && ["/manifest.json", "/schema.json"]
+                .iter()
+                .any(|end| it.1.ends_with(end))
+    });
+    let archives = Vec::from_iter(reads.iter().map(|it| it.1.rsplit_once('/').unwrap().0));
+    assert!(archives.len() >= 10, "{reads:?}");
+    assert!(archives.chunks(2).all(|it| it[0] == it[1]), "{reads:?}");
 }
