@@ -95,6 +95,14 @@ impl Holdings {
         Holdings::new(archives, runs, self.now)
     }
 
+    /// The first full second at which the archive at index `place` and its run had ended, so that `--at` chooses them.
+    pub fn time_that_selects_archive(&self, place: usize) -> Option<Timestamp> {
+        let run = self.timeline.run_that_made_archive(place);
+        let end = run.and_then(|at| self.runs[at].end).map(|it| it.time);
+        let last = end.max(Some(self.archives[place].finished))?;
+        Timestamp::from_second(last.as_second().checked_add(1)?).ok()
+    }
+
     /// The entry of the archive with the index `place`.
     pub fn entry_of_archive(&self, place: usize) -> &Entry {
         &self.archives[place].entry

@@ -168,6 +168,23 @@ impl RunRecord {
         self.collections.iter().find(|it| it.name == collection)
     }
 
+    /// True if this is a run of `cluster` that would have saved the whole collection of the archive `entry`, and has
+    /// found that the server lacks it.
+    pub fn has_found_deleted(&self, cluster: &str, entry: &Entry) -> bool {
+        let is_own =
+            |name: &str| name == entry.collection || Some(name) == entry.alias_used_for_backup();
+        let mut members = self.collections.iter();
+        let is_gone = match members.find(|it| it.requested_and_saved_names().any(is_own)) {
+            Some(member) => {
+                member.name == entry.collection
+                    && !member.existed_on_server()
+                    && member.archive.is_none()
+            }
+            None => self.selector.has_pattern() && self.selector.selects(&entry.collection),
+        };
+        is_gone && !self.is_partial && self.cluster == cluster
+    }
+
     /// True if the run has made the archive with this seal.
     pub fn has_archive_with_seal(&self, seal: &str) -> bool {
         let mut saved = self.collections.iter().flat_map(|it| &it.archive);
@@ -385,6 +402,11 @@ impl RunFiles {
             RunFiles { id, files }
         };
         Ok(by_id.into_iter().map(sorted).collect())
+    }
+
+    /// True if the names of the run's files date its start at `stamp`, such as `20260201_103000`, or later.
+    pub fn has_started_since(&self, stamp: &str) -> bool {
+        self.files.iter().any(|it| it.name.as_str() >= stamp)
     }
 
     /// True if the run's file names suggest attached files, such as roles and users. False if the run has only written

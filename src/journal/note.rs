@@ -112,6 +112,18 @@ impl Flag {
     pub fn set(&self, state: &mut State) {
         self.0.set(state, &"yes".to_owned());
     }
+
+    /// Sets the flag for one `subject`. Each subject has its own entry, so the entries of several shares add up.
+    pub(crate) fn set_for(&self, state: &mut State, subject: &str) {
+        let key = format!("{} {subject}", self.0.name);
+        state.extra.insert(key, "yes".to_owned());
+    }
+
+    /// True if the flag is set for this `subject` in the job's state.
+    pub(crate) fn is_set_for(&self, state: &State, subject: &str) -> bool {
+        let key = format!("{} {subject}", self.0.name);
+        state.extra.contains_key(&key)
+    }
 }
 
 #[cfg(test)]

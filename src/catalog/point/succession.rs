@@ -224,6 +224,14 @@ impl PointRecord {
         })
     }
 
+    /// Makes every tenant one that no backup has read. The marks that earlier backups have seen still count as seen.
+    pub fn forget_holders(&mut self) {
+        for line in self.tenants.values_mut() {
+            *line = RecordedTenant::default();
+        }
+        self.tidy_candidates();
+    }
+
     /// Notes that a backup has seen this tenant active, so that it may have changed since its holder.
     pub fn note_tenant_active(&mut self, tenant: &TenantHash) {
         if let Some(line) = self.tenants.get_mut(tenant) {

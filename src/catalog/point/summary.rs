@@ -20,6 +20,9 @@ pub(crate) struct BackupContext {
     pub schema: SchemaShape,
     /// The value of `--activate-every` in seconds, if the backup had that flag.
     pub activate_every: Option<u64>,
+    /// True if the backup had `--skip-inactive`, also if no tenant was inactive.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub skips_inactive: bool,
     /// The ids of the earlier holders of whose objects this backup found half or more gone.
     pub halved: Vec<String>,
 }

@@ -24,6 +24,8 @@ fn hash(name: char) -> TenantHash {
 #[derive(Default)]
 struct Nights {
     is_encrypted: bool,
+    /// The value of `--activate-every` in seconds. The backups are an hour apart.
+    activate_every: Option<u64>,
     archives: Vec<CatalogArchive>,
     records: Vec<PointRecord>,
     marks: Vec<RestoreMark>,
@@ -73,6 +75,7 @@ impl Nights {
         }
         let context = BackupContext {
             address: HERE.to_owned(),
+            activate_every: self.activate_every,
             ..BackupContext::default()
         };
         self.archives.push(CatalogArchive {
@@ -275,6 +278,34 @@ fn the_archive_whose_own_objects_are_gone_stays_without_an_alarm() {
         nights.holdings().archives_before_possible_losses(),
         [1].into()
     );
+}
+
+#[test]
+fn tenants_that_shrank_shortly_before_a_loss_are_found_and_their_archives_stay() {
+    for (hours, expected) in [(1, vec![(0, 'b')]), (2, vec![(0, 'b'), (1, 'a')])] {
+        let mut nights = Nights {
+            activate_every: Some(hours * 3_600),
+            ..Nights::default()
+        };
+        nights.back_up("abcde", 20, "");
+        nights.back_up("a", 20, "bcde");
+        nights.back_up("a", 0, "bcde");
+        nights.back_up("c", 30, "abde");
+        nights.back_up("b", 19, "acde");
+        nights.back_up("bcde", 0, "a");
+        let holdings = nights.holdings();
+        let onset = holdings.onset_of_loss_after(4).unwrap();
+        let found =
+            holdings.tenants_shrunk_during(&onset, "abcde".chars().map(hash), &nights.lists());
+        let expected = expected.into_iter().map(|it| (it.0, [hash(it.1)].into()));
+        assert_eq!(found.unwrap(), Some(expected.collect()), "{hours}");
+        assert!(holdings.archives_before_possible_losses().contains(&3));
+        nights.archives[4].is_accepted = true;
+        assert_eq!(
+            nights.holdings().onset_of_loss_after(4).unwrap().archives,
+            [0; 0]
+        );
+    }
 }
 
 #[test]

@@ -82,6 +82,10 @@ async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
             let mut members =
                 with_outline(members(archived), &listing.outline_of_archive(archived));
             members["drill"] = drill::members(drills.of_archive(archived));
+            if archived.entry.has_left_out_tenants() {
+                members["restore_point_objects"] =
+                    listing.objects_in_restore_point(archived).into();
+            }
             run.screen.data_of("backup", String::new, members)?;
         }
         return Ok(Done::default());
@@ -113,6 +117,10 @@ async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
         };
         let mut cells = cells(it, status);
         cells[3] = holds_with(it, &listing.outline_of_archive(it));
+        cells[4] = match listing.objects_in_restore_point(it) {
+            Some(objects) => grouped(objects),
+            None => format!("{} + unknown", cells[4]),
+        };
         let drill = [drill::cell(drills.of_archive(it))];
         [&cells, &drill[..drilled], &labels(it)[..columns]].concat()
     });
@@ -159,7 +167,7 @@ fn holds(archived: &Archived) -> &str {
     }
 }
 
-/// Like [`holds`], with the features of the archive.
+/// Like [`holds`], but describes the whole restore point, and adds the features of the archive.
 fn holds_with(
     archived: &Archived,
     Outline {
@@ -167,8 +175,15 @@ fn holds_with(
     }: &Outline,
 ) -> String {
     let changes = changes.map(|it| format!("+{} -{}", grouped(it.stored), grouped(it.deleted)));
+    let entry = &archived.entry;
+    let is_point = entry.has_left_out_tenants() && entry.selection_by_user().is_empty();
+    let contents = if is_point {
+        "restore point"
+    } else {
+        holds(archived)
+    };
     let words = [
-        Some(holds(archived).to_owned()).filter(|it| changes.is_none() || it != "differential"),
+        Some(contents.to_owned()).filter(|it| changes.is_none() || it != "differential"),
         changes.map(|changes| format!("differential {changes}")),
         features.is_base().then(|| "base".to_owned()),
         features.encryption.as_ref().map(|_| "encrypted".to_owned()),

@@ -19,14 +19,15 @@ use super::tenants::TenantRoster;
 use crate::archive::{Options, short_name};
 use crate::catalog::{
     ArchiveRef, BackupContext, CatalogArchive, Condition, PointRecord, PointSummary, ReadTenant,
-    RecordedTenant, RestoreMark, SchemaShape, TenantHash,
+    RecordedTenant, RestoreMark, RunRecord, SchemaShape, TenantHash,
 };
 use crate::commands::inventory::new_archives::NewArchives;
 use crate::commands::inventory::points::HistoryKey;
 use crate::commands::inventory::{
     DestinationContents, describe_backup_filters, encode_restore_point_notes, unread_tenant_names,
 };
-use crate::commands::live::source::InspectedSource;
+use crate::commands::live::source::{Inactive, InspectedSource};
+use crate::commands::live::tenants::temporary_activation::was_used_by_others;
 use crate::commands::request::BackupOptions;
 use crate::commands::session::Session;
 use crate::error::Result;
@@ -95,8 +96,8 @@ impl EarlierArchives<'_> {
         if every.is_none() && seen.skipped.is_empty() && seen.offloaded.is_empty() {
             return Ok(start);
         }
-        let stock = self.read_destination_contents()?;
-        let earlier = self.find_tenant_holders(&stock, seen, marks)?;
+        let (stock, runs) = self.read_archives_and_runs()?;
+        let earlier = self.find_tenant_holders(&stock, &runs, seen, marks)?;
         if let Some(every) = every {
             let mut reliable = BTreeSet::new();
             if !self.is_latest_from_other_cluster(&stock, seen) {
@@ -121,21 +122,20 @@ impl EarlierArchives<'_> {
 
     /// Removes from the destination the restore marks whose tenants a backup has since read or found deleted.
     pub fn remove_obsolete_restore_marks(&self) -> Result<()> {
-        self.read_destination_contents()?
-            .remove_obsolete_marks(&self.read_restore_marks()?)
+        let (stock, _) = self.read_archives_and_runs()?;
+        stock.remove_obsolete_marks(&self.read_restore_marks()?)
     }
 
-    fn read_destination_contents(&self) -> Result<DestinationContents> {
+    /// Reads the archives of the collection, and the records of all runs at the destination.
+    fn read_archives_and_runs(&self) -> Result<(DestinationContents, Arc<Vec<RunRecord>>)> {
         let own = NewArchives::default();
         let runs = self
             .shared
             .unwrap_or(&own)
             .runs_at_destination(self.session, &**self.storage)?;
-        DestinationContents::read_for_collection(
-            self.storage,
-            self.request.collection.as_str(),
-            &runs,
-        )
+        let name = self.request.collection.as_str();
+        let stock = DestinationContents::read_for_collection(self.storage, name, &runs)?;
+        Ok((stock, runs))
     }
 
     /// Finds the archive in which each selected tenant was last saved, and adds what the `marks` of restores say about
@@ -143,6 +143,7 @@ impl EarlierArchives<'_> {
     fn find_tenant_holders(
         &self,
         stock: &DestinationContents,
+        runs: &[RunRecord],
         seen: &InspectedSource,
         marks: &[RestoreMark],
     ) -> Result<PointRecord> {
@@ -153,7 +154,7 @@ impl EarlierArchives<'_> {
         };
         let tenants = seen.selected_tenants_and_unselected_count().0;
         let tenants = tenants.iter().map(|it| TenantHash::from_name(&it.name));
-        let mut earlier = stock.find_holders_of_tenants(key, tenants)?;
+        let mut earlier = stock.find_holders_of_tenants(key, runs, tenants)?;
         earlier.apply_marks(marks, self.address, |it| {
             stock.holdings.find_named(it).is_some()
         });
@@ -260,11 +261,8 @@ impl Backup<'_> {
                 let earlier = self.earlier_archives_reader(&address);
                 let mut marks = earlier.read_restore_marks()?;
                 marks.retain(|it| start.seen_marks.contains(&it.id));
-                earlier.find_tenant_holders(
-                    &earlier.read_destination_contents()?,
-                    &self.seen,
-                    &marks,
-                )?
+                let (stock, runs) = earlier.read_archives_and_runs()?;
+                earlier.find_tenant_holders(&stock, &runs, &self.seen, &marks)?
             }
         };
         record.seen_marks = start.seen_marks;
@@ -289,6 +287,7 @@ impl Backup<'_> {
             address,
             schema: SchemaShape::of(definition)?,
             activate_every: self.request.activate_every.map(|it| it.as_secs()),
+            skips_inactive: self.request.inactive == Inactive::Skip,
             halved,
         };
         Ok(encode_restore_point_notes(&PointSummary::of(&record, context), &record)?.into())
@@ -306,7 +305,7 @@ impl Backup<'_> {
         let left_out = left_out.map(|it| (TenantHash::from_name(it), offloaded.contains(it)));
         let left_out = BTreeMap::from_iter(left_out);
         let counts = self.archived_counts_by_tenant(job)?;
-        let mut read = BTreeMap::new();
+        let (notes, mut read) = (self.folder.state()?, BTreeMap::new());
         for state in &tenants.states {
             let hash = TenantHash::from_name(&state.name);
             if !left_out.contains_key(&hash) {
@@ -315,7 +314,8 @@ impl Backup<'_> {
                     objects: counts.get(&tenant).copied().unwrap_or(0),
                     is_resting: state.status == "COLD"
                         && self.seen.to_activate.contains(&tenant)
-                        && !self.seen.presence.is_deleted(&tenant),
+                        && !self.seen.presence.is_deleted(&tenant)
+                        && !was_used_by_others(&notes, &self.request.collection, &state.name),
                 };
                 read.insert(hash, found);
             }

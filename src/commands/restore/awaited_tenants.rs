@@ -11,17 +11,25 @@ use super::facts::MemberFacts;
 use super::precheck::selection::selected_backed_up_tenants;
 use crate::archive::Archive;
 use crate::catalog::{TenantHash, is_half_or_more_lost};
-use crate::commands::inventory::points::update_awaited_tenant_marks;
+use crate::commands::inventory::points::{GapCause, update_awaited_tenant_marks};
 use crate::commands::inventory::restore_point_summary;
 use crate::commands::listing::reconcile::parse_reject_reasons;
 use crate::commands::live::tenants::TENANTS_PER_WINDOW;
 use crate::commands::live::tenants::scope::TenantScope;
 use crate::commands::receiver::{LACKS_REFERENCES, MergeOutcomeCounts};
 use crate::commands::request::RestoreOptions;
+use crate::count::counted;
 use crate::error::{Kind, Result};
 use crate::job::Job;
 use crate::model::{CollectionName, Tenant};
 use crate::weaviate::TenantStatus;
+
+/// A tenant that a merge has left unchanged, and that has fewer objects than its holder.
+struct ShrunkenTenant {
+    name: String,
+    /// True if half of the objects are gone, or more, so that the tenant counts as missing.
+    is_halved: bool,
+}
 
 /// The hash of each of these tenant names.
 fn hash_tenant_names<'a>(names: impl IntoIterator<Item = &'a str>) -> BTreeSet<TenantHash> {
@@ -87,8 +95,8 @@ impl ArchivePlan {
 }
 
 impl CollectionRestore<'_> {
-    /// Records which tenants this restore has brought back, and which it has left missing. Returns the tenants that
-    /// count as missing although they exist, because they have lost half of their objects or more.
+    /// Records which tenants this restore has brought back, and which it has left missing. Returns the tenants that it
+    /// has left unchanged although they have shrunk. Those that have lost half of their objects or more count as missing.
     pub(super) async fn update_awaited_tenants(
         &self,
         job: &Job,
@@ -102,9 +110,12 @@ impl CollectionRestore<'_> {
         let (mut missing, mut dwindled) = (BTreeSet::new(), BTreeSet::new());
         if !request.restores_to_unrelated_server(archive, address) {
             missing = self.find_tenants_server_lacks().await?;
-            dwindled.extend(Box::pin(self.find_shrunken_tenants(job)).await?);
+            for tenant in Box::pin(self.find_shrunken_tenants(job)).await? {
+                missing.extend(tenant.is_halved.then(|| tenant.name.clone()));
+                dwindled.insert(tenant.name);
+            }
         }
-        let missing = hash_tenant_names(missing.union(&dwindled).map(String::as_str));
+        let missing = hash_tenant_names(missing.iter().map(String::as_str));
         let restored = selected_backed_up_tenants(archive, &self.selection)?;
         let unfinished = self.incompletely_restored_tenants(facts)?;
         let restored = hash_tenant_names(restored.difference(&unfinished).map(Tenant::as_str));
@@ -146,27 +157,31 @@ impl CollectionRestore<'_> {
         Ok(missing)
     }
 
-    /// The existing tenants that the restore has left unchanged, and that have at most half as many objects as their
-    /// holders. An application has probably created them again.
+    /// The existing tenants that the restore has left unchanged, and that have fewer objects than their holders. A tenant
+    /// that a gap reports anyway is returned only at half or less. Warns of the tenants that may be part of a loss, and
+    /// that are neither reported nor counted.
     ///
     /// Counting activates an inactive tenant, so that is done only in a recovery: if the plan has found a loss, or if the
     /// server lacked half of the merged objects.
-    async fn find_shrunken_tenants(&self, job: &Job) -> Result<Vec<String>> {
-        let is_recovery = self.request.tenant_sources.iter().any(|it| it.is_recovery)
+    async fn find_shrunken_tenants(&self, job: &Job) -> Result<Vec<ShrunkenTenant>> {
+        let Some(sources) = &self.request.tenant_sources else {
+            return Ok(Vec::new());
+        };
+        let is_recovery = sources.is_recovery
             || MergeOutcomeCounts::from_receipts(job, self.number).are_at_least_half_new();
-        let sources = self.request.tenant_sources.iter();
-        let held = BTreeMap::from_iter(sources.flat_map(|it| &it.left_alone));
-        let names = BTreeSet::from_iter(held.keys().map(|it| (*it).clone()));
+        let reported = sources.tenants_with_gap_cause(|it| *it == GapCause::OnServer);
+        let names = BTreeSet::from_iter(sources.left_alone.keys().cloned());
         let server = self.session.server_handle(&self.target.client);
-        let (mut active, mut inactive) = (Vec::new(), Vec::new());
+        let (mut active, mut inactive, mut uncounted) = (Vec::new(), Vec::new(), sources.uncounted);
         for state in server.states_among(&self.target.name, &names).await? {
             match state.status {
                 TenantStatus::Hot => active.push(state.name),
                 TenantStatus::Cold if is_recovery => inactive.push(state.name),
-                _ => {}
+                _ => uncounted += u64::from(!reported.contains(&state.name)),
             }
         }
-        let mut counts = self.count_objects_per_tenant(&active).await?;
+        let counts = self.count_objects_per_tenant(&active).await?;
+        let mut counts = BTreeMap::from_iter(active.iter().zip(counts));
         let policy = self.session.context().policy;
         let target = &self.target;
         let scope = TenantScope::new(&policy, &target.folder, &target.client, &target.name);
@@ -175,19 +190,33 @@ impl CollectionRestore<'_> {
                 .with_tenants_active(window, self.count_objects_per_tenant(window))
                 .await
             {
-                // A tenant that cannot be counted is not known to have its objects.
+                // A reported tenant that cannot be counted is not known to have its objects, so it stays awaited.
                 Err(error) if error.kind() == Kind::Unauthorised => {
-                    counts.extend(window.iter().map(|_| 0))
+                    let (named, others): (Vec<_>, Vec<_>) =
+                        window.iter().partition(|it| reported.contains(*it));
+                    counts.extend(named.into_iter().map(|it| (it, 0)));
+                    uncounted += others.len() as u64;
                 }
-                counted => counts.extend(counted?),
+                found => counts.extend(window.iter().zip(found?)),
             }
         }
-        let counted = active.into_iter().chain(inactive).zip(counts);
-        let dwindled = counted.filter(|(name, now)| {
-            held.get(name)
-                .is_some_and(|then| is_half_or_more_lost(**then, *now))
+        if uncounted > 0 {
+            self.session.warn(&format!(
+                "left alone and not counted: {} of `{}` that may be part of the loss; to merge one, \
+                 name it with --tenant",
+                counted(uncounted, "inactive or offloaded tenant"),
+                target.name
+            ));
+        }
+        let shrunken = counts.into_iter().filter_map(|(name, now)| {
+            let then = *sources.left_alone.get(name)?;
+            let is_halved = is_half_or_more_lost(then, now);
+            (is_halved || now < then && !reported.contains(name)).then(|| ShrunkenTenant {
+                name: name.clone(),
+                is_halved,
+            })
         });
-        Ok(dwindled.map(|it| it.0).collect())
+        Ok(shrunken.collect())
     }
 
     /// The number of objects in each of the active tenants with these `names`, in the same order.

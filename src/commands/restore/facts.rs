@@ -57,8 +57,7 @@ pub(super) struct MemberFacts {
     /// Whether `--switch-alias` has moved the alias; `None` until that is decided.
     #[serde(default)]
     pub is_switched: Option<bool>,
-    /// The existing tenants that a merge has not changed, and that have at most half as many objects as their holders
-    /// have for them.
+    /// The existing tenants that a merge has not changed, and that have fewer objects than their holders.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub dwindled: BTreeSet<String>,
 }

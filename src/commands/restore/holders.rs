@@ -41,6 +41,8 @@ struct PendingHolderSearch {
     archive: Archive,
     wanted: BTreeSet<String>,
     existing: ExistingTenants,
+    /// The wanted tenants that the server has, and that `--replace` would make equal to their holders.
+    replaced: BTreeSet<String>,
     check: HolderCheck,
 }
 
@@ -182,7 +184,7 @@ impl RestoreOperation<'_> {
         let server = self.session.server_handle(&self.client);
         let there = server.clone().collection(name).await?;
         let mut wanted = request.selected_tenants_archive_omits(&archive);
-        let mut existing = ExistingTenants::default();
+        let (mut existing, mut replaced) = (ExistingTenants::default(), BTreeSet::new());
         if let Collection::Found(found) = &there
             && request.merge
             && !request.fills
@@ -203,13 +205,17 @@ impl RestoreOperation<'_> {
                 let listed = archive.tenants().iter().map(|it| it.name.as_str());
                 let listed =
                     BTreeSet::from_iter(listed.filter(request.tenant_filter()).map(str::to_owned));
-                let present = server.states_among(name, &listed).await?;
+                let present = server.clone().states_among(name, &listed).await?;
                 let numbers = (listed.len() as u64, present.len() as u64);
                 let unnamed = present.into_iter().filter(|it| !agreed.contains(&*it.name));
                 let states = unnamed.filter_map(|it| Some((wanted.take(&it.name)?, it.status)));
                 let is_return = request.restores_tenants_in_place(&archive, name);
                 existing = ExistingTenants::new(request, is_return, states.collect(), numbers);
                 self.client.address().clone_into(&mut existing.address);
+            }
+            if request.replace && !earlier.is_some_and(Earlier::blocks_new_command) {
+                let present = server.states_among(name, &wanted).await?;
+                replaced.extend(present.into_iter().map(|it| it.name));
             }
         }
         let is_refused = match earlier {
@@ -221,6 +227,7 @@ impl RestoreOperation<'_> {
             archive,
             wanted,
             existing,
+            replaced,
             check: match is_refused {
                 true => HolderCheck::Outline,
                 false => HolderCheck::Contents,
@@ -283,18 +290,23 @@ impl PendingHolderSearch {
         let wanted = self.wanted.iter().chain(&merged).map(by_hash).collect();
         let (mut sources, parts) =
             new_holder_search(session, stock, &self.archive, self.check).find_holders(&wanted)?;
+        refuse_replacing_with_older_copy(stock, &sources, &self.replaced)?;
         sources.merged = merged;
         sources.is_recovery = self.existing.may_be_loss_recovery();
         let counted =
             BTreeMap::from_iter(self.existing.tenants_to_check_for_shrinkage().map(by_hash));
         if !counted.is_empty() {
             let search = new_holder_search(session, stock, &self.archive, HolderCheck::Outline);
-            let (_, held) = search.find_holders(&counted)?;
+            let (found, held) = search.find_holders(&counted)?;
+            let unknown =
+                found.tenants_with_gap_cause(|it| matches!(it, GapCause::UnusableHolder(_)));
+            sources.uncounted = self.existing.count_unreported_among(&unknown);
             let counts = held.iter().flat_map(HeldTenants::counts);
             sources.left_alone = counts
                 .map(|(tenant, count)| (tenant.to_string(), count))
                 .collect();
         }
+        sources.uncounted += self.existing.count_unreported_and_unchecked();
         if !self.existing.states.is_empty() {
             sources.gaps.push(Gap {
                 cause: GapCause::OnServer,
@@ -303,6 +315,45 @@ impl PendingHolderSearch {
         }
         Ok((sources, parts))
     }
+}
+
+/// Fails if one of the `replaced` tenants would come from an older copy in place of its damaged or missing holder. The
+/// server may have the only copy of what the tenant has gained since.
+fn refuse_replacing_with_older_copy(
+    stock: &DestinationContents,
+    sources: &TenantSources,
+    replaced: &BTreeSet<String>,
+) -> Result<()> {
+    let outdated = sources.gaps.iter().find_map(|gap| match &gap.cause {
+        GapCause::Outdated(why) => {
+            Some((gap.tenants.iter().find(|it| replaced.contains(*it))?, why))
+        }
+        _ => None,
+    });
+    let Some((tenant, why)) = outdated else {
+        return Ok(());
+    };
+    let holdings = &stock.holdings;
+    let older = sources
+        .holders
+        .iter()
+        .find(|it| it.tenants.contains(tenant));
+    let place = older.and_then(|older| {
+        let mut all = holdings.archives.iter();
+        all.position(|it| it.entry.file == older.file)
+    });
+    let mut hint =
+        "to add the objects of that copy and delete none, use --merge with --on-conflict skip"
+            .to_owned();
+    if let Some(time) = place.and_then(|at| holdings.time_that_selects_archive(at)) {
+        hint += &format!("; to go back to that copy all the same, choose it with `--at {time}`");
+    }
+    let message = format!(
+        "tenant `{tenant}` would be replaced with an older copy and lose its later changes, because {why}"
+    );
+    Err(Error::new(Kind::Incompatible, message)
+        .with_kept("nothing was changed")
+        .with_hint(hint))
 }
 
 /// Builds a search for the holders of the `newest` archive. The search accepts only holders whose objects fit the

@@ -22,8 +22,10 @@ const MOST_COUNTED: usize = 1_000;
 pub(super) struct ExistingTenants {
     pub states: BTreeMap<String, TenantStatus>,
     /// The inactive tenants that no backup has read since a loss of objects. They are only counted, and make the merge
-    /// incomplete only if they turn out to be part of the loss.
+    /// incomplete only if they turn out to have fewer objects than their holders.
     unread: Vec<String>,
+    /// The number of offloaded tenants that no backup has read since a loss of objects. They cannot be counted.
+    offloaded: u64,
     /// The address of the server.
     pub address: String,
     /// True if the merge restores whole tenants into the collection that they came from, and its conflict policy
@@ -49,6 +51,7 @@ impl ExistingTenants {
         let policy = Some(request.on_conflict).filter(|_| is_return && !request.replace);
         ExistingTenants {
             unread: Vec::new(),
+            offloaded: 0,
             address: String::new(),
             keeps_newer: matches!(policy, Some(ConflictPolicy::Skip | ConflictPolicy::Newer)),
             adds_to_all: policy == Some(ConflictPolicy::Skip) && request.tenants.is_empty(),
@@ -98,6 +101,8 @@ impl ExistingTenants {
                     merged.insert(name);
                 } else if status == TenantStatus::Cold {
                     self.unread.push(name);
+                } else {
+                    self.offloaded += 1;
                 }
             }
         }
@@ -113,8 +118,7 @@ impl ExistingTenants {
     /// The existing tenants whose objects the job may count at its end, to see whether they have lost so many objects
     /// that they count as missing.
     pub fn tenants_to_check_for_shrinkage(&self) -> impl Iterator<Item = &String> {
-        let with_inactive =
-            self.lacks_half || self.states.len() + self.unread.len() <= MOST_COUNTED;
+        let with_inactive = self.counts_inactive_tenants();
         let counted = self.states.iter().filter(move |(_, status)| match status {
             TenantStatus::Hot => true,
             TenantStatus::Cold => with_inactive,
@@ -122,5 +126,27 @@ impl ExistingTenants {
         });
         let unread = self.unread.iter().filter(move |_| with_inactive);
         counted.map(|it| it.0).chain(unread)
+    }
+
+    /// The number of tenants that may be part of a loss, and that the job neither reports as left alone nor counts.
+    pub fn count_unreported_and_unchecked(&self) -> u64 {
+        let inactive = if self.counts_inactive_tenants() {
+            0
+        } else {
+            self.unread.len()
+        };
+        self.offloaded + inactive as u64
+    }
+
+    /// How many of these `tenants` may be part of a loss, although the job does not report them as left alone.
+    pub fn count_unreported_among(&self, tenants: &BTreeSet<String>) -> u64 {
+        self.unread
+            .iter()
+            .filter(|it| tenants.contains(*it))
+            .count() as u64
+    }
+
+    fn counts_inactive_tenants(&self) -> bool {
+        self.lacks_half || self.states.len() + self.unread.len() <= MOST_COUNTED
     }
 }

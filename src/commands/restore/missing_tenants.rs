@@ -154,8 +154,8 @@ impl CollectionRestore<'_> {
         Ok(Verdict::Incomplete)
     }
 
-    /// The verdict on the `dwindled` tenants, which the merge has left unchanged although they have lost half of their
-    /// objects or more. Any such tenant makes the restore incomplete, and is named in `notes` with the command that
+    /// The verdict on the `dwindled` tenants, which the merge has left unchanged although they have fewer objects than
+    /// their holders. Any such tenant makes the restore incomplete, and is named in `notes` with the command that
     /// adds its archived objects.
     pub(super) fn verdict_on_shrunken_tenants(
         &self,
@@ -167,7 +167,7 @@ impl CollectionRestore<'_> {
             return Ok(Verdict::Complete);
         }
         notes.push(format!(
-            "these tenants exist and are left alone, but have at most half of their archived objects: {}",
+            "these tenants exist and are left alone, but have fewer objects than their older archives: {}",
             abridge_names(dwindled)
         ));
         // The note about the gap has a command for the others.
@@ -179,7 +179,9 @@ impl CollectionRestore<'_> {
         };
         let adding =
             self.tenant_restore_command(group, own, &TenantRestore::flags_for_merging_restore())?;
-        notes.extend(adding.map(|command| format!("to add their archived objects, run {command}")));
+        notes.extend(adding.map(|command| {
+            format!("unless their objects were deleted on purpose, add them with {command}")
+        }));
         Ok(Verdict::Incomplete)
     }
 

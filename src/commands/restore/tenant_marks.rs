@@ -4,6 +4,10 @@
 //! read a tenant in between. A tenant gets no mark if the restore writes what its newest holder has, unless a merge
 //! mixes that with other objects. The marks go to the destination of the archive, and to that of the server's own
 //! backups.
+//!
+//! The finished archives do not always show the holders that the next backup will find. An unfinished backup is a
+//! holder that may differ, and a run that has found the collection deleted ends all holders. In both cases, each tenant
+//! that the restore creates or writes to gets a mark.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,11 +18,15 @@ use super::facts::MemberFacts;
 use super::precheck::selection::selected_backed_up_tenants;
 use crate::archive::{Archive, Hex, short_name};
 use crate::catalog::{ArchiveRef, LastCopy, RestoreMark, TenantHash, TenantsFromArchive};
-use crate::commands::inventory::DestinationContents;
-use crate::commands::inventory::points::{HistoryKey, is_newest_backup_of_server};
+use crate::commands::inventory::points::{
+    HistoryKey, has_unfinished_archive, is_newest_backup_of_server, was_found_deleted_since,
+};
 use crate::commands::inventory::record::storage_with_archive_permissions;
+use crate::commands::inventory::{
+    DestinationContents, left_out_tenant_names, restore_point_summary,
+};
 use crate::commands::live::lookup::absolute_path;
-use crate::commands::receiver::MergeOutcomeCounts;
+use crate::commands::receiver::{MergeOutcomeCounts, TargetFacts as _};
 use crate::commands::request::RestoreOptions;
 use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::error::Result;
@@ -28,13 +36,14 @@ use crate::storage::{self, Storage};
 use crate::weaviate::{Collection, TenantState};
 
 /// What one restore writes into the tenants of one collection.
-#[derive(Clone)]
 struct TenantChanges {
     session: Session,
     request: RestoreOptions,
     /// The restored archive, together with the older archives that hold the tenants which it has left out.
     archive: Arc<Archive>,
-    tenants: Arc<BTreeSet<Tenant>>,
+    tenants: BTreeSet<Tenant>,
+    /// The tenants in which the restore has written or deleted objects; empty until it has ended.
+    written: BTreeSet<Tenant>,
     /// The tenants in which a merge has put archived objects beside other ones, so that they equal no archive.
     mixed: BTreeSet<Tenant>,
     target: String,
@@ -47,6 +56,8 @@ struct Differences {
     storage: Arc<dyn Storage>,
     /// The tenants that may differ from their holders, whether the restore creates them or they exist already.
     differing: BTreeSet<Tenant>,
+    /// True if the next backup may find other holders than the finished archives show.
+    are_holders_unsure: bool,
     /// Maps each tenant to the archive from which it is restored. Lists only archives that are backups of the target
     /// collection and lie at this destination.
     sources: BTreeMap<Tenant, Arc<ArchiveRef>>,
@@ -78,15 +89,41 @@ impl CollectionRestore<'_> {
         let _ = self.write_tenant_marks(is_first_attempt, None).await;
     }
 
-    /// Marks the changed tenants again at the end of the job. If that fails, warns which backup must follow.
+    /// Marks the changed tenants again at the end of the job. If the mark may not reach the server's backups, warns
+    /// which backup must follow.
     pub(super) async fn mark_tenants_after_writing(&self, job: &Job, facts: &MemberFacts) {
-        if let Err(error) = self.write_tenant_marks(false, Some((job, facts))).await {
-            self.session.warn(&format!(
-                "cannot record that tenants of `{}` were restored ({error}), so a backup that leaves \
-                 inactive tenants out does not save them; make the next backup with --activate-tenants",
-                self.target.name
-            ));
+        let name = &self.target.name;
+        let why = match self.write_tenant_marks(false, Some((job, facts))).await {
+            Err(error) => format!("cannot record that tenants of `{name}` were restored ({error})"),
+            Ok(()) if self.may_be_hidden_from_backups(job, facts) => format!(
+                "without a profile, only the folder of the archive records that tenants of `{name}` have changed"
+            ),
+            Ok(()) => return,
+        };
+        self.session.warn(&format!(
+            "{why}, so a backup that leaves inactive tenants out may not save them; make the next \
+             backup with --activate-tenants"
+        ));
+    }
+
+    /// True if the restore has changed existing tenants of a collection whose backups leave inactive tenants out, and
+    /// nothing says where these backups go: the archive was named by its path, so it may be a copy.
+    fn may_be_hidden_from_backups(&self, job: &Job, facts: &MemberFacts) -> bool {
+        if self.request.backups_at.is_some() || self.request.is_restore_point {
+            return false;
         }
+        let Ok(before) = facts.result_of_create_stage() else {
+            return false;
+        };
+        let existing = &before.active | &before.inactive;
+        let tenants = selected_backed_up_tenants(&self.archive, &self.selection);
+        let changed = self.written_tenants(&(&existing & &tenants.unwrap_or_default()), job, facts);
+        let leaves_tenants_out = || {
+            let summary = restore_point_summary(&self.archive).map(|it| it.backup);
+            summary.is_some_and(|it| it.skips_inactive || it.activate_every.is_some())
+                || self.archive.is_ours() && !left_out_tenant_names(&self.archive).is_empty()
+        };
+        !changed.is_empty() && leaves_tenants_out()
     }
 
     /// True if the finished `job` has written all objects of its tenants as they were archived.
@@ -97,16 +134,17 @@ impl CollectionRestore<'_> {
             && !self.request.restores_only_some_objects()
     }
 
-    /// Returns the restored `tenants` that a merge has written to, and that may also hold objects or versions which the
-    /// archive lacks.
-    fn tenants_mixed_by_merge(
+    /// Returns those of the `tenants` in which the finished `job` may have written or deleted objects.
+    fn written_tenants(
         &self,
         tenants: &BTreeSet<Tenant>,
         job: &Job,
         facts: &MemberFacts,
     ) -> BTreeSet<Tenant> {
-        let has_kept = MergeOutcomeCounts::from_receipts(job, self.number).kept > 0;
-        let differing = if has_kept { tenants } else { &facts.fuller };
+        // The job does not record in which tenants it has deleted.
+        if facts.deleted.gone > 0 {
+            return tenants.clone();
+        }
         let has_written = |it: &&Receipt| {
             job.lane(it.lane)
                 .is_some_and(|lane| lane.member == self.number)
@@ -119,7 +157,7 @@ impl CollectionRestore<'_> {
             .flat_map(|it| &it.span);
         let written = spans.flat_map(|(first, last)| {
             let (first, last) = (&first.tenant, &last.tenant);
-            differing.range::<Tenant, _>(first.min(last)..=first.max(last))
+            tenants.range::<Tenant, _>(first.min(last)..=first.max(last))
         });
         written.cloned().collect()
     }
@@ -136,28 +174,51 @@ impl CollectionRestore<'_> {
         };
         let is_whole = ended.is_some_and(|(job, _)| self.wrote_all_objects_unaltered(job));
         if let Some((job, facts)) = ended {
-            changes.mixed = self.tenants_mixed_by_merge(&changes.tenants, job, facts);
+            changes.written = self.written_tenants(&changes.tenants, job, facts);
+            let has_kept = MergeOutcomeCounts::from_receipts(job, self.number).kept > 0;
+            let mixed = changes.written.iter();
+            let mixed = mixed.filter(|it| has_kept || facts.fuller.contains(it));
+            changes.mixed = mixed.cloned().collect();
+        }
+        let changes = Arc::new(changes);
+        let (own, mut result) = (changes.clone(), Ok(()));
+        // One destination that refuses its mark must not keep the other from getting one.
+        for storage in run_on_blocking_thread(move || own.open_destinations()).await? {
+            let marked = self.mark_at_destination(&changes, storage, asks_server, is_whole);
+            result = result.and(marked.await);
+        }
+        result
+    }
+
+    /// Writes the mark for these `changes` to one destination, if some tenant needs a mark there.
+    async fn mark_at_destination(
+        &self,
+        changes: &Arc<TenantChanges>,
+        storage: Arc<dyn Storage>,
+        asks_server: bool,
+        is_whole: bool,
+    ) -> Result<()> {
+        let own = changes.clone();
+        let Some(found) = run_on_blocking_thread(move || own.tenants_to_mark(storage)).await?
+        else {
+            return Ok(());
+        };
+        let mut asked = &found.differing;
+        if !asks_server || found.are_holders_unsure || self.request.restores_only_some_objects() {
+            asked = &changes.tenants;
+        }
+        let is_created = |tenant: &&Tenant| {
+            let hash = TenantHash::from_name(tenant.as_str());
+            asks_server || found.replaced.iter().any(|it| it.has_created_tenant(&hash))
+        };
+        let mut created = BTreeSet::from_iter(asked.iter().filter(is_created).cloned());
+        if asks_server && self.request.merge && !created.is_empty() {
+            for existing in self.existing_tenants_among(&created).await? {
+                created.remove(&Tenant::named(&existing.name));
+            }
         }
         let own = changes.clone();
-        for found in run_on_blocking_thread(move || own.find_tenants_to_mark()).await? {
-            let mut asked = &found.differing;
-            if self.request.restores_only_some_objects() {
-                asked = &changes.tenants;
-            }
-            let mut created = asked.clone();
-            created.retain(|tenant| {
-                let hash = TenantHash::from_name(tenant.as_str());
-                asks_server || found.replaced.iter().any(|it| it.has_created_tenant(&hash))
-            });
-            if asks_server && self.request.merge && !created.is_empty() {
-                for existing in self.existing_tenants_among(&created).await? {
-                    created.remove(&Tenant::named(&existing.name));
-                }
-            }
-            let own = changes.clone();
-            run_on_blocking_thread(move || own.write_mark(&found, &created, is_whole)).await?;
-        }
-        Ok(())
+        run_on_blocking_thread(move || own.write_mark(&found, &created, is_whole)).await
     }
 
     /// The states of those of these `tenants` that the server has. There are none if it lacks the collection.
@@ -185,7 +246,8 @@ impl CollectionRestore<'_> {
             session: self.session.with_short_retries(),
             request: self.request.clone(),
             archive: self.archive.clone(),
-            tenants: Arc::new(tenants),
+            tenants,
+            written: BTreeSet::new(),
             mixed: BTreeSet::new(),
             target: self.target.name.to_string(),
             address: self.target.client.address().to_owned(),
@@ -195,9 +257,8 @@ impl CollectionRestore<'_> {
 }
 
 impl TenantChanges {
-    /// The tenants that may differ from their holders, for each destination that has backups of the target collection.
-    /// Does blocking I/O.
-    fn find_tenants_to_mark(&self) -> Result<Vec<Differences>> {
+    /// Opens the destinations that may have backups of the target collection. Does blocking I/O.
+    fn open_destinations(&self) -> Result<Vec<Arc<dyn Storage>>> {
         let mut places = Vec::new();
         if self.archive.is_ours() {
             places.push(storage_with_archive_permissions(&self.archive)?);
@@ -212,18 +273,22 @@ impl TenantChanges {
                 places.push(storage::open(backups, &self.session.context().policy)?);
             }
         }
-        let each = places.into_iter().map(|it| self.tenants_to_mark(it));
-        each.filter_map(Result::transpose).collect()
+        Ok(places)
     }
 
     /// The tenants that may differ from their holders at the destination `storage`, or `None` if no tenant needs a mark
-    /// there.
+    /// there. Does blocking I/O.
     fn tenants_to_mark(&self, storage: Arc<dyn Storage>) -> Result<Option<Differences>> {
         let short_name = short_name(&self.target);
         let all = RestoreMark::read_all(&*storage, &short_name)?.into_iter();
         let (replaced, others): (Vec<_>, Vec<_>) = all.partition(|it| it.job() == self.job);
         let is_plain = self.keeps_collection_and_tenant_names() && !self.request.alters_objects();
+        // Unfinished archives are looked for first, so that one which is published meanwhile is among the finished ones.
+        let is_being_saved = self.request.merge && has_unfinished_archive(&*storage, &self.target)?;
+        let are_holders_unsure =
+            is_being_saved || is_plain && was_found_deleted_since(&*storage, &self.archive)?;
         if is_plain
+            && !are_holders_unsure
             && !self.request.restores_only_some_objects()
             && replaced.len() + others.len() + self.mixed.len() == 0
             && is_newest_backup_of_server(&*storage, &self.archive, &self.address)?
@@ -237,11 +302,15 @@ impl TenantChanges {
             stock
                 .holdings
                 .histories_affected_by_restore(&newest, cluster, &self.address);
-        if concerned.is_empty() {
+        if concerned.is_empty() && !is_being_saved {
             return Ok(None);
         }
         let sources = self.source_archive_by_tenant(&stock);
-        let mut differing = self.mixed.clone();
+        let mut differing = if are_holders_unsure {
+            self.written.clone()
+        } else {
+            self.mixed.clone()
+        };
         for place in concerned {
             let archive = &stock.holdings.archives[place];
             let unseen = Vec::from_iter(others.iter().filter(|it| !archive.has_seen_mark(&it.id)));
@@ -260,6 +329,7 @@ impl TenantChanges {
         Ok(Some(Differences {
             storage,
             differing,
+            are_holders_unsure,
             sources,
             replaced,
         }))
@@ -323,10 +393,10 @@ impl TenantChanges {
             selection: entry.selection_by_user(),
         };
         let hash = |tenant: &Tenant| TenantHash::from_name(tenant.as_str());
-        let saved = stock.find_holders_of_tenants(key, self.tenants.iter().map(hash))?;
+        let saved = stock.find_holders_of_tenants(key, &[], self.tenants.iter().map(hash))?;
         let mut equal = BTreeSet::new();
         let mut to_compare: BTreeMap<&ArchiveRef, Vec<&Tenant>> = BTreeMap::new();
-        for tenant in self.tenants.iter() {
+        for tenant in &self.tenants {
             let line = saved.tenants.get(&hash(tenant));
             let holders = match line.map(|it| &it.copy) {
                 Some(LastCopy::In(holder)) => std::slice::from_ref(&**holder),

@@ -29,6 +29,7 @@ impl StatusContext<'_> {
         // Awaited tenants come first: their command adds all tenants at once, which may also undo the other losses.
         all.splice(..0, self.awaited_tenant_problems());
         keep_only_last_backup_advice(&mut all);
+        all.extend(self.loss_onset_notes());
         all.extend(self.vanished_tenants_note(&all));
         let obstacles = [
             self.restore_obstacle_findings(&expected),
@@ -229,17 +230,28 @@ impl StatusContext<'_> {
                 .unwrap_or(&it.collection)
         }));
         let place = self.request.from.display();
-        let mut all = vec![match last.iter().map(|it| it.timestamp).min() {
+        let (holdings, places) = (
+            self.choice.holdings,
+            restored.iter().filter_map(|it| it.archive),
+        );
+        let summaries = places.clone().flat_map(|at| &holdings.archives[at].summary);
+        let named = summaries
+            .flat_map(|it| it.named_archives())
+            .map(|it| it.started);
+        let points = restored
+            .iter()
+            .filter_map(|it| self.recovery.points.get(it.collection));
+        let found = points.filter_map(|it| it.sources.oldest_holder_time());
+        let times = last.iter().map(|it| it.timestamp).chain(named).chain(found);
+        let mut all = vec![match times.min() {
             Some(oldest) => {
-                let places = restored.iter().filter_map(|it| it.archive);
-                let holdings = self.choice.holdings;
                 let objects = places.clone().map(|at| holdings.restorable_objects(at));
                 let mut objects = counted(objects.fold(0, u64::saturating_add), "object");
                 if !places
                     .into_iter()
                     .all(|at| holdings.point_size(at).exact().is_some())
                 {
-                    objects += " and those of the inactive tenants";
+                    objects += " and an unknown number in inactive tenants";
                 }
                 let age = format_rough_duration(time_since(oldest));
                 let message = format!(

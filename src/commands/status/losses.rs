@@ -6,6 +6,8 @@
 //!
 //! The remedies take into account the objects that `col restore --replace` has deleted on purpose.
 
+mod onset;
+
 use std::collections::BTreeSet;
 
 use jiff::Timestamp;
@@ -593,7 +595,8 @@ impl LossBreakdown {
     /// `--replace`.
     fn merge_or_accept_remedy(&self, merge: &str, accept: &str) -> String {
         let afterwards = format!(
-            "after it has exited with 0, or if the loss is intended, clear this problem with {accept}"
+            "after it has exited with 0, or with 3 for tenants that you have then dealt with, or if \
+             the loss is intended, clear this problem with {accept}"
         );
         if self.deleted == 0 {
             return format!("{merge} brings the objects back; {afterwards}");

@@ -64,6 +64,29 @@ fn a_tenant_is_read_in_the_night_after_it_has_become_inactive_and_then_rests() {
 }
 
 #[test]
+fn a_tenant_that_the_backup_has_left_active_is_due_although_it_sleeps_at_the_end() {
+    let world = site(&["a", "b", "x"], EVERY_WEEK);
+    world.store().set_activity("Doc", "x", Cold);
+    let backup = world.start_held("col backup", 1, ("PUT", "/v1/schema/Doc/tenants"));
+    let (store, model) = (
+        world.store().clone(),
+        world.store().dump("Doc").pop().unwrap(),
+    );
+    let object = (*store.object("Doc", "x", model.id).unwrap()).clone();
+    let mut changed = object.clone();
+    changed.updated = jiff::Timestamp::now().as_millisecond() + 1_000;
+    store.put("Doc", "x", model.id, Some(changed));
+    world.at_request(1, ("GET", "/v1/aliases"), move || {
+        store.set_activity("Doc", "x", Cold);
+    });
+    world.sandbox.faults().clear();
+    backup.wait().with(0);
+    world.store().put("Doc", "x", model.id, Some(object));
+    assert_eq!(objects_read(&world, "ab"), 30);
+    assert_eq!(objects_read(&world, "ab"), 20);
+}
+
+#[test]
 fn a_tenant_whose_holder_is_gone_or_too_old_is_read_again() {
     let world = site(&["a", "b"], EVERY_WEEK);
     assert_eq!(objects_read(&world, "a"), 20);
@@ -231,7 +254,7 @@ fn the_merge_after_a_loss_names_a_tenant_that_was_created_again_while_it_rested(
     night(&world, "");
     let remedy = problems(&world)[0]["remedy"].as_str().unwrap().to_owned();
     let merged = follow(&world, &remedy, 0, "--force").with(3);
-    assert_says(&merged, "at most half of their archived objects: c");
+    assert_says(&merged, "fewer objects than their older archives: c");
     follow(&world, &merged.stderr, 0, "--force").with(0);
     assert_eq!(world.store().count("Doc"), before + 1);
 }

@@ -9,6 +9,7 @@ mod damage;
 mod due_tenants;
 mod everything;
 mod last_copies;
+mod marks;
 mod merges;
 mod points;
 mod predictions;

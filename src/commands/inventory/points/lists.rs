@@ -6,7 +6,11 @@
 use std::sync::Arc;
 
 use crate::archive::Archive;
-use crate::catalog::{LastCopy, Outdated, PointRecord, TenantHash, TenantsOfArchive};
+use crate::catalog::{
+    LastCopy, Outdated, PointRecord, PointSize, RunRecord, TenantHash, TenantsOfArchive,
+};
+use crate::commands::inventory::archived::Archived;
+use crate::commands::inventory::listing::Listing;
 use crate::commands::inventory::stock::DestinationContents;
 use crate::commands::inventory::tenants::tenants_of_archive;
 use crate::error::{Kind, Result};
@@ -53,9 +57,13 @@ impl DestinationContents {
 
     /// Finds the archive in which each of the `wanted` tenants of a collection was last saved. A tenant is marked as
     /// outdated if a missing or unreadable archive may have read it since.
+    ///
+    /// `runs` are the complete records of the runs in the holdings. If one of them has found the collection deleted
+    /// after its last archive, today's tenants belong to a new collection, and have no holders.
     pub fn find_holders_of_tenants(
         &self,
         key: HistoryKey<'_>,
+        runs: &[RunRecord],
         wanted: impl IntoIterator<Item = TenantHash>,
     ) -> Result<PointRecord> {
         let holdings = &self.holdings;
@@ -65,9 +73,20 @@ impl DestinationContents {
             None => self.read_tenants_with_key(at),
         };
         let mut point = holdings.last_saved_tenants(&history, wanted, &lists)?;
-        let mut earlier = history.iter().map(|at| &holdings.archives[*at]);
-        let last = earlier.find(|it| it.entry.job_still_filling_collection().is_none());
-        let unseen = self.unusable_archives_after(key, last)?;
+        let last = history.iter().copied().find(|at| {
+            let entry = holdings.entry_of_archive(*at);
+            entry.job_still_filling_collection().is_none()
+        });
+        let is_deleted_after = |at: usize| {
+            runs.iter().enumerate().any(|(rank, run)| {
+                holdings.timeline.is_archive_older_than_run(at, rank)
+                    && run.has_found_deleted(key.cluster, holdings.entry_of_archive(at))
+            })
+        };
+        if last.is_some_and(is_deleted_after) {
+            point.forget_holders();
+        }
+        let unseen = self.unusable_archives_after(key, last.map(|at| &holdings.archives[at]))?;
         // For a tenant whose holder is unknown, the restore looks for lost archives itself.
         for (tenant, line) in point
             .tenants
@@ -84,6 +103,18 @@ impl DestinationContents {
             }
         }
         Ok(point)
+    }
+}
+
+impl Listing {
+    /// The number of objects in the restore point of an archive, or `None` if the archive does not show it.
+    pub(crate) fn objects_in_restore_point(&self, archived: &Archived) -> Option<u64> {
+        let entry = &archived.entry;
+        if !entry.has_left_out_tenants() {
+            return Some(entry.object_count);
+        }
+        let summary = self.origins.get(&entry.file)?.summary.as_ref()?;
+        PointSize::of_summary(entry, summary).exact()
     }
 }
 

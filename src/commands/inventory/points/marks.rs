@@ -2,6 +2,8 @@
 //!
 //! `catalog/restore_mark.rs` has the rules. A mark that no backup has seen protects the archives from which its tenants
 //! were restored. Afterwards the summary of the newest archive names them, for as long as the mark counts.
+//!
+//! The functions at the end tell a restore, without opening other archives, whether it may need a mark.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,13 +11,15 @@ use std::sync::Arc;
 use jiff::Timestamp;
 
 use crate::archive::{Archive, short_name};
-use crate::catalog::{RestoreMark, is_far_in_future, split_collection_from_archive_name};
-use crate::commands::inventory::archived::{describe_backup_filters, timestamp_in_archive_name};
+use crate::catalog::{RestoreMark, RunFiles, is_far_in_future, split_collection_from_archive_name};
+use crate::commands::inventory::archived::{
+    archive_name_timestamp, describe_backup_filters, entry_from_archive, timestamp_in_archive_name,
+};
 use crate::commands::inventory::listing::Listing;
 use crate::commands::inventory::stock::DestinationContents;
 use crate::commands::inventory::tenants::restore_point_summary;
 use crate::error::Result;
-use crate::storage::Storage;
+use crate::storage::{Staging, Storage};
 
 impl DestinationContents {
     /// Reads the marks that restores have left at the destination, for all collections.
@@ -98,6 +102,52 @@ pub(in crate::commands::inventory) fn remove_obsolete_restore_marks(
     let listing = Listing::read_from_listed_names(storage, names, &[], is_marked)?;
     DestinationContents::from_listing(storage.clone(), listing, Vec::new())?
         .remove_obsolete_marks(&marks)
+}
+
+/// True if a backup of the objects of `collection` is running or stopped at this destination.
+pub(in crate::commands) fn has_unfinished_archive(
+    storage: &dyn Storage,
+    collection: &str,
+) -> Result<bool> {
+    let is_own = |name: &str| {
+        split_collection_from_archive_name(name).is_some()
+            && timestamp_in_archive_name(name, collection).is_some()
+    };
+    let start = format!("{}_", short_name(collection));
+    let hidden = BTreeMap::from_iter(storage.list_starting(&format!(".{start}"))?);
+    if storage.can_rename() {
+        let mut staged = hidden
+            .keys()
+            .filter_map(|it| it.strip_prefix('.')?.strip_suffix(".partial"));
+        return Ok(staged.any(is_own));
+    }
+    for (name, _) in storage.list_starting(&start)? {
+        let staging = Staging::of(storage, &name);
+        let has_report = staging.reports().iter().any(|it| hidden.contains_key(it));
+        if is_own(&name) && !has_report && staging.is_unfinished()? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// True if a run at this destination has found the collection of `archive` deleted since that archive was made. Reads
+/// only the records of later runs.
+pub(in crate::commands) fn was_found_deleted_since(
+    storage: &dyn Storage,
+    archive: &Archive,
+) -> Result<bool> {
+    let entry = entry_from_archive(archive);
+    let stamp = archive_name_timestamp(entry.timestamp);
+    for files in RunFiles::list_all(storage)? {
+        if files.has_started_since(&stamp)
+            && let Some(run) = files.read_newest_record(storage, |_| ())?
+            && run.has_found_deleted(&entry.cluster, &entry)
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// True if `archive` is the last backup of its whole collection at this destination, and was made of the server at

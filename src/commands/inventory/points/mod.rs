@@ -16,8 +16,10 @@ pub(in crate::commands) use command::{
     MAX_PRINTED_TENANTS, TenantRestore, restore_command_for_archive, restore_command_for_points,
 };
 pub(in crate::commands) use lists::HistoryKey;
-pub(in crate::commands) use marks::is_newest_backup_of_server;
 pub(super) use marks::remove_obsolete_restore_marks;
+pub(in crate::commands) use marks::{
+    has_unfinished_archive, is_newest_backup_of_server, was_found_deleted_since,
+};
 pub(crate) use record::TenantSources;
 pub(in crate::commands) use record::{Gap, GapCause, HOLDERS};
 pub(in crate::commands) use search::{HolderCheck, HolderSearch};

@@ -41,6 +41,9 @@ pub(crate) struct TenantSources {
     /// holder. A tenant that has half of that number or fewer is then recorded as awaited.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(in crate::commands) left_alone: BTreeMap<String, u64>,
+    /// The number of tenants that a merge after a loss leaves unchanged, and neither counts nor reports as a gap.
+    #[serde(default)]
+    pub(in crate::commands) uncounted: u64,
     /// True if the collection seemed lost and created again when the job was planned, so that the inactive tenants in
     /// `left_alone` are worth activating to count them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -398,9 +398,9 @@ impl<'a> SearchFindings<'a> {
             let why = self.passed_over.get(tenant).map(ToString::to_string);
             let cause = match (holder, why.or(unseen.map(|it| it.why.clone()))) {
                 (None, Some(why)) => GapCause::UnusableHolder(why),
+                (Some(_), Some(why)) => GapCause::Outdated(why),
                 _ if self.changed.contains(tenant) => GapCause::ChangedByRestore,
                 (Some(_), None) => continue,
-                (Some(_), Some(why)) => GapCause::Outdated(why),
                 (None, None) => GapCause::NoCopy,
             };
             gaps.entry(cause).or_default().insert(name);

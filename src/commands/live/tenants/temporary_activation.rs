@@ -19,13 +19,17 @@ use crate::commands::live::tenants::writes::{
 };
 use crate::error::Result;
 use crate::job::JobKind;
-use crate::journal::{JobFolder, Note, Obligation};
+use crate::journal::{Flag, JobFolder, Note, Obligation, State};
 use crate::model::{CollectionName, Tenant};
 use crate::weaviate::{Client, Role, TenantStatus};
 
 /// An entry in the state of a job that only reads: when it activated each tenant and how many objects the tenant had
 /// then, as JSON.
 const ACTIVATIONS: Note<String> = Note::named("activations");
+
+/// A flag in the state of a backup for each tenant that another program has activated, written to or deactivated while
+/// the backup meant to have it active only for itself.
+const USED_BY_OTHERS: Flag = Flag::named("used by others");
 
 /// The time and the object count of the activation of each tenant that the job must still deactivate, by a hash of the
 /// names of collection and tenant.
@@ -88,6 +92,14 @@ async fn activate_recording_time_and_counts(
                 .filter(|it| it.status == TenantStatus::Cold)
                 .map(|it| it.name),
         );
+    }
+    if inactive.len() < tenants.len() {
+        let own = [
+            tenants_to_deactivate(folder, client, name)?,
+            inactive.clone(),
+        ]
+        .concat();
+        record_use_by_others(folder, name, tenants, &own)?;
     }
     let (_, owed) = split_off_created_tenants(folder, client, name, &inactive)?;
     let is_watched = !owed.is_empty() && job_only_reads_at_server(folder, client)?;
@@ -190,6 +202,7 @@ pub(in crate::commands::live) async fn deactivate_unless_written_by_others(
             unused.retain(|it| !written.contains(it));
         }
     }
+    record_use_by_others(folder, name, tenants, &unused)?;
     let count = unused.len();
     change_status_skipping_deleted_tenants(
         client,
@@ -200,6 +213,31 @@ pub(in crate::commands::live) async fn deactivate_unless_written_by_others(
     )
     .await?;
     Ok(count)
+}
+
+/// In a backup, records that other programs use those of `tenants` that are not the job's `own`. Durable on return.
+fn record_use_by_others(
+    folder: &JobFolder,
+    name: &CollectionName,
+    tenants: &[String],
+    own: &[String],
+) -> Result<()> {
+    let used = Vec::from_iter(tenants.iter().filter(|it| !own.contains(it)));
+    if used.is_empty() || folder.cached_state()?.spec.identity.kind != JobKind::Backup {
+        return Ok(());
+    }
+    let record = |state: &mut State| {
+        for tenant in used {
+            USED_BY_OTHERS.set_for(state, &hashed_tenant_key(name.as_str(), tenant));
+        }
+    };
+    folder.update_state(record).map(drop)
+}
+
+/// True if the backup with this `state` has seen another program activate, change or deactivate a tenant that was
+/// inactive at its start.
+pub(crate) fn was_used_by_others(state: &State, name: &CollectionName, tenant: &str) -> bool {
+    USED_BY_OTHERS.is_set_for(state, &hashed_tenant_key(name.as_str(), tenant))
 }
 
 /// Splits `tenants` into those that the job has created as inactive, which have their own record, and all others.

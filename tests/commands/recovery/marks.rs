@@ -1,0 +1,127 @@
+//! What a restore or a backup says and records if it cannot take a tenant to be saved or whole.
+
+use elysiactl::sandbox::Activity::{Cold, Frozen};
+use support::budget;
+use support::program::World;
+
+use super::points::{night, objects_in, write};
+use super::shop::{
+    archives, assert_says, flip, follow, newest, problems, tenanted, write_profiles,
+};
+
+const WHICH_BACKUP: &str = "make the next backup with --activate-tenants";
+
+fn site(tenants: &[&str], keys: &str) -> World {
+    let world = tenanted(tenants);
+    write_profiles(&world, &[("default", &world, keys)]);
+    world
+}
+
+#[test]
+fn a_restore_from_a_copied_archive_without_a_profile_says_which_backup_to_make() {
+    for (flag, warns) in [
+        ("--skip-inactive", true),
+        ("--activate-every 7d", true),
+        ("--activate-tenants", false),
+    ] {
+        let world = tenanted(&["a", "b"]);
+        let archive = world
+            .run(&format!("col backup Doc -o out {flag}"))
+            .with(0)
+            .path();
+        std::fs::copy(world.path().join(archive), world.at("copy")).unwrap();
+        let replace = "col restore ./copy --tenant b --replace --force";
+        assert!(!world.run(replace).with(0).stderr.contains(WHICH_BACKUP));
+        write(&world, "b", 1);
+        world.store().set_activity("Doc", "b", Cold);
+        let replaced = world.run(replace).with(0);
+        assert_eq!(
+            replaced.stderr.contains(WHICH_BACKUP),
+            warns,
+            "{replaced:#?}"
+        );
+    }
+}
+
+#[test]
+fn a_destination_that_refuses_the_mark_causes_a_warning_and_the_other_one_gets_its_mark() {
+    let world = site(&["a", "b"], "skip_inactive = true");
+    let archive = world.run("col backup Doc -o other").with(0).path();
+    write(&world, "b", 1);
+    world.run("col backup").with(0);
+    // A mark that cannot be read makes the folder of the archive fail, whoever runs the test.
+    let mark = world.at("other/.Doc_job-1.restored");
+    std::fs::create_dir(mark).unwrap();
+    let replace = format!(
+        "col restore {} --tenant b --replace --force",
+        archive.display()
+    );
+    let replaced = world.run(&replace).with(0);
+    assert_says(
+        &replaced,
+        "cannot record that tenants of `Doc` were restored",
+    );
+    assert_says(&replaced, WHICH_BACKUP);
+    assert!(
+        world
+            .hidden("out")
+            .iter()
+            .any(|it| it.ends_with(".restored"))
+    );
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_replace_takes_the_copy_before_a_damaged_holder_only_with_the_printed_time() {
+    let world = site(&["a", "b"], "skip_inactive = true\nformat = 'jsonl'");
+    night(&world, "ab");
+    // `--at` counts in seconds.
+    let second = jiff::Timestamp::now().as_second();
+    while jiff::Timestamp::now().as_second() == second {
+        std::thread::sleep(std::time::Duration::from_millis(20));
+    }
+    write(&world, "b", 1);
+    night(&world, "b");
+    let mut parts = std::fs::read_dir(newest(&world, "Doc").join("objects")).unwrap();
+    night(&world, "a");
+    flip(&parts.next().unwrap().unwrap().path());
+    let replace = "col restore --all --tenant b --replace --force";
+    let before = world.writes();
+    let refused = world.run(replace).with(14);
+    assert_says(
+        &refused,
+        &format!("`{}` is damaged", archives(&world, "Doc")[1]),
+    );
+    assert_eq!(world.writes(), before);
+    let time = refused
+        .stderr
+        .split("`--at ")
+        .nth(1)
+        .unwrap()
+        .split('`')
+        .next()
+        .unwrap();
+    world.run(&format!("{replace} --at {time}")).with(0);
+    assert_eq!(objects_in(&world, "b"), 10);
+}
+
+#[test]
+fn the_merge_after_a_loss_warns_of_the_tenants_that_it_cannot_count() {
+    budget::raise_to(14);
+    let world = site(
+        &["a", "b", "c", "d", "e"],
+        "activate_every = '7d'\nformat = 'jsonl'",
+    );
+    (0..2).for_each(|_| night(&world, "abc"));
+    for tenant in ["a", "b", "c"] {
+        world.store().remove_tenant("Doc", tenant);
+    }
+    night(&world, "");
+    world.store().set_activity("Doc", "e", Frozen);
+    let remedy = problems(&world)[0]["remedy"].as_str().unwrap().to_owned();
+    let merged = follow(&world, &remedy, 0, "--force").with(0);
+    assert_says(
+        &merged,
+        "not counted: 1 inactive or offloaded tenant of `Doc`",
+    );
+}
