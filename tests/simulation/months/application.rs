@@ -80,6 +80,16 @@ impl Month {
         self.edit(tenants, |objects, _| objects.clear());
     }
 
+    /// Deletes all objects but the first `count`.
+    pub fn thin_tenants(&mut self, tenants: &str, count: u32) {
+        self.edit(tenants, |objects, _| {
+            *objects = std::mem::take(objects)
+                .into_iter()
+                .take(count as usize)
+                .collect();
+        });
+    }
+
     /// Activates each tenant and changes it in both collections. `change` also gets the first of 100 unused numbers.
     fn edit(&mut self, tenants: &str, change: impl Fn(&mut Objects, u32)) {
         self.set_activity(tenants, None, Activity::Hot);

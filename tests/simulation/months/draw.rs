@@ -10,6 +10,8 @@ struct Draw {
     lines: Vec<String>,
     /// The scheduled backups that the month still has.
     nights_left: i32,
+    /// The scheduled backups after which each inactive tenant has been due.
+    nights_until_due: u8,
     is_skipping: bool,
     can_offload: bool,
     /// The tenants that the applications have created and not deleted.
@@ -45,6 +47,10 @@ pub fn script(seed: u64, has_old_program: bool) -> Vec<String> {
         random,
         lines: vec![setup],
         nights_left: 30 / period,
+        nights_until_due: treatment
+            .strip_prefix("every=")
+            .map_or(0, |it| it.parse::<u8>().unwrap() / period as u8)
+            + 1,
         is_skipping: treatment == "skip",
         can_offload: treatment != "activate",
         existing: TENANTS.chars().take(5).collect(),
@@ -143,7 +149,7 @@ impl Draw {
             self.kill(),
             format!("m{}m", self.lines.len()),
         );
-        match self.random.u8(..24) {
+        match self.random.u8(..30) {
             0..2 => {
                 self.add(&format!("{kill}; night"));
                 self.sometimes(2, "backup");
@@ -196,6 +202,9 @@ impl Draw {
             18 => self.add(
                 "night --tag hold; night; run backups prune --keep-last 1 --keep-tag audit --force",
             ),
+            19..22 => self.accident_in_sleeping_tenants(),
+            22 => self.partial_loss(),
+            23..26 => self.restore_during_backup(tenant, &moment),
             _ => {
                 self.add("night");
                 self.sometimes(3, "check");
@@ -238,5 +247,63 @@ impl Draw {
         self.add("fix");
         self.aftermath(&tenants);
         self.add(&format!("create {tenants} 1"));
+    }
+
+    /// The tenants in a random order.
+    fn shuffled_tenants(&mut self) -> String {
+        let mut tenants = self.existing.clone();
+        self.random.shuffle(&mut tenants);
+        String::from_iter(tenants)
+    }
+
+    /// Tenants fall asleep on different days, and a script damages all but one between two backups. The operator looks
+    /// at `status` only now and then.
+    fn accident_in_sleeping_tenants(&mut self) {
+        let all = self.shuffled_tenants();
+        let (thinned, emptied) = all[1..].split_at(1);
+        for tenant in emptied.chars().take(2) {
+            self.add(&format!("wake {tenant}; night; sleep {tenant}"));
+        }
+        self.add(&format!(
+            "night; accident empty {emptied} and thin {thinned} 3 and sleep {thinned}{emptied}"
+        ));
+        for _ in 0..self.nights_until_due {
+            self.add("night");
+            self.sometimes(3, "look");
+        }
+        self.add("fix");
+        self.aftermath(emptied);
+        self.add(&format!("create {emptied} 1"));
+    }
+
+    /// A script empties most tenants, which stay active, and takes a few objects from one that sleeps.
+    fn partial_loss(&mut self) {
+        let all = self.shuffled_tenants();
+        let (thinned, emptied) = all.split_at(1);
+        self.add(&format!(
+            "sleep {thinned}; night; accident empty {emptied} and thin {thinned} 3 and sleep {thinned}; night"
+        ));
+        self.quiet_nights(1);
+        self.add("fix");
+        self.aftermath(emptied);
+        self.add(&format!("create {emptied} 1"));
+    }
+
+    /// The operator repairs a tenant while a backup that has begun after its damage is stopped.
+    fn restore_during_backup(&mut self, tenant: char, moment: &str) {
+        let name = self.random.choice(["User", "Doc"]).unwrap();
+        let stopped = format!("kill-reading {name}; night");
+        if self.random.bool() {
+            self.add(&format!("night; moment {moment}; spoil {tenant}"));
+            self.sometimes(2, &format!("sleep {tenant}"));
+            self.add(&format!("{stopped}; go-back {tenant} @{moment}"));
+        } else {
+            self.add(&format!(
+                "night; delete {tenant}; {stopped}; bring-back {tenant}"
+            ));
+        }
+        self.add("backup");
+        self.aftermath(&tenant.to_string());
+        self.add(&format!("create {tenant} 1"));
     }
 }

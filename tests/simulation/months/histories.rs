@@ -1,4 +1,4 @@
-//! Written histories that ended wrongly with release 0.1.5. Each is a script in the folder `histories`.
+//! Written histories that ended wrongly with earlier releases. Each is a script in the folder `histories`.
 //!
 //! All rules of the judge apply, and a script adds what its own end must be.
 
@@ -81,6 +81,18 @@ fn a_killed_backup_does_not_block_one_that_treats_inactive_tenants_otherwise() {
 #[ignore = "thorough"]
 fn status_judges_whole_restore_points() {
     assert_all_end_right("status", None);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_restore_beside_an_unfinished_backup_or_after_a_deletion_is_saved() {
+    assert_all_end_right("holder", None);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_repair_of_a_loss_leaves_no_damaged_tenant_unnamed() {
+    assert_all_end_right("loss", None);
 }
 
 #[test]

@@ -1,10 +1,12 @@
 //! The rules of a month. They compare the servers and the files of the archives with the ledger.
 //!
-//! Only two rules read a message. If `status` exits with 0 although the recovery will not, it must have said so. And a
-//! recovery that takes an older backup in place of a lost one must name that.
+//! Only three rules read a message. If `status` exits with 0 although the recovery will not, it must have said so. A
+//! recovery that takes an older backup in place of a lost one must name that. And a tenant that was damaged while it
+//! slept may stay so only if the program has said that it does not know its count.
 
 use std::collections::BTreeSet;
 
+use elysiactl::sandbox::Activity;
 use support::program::Ended;
 
 use super::ledger::{Point, Treatment, shown};
@@ -42,13 +44,19 @@ pub fn require(holds: bool, rule: &'static str, details: impl Into<String>) -> J
 
 /// The saved objects that an accident has taken from the server.
 pub struct Loss {
-    /// All saved objects of each tenant that has lost some.
+    /// The saved objects that each tenant has lost.
     pub objects: Contents,
+    /// The damaged tenants that were inactive again when the accident ended.
+    pub asleep: BTreeSet<Place>,
+    /// The time until which backups may still have to read those tenants.
+    pub shows_until: i64,
+    /// True once the program has said that it does not know the counts of some tenants.
+    pub is_declared_uncounted: bool,
     /// True after the loss of the server, until somebody accepts a loss.
     pub is_awaited: bool,
     /// True once the program has had reason to bring the objects back: the server is lost, or a restore has run.
     pub must_return: bool,
-    /// True if a tenant had no copy before the accident.
+    /// True if a damaged tenant had no copy before the accident.
     pub has_unsaved_tenants: bool,
 }
 
@@ -64,16 +72,35 @@ pub fn writes_in(contents: &Contents) -> BTreeSet<Stored> {
 }
 
 impl Month {
-    pub fn record_loss(&mut self, is_of_server: bool) {
+    /// Records an accident, `before` which the server had these contents.
+    pub fn record_loss(&mut self, before: &Contents, is_of_server: bool) {
         let (mut objects, left) = (self.ledger.saved_objects(), self.ledger.contents());
-        objects.retain(|place, saved| {
-            !saved.is_empty() && left.get(place).is_none_or(Objects::is_empty)
-        });
+        for (place, saved) in &mut objects {
+            if let Some((before, left)) = before
+                .get(place)
+                .zip(left.get(place))
+                .filter(|it| !it.1.is_empty())
+            {
+                saved.retain(|number, _| before.contains_key(number) && !left.contains_key(number));
+            }
+        }
+        objects.retain(|_, lost| !lost.is_empty());
+        let damaged = before.iter().filter(|it| left.get(it.0) != Some(it.1));
+        let damaged = BTreeSet::from_iter(damaged.map(|it| *it.0));
+        let (activities, unsaved) = (self.site.home.activities(), self.ledger.unsaved_tenants());
+        let is_asleep = |it: &&Place| activities.get(it).is_some_and(|it| *it != Activity::Hot);
+        let wait = match self.site.setup.current_treatment() {
+            Treatment::Every(time) => time,
+            _ => 0,
+        };
         self.loss = Some(Loss {
             objects,
+            asleep: damaged.iter().filter(is_asleep).copied().collect(),
+            shows_until: self.site.now() + wait,
+            is_declared_uncounted: false,
             is_awaited: is_of_server,
             must_return: is_of_server,
-            has_unsaved_tenants: !self.ledger.unsaved_tenants().is_empty(),
+            has_unsaved_tenants: damaged.iter().any(|it| unsaved.contains(&it.1)),
         });
         self.is_troubled = true;
     }
@@ -139,6 +166,7 @@ impl Month {
                 }
             }
         }
+        lacking.retain(|it| !(loss.is_declared_uncounted && loss.asleep.contains(it)));
         require(
             lacking.is_empty(),
             "all fixes have run, but saved objects are missing",
@@ -300,11 +328,10 @@ impl Month {
             return Ok(());
         }
         let (recovered, unsaved) = (self.site.spare.contents(), self.ledger.unsaved_tenants());
-        // Only the objects show that references lack their targets, and `status` does not read objects.
         let torn =
             BTreeSet::from_iter(('a'..='z').filter(|it| self.lacks_targets(&recovered, *it)));
-        let is_foreseen = !unsaved.is_empty() && status.stdout.contains("exit with 3");
-        let is_explained = recovery.code == Some(3) && (is_foreseen || !torn.is_empty());
+        let is_foreseen = recovery.code == Some(3) && status.stdout.contains("exit with 3");
+        let is_explained = is_foreseen && !(unsaved.is_empty() && torn.is_empty());
         require(is_explained, "`status` is 0, but the recovery fails", "")?;
         self.check_recovered(&recovered, &(&unsaved | &torn))
     }

@@ -106,22 +106,18 @@ impl Ledger {
         places
     }
 
-    /// Records the state of all tenants after a restore.
-    pub fn record_restore(&mut self, time: i64, contents: &Contents) {
+    /// Records the state of all tenants after a restore. One that `has_failed` cannot say that a tenant which it has
+    /// changed equals its archive.
+    pub fn record_restore(&mut self, time: i64, contents: &Contents, has_failed: bool) {
         for place in self.record_all(time, contents) {
             let versions = &self.versions[&place];
             let last = versions.len() - 1;
             self.restored.insert(place, last);
             let read = self.read.get(&place).copied().unwrap_or(0);
-            if versions[read].objects != versions[last].objects {
+            if has_failed || versions[read].objects != versions[last].objects {
                 self.unread.insert(place);
             }
         }
-    }
-
-    /// Records that a restore has failed, and so cannot say that it has left any tenant as it was.
-    pub fn record_failed_restore(&mut self) {
-        self.unread.extend(self.versions.keys());
     }
 
     /// True if a restore has changed a tenant that is inactive according to `activities`, and that is not saved since.

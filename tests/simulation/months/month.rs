@@ -128,6 +128,7 @@ impl Month {
             "go-back" => self.go_back(rest),
             "bring-back" => self.bring_back(rest),
             "fix" => self.fix_problems(rest == "smoothly"),
+            "look" => self.look_at_status(),
             "slip" => self.slip(rest),
             "check" => self.check_status(),
             "probe" => self.try_recovery(Seat::Elsewhere, rest).map(drop),
@@ -152,6 +153,7 @@ impl Month {
             ["change", tenants] => self.change_objects(tenants),
             ["spoil", tenants] => self.spoil_objects(tenants),
             ["empty", tenants] => self.empty_tenants(tenants),
+            ["thin", tenants, count] => self.thin_tenants(tenants, number(count)),
             ["delete", tenants] => self.delete_tenants(tenants),
             ["wake", tenants] => self.set_activity(tenants, None, Activity::Hot),
             ["sleep", tenants] => self.set_activity(tenants, None, Activity::Cold),
@@ -159,20 +161,33 @@ impl Month {
             ["offload", tenants] => self.set_activity(tenants, None, Activity::Frozen),
             ["role", name] if self.site.setup.has_roles => self.site.home.create_role(name),
             ["role", _] => {}
-            ["accident", ref step @ ..] => {
-                self.change_world(step);
-                self.record_loss(false);
+            ["accident", ref steps @ ..] => {
+                let before = self.ledger.contents();
+                for step in steps.split(|it| *it == "and") {
+                    self.change_world(step);
+                }
+                self.record_loss(&before, false);
+            }
+            ["drop", name] => {
+                self.site.home.delete_collection(name);
+                let mut left = self.ledger.contents();
+                left.retain(|it, _| it.0 != name);
+                self.ledger.record_all(self.site.now(), &left);
+                self.sleeping.retain(|it| it.0 != name);
+                self.is_troubled = true;
             }
             ["lose-server"] => {
+                let before = self.ledger.contents();
                 self.site.home.wipe(self.site.setup.has_roles);
                 self.ledger.record_all(self.site.now(), &Contents::new());
                 self.sleeping.clear();
-                self.record_loss(true);
+                self.record_loss(&before, true);
             }
             ["lose-jobs"] => _ = std::fs::remove_dir_all(self.site.world.state_dir()),
             ["lose-archive", name, age] => self.lose_archive(name, number(age) as usize),
             ["move"] => self.site.move_server(),
             ["kill", changes, messages] => self.kill = Some([changes, messages].map(number)),
+            ["kill-reading", name] => self.site.kills_reading = Some(name.to_owned()),
             ["hours", hours] => self.wait(i64::from(number(hours)) * HOUR),
             ["moment", name] => {
                 self.site.pass(60);

@@ -77,16 +77,17 @@ impl Month {
                 },
             )?;
         } else if is_at_home && (has(words, "restore") || has(words, "jobs")) {
-            self.ledger.record_restore(time, &self.site.home.contents());
-            if ended.code != Some(0) && has(words, "restore") {
-                self.ledger.record_failed_restore();
-            }
+            let contents = self.site.home.contents();
+            self.ledger
+                .record_restore(time, &contents, ended.code != Some(0));
             self.sleeping.clear();
             self.is_troubled = true;
         }
         if let Some(loss) = self.loss.as_mut().filter(|_| is_at_home) {
             loss.is_awaited &= !has(words, "--accept-loss");
             loss.must_return |= has(words, "restore");
+            loss.is_declared_uncounted |= ended.stdout.contains("hide their counts")
+                || ended.stderr.contains("left alone and not counted");
         }
         self.check_deletions(&stored)?;
         Ok(ended)
@@ -253,6 +254,14 @@ impl Month {
         self.follow(&ended, depth)
     }
 
+    /// Runs `status`, and its fixes if it reports a problem.
+    pub fn look_at_status(&mut self) -> Judged {
+        match self.run_line("status")?.code {
+            Some(0) => Ok(()),
+            _ => self.fix_problems(false),
+        }
+    }
+
     /// Runs the fixes of `status` in their order until it reports no problem. If `is_smooth`, no command may fail.
     pub fn fix_problems(&mut self, is_smooth: bool) -> Judged {
         let stored = self.site.vault.objects();
@@ -262,9 +271,15 @@ impl Month {
             let status = self.run_line("status --json")?;
             if status.code == Some(0) {
                 self.check_no_tenant_awaited()?;
-                // Encrypted archives may show a loss only once later backups have read more tenants.
-                self.has_hidden_loss |= self.site.setup.is_encrypted
-                    && self.loss.as_ref().is_some_and(|it| !it.must_return);
+                let unseen = self.loss.as_ref().filter(|it| !it.must_return);
+                if unseen
+                    .is_some_and(|it| !it.asleep.is_empty() && self.site.now() < it.shows_until)
+                {
+                    return Ok(());
+                }
+                // A loss in encrypted archives or in sleeping tenants may show only once later backups have read more.
+                self.has_hidden_loss |=
+                    unseen.is_some_and(|it| self.site.setup.is_encrypted || !it.asleep.is_empty());
                 self.check_loss_repaired(&stored)?;
                 self.is_troubled = false;
                 return Ok(());
@@ -274,6 +289,12 @@ impl Month {
             let has_lost_archive = !self.lost_archives.is_empty();
             let gives_up = (has_lost_archive || is_partly_unsaved) && round + 1 >= FIX_ROUNDS;
             self.loss.take_if(|_| gives_up && has_lost_archive);
+            // The operator knows of the accident, and so also wants the tenants that had shrunk before the alarm.
+            if round == 0 && self.loss.is_some() {
+                for words in printed::optional_repairs(&status) {
+                    self.run_printed(&words, HINT_DEPTH)?;
+                }
+            }
             for commands in printed::fixes(&status, gives_up)
                 .iter()
                 .filter(|_| round < FIX_ROUNDS)

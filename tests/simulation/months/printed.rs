@@ -66,6 +66,16 @@ pub fn fixes(status: &Ended, gives_up: bool) -> Vec<Vec<Words>> {
     fixes
 }
 
+/// The commands that `status` offers, in its JSON, for tenants that had shrunk before a loss.
+pub fn optional_repairs(status: &Ended) -> Vec<Words> {
+    let lines = status.json();
+    let notes = lines
+        .iter()
+        .filter(|it| it["topic"] == "shrunk" && it["is_problem"] == false);
+    let remedies = notes.filter_map(|it| it["remedy"].as_str()?.strip_prefix("only if"));
+    remedies.flat_map(commands_in).collect()
+}
+
 /// The first command in each line of the output that continues the work, each once.
 pub fn hinted_commands(ended: &Ended) -> Vec<Words> {
     let mut commands: Vec<Words> = Vec::new();

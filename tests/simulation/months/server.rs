@@ -112,12 +112,15 @@ impl Server {
                     store.enable_roles();
                 }
             }
-            None => {
-                for name in COLLECTIONS.iter().rev() {
-                    self.send("DELETE", &format!("schema/{name}"), &Value::Null);
-                }
-            }
+            None => COLLECTIONS
+                .iter()
+                .rev()
+                .for_each(|it| self.delete_collection(it)),
         }
+    }
+
+    pub fn delete_collection(&self, name: &str) {
+        self.send("DELETE", &format!("schema/{name}"), &Value::Null);
     }
 
     pub fn activities(&self) -> BTreeMap<Place, Activity> {

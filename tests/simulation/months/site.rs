@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use elysiactl::sandbox::Settings;
 use elysiactl::weaviate::Connection;
+use rustix::process::Signal;
 use support::program::{Ended, World, start};
 
 use super::ledger::{DAY, HOUR, Treatment};
@@ -47,6 +48,8 @@ pub struct Site {
     pub transcript: String,
     /// How far the clock of the program is ahead of the real one, in seconds.
     ahead: i64,
+    /// The next command is killed once an unfinished archive of this collection has objects.
+    pub kills_reading: Option<String>,
     /// True if the last command was killed.
     was_killed: bool,
     faketime: PathBuf,
@@ -112,6 +115,7 @@ impl Site {
             label: None,
             transcript: String::new(),
             ahead: 0,
+            kills_reading: None,
             was_killed: false,
             faketime: find_faketime(),
             setup,
@@ -242,8 +246,17 @@ impl Site {
                     .0
             }
         };
+        let collection = self.kills_reading.take();
+        if let Some(collection) = &collection {
+            while !running.ends_within(Duration::from_millis(1)) {
+                if self.vault.has_unfinished_objects(collection) {
+                    running.signal(Signal::KILL);
+                    break;
+                }
+            }
+        }
         running.wait_for_output();
-        if kill.is_some() {
+        if kill.is_some() || collection.is_some() {
             // A killed process leaves the shared memory of libfaketime behind, which would stop one with the same id.
             for name in ["sem.faketime_sem", "faketime_shm"] {
                 let _ = std::fs::remove_file(format!("/dev/shm/{name}_{}", running.pid()));

@@ -85,6 +85,16 @@ impl Vault {
             .collect()
     }
 
+    /// True if an unfinished archive of the `collection` has a file of objects.
+    pub fn has_unfinished_objects(&self, collection: &str) -> bool {
+        entries(&self.folder).iter().any(|path| {
+            let name = path.file_name().unwrap().to_string_lossy();
+            name.starts_with(&format!(".{collection}_"))
+                && name.ends_with(".partial")
+                && !entries(&path.join("objects")).is_empty()
+        })
+    }
+
     /// Reads the new archives, and forgets those that are gone.
     pub fn refresh(&mut self) {
         let mut known = std::mem::take(&mut self.archives);
