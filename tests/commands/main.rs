@@ -5,6 +5,7 @@ mod diff;
 mod drill;
 mod identity;
 mod indexes;
+mod last_checks;
 mod many;
 mod moves;
 mod nights;

@@ -224,6 +224,8 @@ pub(super) struct Comparison {
     /// For each object, the update time in the source of the version that was copied. An object with another time is
     /// compared by its contents. With `None`, the objects that were updated since the start of the copy are compared.
     pub copied: Option<Arc<Versions>>,
+    /// The update time from which objects are compared by their contents, although `copied` has their version.
+    pub rereads_from: i64,
     /// The file that gets the keys of copied objects that applications have since deleted from the target. It is set
     /// only if applications may use the target.
     pub vanished: Option<Versions>,
@@ -267,6 +269,7 @@ impl Comparison {
             references,
             computed: vectors_target_may_compute(request, made)?,
             copied: None,
+            rereads_from: i64::MAX,
             vanished: None,
             is_filtered: !selection.filters.is_empty(),
         })
@@ -459,6 +462,7 @@ impl Differences<'_> {
     /// is assumed if the object was last updated before the copy began.
     fn is_current_version_copied(&mut self, key: &Key, times: Times) -> Result<bool> {
         Ok(match &mut self.copied {
+            Some(_) if times.updated >= self.of.rereads_from => false,
             Some(copied) => copied.version_of_key(key)? == Some(Version::Updated(times.updated)),
             None => times.updated < self.of.began - SKEW,
         })

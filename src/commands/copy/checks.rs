@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use crate::commands::compare::diff::{CopiedPart, verify_copy};
-use crate::commands::compare::verify::stage::{self, Verification};
+use crate::commands::compare::diff::{CopiedPart, has_seen_source_change, verify_copy};
+use crate::commands::compare::verify::stage;
 use crate::commands::copy::changes::{Changes, Comparison};
 use crate::commands::copy::collection_copy::{CollectionCopy, Definitions};
 use crate::commands::copy::facts::MemberFacts;
+use crate::commands::copy::job_settings::recorded_write_block_settings;
 use crate::commands::copy::tenants::SourceTenants;
 use crate::commands::listing::reconcile;
 use crate::commands::live::assurance::StaleReplicaCheck;
@@ -21,12 +22,13 @@ use crate::commands::live::tenants::scope::TenantScope;
 use crate::commands::receiver::{MergeOutcomeCounts, TargetFacts, conflict_error};
 use crate::commands::session::OperationFuture;
 use crate::commands::session::notes::CATCH_UP;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Kind, Result};
 use crate::event::Event;
-use crate::job::Job;
+use crate::job::{Job, Verdict};
 use crate::journal::StageProgress;
 use crate::model::{Key, Tenant};
 use crate::pipe::Selection;
+use crate::weaviate::SKEW;
 
 /// The maximum number of rejected objects that are looked up in the source.
 const MAX_LOOKED_UP: usize = 1_000;
@@ -135,6 +137,8 @@ impl CollectionCopy<'_> {
         self.target.guard.require_same_collection().await?;
         replicas::record_missing_replicas(self.session, &self.source, &self.target.folder)?;
         replicas::record_missing_replicas(self.session, &self.target.client, &self.target.folder)?;
+        // The active tenants come last, because applications may write to them at any moment.
+        let inactive = Box::pin(self.count_inactive_differences(facts)).await?;
         let followed = facts.followed_tenant_changes();
         let mut tenants = self.compare_and_activate_tenants(facts, &followed).await?;
         let now = self.read_both_schemas().await?;
@@ -155,6 +159,9 @@ impl CollectionCopy<'_> {
                 return Err(error);
             }
         };
+        changes.add_object_counts(inactive);
+        let copied_earlier = facts.changes.map_or(0, |it| it.copied_late);
+        changes.copied_late = changes.copied_late.max(copied_earlier);
         let (seen, verifies) = (&self.seen, self.is_to_be_verified()?);
         changes.has_unread_tenants =
             tenants
@@ -195,21 +202,60 @@ impl CollectionCopy<'_> {
         Ok(changes)
     }
 
+    /// Returns a function that builds the comparison of some tenants of the source with what the job has copied of them.
+    pub(super) fn comparison_with_copied_versions<'s>(
+        &'s self,
+        facts: &'s MemberFacts,
+        now: &'s Definitions,
+    ) -> Result<impl Fn(&[Tenant]) -> Result<Comparison> + Sync + 's> {
+        let versions = Arc::new(self.open_source_versions_file()?);
+        if now.source_vector_names_changed(&self.source_definition)? {
+            versions.clear()?;
+        }
+        let is_in_use = !self.job_created_target(facts)?;
+        let rereads_from = if self.verifies_before_block()? && facts.cut_over_result().is_none() {
+            i64::MIN
+        } else if facts.saw_source_change {
+            // `--verify` has not judged the contents of these objects.
+            self.began - SKEW
+        } else {
+            i64::MAX
+        };
+        Ok(move |tenants: &[Tenant]| {
+            let mut comparison = self.build_comparison(now, tenants)?;
+            comparison.hidden.extend(
+                self.target
+                    .target_only_properties(facts.result_of_create_stage()?)?,
+            );
+            Ok(Comparison {
+                rejected: self.rejected_keys(facts)?,
+                copied: Some(versions.clone()),
+                rereads_from,
+                vanished: is_in_use
+                    .then(|| self.target.open_missing_keys_file())
+                    .transpose()?,
+                ..comparison
+            })
+        })
+    }
+
+    /// True if all contents are compared before writes are blocked, so that no alias leads to a copy that `--verify`
+    /// would reject.
+    pub(super) fn verifies_before_block(&self) -> Result<bool> {
+        Ok(self.is_to_be_verified()?
+            && recorded_write_block_settings(&self.target.folder.state()?)?.is_some())
+    }
+
     /// Counts the objects that differ between source and target in these tenants, and counts again while a replica of
-    /// the source is stale. Objects that a cluster had left out of its listing are copied first, but only once in a
-    /// job.
+    /// the source is stale. The count starts again in each attempt, because the source may have changed. Objects that a
+    /// cluster had left out of its listing are copied first, but only once in a job.
     async fn copy_missed_then_count_differences(
         &self,
         facts: &MemberFacts,
         now: &Definitions,
         tenants: &[Tenant],
     ) -> Result<Changes> {
-        let versions = Arc::new(self.open_source_versions_file()?);
-        let has_other_vectors = now.source_vector_names_changed(&self.source_definition)?;
-        if has_other_vectors {
-            versions.clear()?;
-        }
-        let is_in_use = !self.job_created_target(facts)?;
+        let comparison = self.comparison_with_copied_versions(facts, now)?;
         let mut tenants = tenants.to_vec();
         tenants.retain(|it| {
             !facts
@@ -217,21 +263,6 @@ impl CollectionCopy<'_> {
                 .deleted_tenants
                 .contains(&self.request.tenant_in_target(it))
         });
-        let comparison = |tenants: &[Tenant]| {
-            let mut comparison = self.build_comparison(now, tenants)?;
-            comparison.hidden.extend(
-                self.target
-                    .target_only_properties(facts.result_of_create_stage()?)?,
-            );
-            Ok::<_, Error>(Comparison {
-                rejected: self.rejected_keys(facts)?,
-                copied: Some(versions.clone()),
-                vanished: is_in_use
-                    .then(|| self.target.open_missing_keys_file())
-                    .transpose()?,
-                ..comparison
-            })
-        };
         let (name, policy) = (
             &self.request.collection,
             self.session.context().policy.apart(),
@@ -240,10 +271,9 @@ impl CollectionCopy<'_> {
         let mut late = self
             .resume_copying_missing_objects(&stage, now, &tenants, &comparison)
             .await?;
-        let progress = stage.with_basis(&has_other_vectors)?;
+        let progress = StageProgress::unrecorded();
         let mut check =
-            StaleReplicaCheck::new(self.session, &policy, &self.source, name, tenants.to_vec())
-                .with_recorded_read_start(progress.clone());
+            StaleReplicaCheck::new(self.session, &policy, &self.source, name, tenants.to_vec());
         if !self.source.counts_majority() {
             check.await_replica_repair_round().await?;
         }
@@ -253,12 +283,12 @@ impl CollectionCopy<'_> {
             self.count_differences_by_window(&mut count, &tenants, &comparison)
                 .await?;
             let ControlFlow::Break(assurance) = check.decide_whether_to_reread().await? else {
-                progress.start_over()?;
                 continue;
             };
             let changes = count.changes;
             if changes.added + changes.lost == 0
                 || late.is_some()
+                || facts.cut_over_result().is_some()
                 || !self.may_copy_missing_objects().await?
             {
                 self.source_assurance_recorder()
@@ -268,7 +298,6 @@ impl CollectionCopy<'_> {
                     ..changes
                 });
             }
-            progress.start_over()?;
             late = Some(
                 self.copy_missing_objects(&stage, now, &tenants, &comparison)
                     .await?,
@@ -301,8 +330,8 @@ impl CollectionCopy<'_> {
         Ok(stage::WANTED.is_in(&self.target.folder.state()?))
     }
 
-    /// Runs `--verify`: compares the contents of every copied object with the source, and returns the result.
-    pub async fn verify_contents(&self, facts: &MemberFacts) -> Result<Verification> {
+    /// Runs `--verify`: compares the contents of every copied object with the source, and stores the result in `facts`.
+    pub async fn verify_contents(&self, facts: &mut MemberFacts) -> Result<()> {
         let (presence, mut copied) = (&self.seen.presence, self.copied_tenants(facts)?);
         presence.track_tenants(&copied);
         presence.refresh_deactivations_and_deletions().await?;
@@ -349,15 +378,38 @@ impl CollectionCopy<'_> {
                 visitor: None,
             },
         };
+        let mut saw_change = false;
         let comparison = async {
             let is_following = part.presence.is_some();
             let found = verify_copy(self.session, part).await?;
+            saw_change = has_seen_source_change(&found);
             if is_following {
                 self.source_guard.require_same_collection().await?;
             }
             Ok(found)
         };
         let made = stage::run_verification(self.session, &self.target.folder, comparison).await;
-        made.map_err(|error| error.within("source and target were not compared"))
+        let made = made.map_err(|error| error.within("source and target were not compared"))?;
+        facts.shared.verification = Some(made);
+        if saw_change {
+            (facts.saw_source_change, facts.shared.checked_by) = (true, None);
+        }
+        Ok(())
+    }
+
+    /// The verdict on the finished checks of this collection, as far as it decides whether its alias may move.
+    pub fn verdict_on_checks(&self, job: &Job, facts: &MemberFacts) -> Result<Verdict> {
+        let changes = facts.compare_stage_result()?;
+        if !changes.is_empty()
+            || self.rejected_keys(facts)?.len() as u64 > changes.gone
+            || !self.describe_uncopyable_parts(job, facts)?.is_empty()
+        {
+            return Ok(Verdict::Incomplete);
+        }
+        let verified = facts
+            .shared
+            .judge_deleted_tenants_and_verification(self.is_to_be_verified()?, &mut Vec::new())?;
+        let read = self.source_assurance_recorder();
+        Ok(verified.max(read.verdict_on_read_completeness()?))
     }
 }

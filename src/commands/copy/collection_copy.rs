@@ -32,6 +32,7 @@ use crate::format::Conversion;
 use crate::job::{self, Job, Lane, Summary};
 use crate::model::{Definition, Key, Renames, Tenant};
 use crate::pipe::Selection;
+use crate::sync::Mutex;
 use crate::weaviate::{
     Client, Requirements, SKEW, TenantState, TenantStatus, dropped_vectors, with_names,
     with_properties,
@@ -94,6 +95,8 @@ pub(super) struct CollectionCopy<'a> {
     pub source_guard: Arc<IdentityGuard>,
     /// The tenants and object counts that the source had when this attempt was planned.
     pub seen: InspectedSource,
+    /// The source's tenants that earlier attempts may have read, and that this attempt has not read or compared since.
+    pub unread: Mutex<BTreeSet<Tenant>>,
     pub selection: Selection,
     /// The conversion of the selected objects to the target's schema, as both schemas were at the start of this
     /// attempt; `None` if none is needed.
@@ -324,6 +327,7 @@ impl CollectionCopy<'_> {
     ) -> Result<(PassSource, ConflictSink)> {
         let target = &self.target;
         target.confirm_same_grpc_server().await?;
+        self.note_tenants_read_by_pass(job);
         let source = self.open_source(&self.copied_tenants(facts)?, self.seen.fields);
         let is_own = |lane: &Lane| lane.member == self.number;
         let mut receipts = job.receipts_in_order();

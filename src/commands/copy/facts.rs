@@ -48,6 +48,10 @@ pub(super) struct MemberFacts {
     /// The rejected objects that lack only references to missing objects.
     #[serde(default)]
     pub dangling: BTreeSet<Key>,
+    /// True if `--verify` has met objects that applications had changed in the source, so that the ids must be compared
+    /// again.
+    #[serde(default)]
+    pub saw_source_change: bool,
     /// What [`Stage::Sync`] has changed in the standby; `None` until that stage has finished.
     #[serde(default)]
     pub synced: Option<Synced>,
@@ -207,15 +211,6 @@ impl MemberFacts {
         self.cut_over.as_ref()
     }
 
-    pub fn record_alias_switch(&mut self, is_switched: bool) {
-        self.is_switched = Some(is_switched);
-    }
-
-    /// Returns whether the alias was switched; `None` before that stage or without `--switch-alias`.
-    pub fn is_alias_switched(&self) -> Option<bool> {
-        self.is_switched
-    }
-
     /// Returns the differences that [`Stage::Compare`] has found between source and target. Fails before that stage.
     pub fn compare_stage_result(&self) -> Result<&Changes> {
         require_stage_result(Stage::Compare, self.changes.as_ref())
@@ -237,5 +232,13 @@ impl TargetFacts for MemberFacts {
 
     fn common_facts_mut(&mut self) -> &mut CommonTargetFacts {
         &mut self.shared
+    }
+
+    fn is_alias_switched(&self) -> Option<bool> {
+        self.is_switched
+    }
+
+    fn record_alias_switch(&mut self, is_switched: bool) {
+        self.is_switched = Some(is_switched);
     }
 }

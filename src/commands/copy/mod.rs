@@ -11,6 +11,7 @@ mod conversion;
 mod dangling_references;
 mod facts;
 mod first_sync_writes;
+mod inactive_tenants;
 mod job_settings;
 mod migration;
 mod plan;
@@ -53,6 +54,7 @@ use crate::event::Event;
 use crate::job::{ConflictPolicy, Identity};
 use crate::journal::{JobFolder, Obligation, Reached, State};
 use crate::model::{CollectionName, matches_glob};
+use crate::sync::Mutex;
 pub(super) use cancel::cancel;
 use collection_copy::CollectionCopy;
 use collection_plan::{CollectionPlan, Ends};
@@ -187,9 +189,12 @@ impl<'a> CopyOperation<'a> {
                 "--catch-up and --block-writes replace what was changed, so they can be used only with --on-conflict overwrite",
             ));
         }
+        let identity = job_settings::job_identity_of_copy(requests)?;
+        let ends = Ends::connect(session, source, target, requests).await;
         Ok(CopyOperation {
-            identity: job_settings::job_identity_of_copy(requests)?,
-            ends: Ends::connect(session, source, target, requests).await?,
+            ends: ends
+                .map_err(|it| unfinished_job::mention_stranded_job(session, &identity, it))?,
+            identity,
             requests: requests.to_vec(),
             access: None,
             holds_targets: AtomicBool::new(false),
@@ -585,7 +590,9 @@ fn open_collection_copy<'a>(
         &planned.ends.found.definition,
         began,
     )?;
+    let unread = planned.seen.chosen.iter().filter(|_| target.is_resumed);
     Ok(CollectionCopy {
+        unread: Mutex::new(unread.cloned().collect()),
         number: target.member,
         session: target.session,
         request: request.clone(),

@@ -11,7 +11,7 @@ use crate::commands::copy::job_settings::recorded_write_block_settings;
 use crate::commands::copy::migration::{DAMAGE, left_blocked};
 use crate::commands::live::identity::replicas;
 use crate::commands::live::obligations::drain;
-use crate::commands::receiver::{MergeOutcomeCounts, dangling_references_note};
+use crate::commands::receiver::{MergeOutcomeCounts, TargetFacts, dangling_references_note};
 use crate::commands::session::notes::CATCH_UP;
 use crate::commands::session::rejects::{self, RejectGroup};
 use crate::count::{counted, grouped};
@@ -193,6 +193,7 @@ impl CollectionCopy<'_> {
                 counted(self.seen.skipped.len() as u64, "inactive tenant")
             ));
         }
+        notes.extend(self.unread_tenants_note(facts)?);
         if let expired @ 1.. = facts.settle_stage_result()?.expired {
             notes.push(format!("left out: {}", counted(expired, "expired object")));
         }

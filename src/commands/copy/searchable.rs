@@ -15,7 +15,7 @@ use crate::commands::copy::migration::batch::Copier;
 use crate::commands::listing::pages::Pages;
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::handle::Fields;
-use crate::commands::receiver::{IndexStageJob, Supplier};
+use crate::commands::receiver::{IndexStageJob, Supplier, TargetFacts};
 use crate::commands::session::OperationFuture;
 use crate::commands::session::notes::CATCH_UP;
 use crate::error::{Error, Kind, Restart, Result};

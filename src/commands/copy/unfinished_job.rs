@@ -15,7 +15,9 @@ use crate::commands::receiver::CreatedCollection;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::job::{Identity, Member};
+use crate::journal::State;
 use crate::model::{CollectionName, Definition};
+use crate::printed;
 use crate::weaviate::Client;
 
 /// Returns what the unfinished job has recorded about the source and the target of each request.
@@ -40,6 +42,23 @@ pub(super) fn read_recorded_ends(
         })
     };
     requests.iter().map(known).collect()
+}
+
+/// If a source of the `wanted` copy is gone, adds to that `error` how to end the unfinished job that was copying it.
+pub(super) fn mention_stranded_job(session: &Session, wanted: &Identity, error: Error) -> Error {
+    if error.kind() != Kind::NotFound {
+        return error;
+    }
+    // If the jobs cannot be listed, the error only lacks this hint.
+    let listed = session.state.jobs_with_work_left().into_iter().flatten();
+    let mut jobs = listed.flat_map(|it| it.state);
+    match jobs.find(|it| !it.is_done && it.spec.identity.is_about_the_same(wanted)) {
+        Some(State { job, .. }) => error.with_hint(format!(
+            "job {job} is unfinished and needs it; if this is the right server, end the job with `{}`",
+            printed::jobs_cancel(&job)
+        )),
+        None => error,
+    }
 }
 
 impl CopyOperation<'_> {

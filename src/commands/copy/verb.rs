@@ -13,7 +13,7 @@ use crate::commands::copy::migration::{self, Participant};
 use crate::commands::copy::report::CollectionOutcome;
 use crate::commands::copy::sync;
 use crate::commands::receiver::{
-    FinishedTarget, Receiver, Stage, Supplier, Target, build_source_and_sink,
+    FinishedTarget, Receiver, Stage, Supplier, Target, TargetFacts, build_source_and_sink,
     create_or_check_targets,
 };
 use crate::commands::session::notes::CATCH_UP;
@@ -21,7 +21,7 @@ use crate::commands::session::rejects::{self, RejectGroup};
 use crate::commands::session::{OperationFuture, add_to_report};
 use crate::engine::{Ends, SourceMemoryNeeds, Stage as _, Verb};
 use crate::error::Result;
-use crate::job::{self, Job, Pass, Summary, Tally};
+use crate::job::{self, Job, Pass, Summary, Tally, Verdict};
 use crate::model::Tenant;
 use crate::pipe::Group;
 use crate::printed::{self, Flag, PrintedCommand};
@@ -67,7 +67,7 @@ impl Copy<'_> {
                 migration::catch_up(&mut group).await?;
             }
             Stage::CutOver => migration::cut_over(job, &mut group).await?,
-            Stage::SwitchAlias => migration::switch_aliases(job, &mut group).await?,
+            Stage::SwitchAlias => Box::pin(self.receiver.switch_aliases(job, &mut group)).await?,
             Stage::CheckConflicts
             | Stage::CreateTenants
             | Stage::FindIds
@@ -291,6 +291,7 @@ async fn create_or_check_target_collections(mut group: Vec<Participant<'_>>) -> 
 
 impl Supplier for CollectionCopy<'_> {
     type Facts = MemberFacts;
+    const LAST_CHECK: Stage = Stage::Compare;
 
     fn target(&self) -> &Target<'_> {
         &self.target
@@ -332,6 +333,46 @@ impl Supplier for CollectionCopy<'_> {
             .with([Flag::Merge])
     }
 
+    fn has_last_check(&self) -> bool {
+        self.request.sync.is_none()
+    }
+
+    fn run_last_check<'s>(
+        &'s self,
+        job: &'s Job,
+        facts: &'s mut MemberFacts,
+    ) -> OperationFuture<'s, ()> {
+        Box::pin(async move {
+            if facts.cut_over_result().is_some() {
+                self.renew_lasting_block().await?;
+            }
+            facts.changes = Some(self.count_remaining_differences(job, facts).await?);
+            // Check the indexes again, because the comparison may have copied objects that a stale replica had not
+            // listed.
+            self.make_searchable(job, facts).await
+        })
+    }
+
+    fn verdict_before_switch<'s>(
+        &'s self,
+        job: &'s Job,
+        facts: &'s mut MemberFacts,
+        _: &'s [Self],
+    ) -> OperationFuture<'s, Verdict> {
+        Box::pin(async move {
+            if self.verdict_on_checks(job, facts)? == Verdict::Complete {
+                if self.target.definition.has_tenants()? {
+                    // The tenants have their final states, and the source may have activated an inactive one since.
+                    let (inactive, filled) =
+                        (&self.target.inactive, self.tenants_with_objects(facts)?);
+                    inactive.load_existing_inactive_tenants(filled).await?;
+                }
+                self.run_last_check(job, facts).await?;
+            }
+            self.verdict_on_checks(job, facts)
+        })
+    }
+
     fn run_stage_work_needing_source<'s>(
         &'s self,
         stage: Stage,
@@ -355,16 +396,11 @@ impl Supplier for CollectionCopy<'_> {
                 }
                 Stage::MakeSearchable if !has_record => self.make_searchable(job, facts).await?,
                 Stage::Compare => {
-                    facts.changes = Some(self.count_remaining_differences(job, facts).await?);
-                    // Check the indexes again, because the comparison may have copied objects that a stale replica had
-                    // not listed.
-                    self.make_searchable(job, facts).await?;
+                    self.run_last_check(job, facts).await?;
                     facts.dangling =
                         Box::pin(self.find_dangling_reference_rejects(facts, group)).await?;
                 }
-                Stage::Verify => {
-                    facts.shared.verification = Some(self.verify_contents(facts).await?)
-                }
+                Stage::Verify => self.verify_contents(facts).await?,
                 Stage::RecordStandby => sync::create_standby_record(self, job, facts).await?,
                 Stage::Settle => {
                     facts.settled = Some(self.create_aliases_and_count_expired(facts).await?)

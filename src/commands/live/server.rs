@@ -82,7 +82,6 @@ retried! {
     "create tenants": create_tenants(name: &CollectionName, tenants: &[TenantState]) -> ();
     "delete tenants": delete_tenants(name: &CollectionName, tenants: &[String]) -> ();
     "list aliases": visible_aliases(name: &CollectionName) -> (Vec<String>, Option<String>);
-    "switch the alias": point_alias(alias: &str, name: &CollectionName) -> ();
     "find an object": has_object(name: &CollectionName, key: &Key) -> bool;
     "list the nodes": node_addresses() -> BTreeSet<String>;
     "list the nodes": rules_out_queues() -> bool;

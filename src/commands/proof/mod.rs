@@ -5,6 +5,7 @@
 //!
 //! | act | proof |
 //! |---|---|
+//! | the switch of an alias | [`ReadyForSwitch`] |
 //! | a deletion or an overwrite for which `--backup-to` has promised a safety archive | [`SafetyProof`] |
 //! | the marks "verified" and "drilled", and the lifting of a mark of damage | [`IntactArchive`] |
 //! | the prune after a backup | [`IntactArchive`] |
@@ -14,5 +15,7 @@
 //! one whole attempt.
 
 mod archive;
+mod switch;
 
 pub(super) use archive::{IntactArchive, SafetyPromise, SafetyProof, announce_check_from_start};
+pub(super) use switch::ReadyForSwitch;

@@ -30,6 +30,8 @@ use crate::weaviate::TenantState;
 pub(in crate::commands) trait Supplier: Send + Sync + Sized {
     /// The results of the stages that the journal keeps for this collection.
     type Facts: TargetFacts;
+    /// The stage whose check exit code 0 needs from the attempt that ends the job.
+    const LAST_CHECK: Stage;
 
     fn target(&self) -> &Target<'_>;
 
@@ -54,6 +56,31 @@ pub(in crate::commands) trait Supplier: Send + Sync + Sized {
         facts: &'s mut Self::Facts,
         group: &'s [Self],
     ) -> OperationFuture<'s, ()>;
+
+    /// False if the job does not run the stage [`Supplier::LAST_CHECK`] or anything in its place, as in a sync.
+    fn has_last_check(&self) -> bool {
+        true
+    }
+
+    /// Makes the check of the stage [`Supplier::LAST_CHECK`], also after that stage, and stores its result in `facts`.
+    fn run_last_check<'s>(
+        &'s self,
+        job: &'s Job,
+        facts: &'s mut Self::Facts,
+    ) -> OperationFuture<'s, ()>;
+
+    /// The verdict on this collection right before its alias moves, after the checks that must come last.
+    fn verdict_before_switch<'s>(
+        &'s self,
+        job: &'s Job,
+        facts: &'s mut Self::Facts,
+        group: &'s [Self],
+    ) -> OperationFuture<'s, Verdict>;
+
+    /// Makes a complete target ready for the applications that its alias is about to bring.
+    fn prepare_for_applications(&self) -> OperationFuture<'_, ()> {
+        Box::pin(async { Ok(()) })
+    }
 
     /// True if this collection needs a second pass, which writes its references after all objects exist.
     fn has_references(&self) -> bool {
@@ -86,6 +113,8 @@ pub(in crate::commands) struct Receiver<'a, M> {
     pub finished: Mutex<Vec<FinishedTarget>>,
     /// True once this attempt has looked up which tenants of its targets are inactive.
     knows_tenants: AtomicBool,
+    /// True once this attempt has said which check needs one whole attempt.
+    pub(super) has_announced_restart: AtomicBool,
 }
 
 impl<'a, M: Supplier> Receiver<'a, M> {
@@ -96,6 +125,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
             members,
             finished: Mutex::default(),
             knows_tenants: AtomicBool::new(false),
+            has_announced_restart: AtomicBool::new(false),
         }
     }
 
@@ -219,13 +249,16 @@ impl<'a, M: Supplier> Receiver<'a, M> {
     }
 
     /// Runs a stage for each collection in `due`, one after the other; the stage must not make them depend on each
-    /// other. From the stage `Verify` on, borrowed tenants are deactivated afterwards.
+    /// other. The stages that end the job first repeat outdated checks. From the stage `Verify` on, borrowed tenants are deactivated afterwards.
     pub async fn run_stage_per_collection(
         &self,
         stage: Stage,
         job: &Job,
-        due: Vec<(&M, &mut M::Facts)>,
+        mut due: Vec<(&M, &mut M::Facts)>,
     ) -> Result<()> {
+        if matches!(stage, Stage::Settle | Stage::Release) {
+            Box::pin(self.repeat_outdated_checks(job, &mut due)).await?;
+        }
         for (member, facts) in due {
             let outcome = Box::pin(self.run_collection_stage(stage, job, member, facts)).await;
             outcome.map_err(|error| error.of_member(member.target().member))?;
@@ -238,7 +271,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
 
     /// Runs a stage for one collection: first the work that restore and copy share, then the part that needs the
     /// source.
-    async fn run_collection_stage(
+    pub(super) async fn run_collection_stage(
         &self,
         stage: Stage,
         job: &Job,
@@ -247,11 +280,11 @@ impl<'a, M: Supplier> Receiver<'a, M> {
     ) -> Result<()> {
         let target = member.target();
         let group = &self.members[..];
-        if matches!(stage, Stage::Count | Stage::Compare | Stage::Verify) && target.rules.merge {
-            let tenants = member.tenants_to_create(facts)?;
-            let filled = member.tenants_with_objects(facts)?;
-            facts.common_facts_mut().deleted_tenants =
-                target.find_deleted_tenants(tenants, filled).await?;
+        if facts.is_alias_switched().is_none() {
+            self.announce_restarting_check(stage, target)?;
+        }
+        if matches!(stage, Stage::Count | Stage::Compare | Stage::Verify) {
+            self.record_deleted_tenants(member, facts).await?;
         }
         match stage {
             // After a failure of another collection, this one may already have objects of the job.
@@ -269,12 +302,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
             }
             Stage::Settle if facts.common_facts().is_released => {
                 target.guard.require_same_collection().await?;
-                target
-                    .set_final_tenant_states(
-                        facts.result_of_create_stage()?,
-                        member.tenants_to_create(facts)?,
-                    )
-                    .await?;
+                self.set_final_tenant_states(member, facts).await?;
                 facts.common_facts_mut().is_kept_active = false;
                 return target.hand_over_to_user().await;
             }
@@ -283,12 +311,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
                 target
                     .warn_of_missing_references(facts.result_of_create_stage()?, &command)
                     .await?;
-                target
-                    .set_final_tenant_states(
-                        facts.result_of_create_stage()?,
-                        member.tenants_to_create(facts)?,
-                    )
-                    .await?;
+                self.set_final_tenant_states(member, facts).await?;
             }
             Stage::Release => {
                 target.hand_over_to_user().await?;
@@ -312,7 +335,38 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         }
         member
             .run_stage_work_needing_source(stage, job, facts, group)
-            .await
+            .await?;
+        if stage == M::LAST_CHECK {
+            facts.common_facts_mut().checked_by = Some(target.attempt);
+        } else if stage == Stage::Verify {
+            facts.common_facts_mut().verified_by = Some(target.attempt);
+        }
+        Ok(())
+    }
+
+    /// Stores in `facts` which of the job's tenants others have deleted, if they have had the opportunity.
+    pub(super) async fn record_deleted_tenants(
+        &self,
+        member: &M,
+        facts: &mut M::Facts,
+    ) -> Result<()> {
+        let target = member.target();
+        if target.may_borrow_tenants()? {
+            let tenants = member.tenants_to_create(facts)?;
+            facts.common_facts_mut().deleted_tenants = target.find_deleted_tenants(tenants).await?;
+        }
+        Ok(())
+    }
+
+    /// Gives the tenants of a target their final states, except for those that others have deleted.
+    pub(super) async fn set_final_tenant_states(&self, member: &M, facts: &M::Facts) -> Result<()> {
+        let (mut tenants, deleted) = (
+            member.tenants_to_create(facts)?,
+            &facts.common_facts().deleted_tenants,
+        );
+        tenants.retain(|it| !deleted.contains(&Tenant::named(&it.name)));
+        let made = facts.result_of_create_stage()?;
+        member.target().set_final_tenant_states(made, tenants).await
     }
 
     /// Deactivates the existing tenants that were inactive, and that the job has activated for a while.

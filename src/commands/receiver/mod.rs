@@ -8,8 +8,10 @@
 
 mod aliases;
 mod conflicts;
+mod found_active;
 mod group;
 mod indexes;
+mod last_check;
 mod plan;
 mod progress;
 mod schema;
@@ -20,6 +22,8 @@ mod writing;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+
+use uuid::Uuid;
 
 use crate::commands::live::identity::IdentityGuard;
 use crate::commands::live::tenants::inactive::InactiveTenants;
@@ -45,6 +49,7 @@ pub(super) use group::{
 pub(super) use indexes::searchable::IndexStageJob;
 pub(super) use indexes::state::IndexingState;
 pub(super) use indexes::training::QuantizerLikenessToSource;
+pub(super) use last_check::earlier_checks_note;
 pub(super) use plan::checks::{
     check_reference_properties, find_replication_node_shortage,
     find_unacceptable_reference_property, plan_all_tenant_activations,
@@ -285,6 +290,8 @@ pub(super) struct Target<'a> {
     pub renames: Renames,
     /// True if the job is being resumed, so that an earlier attempt may have worked on this target.
     pub is_resumed: bool,
+    /// A random id that tells the results which this attempt has found in the target from those of other attempts.
+    pub attempt: Uuid,
     /// The schema that the target should have, under the target's name.
     pub definition: Definition,
     pub rules: TargetRules,

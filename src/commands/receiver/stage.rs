@@ -1,12 +1,13 @@
 //! The stages of a restore and a copy, and the results that both record for each target collection.
 //!
 //! The order of the variants of [`Stage`] is the order in which the stages run, and each job runs only those that it
-//! needs. The journal records finished stages, so that a resumed job skips them. The work of the stages is done by
-//! `Receiver`, and by the restore or the copy itself.
+//! needs. The journal records finished stages, so that a resumed job skips them; `last_check` decides which checks it
+//! repeats. The work of the stages is done by `Receiver`, and by the restore or the copy itself.
 
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
 use crate::commands::compare::verify::stage::Verification;
 use crate::commands::receiver::target_setup::creation::PreparedCollection;
@@ -111,8 +112,12 @@ pub(in crate::commands) struct CommonTargetFacts {
     /// True if an earlier release of elysiactl has handed the target over with its tenants still active, so that the
     /// references of another collection could be written.
     pub is_kept_active: bool,
-    /// The target's tenants that another program has deleted while a merge was writing to them.
+    /// The target's tenants that another program has deleted during the job.
     pub deleted_tenants: BTreeSet<Tenant>,
+    /// The attempt that has last counted the target, or compared its ids with the source.
+    pub checked_by: Option<Uuid>,
+    /// The attempt that has finished `--verify`.
+    pub verified_by: Option<Uuid>,
 }
 
 impl CommonTargetFacts {
@@ -141,6 +146,11 @@ impl CommonTargetFacts {
                 | Stage::Release
                 | Stage::Switch => false,
             }
+    }
+
+    /// True if `--verify` has a result, and another attempt than this `attempt` has found it.
+    pub fn has_old_verification(&self, attempt: Uuid) -> bool {
+        self.verification.is_some() && self.verified_by != Some(attempt)
     }
 
     /// Returns the target's verdict as far as deleted tenants and, if `is_verified`, the result of `--verify` decide
@@ -180,4 +190,7 @@ pub(in crate::commands) trait TargetFacts: Send + Sync {
     /// The results that restore and copy record in the same form.
     fn common_facts(&self) -> &CommonTargetFacts;
     fn common_facts_mut(&mut self) -> &mut CommonTargetFacts;
+    /// Whether the alias of `--switch-alias` leads to the target; `None` until that is decided, and without an alias.
+    fn is_alias_switched(&self) -> Option<bool>;
+    fn record_alias_switch(&mut self, is_switched: bool);
 }

@@ -181,6 +181,14 @@ impl TargetFacts for MemberFacts {
     fn common_facts_mut(&mut self) -> &mut CommonTargetFacts {
         &mut self.shared
     }
+
+    fn is_alias_switched(&self) -> Option<bool> {
+        self.is_switched
+    }
+
+    fn record_alias_switch(&mut self, is_switched: bool) {
+        self.is_switched = Some(is_switched);
+    }
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use crate::commands::session::rejects;
 use crate::commands::session::report::{self, ArchiveDetails};
 use crate::count::{counted, grouped, some_of};
 use crate::error::Result;
-use crate::job::{Tally, Verdict};
+use crate::job::{Job, Tally, Verdict};
 use crate::model::Tenant;
 use crate::printed::{Flag, PrintedCommand, Verb};
 
@@ -22,12 +22,15 @@ impl CollectionRestore<'_> {
     /// The verdict on the restore of this collection. Adds a sentence for each finding to `notes`.
     pub(super) fn verdict_with_notes(
         &self,
-        (tally, references): (Tally, Tally),
-        conflicts: MergeOutcomeCounts,
+        job: &Job,
         facts: &MemberFacts,
         group: &[CollectionRestore<'_>],
         notes: &mut Vec<String>,
     ) -> Result<Verdict> {
+        let tally = job.tally_of(self.number);
+        let references = job.references.get(&self.number).copied();
+        let references = references.unwrap_or_default();
+        let conflicts = MergeOutcomeCounts::from_receipts(job, self.number);
         let mut verdict = self.verdict_on_counts(tally, facts, notes)?;
         verdict = verdict.max(self.verdict_on_vanished_objects(notes)?);
         notes.extend(dangling_references_note(facts.dangling));
@@ -56,6 +59,7 @@ impl CollectionRestore<'_> {
             verdict = verdict.max(Verdict::Incomplete);
         }
         notes.extend(self.informational_notes()?);
+        notes.extend(self.target.earlier_counts_note());
         notes.extend(self.describe_untrained_compression(facts)?);
         let expired = self
             .target

@@ -9,8 +9,8 @@ use crate::archive::Contents;
 use crate::commands::compare::verify::stage;
 use crate::commands::inventory::points::restore_command_for_archive;
 use crate::commands::receiver::{
-    FinishedTarget, MergeOutcomeCounts, Receiver, Stage, Supplier, Target, TargetFacts,
-    build_source_and_sink, create_or_check_targets,
+    FinishedTarget, Receiver, Stage, Supplier, Target, TargetFacts, build_source_and_sink,
+    create_or_check_targets,
 };
 use crate::commands::request::RestoreOptions;
 use crate::commands::restore::collection_restore::CollectionRestore;
@@ -145,18 +145,9 @@ impl Restore<'_> {
                 .get(&member.number)
                 .filter(|_| !facts.shared.is_released);
             let mut notes = Vec::from_iter(error.cloned());
-            let conflicts = MergeOutcomeCounts::from_receipts(job, member.number);
             let verdict = error
                 .is_none()
-                .then(|| {
-                    member.verdict_with_notes(
-                        (tally, references),
-                        conflicts,
-                        facts,
-                        group,
-                        &mut notes,
-                    )
-                })
+                .then(|| member.verdict_with_notes(job, facts, group, &mut notes))
                 .transpose()?;
             judged.push(json!({
                 "collection": name.as_str(),
@@ -186,30 +177,10 @@ impl Restore<'_> {
         if !job.set_aside.is_empty() {
             return Ok(());
         }
-        self.record_verdicts(job, facts)?;
         // Until the aliases have moved, no error may call a collection complete.
-        let finished = std::mem::take(&mut *self.receiver.finished.lock());
-        let mut is_due = finished.iter().all(|it| it.verdict == Verdict::Complete);
-        let (policy, mut has_begun) = (self.receiver.session.context().policy, false);
-        for member in &self.receiver.members {
-            is_due &= member.target.has_passed_search_check()?;
-            has_begun |= member.target.is_alias_switched(&policy).await?;
-        }
-        if is_due && !has_begun {
-            for member in &self.receiver.members {
-                member.target.guard.require_same_collection().await?;
-                member.activate_tenants_like_old_collection().await?;
-            }
-        }
-        for (member, facts) in self.receiver.members.iter().zip(&mut facts.members) {
-            if member.request.switch_alias.is_some() {
-                if is_due {
-                    member.target.switch_alias(&policy).await?;
-                }
-                facts.is_switched = Some(is_due || member.target.is_alias_switched(&policy).await?);
-            }
-        }
-        Ok(())
+        self.receiver.finished.lock().clear();
+        let mut group = Vec::from_iter(self.receiver.members.iter().zip(&mut facts.members));
+        self.receiver.switch_aliases(job, &mut group).await
     }
 
     /// Writes the report of an attempt that has ended with `error` after it finished some of the collections.
@@ -387,6 +358,7 @@ impl Verb for Restore<'_> {
 
 impl Supplier for CollectionRestore<'_> {
     type Facts = MemberFacts;
+    const LAST_CHECK: Stage = Stage::Count;
 
     fn target(&self) -> &Target<'_> {
         &self.target
@@ -461,6 +433,33 @@ impl Supplier for CollectionRestore<'_> {
             .with(request.flags_to_repeat(&self.archive, &[Flag::Merge]))
     }
 
+    fn run_last_check<'s>(
+        &'s self,
+        job: &'s Job,
+        facts: &'s mut MemberFacts,
+    ) -> OperationFuture<'s, ()> {
+        Box::pin(async move {
+            self.record_object_counts(facts).await?;
+            Box::pin(self.find_and_record_missing_objects(job, facts)).await
+        })
+    }
+
+    fn verdict_before_switch<'s>(
+        &'s self,
+        job: &'s Job,
+        facts: &'s mut MemberFacts,
+        group: &'s [Self],
+    ) -> OperationFuture<'s, Verdict> {
+        Box::pin(async move { self.verdict_with_notes(job, facts, group, &mut Vec::new()) })
+    }
+
+    fn prepare_for_applications(&self) -> OperationFuture<'_, ()> {
+        Box::pin(async {
+            self.target.guard.require_same_collection().await?;
+            self.activate_tenants_like_old_collection().await
+        })
+    }
+
     fn run_stage_work_needing_source<'s>(
         &'s self,
         stage: Stage,
@@ -489,8 +488,7 @@ impl Supplier for CollectionRestore<'_> {
                 Stage::Count => {
                     facts.dangling =
                         Box::pin(count_dangling_rejects(self, job, facts, group)).await?;
-                    self.record_object_counts(facts).await?;
-                    Box::pin(self.find_and_record_missing_objects(job, facts)).await?;
+                    self.run_last_check(job, facts).await?;
                 }
                 Stage::Verify if self.is_to_be_verified()? => {
                     facts.shared.verification = Some(self.verify_against_archive(facts).await?);

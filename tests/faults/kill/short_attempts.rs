@@ -1,5 +1,7 @@
 //! Jobs that are killed again and again. Each attempt may make a tenth of the requests of an undisturbed run, and the
 //! job must end with at most twice as many in all.
+//!
+//! Copies are tried only with inactive tenants: the comparison of the active objects' ids needs one whole attempt.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -321,7 +323,7 @@ fn the_listing_after_a_low_count_keeps_the_missing_objects() {
 fn a_difference_in_the_target_outlasts_the_attempt_that_has_found_it() {
     for (data, prepare, words) in [
         (Data::InactiveTenants, &[SAVE][..], RESTORE),
-        (Data::NoTenants, &[], COPY),
+        (Data::InactiveTenants, &[], COPY),
     ] {
         let spoil = |world: &World, number: usize| {
             if number == 1 {

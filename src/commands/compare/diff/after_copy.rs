@@ -122,6 +122,16 @@ struct CopyJudge {
 }
 
 const SINCE_CUT_OVER: &str = "objects that applications have changed since the cut-over";
+const ADDED_TO_SOURCE: &str = "objects added to the source after the start of the copy";
+const CHANGED_IN_SOURCE: &str = "objects changed in the source after the start of the copy";
+const DELETED_FROM_SOURCE: &str = "objects deleted from the source after the start of the copy";
+
+/// True if [`verify_copy`] has explained a difference by a change in the source, which the target may lack.
+pub(crate) fn has_seen_source_change(found: &Comparison) -> bool {
+    [ADDED_TO_SOURCE, CHANGED_IN_SOURCE, DELETED_FROM_SOURCE]
+        .iter()
+        .any(|why| found.counts.explained.contains_key(why))
+}
 
 impl Judge for CopyJudge {
     fn vectors_target_may_compute(&self) -> Option<&ComputedVectors> {
@@ -155,17 +165,15 @@ impl Judge for CopyJudge {
         let times = times.unwrap_or_default();
         match change {
             Change::Missing if self.merged => Judgement::Ignored,
-            Change::Missing => {
-                Judgement::Explained("objects deleted from the source after the start of the copy")
-            }
+            Change::Missing => Judgement::Explained(DELETED_FROM_SOURCE),
             Change::Extra | Change::Different if self.rejected.contains(key) => {
                 Judgement::Explained("objects that were rejected")
             }
             Change::Extra if is_object_new_since(times, self.began, self.is_filtered) => {
-                Judgement::Explained("objects added to the source after the start of the copy")
+                Judgement::Explained(ADDED_TO_SOURCE)
             }
             Change::Different if times.updated >= self.began => {
-                Judgement::Explained("objects changed in the source after the start of the copy")
+                Judgement::Explained(CHANGED_IN_SOURCE)
             }
             Change::Different if self.keeps => Judgement::Explained(KEPT),
             _ => Judgement::Differs,

@@ -35,7 +35,7 @@ use crate::model::{Key, Renames, Times};
 use crate::pipe::Budget;
 use crate::weaviate::Replicas;
 
-pub(crate) use after_copy::{CopiedPart, verify_copy};
+pub(crate) use after_copy::{CopiedPart, has_seen_source_change, verify_copy};
 pub use end::End;
 pub(crate) use end::InspectedCollection;
 pub(crate) use late_writes::{LATE, LackingObjects, LackingPart, SLOWEST_WRITE};

@@ -15,7 +15,6 @@ use futures_util::future::try_join_all;
 use crate::commands::copy::changes::{Change, Changes, Comparison};
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::{CaughtUp, MemberFacts, PassResult};
-use crate::commands::copy::job_settings::recorded_write_block_settings;
 use crate::commands::copy::migration::batch::Copier;
 use crate::commands::copy::tenants::SourceTenants;
 use crate::commands::listing::key_merge::{KeyMerge, Pair};
@@ -62,6 +61,8 @@ pub(super) struct CatchUp<'a> {
     /// The differences between source and target that remain after a pass with blocked writes, without the rejected
     /// objects.
     pub left: Changes,
+    /// The differences in inactive tenants, which no pass copies.
+    pub in_inactive: Changes,
     current: PassResult,
     done: CaughtUp,
 }
@@ -69,11 +70,8 @@ pub(super) struct CatchUp<'a> {
 impl<'a> CatchUp<'a> {
     pub fn new(member: &'a CollectionCopy<'a>, facts: &'a MemberFacts) -> Result<Self> {
         let copied = member.open_source_versions_file()?;
-        if member.is_to_be_verified()?
-            && recorded_write_block_settings(&member.target.folder.state()?)?.is_some()
-        {
-            // Forget the versions, so that all contents are compared before the block. Then no alias leads to a copy
-            // that `--verify` would reject.
+        if member.verifies_before_block()? {
+            // Without their versions, all objects are compared by their contents.
             copied.clear()?;
         }
         Ok(CatchUp {
@@ -88,6 +86,7 @@ impl<'a> CatchUp<'a> {
             rejected: member.reject_reasons()?,
             is_stuck: false,
             left: Changes::default(),
+            in_inactive: Changes::default(),
             current: PassResult::default(),
             done: facts.catch_up_result().cloned().unwrap_or_default(),
         })

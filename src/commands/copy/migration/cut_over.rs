@@ -19,9 +19,10 @@ use crate::commands::live::identity::replicas;
 use crate::commands::live::obligations::blocked_writes::{WriteBlock, is_write_block};
 use crate::commands::live::obligations::{self, drain};
 use crate::commands::live::server::ServerHandle;
+use crate::commands::proof::ReadyForSwitch;
 use crate::error::{Error, Kind, Result};
 use crate::job::{Job, Verdict};
-use crate::journal::Note;
+use crate::journal::{Note, Obligation};
 use crate::model::Tenant;
 use crate::retry::Policy;
 use crate::weaviate::{TenantState, TenantStatus, version_numbers};
@@ -90,6 +91,7 @@ pub(in crate::commands::copy) async fn cut_over(
         }
         member.target.count_objects_and_record().await?;
         facts.record_cut_over(done);
+        facts.shared.checked_by = Some(member.target.attempt);
     }
     Ok(())
 }
@@ -118,7 +120,10 @@ async fn cut_over_unswitched_collections(
         if earlier.is_none() {
             // The long wait for the index comes before the passes and the block.
             member.make_searchable(job, facts).await?;
-            rounds.members.push(CatchUp::new(member, facts)?);
+            let in_inactive = Box::pin(member.count_inactive_differences(facts)).await?;
+            let mut passes = CatchUp::new(member, facts)?;
+            passes.in_inactive = in_inactive;
+            rounds.members.push(passes);
         }
     }
     let mut moved = catch_up_and_cut_over(job, rounds, at_most)
@@ -146,6 +151,7 @@ async fn catch_up_and_cut_over(
     for passes in &rounds.members {
         is_incomplete |= !passes.member.target.has_passed_search_check()?;
         is_incomplete |= passes.is_stuck
+            || !passes.in_inactive.is_empty()
             || !passes
                 .member
                 .describe_uncopyable_parts(job, passes.facts)?
@@ -185,19 +191,6 @@ async fn catch_up_and_cut_over(
         }
         rounds.run_until_few_changes().await?;
     };
-    if switches_aliases(&first.target.folder.state()?) {
-        let indexed = tokio::time::timeout(
-            at_most.saturating_sub(began.elapsed()),
-            make_last_changes_searchable(job, &rounds),
-        );
-        let late = |_| {
-            block_time_limit_error(&format!(
-                "the last changes were not indexed within {}",
-                format_in_whole_millis(at_most)
-            ))
-        };
-        indexed.await.map_err(late)??;
-    }
     for member in &members {
         let is_replicated = member.source.checks_replicas(&member.request.collection);
         member
@@ -206,6 +199,7 @@ async fn catch_up_and_cut_over(
     }
     let mut results = Vec::new();
     for passes in &mut rounds.members {
+        passes.left.add_object_counts(passes.in_inactive);
         passes.left.uncounted = passes.member.count_tenants_changed_while_read()?;
         results.push(CutOver {
             caught_up: passes.progress_so_far(),
@@ -217,11 +211,19 @@ async fn catch_up_and_cut_over(
             target_time,
         });
     }
-    if results.iter().all(CutOver::is_complete) {
+    let check = async {
+        if switches_aliases(&first.target.folder.state()?) {
+            make_last_changes_searchable(job, &rounds, at_most, began).await?;
+        }
+        if !results.iter().all(CutOver::is_complete) {
+            return Ok(Verdict::Incomplete);
+        }
         check_aliases_and_record_tenants(&rounds, at_most).await?;
         drain::record_drain_time(&first.target.folder, drain_time)?;
-    }
-    switch_aliases_if_complete(&members, &mut results, at_most).await?;
+        Ok(Verdict::Complete)
+    };
+    let proof = ReadyForSwitch::after(Box::pin(check)).await?;
+    switch_aliases_if_ready(&members, &mut results, proof, at_most).await?;
     let blocked_ms = whole_millis(began.elapsed());
     Ok(results
         .into_iter()
@@ -270,9 +272,22 @@ async fn check_aliases_and_record_tenants(rounds: &Rounds<'_>, at_most: Duration
     Ok(())
 }
 
-/// Waits until searches in the target find what was copied during the block, and fails if they miss some of it.
-async fn make_last_changes_searchable(job: &Job, rounds: &Rounds<'_>) -> Result<()> {
-    rounds.make_searchable(job).await?;
+/// Waits until searches in the target find what was copied during the block, and fails if they miss some of it. The
+/// block `began` at that time, and may last `at_most`.
+async fn make_last_changes_searchable(
+    job: &Job,
+    rounds: &Rounds<'_>,
+    at_most: Duration,
+    began: Instant,
+) -> Result<()> {
+    let left = at_most.saturating_sub(began.elapsed());
+    let Ok(indexed) = tokio::time::timeout(left, rounds.make_searchable(job)).await else {
+        return Err(block_time_limit_error(&format!(
+            "the last changes were not indexed within {}",
+            format_in_whole_millis(at_most)
+        )));
+    };
+    indexed?;
     for CatchUp { member, .. } in &rounds.members {
         let mut notes = Vec::new();
         if member.target.search_verdict_with_notes(&mut notes)? != Verdict::Complete {
@@ -353,67 +368,25 @@ async fn block_writes_and_copy_changes(
     }
 }
 
-/// If every collection is complete, records the results of the last pass and then switches the aliases. Otherwise marks
-/// the aliases as not switched.
-async fn switch_aliases_if_complete(
+/// With a `proof`, records the results of the last pass and then switches the aliases. Otherwise marks the aliases as
+/// not switched. A failed switch is retried with the same proof, because the blocked source cannot change.
+async fn switch_aliases_if_ready(
     members: &[&CollectionCopy<'_>],
     results: &mut [CutOver],
+    proof: Option<ReadyForSwitch>,
     at_most: Duration,
 ) -> Result<()> {
-    let is_complete = results.iter().all(CutOver::is_complete);
     for (member, done) in members.iter().zip(results) {
-        done.is_switched = member.alias_to_switch()?.map(|_| is_complete);
-        if is_complete {
+        done.is_switched = member.alias_to_switch()?.map(|_| proof.is_some());
+        if proof.is_some() {
             member.record_cut_over_result(done)?;
         }
     }
-    if is_complete {
+    if let Some(proof) = &proof {
         for member in members {
-            member
-                .target
-                .switch_alias(&member.time_limited_retry_policy(at_most))
-                .await?;
-        }
-    }
-    Ok(())
-}
-
-/// Points the aliases of `--switch-alias` at the targets of a copy without `--block-writes`. No alias is switched if
-/// any target is incomplete.
-pub(in crate::commands::copy) async fn switch_aliases(
-    job: &Job,
-    group: &mut [Participant<'_>],
-) -> Result<()> {
-    let mut is_complete = true;
-    for (member, facts) in &*group {
-        member
-            .target
-            .is_alias_switched(&member.session.context().policy)
-            .await?;
-        let changes = facts.compare_stage_result()?;
-        is_complete &=
-            changes.is_empty() && member.rejected_keys(facts)?.len() as u64 <= changes.gone;
-        is_complete &= member.describe_uncopyable_parts(job, facts)?.is_empty();
-        is_complete &= member.target.has_passed_search_check()?;
-        is_complete &= member
-            .source_assurance_recorder()
-            .verdict_on_read_completeness()?
-            == Verdict::Complete;
-        let verifies = member.is_to_be_verified()?;
-        is_complete &= facts
-            .shared
-            .judge_deleted_tenants_and_verification(verifies, &mut Vec::new())?
-            == Verdict::Complete;
-    }
-    for (member, facts) in group {
-        if is_complete {
-            member
-                .target
-                .switch_alias(&member.session.context().policy)
-                .await?;
-        }
-        if member.alias_to_switch()?.is_some() {
-            facts.record_alias_switch(is_complete);
+            let policy = member.time_limited_retry_policy(at_most);
+            let switch = || member.target.switch_alias(proof);
+            policy.run("switch the alias", switch).await?;
         }
     }
     Ok(())
@@ -563,6 +536,16 @@ impl CollectionCopy<'_> {
             self.session.warn(&format!("inactive tenants of `{}` cannot be blocked; they accept writes if somebody activates them", self.request.collection));
         }
         block.keep_blocked_after_job()
+    }
+
+    /// Blocks the source again if an earlier attempt has left it blocked for `--leave-blocked`, because a restart of its
+    /// server allows writes.
+    pub(in crate::commands::copy) async fn renew_lasting_block(&self) -> Result<()> {
+        let owed = self.target.folder.obligations()?;
+        if owed.iter().any(Obligation::may_stay) {
+            self.keep_source_blocked().await?;
+        }
+        Ok(())
     }
 
     /// Returns the cut-over result of an earlier attempt that has switched an alias. If that attempt did not block

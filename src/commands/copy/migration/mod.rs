@@ -11,5 +11,5 @@ pub(super) mod left_blocked;
 mod rounds;
 pub(super) mod target_in_use;
 
-pub(super) use cut_over::{DAMAGE, cut_over, switch_aliases};
+pub(super) use cut_over::{DAMAGE, cut_over};
 pub(super) use rounds::{Participant, catch_up};

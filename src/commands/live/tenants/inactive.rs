@@ -65,6 +65,8 @@ struct ExistingTenants {
     filled: BTreeSet<Tenant>,
     /// The tenants that stay active for the rest of the attempt, even when they are idle.
     pinned: BTreeSet<Tenant>,
+    /// The tenants that an earlier attempt has created and that others have deleted. They cannot be activated.
+    deleted: BTreeSet<Tenant>,
 }
 
 /// The tenants that the job may have activated and not yet deactivated, each with its current users.
@@ -125,6 +127,11 @@ impl InactiveTenants {
         }
         let own = borrowed::borrowed_tenants_to_deactivate(&self.folder, &self.name)?;
         let mut listed = fetch_visible_tenants(&self.client, &self.name).await?;
+        let mut deleted = BTreeSet::new();
+        if self.are_all_tenants_created() {
+            deleted.clone_from(&self.record.lock().tenants);
+            (listed.iter()).for_each(|it| _ = deleted.remove(&Tenant::named(&it.name)));
+        }
         listed.retain(|it| it.status == TenantStatus::Cold || own.contains_key(&it.name));
         let mut inactive = BTreeSet::from_iter(listed.iter().map(|it| Tenant::named(&it.name)));
         inactive.retain(|it| !self.is_created_by_job(it));
@@ -137,6 +144,7 @@ impl InactiveTenants {
         }
         let mut existing = self.existing.lock();
         (existing.inactive, existing.filled) = (inactive.clone(), filled);
+        existing.deleted = deleted;
         Ok(inactive)
     }
 
@@ -443,11 +451,11 @@ impl InactiveTenants {
         self.guard.iter().for_each(|it| it.invalidate_last_check());
     }
 
-    /// Returns those of `tenants` that the job creates as inactive or borrows.
+    /// Returns those of `tenants` that the job creates as inactive or borrows, without the deleted ones.
     fn managed_tenants_among(&self, tenants: &[Tenant]) -> BTreeSet<Tenant> {
         tenants
             .iter()
-            .filter(|it| self.manages_tenant(it))
+            .filter(|it| self.manages_tenant(it) && !self.existing.lock().deleted.contains(it))
             .cloned()
             .collect()
     }

@@ -8,8 +8,10 @@ use std::collections::BTreeSet;
 use crate::commands::live::identity::{
     IdentityMarks, IsSameCollection, identify_collection, is_at_job_address,
 };
+use crate::commands::live::obligations::definition::active_tenants_among;
 use crate::commands::live::obligations::identity_allows_undoing_changes;
 use crate::commands::live::server::ServerHandle;
+use crate::commands::live::tenants::presence::fetch_visible_tenants;
 use crate::commands::live::tenants::record::CreatedTenantsRecord;
 use crate::commands::live::tenants::scope::TenantScope;
 use crate::commands::live::tenants::{borrowed, paused};
@@ -25,6 +27,23 @@ use crate::weaviate::{Client, TenantStatus};
 pub(crate) fn has_tenant_changes_to_undo(folder: &JobFolder, state: &State) -> Result<bool> {
     Ok(!targets_with_tenant_changes(folder, state)?.is_empty()
         || !borrowed::read_borrowed_tenant_records(folder)?.is_empty())
+}
+
+/// Returns the tenants of a target that the job keeps inactive and that are active now: those that it has borrowed, and
+/// those that it has created. Does not retry.
+pub(crate) async fn find_tenants_left_active(
+    client: &Client,
+    folder: &JobFolder,
+    name: &CollectionName,
+) -> Result<BTreeSet<Tenant>> {
+    let borrowed = borrowed::borrowed_tenants_to_deactivate(folder, name)?;
+    let mut active = BTreeSet::from_iter(borrowed.keys().map(|it| Tenant::named(it)));
+    let created = CreatedTenantsRecord::read(folder, name)?.tenants;
+    if !created.is_empty() {
+        let listed = active_tenants_among(&fetch_visible_tenants(client, name).await?);
+        active.extend(listed.into_iter().filter(|it| created.contains(it)));
+    }
+    Ok(active)
 }
 
 /// Puts back the tenant states in the targets of a job that ends: activates paused tenants, and deactivates borrowed

@@ -6,6 +6,7 @@
 
 use crate::commands::live::permissions::{self, StepNeedingPermission};
 use crate::commands::live::server::ServerHandle;
+use crate::commands::proof::ReadyForSwitch;
 use crate::commands::receiver::aliases::locked_out_roles::locked_out_roles_warning;
 use crate::commands::receiver::target_setup::tenants::version_supports_aliases;
 use crate::commands::receiver::{Caution, Target, TargetPlan};
@@ -230,8 +231,8 @@ impl Target<'_> {
     }
 
     /// Points the alias of `--switch-alias` at the target, and does nothing if the job has no such alias. Applications
-    /// see the switch as one step.
-    pub async fn switch_alias(&self, policy: &Policy) -> Result<()> {
+    /// see the switch as one step. Does not retry, because the proof holds only for now.
+    pub async fn switch_alias(&self, _: &ReadyForSwitch) -> Result<()> {
         let Some(AliasSwitch { alias, .. }) = self.recorded_alias_switch()? else {
             return Ok(());
         };
@@ -239,10 +240,7 @@ impl Target<'_> {
         self.record_expected_alias(alias.as_str())?;
         let client = &self.client;
         let name = &self.name;
-        if let Err(error) = ServerHandle::new(policy, client)
-            .point_alias(alias.as_str(), name)
-            .await
-        {
+        if let Err(error) = client.point_alias(alias.as_str(), name).await {
             // The server may have switched the alias, and only its reply was lost.
             let found = client.alias_target(&alias).await;
             if !found.is_ok_and(|it| it.as_ref() == Some(name)) {

@@ -11,6 +11,8 @@ use crate::model::Tenant;
 pub(super) struct EarlyResults {
     /// The number of objects in each inactive tenant that was checked.
     pub counts: BTreeMap<Tenant, u64>,
+    /// The number of inactive tenants that only an earlier attempt has counted.
+    pub counted_earlier: usize,
     /// The result of comparing the target with its source for `--verify`. It is kept only if no difference was found.
     pub comparison: Option<Comparison>,
 }

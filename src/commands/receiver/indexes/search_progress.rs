@@ -180,6 +180,7 @@ impl CountProgress {
         let counts = server.counts_of(&target.name, window).await?;
         let counts = Vec::from_iter(window.iter().cloned().zip(counts));
         self.0.record_finished_tenants(window, &counts)?;
+        target.forget_found_active(window)?;
         Ok(counts)
     }
 }

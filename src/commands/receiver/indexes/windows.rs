@@ -13,6 +13,7 @@ use crate::commands::live::tenants::TENANTS_PER_WINDOW;
 use crate::commands::live::tenants::visits::WindowVisitor;
 use crate::commands::receiver::Target;
 use crate::commands::receiver::indexes::searchable::{MakeSearchableStage, WrittenKeysToSearchFor};
+use crate::commands::receiver::last_check::earlier_checks_note;
 use crate::commands::receiver::writing::replicas::OBJECTS_PER_REPLICA_CHECK;
 use crate::error::Result;
 use crate::job::Verdict;
@@ -34,7 +35,7 @@ impl Target<'_> {
     }
 
     /// Counts the objects in each of these sorted inactive tenants. Activates only those that neither the stage
-    /// `MakeSearchable` nor an earlier attempt has counted.
+    /// `MakeSearchable` nor an earlier attempt has counted, and those that a resume has found active.
     pub async fn inactive_tenant_object_counts(
         &self,
         tenants: &[Tenant],
@@ -43,12 +44,23 @@ impl Target<'_> {
             return Ok(Vec::new());
         }
         let mut counts = std::mem::take(&mut self.indexing.early.lock().counts);
+        let counted_now = BTreeSet::from_iter(counts.keys().filter(|_| self.is_resumed).cloned());
         if self.server_may_have_restarted().await? {
             counts.clear();
         }
         if tenants.iter().any(|it| !counts.contains_key(it)) {
             let progress = self.open_count_progress(tenants.len()).await?;
-            counts.extend(progress.recorded_tenant_counts()?);
+            let (mut recorded, doubted) = (
+                progress.recorded_tenant_counts()?,
+                self.tenants_found_active()?,
+            );
+            recorded.retain(|it| !doubted.contains(&it.0));
+            counts.extend(recorded);
+            let is_earlier = |it: &&Tenant| counts.contains_key(it) && !counted_now.contains(it);
+            if self.is_resumed {
+                self.indexing.early.lock().counted_earlier =
+                    tenants.iter().filter(is_earlier).count();
+            }
             let open = tenants.iter().filter(|it| !counts.contains_key(it));
             let mut windows = self
                 .inactive
@@ -63,6 +75,11 @@ impl Target<'_> {
         Ok(Vec::from_iter(
             tenants.iter().filter_map(|it| counts.remove_entry(it)),
         ))
+    }
+
+    /// The report's note on the inactive tenants whose count this attempt has taken from an earlier one.
+    pub fn earlier_counts_note(&self) -> Option<String> {
+        earlier_checks_note(self.indexing.early.lock().counted_earlier)
     }
 }
 

@@ -310,7 +310,7 @@ impl TargetPlan {
         let policy = session.context().policy;
         let is_claimed =
             CreatedCollection::find_creation_obligation(&folder.obligations()?, name).is_some();
-        let is_own = is_claimed || state.spec.identity.kind == JobKind::Copy;
+        let is_own = is_claimed || !self.rules.merge || state.spec.identity.kind == JobKind::Copy;
         let same = if is_own && marks.left.is_some() {
             verify_job_target_identity(session, client, name, &marks, folder).await?
         } else {

@@ -19,6 +19,7 @@ use crate::commands::live::{indexes, lookup, obligations};
 use crate::commands::receiver::aliases::in_use::{
     EXPECTED_ALIASES, JobAction, refuse_if_used_through_alias, visible_aliases,
 };
+use crate::commands::receiver::found_active::record_tenants_found_active;
 use crate::commands::receiver::indexes::state::IndexingState;
 use crate::commands::receiver::target_setup::created_collection::{
     CreatedCollection, Ownership, delete_created_collections,
@@ -46,6 +47,9 @@ pub(in crate::commands) async fn undo_earlier_nudges_and_activations(
     client: &Arc<Client>,
     earlier: &Earlier,
 ) -> Result<()> {
+    if earlier.will_be_resumed() {
+        Box::pin(record_tenants_found_active(session, client, earlier)).await?;
+    }
     indexes::undo_nudges(session, client, &earlier.folder).await?;
     Box::pin(undo::deactivate_borrowed_tenants(
         session,
@@ -267,6 +271,7 @@ impl<'a> Target<'a> {
             renames: plan.renames.clone(),
             rules: plan.rules,
             is_resumed: claimed.is_resumed,
+            attempt: uuid::Uuid::new_v4(),
             is_created_by_this_attempt: AtomicBool::new(false),
             session,
             guard,

@@ -221,18 +221,16 @@ impl Target<'_> {
         Ok((self.rules.merge || self.is_resumed) && self.definition.has_tenants()?)
     }
 
-    /// Finds the tenants that another program has deleted from the target: those of the job's `tenants` that get
-    /// objects (`filled`) and that no longer exist. Inactive tenants that the job has not created yet are created
-    /// first.
+    /// Finds those of the job's `tenants` that another program has deleted from the target. Inactive tenants that the
+    /// job has not created yet are created first.
     pub(in crate::commands::receiver) async fn find_deleted_tenants(
         &self,
         tenants: Vec<TenantState>,
-        filled: BTreeSet<Tenant>,
     ) -> Result<BTreeSet<Tenant>> {
         let names = |all: Vec<TenantState>| {
             BTreeSet::from_iter(all.iter().map(|it| Tenant::named(&it.name)))
         };
-        let mut unlisted = &names(tenants) & &filled;
+        let mut unlisted = names(tenants);
         if unlisted.is_empty() {
             return Ok(unlisted);
         }

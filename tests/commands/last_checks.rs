@@ -1,0 +1,350 @@
+//! A restore or a copy switches no alias, and reports no success, on a check from before a change.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use elysiactl::sandbox::{Activity, Fault, Rule, Settings, Store, When, sample_definition};
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::json;
+use support::program::{Ended, Moment, World};
+
+type Request = (&'static str, &'static str);
+
+const ANY: Request = ("", "");
+const SWITCH: Request = ("PUT", "/v1/aliases/");
+const BLOCK: Request = ("PUT", "/v1/schema/Article/shards/");
+const WRITE: Request = ("POST", "/v1/batch/objects");
+const LIST_COPY: Request = ("GET", "/v1/objects?class=Copy");
+const SET_TENANTS: Request = ("PUT", "/v1/schema/Copy/tenants");
+const MOVE: &str = "col copy Article Copy --switch-alias Live --resume";
+const RESTORE: &str = "col restore --from out --latest Article --name Copy --force --resume";
+
+/// `Article` with 30 objects behind the alias `Live`.
+fn plain() -> World {
+    let world = World::with(30);
+    world.store().add_alias("Live", "Article");
+    world.store().advance_clock(Duration::from_hours(1));
+    world
+}
+
+/// `Article` behind the alias `Live`, with the inactive tenants `t00` to `t09`, the active tenant `x`, and two objects
+/// in each.
+fn with_tenants() -> World {
+    let (store, mut definition) = (Store::new(), sample_definition("Article"));
+    definition["multiTenancyConfig"] = json!({"enabled": true});
+    store.create(&definition).unwrap();
+    for number in 0..10 {
+        store.add_tenant("Article", &format!("t{number:02}"), Activity::Cold);
+    }
+    store.add_tenant("Article", "x", Activity::Hot);
+    store.fill("Article", 22, 4, 1);
+    store.add_alias("Live", "Article");
+    store.advance_clock(Duration::from_hours(1));
+    World::over(Settings::default(), store)
+}
+
+fn backed_up(world: World) -> World {
+    let backup = "col backup Article -o out --activate-tenants";
+    world.run(backup).with(0);
+    world
+}
+
+/// The number of requests of this kind that an undisturbed job makes.
+fn count_requests(world: World, words: &str, (method, path): Request) -> u64 {
+    let before = world.sandbox.count(method, path);
+    world.run(words).with(0);
+    (world.sandbox.count(method, path) - before) as u64
+}
+
+/// Returns a world in which the job was killed before its last request of this kind.
+fn killed_at_last(world: impl Fn() -> World, words: &str, kind: Request) -> World {
+    let (last, world) = (count_requests(world(), words, kind), world());
+    let ended = world.run_killed(words, last, kind, Moment::Before);
+    assert_eq!(ended.signal, Some(9), "{ended:#?}");
+    world
+}
+
+/// Returns a world in which a job on inactive tenants was killed after its checks: at the request that deactivates the
+/// tenant of its first witness, which stays active to the end.
+fn killed_after_checks(words: &str) -> World {
+    let (world, victim) = (backed_up(with_tenants()), Arc::new(Mutex::new(None)));
+    let (store, seen) = (world.store().clone(), victim.clone());
+    world.sandbox.on_request(move |_| {
+        let is_due =
+            store.count("Copy") == 22 && store.tenants("Copy").get("t00") == Some(&Activity::Cold);
+        if let Some(pid) = seen.lock().unwrap().take_if(|_| is_due) {
+            kill_process(pid, Signal::KILL).unwrap();
+        }
+    });
+    let running = world.start(words);
+    *victim.lock().unwrap() = Pid::from_raw(running.pid());
+    let ended = running.wait();
+    assert_eq!(ended.signal, Some(9), "{ended:#?}");
+    world.wait_until_idle();
+    world
+}
+
+fn write_more(store: &Store, collection: &str) {
+    store.advance_clock(Duration::from_secs(5));
+    store.fill(collection, 25, 4, 9);
+}
+
+/// Deletes the objects of one tenant, or with `""` the first ten of a collection without tenants.
+fn delete_objects(world: &World, collection: &str, tenant: &str) {
+    let all = world.store().dump(collection).into_iter();
+    for object in all.filter(|it| it.tenant == tenant).take(10) {
+        world.store().put(collection, tenant, object.id, None);
+    }
+}
+
+fn live(world: &World) -> String {
+    world.store().aliases()["Live"].clone()
+}
+
+#[track_caller]
+fn assert_says(ended: &Ended, words: &str) {
+    assert!(ended.stderr.contains(words), "no `{words}`: {ended:#?}");
+}
+
+#[test]
+fn a_resumed_copy_does_not_switch_to_a_target_that_lacks_writes() {
+    let world = killed_at_last(plain, MOVE, SWITCH);
+    write_more(world.store(), "Article");
+    let ended = world.run(MOVE).with(3);
+    assert_says(&ended, "25 objects added to the source");
+    assert_says(&ended, "one whole attempt");
+    assert_eq!(live(&world), "Article");
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_copy_switches_only_if_nothing_was_written_since_any_of_its_late_requests() {
+    for flags in ["--verify", "--verify --catch-up"] {
+        let words = format!("{MOVE} {flags}");
+        let listings = count_requests(plain(), &words, LIST_COPY);
+        for (number, is_killed) in (1..listings).flat_map(|it| [(it, true), (it, false)]) {
+            let world = plain();
+            let store = world.store().clone();
+            if is_killed {
+                world.run_killed(&words, number, LIST_COPY, Moment::Before);
+                write_more(&store, "Article");
+            } else {
+                world.at_request(number, LIST_COPY, move || write_more(&store, "Article"));
+            }
+            let ended = world.run(&words);
+            let is_whole = world.store().count("Copy") == 55;
+            let expected = if is_whole { "Copy" } else { "Article" };
+            assert_eq!(live(&world), expected, "{flags} {number}: {ended:#?}");
+            ended.with(if is_whole { 0 } else { 3 });
+        }
+    }
+}
+
+#[test]
+fn a_switch_that_has_failed_is_not_retried_on_the_same_comparison() {
+    let world = plain();
+    let (store, first) = (world.store().clone(), When::Nth(1..=1));
+    let cut = Rule::new(SWITCH.0, SWITCH.1, first, Fault::ResetBefore);
+    world.sandbox.faults().add(cut);
+    world.at_request(1, SWITCH, move || write_more(&store, "Article"));
+    world.run(MOVE).with(3);
+    assert_eq!(live(&world), "Article");
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_resumed_copy_compares_the_inactive_tenants_before_it_switches_or_blocks() {
+    for (flags, kind) in [("", SWITCH), ("--block-writes", BLOCK)] {
+        let words = format!("{MOVE} --activate-tenants {flags}");
+        for is_changed in [false, true] {
+            let world = with_tenants();
+            world.run_killed(&words, 1, kind, Moment::Before);
+            if is_changed {
+                delete_objects(&world, "Article", "t07");
+            }
+            let ended = world.run(&words).with(if is_changed { 3 } else { 0 });
+            assert_eq!(live(&world) == "Article", is_changed, "{ended:#?}");
+            let states = ["Article", "Copy"].map(|it| world.store().tenants(it));
+            assert_eq!(states[0], with_tenants().store().tenants("Article"));
+            assert_eq!(states[0], states[1]);
+        }
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_resumed_copy_lists_its_source_again() {
+    for flags in ["", "--verify", "--verify --block-writes --leave-blocked"] {
+        let words = format!("col copy Article Copy --resume {flags}");
+        let short = || {
+            let world = plain();
+            let pages = Rule::any(When::Always, Fault::ShortPage(10));
+            world.sandbox.faults().add(pages);
+            world
+        };
+        let world = killed_at_last(short, &words, LIST_COPY);
+        // A restart of the server allows writes.
+        world.store().set_read_only("Article", false);
+        write_more(world.store(), "Article");
+        let ended = world.run(&words).with(3);
+        assert_says(&ended, "25 objects added to the source");
+        assert_says(&ended, "the comparison of the ids starts again");
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_copy_whose_verification_has_seen_a_write_is_incomplete() {
+    let words = "col copy Article Copy --verify";
+    let world = plain();
+    let store = world.store().clone();
+    // The comparison of the ids ends by counting the target, and `--verify` then reads both schemas.
+    let listings = count_requests(plain(), "col copy Article Copy", LIST_COPY);
+    let seen = Mutex::new((0, false));
+    world.sandbox.on_request(move |request| {
+        let (count, is_done) = &mut *seen.lock().unwrap();
+        let is_new = request.status.is_none();
+        *count += u64::from(is_new && request.matches(LIST_COPY.0, LIST_COPY.1));
+        let is_due = *count >= listings && request.matches("GET", "/v1/schema/Article");
+        if is_due && !std::mem::replace(is_done, true) {
+            write_more(&store, "Article");
+        }
+    });
+    assert_says(&world.run(words).with(3), "25 objects added to the source");
+}
+
+#[test]
+#[ignore = "thorough"]
+fn nothing_is_checked_again_in_a_target_that_applications_use() {
+    let restore = format!("{RESTORE} --switch-alias Live");
+    for words in [MOVE, &restore] {
+        let (world, words) = (backed_up(plain()), format!("{words} --verify"));
+        world.run_killed(&words, 1, SWITCH, Moment::After);
+        delete_objects(&world, "Copy", "");
+        write_more(world.store(), "Copy");
+        let used = world.store().dump("Copy");
+        world.run(&words).with(0);
+        assert!(live(&world) == "Copy" && world.store().dump("Copy") == used);
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_pending_alias_of_a_half_switched_group_is_checked_again() {
+    let aliases = "--name-suffix 2 --switch-alias Live=Article,Writer=Author --force --resume";
+    for verb in ["copy * --to :", "restore --from out --latest"] {
+        for is_changed in [false, true] {
+            let (world, words) = (plain(), format!("col {verb} {aliases}"));
+            world.store().fill("Author", 30, 4, 1);
+            world.store().add_alias("Writer", "Author");
+            world.run("col backup --all -o out").with(0);
+            world.run_killed(&words, 2, SWITCH, Moment::Before);
+            delete_objects(&world, "Article2", "");
+            if is_changed {
+                delete_objects(&world, "Author2", "");
+            }
+            let ended = world.run(&words);
+            let expected = ["Article2", if is_changed { "Author" } else { "Author2" }];
+            assert!(world.store().aliases().values().eq(expected), "{ended:#?}");
+            assert_eq!(ended.code == Some(0), !is_changed, "{ended:#?}");
+            assert!(!ended.stderr.contains("alias `Live` was not changed"));
+        }
+    }
+}
+
+#[test]
+fn a_resumed_restore_does_not_switch_to_a_target_that_has_lost_objects() {
+    let (world, words) = (
+        backed_up(plain()),
+        format!("{RESTORE} --switch-alias Live --verify"),
+    );
+    world.run_killed(&words, 1, SWITCH, Moment::Before);
+    delete_objects(&world, "Copy", "");
+    assert_says(&world.run(&words).with(3), "alias `Live` was not changed");
+    assert_eq!(live(&world), "Article");
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_pending_switch_is_verified_again() {
+    let restore = format!("{RESTORE} --switch-alias Live");
+    for words in [MOVE, &restore] {
+        let (world, words) = (backed_up(plain()), format!("{words} --verify"));
+        world.run_killed(&words, 1, SWITCH, Moment::Before);
+        let all = world.store().dump("Copy");
+        let mut object = (*world.store().object("Copy", "", all[0].id).unwrap()).clone();
+        object.properties = json!({"title": "edited"}).to_string().into();
+        world.store().put("Copy", "", all[0].id, Some(object));
+        world.run(&words).with(13);
+        assert_eq!(live(&world), "Article");
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_resume_checks_a_re_created_tenant_again_and_says_how_many_it_has_not() {
+    let copy = "col copy Article Copy --activate-tenants --resume";
+    for words in [RESTORE, copy] {
+        let words = format!("{words} --verify");
+        let killed = || killed_after_checks(&words);
+        let world = killed();
+        let ended = world.run(&words).with(0);
+        assert_says(&ended, "checked by an earlier attempt, and not again: ");
+        world.assert_equal("Article", "Copy");
+
+        let world = killed();
+        world.store().remove_tenant("Copy", "t07");
+        world.store().add_tenant("Copy", "t07", Activity::Hot);
+        // This attempt deactivates the tenant, and is killed before it has checked it.
+        world.run_killed(&words, 1, SET_TENANTS, Moment::After);
+        let ended = world.run(&words);
+        let is_whole = world.store().count("Copy") == 22;
+        assert_eq!(ended.code == Some(0), is_whole, "{ended:#?}");
+        assert!(world.unfinished().is_none(), "{ended:#?}");
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_restore_names_an_inactive_tenant_that_was_deleted_while_it_was_stopped() {
+    let words = format!("{RESTORE} --batch-size 4 --workers 1");
+    let early = backed_up(with_tenants());
+    early.run_killed(&words, 4, WRITE, Moment::Before);
+    for world in [early, killed_after_checks(&words)] {
+        assert!(world.store().tenants("Copy").contains_key("t09"));
+        world.store().remove_tenant("Copy", "t09");
+        assert_says(&world.run(&words).with(3), "deleted during the job: t09");
+        assert_eq!(world.store().count("Copy"), 20);
+    }
+}
+
+#[test]
+fn a_copy_whose_source_is_gone_names_the_way_to_end_its_job() {
+    let world = plain();
+    world.run_killed("col copy Article Copy", 1, WRITE, Moment::After);
+    let job = world.unfinished().unwrap();
+    support::send(world.sandbox.addr(), "DELETE", "/v1/schema/Article", "");
+    let cancel = format!("jobs cancel {job}");
+    assert_says(&world.run(&format!("jobs resume {job}")).with(10), &cancel);
+    world.run(&cancel).with(0);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_restore_of_only_inactive_tenants_ends_after_a_kill_at_its_last_requests() {
+    let world = || {
+        let world = with_tenants();
+        world.store().set_activity("Article", "x", Activity::Cold);
+        backed_up(world)
+    };
+    let words = format!("{RESTORE} --switch-alias Live");
+    let all = count_requests(world(), &words, ANY);
+    for number in (all - 9..=all).step_by(3) {
+        let world = world();
+        world.run_killed(&words, number, ANY, Moment::Before);
+        world.run(&words).with(0);
+        world.assert_equal("Article", "Copy");
+        let states = ["Article", "Copy"].map(|it| world.store().tenants(it));
+        assert_eq!(states[0], states[1], "{number} of {all}");
+    }
+}
