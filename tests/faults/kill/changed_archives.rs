@@ -329,6 +329,31 @@ fn damage_that_a_comparison_finds_is_marked() {
     assert_eq!(is_marked_good(&archive), Some(false));
 }
 
+#[test]
+#[ignore = "thorough"]
+fn damage_that_a_resumed_restore_finds_in_a_holder_is_marked() {
+    let (world, mut definition) = (World::with(0), sample_definition("Shop"));
+    definition["multiTenancyConfig"] = json!({"enabled": true});
+    world.store().create(&definition).unwrap();
+    for tenant in ["a", "b"] {
+        world.store().add_tenant("Shop", tenant, Activity::Hot);
+    }
+    world.store().fill("Shop", 20, 4, 1);
+    let back_up = || {
+        let words = "col backup Shop -o out --skip-inactive --verify";
+        world.path().join(world.run(words).path())
+    };
+    let holder = back_up();
+    world.store().set_activity("Shop", "b", Activity::Cold);
+    let newest = back_up();
+    let words = "col restore --from out --latest Shop --name Copy --verify --resume";
+    kill(&world, words, 1, WRITE);
+    flip(&holder);
+    world.run(words).with(8);
+    assert_eq!(is_marked_good(&holder), Some(false));
+    assert_ne!(is_marked_good(&newest), Some(false));
+}
+
 const NIGHT: &str = "col backup Article Book --verify --keep-last 1 --resume";
 const SECOND_COLLECTION: (&str, &str) = ("GET", "/v1/objects?class=Book");
 
