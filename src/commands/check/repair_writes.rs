@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::commands::copy::RepairedStandby;
 use crate::commands::live::indexes::{IndexCheck, Miss, keys_of_misses};
+use crate::commands::session::OperationFuture;
 use crate::error::Result;
 use crate::journal::JobFolder;
 use crate::model::{Key, Tenant};
@@ -46,6 +47,10 @@ impl Mending<'_> {
         let tenants: BTreeSet<Tenant> = keys.iter().map(|key| key.tenant.clone()).collect();
         self.record_intents_if_standby(&keys).await?;
         let is_first = self.is_first_scan.load(Ordering::Relaxed);
+        let record = |keys: Vec<Key>| -> OperationFuture<'_, ()> {
+            Box::pin(async move { self.record_intents_if_standby(&keys).await })
+        };
+        let misses = Box::pin(check.repair_islands(&self.mender, misses, &record)).await?;
         check
             .reindex_until_found(&self.mender, misses, is_first)
             .await?;

@@ -232,6 +232,7 @@ impl<'v, 'a> Incoming<'v, 'a> {
             object.holes = Holes {
                 vectors: object.holes.vectors.with(nodes),
                 is_cut_off: object.holes.is_cut_off,
+                leads_to_island: object.holes.leads_to_island,
                 version,
                 ..Holes::default()
             };

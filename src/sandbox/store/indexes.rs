@@ -44,6 +44,17 @@ impl Store {
         self.edit_holes(collection, tenant, ids, |holes| holes.is_cut_off = true);
     }
 
+    /// Splits the graph, as an interrupted insertion can. A search without a filter finds only the objects on the `island`
+    /// if its nearest object is one of them or one of the `hidden` ones, and otherwise only the others.
+    pub fn split_graph(&self, collection: &str, tenant: &str, island: &[Uuid], hidden: &[Uuid]) {
+        self.edit_holes(collection, tenant, island, |holes| {
+            holes.is_on_island = true
+        });
+        self.edit_holes(collection, tenant, hidden, |holes| {
+            holes.leads_to_island = true
+        });
+    }
+
     /// Trains PQ and SQ in every active tenant that has a vector, as an application's update of the definition does.
     pub fn train(&self, collection: &str) {
         if let Some(class) = self.write().class_mut(collection) {

@@ -45,6 +45,10 @@ pub(in crate::sandbox) struct Holes {
     pub is_queued: bool,
     /// True if the graph has it and does not lead to it, however often it is written.
     pub is_cut_off: bool,
+    /// True if the graph leads to it only from its island. Writing it again moves it off the island.
+    pub is_on_island: bool,
+    /// True if a search near it ends on the island, if there is one, however often it is written.
+    pub leads_to_island: bool,
     /// Changes with the vectors and coordinates, like the server's internal id.
     pub version: u64,
 }

@@ -2,6 +2,7 @@
 
 mod findings;
 mod geo;
+mod islands;
 mod position;
 mod queues;
 mod training;

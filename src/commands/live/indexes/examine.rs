@@ -151,13 +151,15 @@ impl IndexCheck<'_> {
         let mut suspects = if are_suspects {
             page.iter().cloned().collect()
         } else {
-            Box::pin(self.unreachable_in_small_graphs(page)).await?
+            Box::pin(self.suspects_in_page(page)).await?
         };
         for key in found.misses.iter().map(|it| &it.key).chain(&stored.absent) {
             suspects.remove(key);
         }
         let graphs = self.lossless_graph_indexes();
-        let unreachable = Box::pin(self.find_unreachable_in_tenant(suspects, &graphs));
+        // A repeated search follows writes, after which the listing of a small graph is outdated.
+        let unreachable =
+            Box::pin(self.find_unreachable_in_tenant(suspects, &graphs, !are_suspects));
         found.misses.extend(unreachable.await?);
         found.absent = stored.absent;
         Ok(found)
@@ -289,9 +291,12 @@ impl IndexCheck<'_> {
             .flat_map(|it| it.chunks(OBJECTS_PER_PROGRESS_STEP))
             .collect::<Vec<_>>()
         {
-            let misses =
-                Box::pin(self.find_unreachable_in_tenant(page.iter().cloned().collect(), &graphs))
-                    .await?;
+            let misses = Box::pin(self.find_unreachable_in_tenant(
+                page.iter().cloned().collect(),
+                &graphs,
+                false,
+            ))
+            .await?;
             counter.add_done(page.len());
             found.extend(misses);
         }
@@ -299,11 +304,12 @@ impl IndexCheck<'_> {
     }
 
     /// Searches for each of these objects of one tenant with its own vector, and returns those that one of `graphs`
-    /// does not lead to.
+    /// does not lead to. With `notes_splits`, the found ones are compared with the listings of small graphs.
     async fn find_unreachable_in_tenant(
         &self,
         mut keys: BTreeSet<Key>,
         graphs: &[Index],
+        notes_splits: bool,
     ) -> Result<BTreeSet<Miss>> {
         keys.retain(|_| !graphs.is_empty());
         let mut stored = self.new_stored_object_reader(keys);
@@ -314,8 +320,16 @@ impl IndexCheck<'_> {
                     let keys = self
                         .keys_missed_by_own_vector(node, index, &objects, false)
                         .await?;
-                    let mut values = objects_with_searchable_values(&objects, index).into_iter();
-                    let Some((first, value)) = values.find(|it| keys.contains(&it.0.key)) else {
+                    let (missed, found): (Vec<_>, Vec<_>) =
+                        objects_with_searchable_values(&objects, index)
+                            .into_iter()
+                            .partition(|it| keys.binary_search(&it.0.key).is_ok());
+                    if notes_splits {
+                        for (object, _) in found {
+                            self.note_found_by_own_vector(&object.key, index);
+                        }
+                    }
+                    let Some(&(first, value)) = missed.first() else {
                         continue;
                     };
                     let duplicates = Box::pin(self.count_largest_duplicate_group(

@@ -3,14 +3,22 @@
 //! A crash of the server leaves a few of them. So does replacing nearly all vectors of a graph at once, which the
 //! repetition of a shard's first batch does (Weaviate 1.39). In a small graph, one search with the highest limit lists
 //! every object that the graph leads to. In a large one, each object needs a search of its own, so only suspect objects
-//! get one.
+//! get one. `islands` explains why a graph may lead to an object from some vectors and not from others.
 
 use std::collections::{BTreeSet, HashSet};
 
-use crate::commands::live::indexes::IndexCheck;
+use crate::commands::live::indexes::{GraphDoubt, IndexCheck};
 use crate::error::Result;
 use crate::model::{Key, ObjectId};
-use crate::weaviate::Index;
+use crate::weaviate::{Client, Embedding, Index};
+
+/// What the graph indexes of one tenant have led to from one vector each.
+#[derive(Default)]
+pub(super) struct Reached {
+    /// The ids for each small graph and server address. A graph is small if one search returns all that it leads to.
+    small: Vec<(Index, HashSet<ObjectId>)>,
+    has_large: bool,
+}
 
 impl IndexCheck<'_> {
     /// The graph indexes that must lead to every object, so that it is a fault if a search for an object's own vector
@@ -30,43 +38,83 @@ impl IndexCheck<'_> {
         self.reached.lock().clear();
     }
 
-    /// The keys of a page that a small graph index did not lead to when the check first searched their tenant. A graph
-    /// is small if one search returns all that it leads to. The page must have been examined, which provides the
-    /// vectors to search with.
-    pub(super) async fn unreachable_in_small_graphs(&self, page: &[Key]) -> Result<BTreeSet<Key>> {
+    /// The number of tenants whose small graphs the check has seen to be split. When it grows, the objects that were
+    /// checked before in such a tenant must be checked again.
+    pub fn split_tenant_count(&self) -> usize {
+        self.split.lock().len()
+    }
+
+    /// The number of results from which a search with the highest limit may not have listed the whole graph. An answer
+    /// that reaches the limit may be a little shorter than that, because it lacks the objects that applications have
+    /// changed during the search.
+    pub(super) fn large_graph_size(&self) -> usize {
+        self.max_search_results() / 10 * 9
+    }
+
+    /// The keys of a page that need a search for their own vectors: those that a small graph did not lead to when the
+    /// check first searched their tenant, and those that an island may hide. The page must have been examined, which
+    /// provides the vectors to search with.
+    pub(super) async fn suspects_in_page(&self, page: &[Key]) -> Result<BTreeSet<Key>> {
         let tenant = &page[0].tenant;
+        if self.split.lock().contains(tenant) {
+            return Ok(page.iter().cloned().collect());
+        }
         let known = self.reached.lock().remove(tenant);
         let reached = match known {
             Some(reached) => reached,
             None => self.reachable_ids_per_graph(&page[0]).await?,
         };
-        let is_outside = |key: &&Key| reached.iter().any(|ids| !ids.contains(&key.id));
-        let outside = page.iter().filter(is_outside).cloned().collect();
+        let is_outside = |key: &&Key| reached.small.iter().any(|it| !it.1.contains(&key.id));
+        let mut suspects = BTreeSet::from_iter(page.iter().filter(is_outside).cloned());
+        if reached.has_large
+            && let Some(step) = self.graph_doubt.step_in_large_graph()
+        {
+            suspects.extend(page.iter().step_by(step).cloned());
+        }
         self.reached.lock().insert(tenant.clone(), reached);
-        Ok(outside)
+        Ok(suspects)
     }
 
-    /// The ids that each graph index leads to in the tenant of `key`, as one set for each graph and server address. A
-    /// graph that is too large for one search to list is left out.
-    async fn reachable_ids_per_graph(&self, key: &Key) -> Result<Vec<HashSet<ObjectId>>> {
-        let mut all = Vec::new();
+    /// Takes note that a search for its own vector has found the object with this `key` in `index`. If a small graph
+    /// did not lead to that object from another vector, the graph is split.
+    pub(super) fn note_found_by_own_vector(&self, key: &Key, index: &Index) {
+        let lacks = |it: &(Index, HashSet<ObjectId>)| it.0 == *index && !it.1.contains(&key.id);
+        let reached = self.reached.lock();
+        let is_outside = reached
+            .get(&key.tenant)
+            .is_some_and(|it| it.small.iter().any(lacks));
+        if is_outside && self.graph_doubt != GraphDoubt::None {
+            self.split.lock().insert(key.tenant.clone());
+        }
+    }
+
+    /// The ids that one search with the highest limit returns in the tenant of `key`; `None` if the node cannot search.
+    pub(super) async fn ids_reached(
+        &self,
+        node: &Client,
+        key: &Key,
+        by: (&Index, &Embedding),
+    ) -> Result<Option<HashSet<ObjectId>>> {
+        let query = self.build_unfiltered_search_query(key, by);
+        let hits = self.send_search_to_node(node, query).await?;
+        Ok(hits.map(|hits| hits.iter().map(|it| it.id).collect()))
+    }
+
+    /// Searches each graph index in the tenant of `key` for all that it leads to, at each server address.
+    async fn reachable_ids_per_graph(&self, key: &Key) -> Result<Reached> {
+        let mut reached = Reached::default();
         for index in self.lossless_graph_indexes() {
             let Some(probe) = self.last_search_vector(&key.tenant, &index) else {
                 continue;
             };
             for node in self.live.client.searchers(&self.live.name) {
-                let hits = self
-                    .send_search_to_node(
-                        node,
-                        self.build_unfiltered_search_query(key, (&index, &probe)),
-                    )
-                    .await?;
-                // An answer that reaches the limit may be a little shorter than that, because it lacks the objects that
-                // applications have changed during the search.
-                let whole = hits.filter(|hits| hits.len() < self.max_search_results() / 10 * 9);
-                all.extend(whole.map(|hits| hits.iter().map(|it| it.id).collect()));
+                match self.ids_reached(node, key, (&index, &probe)).await? {
+                    Some(ids) if ids.len() >= self.large_graph_size() => reached.has_large = true,
+                    Some(ids) => reached.small.push((index.clone(), ids)),
+                    None => {}
+                }
             }
         }
-        Ok(all)
+        Ok(reached)
     }
 }

@@ -9,13 +9,14 @@ mod duplicates;
 mod examine;
 mod graph;
 mod interrupted;
+mod islands;
 mod queue;
 mod queue_wait;
 mod searches;
 mod training;
 mod training_sink;
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -30,7 +31,7 @@ use crate::count::counted;
 use crate::engine::Permit;
 use crate::error::{Error, Result};
 use crate::event::{Event, Notice};
-use crate::model::{Definition, Key, ObjectId, Tenant};
+use crate::model::{Definition, Key, Tenant};
 use crate::sync::Mutex;
 use crate::weaviate::{Client, Embedding, Index, Indexes, Mender};
 pub(crate) use confirmation::OtherWriters;
@@ -38,6 +39,7 @@ pub(crate) use interrupted::{
     DOUBTS, has_nudges_to_undo, mender_with_recorded_doubts, read_recorded_doubts, undo_nudges,
     warn_of_unindexed_objects,
 };
+pub(crate) use islands::GraphDoubt;
 pub(crate) use queue::NoQueueAnswerCache;
 pub(crate) use queue_wait::QueueWait;
 pub(crate) use training::{CompressionTrainer, FillProgress};
@@ -147,7 +149,8 @@ pub(crate) struct Findings {
 }
 
 /// A callback that receives each sorted group of keys whose objects were all found by searches. Once a group has a
-/// missed or absent object, the callback is not called again until the next portion of findings begins.
+/// missed or absent object, the callback is not called again until the next portion of findings begins. Once a graph is
+/// seen to be split, it is never called again.
 pub(crate) type OnFound<'a> = &'a mut (dyn FnMut(&[Key]) -> Result<()> + Send);
 
 /// What an index check was unable to verify, as sentences for the user.
@@ -181,9 +184,11 @@ pub(crate) struct IndexCheck<'a> {
     limit: AtomicUsize,
     /// For each of the tenants that were examined last and each index, a vector to search it with (a probe).
     probes: Mutex<BTreeMap<(Tenant, Index), Embedding>>,
-    /// For each of the tenants that were examined last and each of its small graph indexes, the ids that the graph
-    /// leads to.
-    reached: Mutex<BTreeMap<Tenant, Vec<HashSet<ObjectId>>>>,
+    /// For each of the tenants that were examined last, what its graph indexes lead to.
+    reached: Mutex<BTreeMap<Tenant, graph::Reached>>,
+    /// The tenants with a small graph that leads to different objects from different vectors.
+    split: Mutex<BTreeSet<Tenant>>,
+    pub graph_doubt: GraphDoubt,
     /// The cached answer to whether the server has no indexing queue. Several checks of one collection may share the
     /// cache, so that only the first asks the server.
     pub no_queue: NoQueueAnswerCache,
@@ -216,6 +221,8 @@ impl<'a> IndexCheck<'a> {
             indexes: Indexes::of(&definition)?,
             limit: AtomicUsize::new(MAX_RESULTS),
             reached: Mutex::default(),
+            split: Mutex::default(),
+            graph_doubt: GraphDoubt::Unknown,
             probes: Mutex::default(),
             no_queue: NoQueueAnswerCache::default(),
             has_small_tenants: false,
@@ -323,8 +330,18 @@ impl<'a> IndexCheck<'a> {
                 self.session.reporter.notice(Notice::Counted(done, total));
             }
             let some = Vec::from_iter(some);
+            let before = (found.misses.len(), found.absent.len(), found.around.len());
+            let split = self.split_tenant_count();
             self.collect_search_misses(&some, false, &mut found).await?;
-            if found.misses.is_empty() && found.absent.is_empty() {
+            if self.split_tenant_count() > split {
+                found.misses.truncate(before.0);
+                found.absent.truncate(before.1);
+                found.around.truncate(before.2);
+                self.collect_search_misses(&some, false, &mut found).await?;
+            }
+            // A later attempt would not know that a graph is split, so it must not skip these objects.
+            if found.misses.is_empty() && found.absent.is_empty() && self.split_tenant_count() == 0
+            {
                 on_found(&some)?;
             }
             let (objects, total) = {

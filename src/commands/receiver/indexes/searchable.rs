@@ -14,7 +14,7 @@ use crate::commands::compare::diff::Comparison;
 use crate::commands::listing::key_merge::{KeyStream, Next};
 use crate::commands::listing::versions::{Version, VersionReader, Versions};
 use crate::commands::live::indexes::{
-    FillProgress, Findings, IndexCheck, MAX_MENDS, Miss, OtherWriters, RepairRounds,
+    FillProgress, Findings, GraphDoubt, IndexCheck, MAX_MENDS, Miss, OtherWriters, RepairRounds,
     UNREACHED_BY_SEARCH, UNSTABLE_INDEX_MESSAGE, keys_of_misses,
 };
 use crate::commands::live::lookup;
@@ -255,13 +255,22 @@ impl<'a> MakeSearchableStage<'a> {
             (self.result.cut_off, self.done) = (before.cut_off, done);
             self.result.absent.clone_from(&before.absent);
             self.check.forget_reachable_ids();
+            self.check.graph_doubt = match target.graph_doubt()? {
+                // Writes may be blocked by now, so large graphs get no further searches.
+                GraphDoubt::Interrupted | GraphDoubt::Damaged if self.recent.is_some() => {
+                    GraphDoubt::Unknown
+                }
+                doubt => doubt,
+            };
+            let split = self.check.split_tenant_count();
             let mut is_changed = Box::pin(self.reindex_unreachable_objects(tenants)).await?;
             if target.needs_search_check()? {
                 is_changed |= Box::pin(self.search_and_repair_once(tenants, round == 0)).await?;
             }
             let is_stable = self.result.mended == mended;
-            let is_last =
-                is_stable || !rounds.record_round_and_should_continue(self.result.mended - mended);
+            let is_last = self.check.split_tenant_count() == split
+                && (is_stable
+                    || !rounds.record_round_and_should_continue(self.result.mended - mended));
             if is_last {
                 is_changed |= Box::pin(self.train_quantizers(tenants)).await?;
             }
@@ -531,6 +540,10 @@ impl<'a> MakeSearchableStage<'a> {
             })
             .await?;
         if !missed.is_empty() {
+            if holes_before > 0 && target.server_may_have_restarted().await? {
+                target.record_damaged_graphs()?;
+            }
+            misses = Box::pin(self.repair_own_islands(misses)).await?;
             let mut around = found.around;
             around.retain(|key| missed.binary_search(key).is_err());
             around.sort();
@@ -542,7 +555,7 @@ impl<'a> MakeSearchableStage<'a> {
             if !(has_holes && check.has_unchecked_replicas()) {
                 let mut cut_off = check.find_unreachable_objects(&around).await?;
                 cut_off.retain(|it| is_first || it.is_worth_rewriting_again());
-                around = keys_of_misses(&cut_off);
+                around = keys_of_misses(&Box::pin(self.repair_own_islands(cut_off)).await?);
             }
             self.announce_reindexing_and_activate_tenants(&missed)
                 .await?;
@@ -583,6 +596,26 @@ impl<'a> MakeSearchableStage<'a> {
             as u64;
         self.result.unfindable.count_and_sample_misses(&misses);
         Ok(())
+    }
+
+    /// Repairs the islands that hide the objects of these `misses`, and returns the misses that remain. An island may
+    /// have any object of the target, so it is left alone unless the job has written all of them.
+    async fn repair_own_islands(&self, misses: Vec<Miss>) -> Result<Vec<Miss>> {
+        let (target, check) = (self.target, &self.check);
+        let may_have_islands =
+            check.graph_doubt != GraphDoubt::None && misses.iter().any(|it| it.is_cut_off);
+        if !may_have_islands || target.rules.merge || !self.is_unused_by_applications().await? {
+            return Ok(misses);
+        }
+        let announce = |keys: Vec<Key>| -> OperationFuture<'_, ()> {
+            Box::pin(async move {
+                target.record_damaged_graphs()?;
+                self.announce_reindexing_and_activate_tenants(&keys).await
+            })
+        };
+        check
+            .repair_islands(&target.indexing.mender, misses, &announce)
+            .await
     }
 
     /// Deletes the `stuck` objects, which searches still miss after a repair, unless the API key may not delete. Then

@@ -9,15 +9,18 @@ use std::sync::{Arc, OnceLock};
 
 use crate::commands::compare::verify::stage;
 use crate::commands::listing::versions::{Version, Versions};
-use crate::commands::live::indexes::{NoQueueAnswerCache, mender_with_recorded_doubts};
+use crate::commands::live::indexes::{GraphDoubt, NoQueueAnswerCache, mender_with_recorded_doubts};
 use crate::commands::receiver::indexes::early_results::EarlyResults;
 use crate::commands::receiver::{CreatedCollection, Target};
 use crate::commands::session::notes::{REPLACES_A_JOB, RESUME_COUNT};
 use crate::error::Result;
-use crate::journal::JobFolder;
+use crate::journal::{JobFolder, Note};
 use crate::model::{Definition, Key, Tenant};
 use crate::sync::Mutex;
 use crate::weaviate::{Client, Mender, Uptime};
+
+/// The note for a target whose graph indexes have been seen damaged. It outlasts the repair, which removes the evidence.
+const HAS_DAMAGED_GRAPHS: Note<bool> = Note::named("damaged graphs");
 
 /// What one attempt of a job knows about the indexes of one target collection, and about its own writes since it last
 /// checked them.
@@ -167,6 +170,27 @@ impl Target<'_> {
                 }
                 _ => self.is_rate_limited(),
             })
+    }
+
+    /// How much reason the job has to expect islands in the graph indexes of the target.
+    pub(super) fn graph_doubt(&self) -> Result<GraphDoubt> {
+        let note = HAS_DAMAGED_GRAPHS.of_member(self.member);
+        Ok(if note.is_in(&*self.folder.cached_state()?) {
+            GraphDoubt::Damaged
+        } else if self.has_lost_server_contact()? {
+            GraphDoubt::Interrupted
+        } else {
+            GraphDoubt::None
+        })
+    }
+
+    /// Records that the graph indexes of the target are damaged. Call this before the repair.
+    pub(super) fn record_damaged_graphs(&self) -> Result<()> {
+        if self.graph_doubt()? != GraphDoubt::Damaged {
+            let note = HAS_DAMAGED_GRAPHS.of_member(self.member);
+            self.folder.update_state(|state| note.set(state, &true))?;
+        }
+        Ok(())
     }
 
     /// True if the job must search for its written objects, because some may be missing from the indexes or `--verify`
