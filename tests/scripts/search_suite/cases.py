@@ -82,7 +82,7 @@ class Groups:
             # These two bring interruptions of their own, which leave holes for the last stage.
             has_holes = job in ("earlier", "lost-state")
             faults = [next(self.fault_names) for _ in range(1 if has_holes else self.rng.randint(2, 3))]
-            if has_holes or {"crash", "crash-replica", "crash-unseen"} & set(faults):
+            if has_holes or {"crash", "crash-torn", "crash-replica", "crash-unseen"} & set(faults):
                 faults.append(self.rng.choice(("kill@patch", "cut@patch")))
             faults.sort(key=lambda fault: fault == CRASH_AFTER)
             yield Case(job, kind, tuple(faults), self.modes(servers) + next(self.flags))

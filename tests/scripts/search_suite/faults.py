@@ -10,6 +10,7 @@ import time
 
 from cluster import call, wait_until
 
+from .commit_log import tear
 from .servers import MEMORY_LIMIT_MIB
 
 WRITE_TIMEOUT_SECONDS = 3
@@ -33,14 +34,22 @@ def cut(run):
     return True
 
 
-def crash(run, node=1):
+def crash(run, node=1, is_torn=False):
     """SIGKILL of the node that the program talks to, or of another one."""
     run.servers.processes[node].kill()
     if node == 1:
         run.proxy.cut()
     run.proxy.replies_pass.set()
+    if is_torn:
+        run.servers.processes[node].wait()
+        tear(run.servers.folder / f"node{node}" / run.target.lower())
     run.servers.restart(node, kill=True)
     return True
+
+
+def crash_torn(run):
+    """A crash that leaves a dead end in the graph, on which later objects form an island."""
+    return crash(run, is_torn=True)
 
 
 def crash_replica(run):
@@ -103,6 +112,7 @@ FAULTS = {
     "kill": kill,
     "cut": cut,
     "crash": crash,
+    "crash-torn": crash_torn,
     "crash-replica": crash_replica,
     "crash-unseen": crash_unseen,
     "timeout": timeout,

@@ -7,7 +7,7 @@ import weaviate
 from weaviate.classes.config import ConsistencyLevel
 from weaviate.classes.query import Filter, GeoCoordinate
 
-from .kinds import WORD
+from .kinds import HNSW, WORD
 
 
 def ids(reply):
@@ -63,6 +63,9 @@ def judge_replica(collection, kind, expected):
             return ids(query.near_vector(vectors(one)[name or "default"], target_vector=name, limit=limit, return_properties=[]))
 
         yield f"vector {name or ''}".strip(), never_found(expected, near_vector)
+        if kind.vectors[name] == HNSW:
+            # In a graph with an island, some search finds each object, but not always the one for its own vector.
+            yield f"own vector {name or ''}".strip(), {key for key, one in expected.items() if key not in near_vector(one, 10)}
 
     def near_place(one, limit):
         meters = 2e7 if limit == len(expected) else 1e3

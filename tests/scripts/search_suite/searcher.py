@@ -11,7 +11,7 @@ from .judge import ids, vectors
 from .kinds import WORD
 
 # These faults of a node fail its searches, whatever the program does.
-OUTAGES = ("crash", "crash-replica", "crash-unseen", "memory", "timeout")
+OUTAGES = ("crash", "crash-torn", "crash-replica", "crash-unseen", "memory", "timeout")
 
 
 def results(collection, kind, objects):
