@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use elysiactl::sandbox::Settings;
+use elysiactl::sandbox::{Settings, sample_definition};
 use serde_json::json;
 use support::program::World;
 
@@ -129,5 +129,30 @@ fn the_short_help_has_what_the_first_pages_use_and_an_unknown_command_lists_the_
             &world.run(words).with(2).stderr,
             &["the commands of", listed],
         );
+    }
+}
+
+#[test]
+fn a_collection_with_tenants_that_refuses_shards_is_named_so_that_it_can_be_excluded() {
+    let (world, empty) = (World::with(3), World::new(Settings::default()));
+    let mut definition = sample_definition("Stalls");
+    definition["multiTenancyConfig"] = json!({"enabled": true});
+    world.store().create(&definition).unwrap();
+    world
+        .run("col backup --all -o b --cluster-label shop")
+        .with(0);
+    let restore = format!(
+        "col restore --all --from {} --cluster-label shop",
+        world.at("b")
+    );
+    for (server, words) in [
+        (&world, "col copy * --to : --name-suffix Copy"),
+        (&empty, &restore),
+    ] {
+        let said = server.run(&format!("{words} --shards 2")).with(2).stderr;
+        assert_has(&said, &["`Stalls`", "--exclude Stalls "]);
+        server
+            .run(&format!("{words} --shards 2 --exclude Stalls"))
+            .with(0);
     }
 }

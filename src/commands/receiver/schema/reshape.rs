@@ -151,7 +151,6 @@ impl Reshape {
         name: &CollectionName,
         renames: &Renames,
     ) -> Result<WantedSchema> {
-        let source_name = source.name()?;
         let source = with_name(source, name)?;
         if self.is_empty() {
             return Ok(WantedSchema {
@@ -175,7 +174,9 @@ impl Reshape {
         }
         let definition = reshape.apply_user_changes(base)?;
         if self.shards.is_some() && definition.has_tenants()? {
-            return Err(shards_with_tenants_error(&source_name));
+            return Err(shards_with_tenants_error(
+                renames.reversed().name(name.as_str()),
+            ));
         }
         if definition.name()? != *name {
             return Err(invalid_schema_error(
@@ -338,7 +339,7 @@ fn remove_vectorizers(definition: &Definition, value: &mut Value) -> Result<()> 
 }
 
 /// The error for `--shards` with a collection that has tenants. `source` is its name before any renaming.
-fn shards_with_tenants_error(source: &CollectionName) -> Error {
+fn shards_with_tenants_error(source: &str) -> Error {
     let message = format!(
         "--shards does not apply to `{source}`, a collection with tenants: each tenant has one shard"
     );
