@@ -4,8 +4,8 @@
 
 use std::process::Command;
 
-use elysiactl::sandbox::{Settings, sample_definition};
-use serde_json::Value;
+use elysiactl::sandbox::{Activity, Settings, sample_definition, sample_id};
+use serde_json::{Value, json};
 use support::program::{Ended, Moment, World, start};
 
 const BATCH: (&str, &str) = ("POST", "/v1/batch/objects");
@@ -212,6 +212,37 @@ fn an_empty_collection_does_not_confirm_grpc_for_the_comparisons_of_a_merge() {
     first.run(&format!("{words} --resume")).with(0);
     assert!(second.store().dump("Article") == before);
     assert!(first.store().dump("Article") == before);
+}
+
+#[test]
+fn a_collection_confirms_grpc_at_its_first_objects_and_not_by_an_empty_tenant() {
+    let with_tenants = |seed| {
+        let world = World::new(Settings::default());
+        let mut definition = sample_definition("Article");
+        definition["multiTenancyConfig"] = json!({"enabled": true});
+        world.store().create(&definition).unwrap();
+        world.store().add_tenant("Article", "full", Activity::Hot);
+        world.store().fill("Article", 60, 4, seed);
+        world
+            .store()
+            .set_activity("Article", "full", Activity::Cold);
+        world.store().add_tenant("Article", "empty", Activity::Hot);
+        world
+    };
+    let (first, second) = (with_tenants(1), with_tenants(2));
+    first.store().set_activity("Article", "full", Activity::Hot);
+    let words = "col backup Article --activate-tenants --batch-size 10 --workers 1";
+    let wrong = first.sandbox.grpc_url();
+    let misled = second.run(&format!("{words} -o misled --grpc-url {wrong}"));
+    let archive = std::fs::read_to_string(second.path().join(misled.with(0).path())).unwrap();
+    let saved = |seed| {
+        let ids = (0..60).map(|at| sample_id("Article", seed, at).to_string());
+        ids.filter(|id| archive.contains(id)).count()
+    };
+    assert_eq!((saved(1), saved(2)), (0, 60));
+    // With the right address, the pages after the first one come over gRPC.
+    second.run(&format!("{words} -o right")).with(0);
+    assert!(second.sandbox.count_calls("Search") >= 5);
 }
 
 #[test]

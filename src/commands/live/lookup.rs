@@ -25,6 +25,9 @@ use crate::weaviate::{
 /// the limit can finish.
 const TIME_FOR_LAST_TRY: Duration = Duration::from_millis(500);
 
+/// The number of empty tenants after which the check of gRPC is left to the first page that has objects.
+const MOST_EMPTY_TENANTS: usize = 4;
+
 /// A collection that was looked up on a server with a supported version: its schema, and the version of that server.
 #[derive(Clone)]
 pub(crate) struct LiveCollection {
@@ -191,7 +194,7 @@ pub(crate) async fn check_grpc_is_same_server(
 }
 
 /// Checks that gRPC leads to the same server as REST, by reading over both from the first of `tenants` that is still
-/// active. If the check fails, warns and uses REST, unless `--transport` demands gRPC.
+/// active and has objects. If the check fails, warns and uses REST, unless `--transport` demands gRPC.
 pub(crate) async fn check_grpc_server_via_tenants(
     session: &Session,
     client: &Client,
@@ -199,6 +202,7 @@ pub(crate) async fn check_grpc_server_via_tenants(
     tenants: &[Tenant],
 ) -> Result<()> {
     let policy = session.context().policy;
+    let mut empty = 0;
     for tenant in tenants {
         let Err(error) = policy
             .run("compare gRPC with REST", || {
@@ -206,7 +210,11 @@ pub(crate) async fn check_grpc_server_via_tenants(
             })
             .await
         else {
-            break;
+            empty += 1;
+            if !client.awaits_grpc_confirmation(name) || empty == MOST_EMPTY_TENANTS {
+                break;
+            }
+            continue;
         };
         let names = Vec::from_iter(tenant.name().map(str::to_owned));
         let active = fetch_tenants_with_status(client, name, &names, TenantStatus::Hot).await;

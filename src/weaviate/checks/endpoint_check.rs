@@ -71,6 +71,11 @@ impl Client {
         Ok(())
     }
 
+    /// True if gRPC is connected, but the objects of this collection have not confirmed it.
+    pub(crate) fn awaits_grpc_confirmation(&self, name: &CollectionName) -> bool {
+        self.reaches_grpc() && self.grpc_for(name).is_none()
+    }
+
     /// Lets a `tenant` that has objects confirm gRPC, if the collection had shown none before. This is tried once;
     /// after a failure the job continues over REST.
     pub(in crate::weaviate) async fn confirm_grpc_late(
@@ -78,7 +83,7 @@ impl Client {
         name: &CollectionName,
         tenant: &Tenant,
     ) {
-        if !self.reaches_grpc() || self.grpc_for(name).is_some() {
+        if !self.awaits_grpc_confirmation(name) {
             return;
         }
         let mut compared = self.confirmations.compared_late.lock().await;
