@@ -134,8 +134,11 @@ impl<'a> Shell<'a> {
         command
             .args(shlex::split(&words.replace('@', &self.server.prefix)).unwrap())
             .env("WEAVIATE_URL", self.rest.url())
-            .env("WEAVIATE_GRPC_URL", self.grpc.url())
-            .env("ELYSIACTL_RETRY_FOR", self.patience);
+            .env("WEAVIATE_GRPC_URL", self.grpc.url());
+        // The check of an archive asks no server.
+        if !words.starts_with("col verify") {
+            command.env("ELYSIACTL_RETRY_FOR", self.patience);
+        }
         if self.clone.is_some() {
             command.env_remove("WEAVIATE_GRPC_URL");
         }

@@ -107,7 +107,8 @@ impl Actor<'_, '_> {
         }
         let damage = archive.damage(&mut self.random)?;
         if harm == Harm::DamageAndVerify && archive.is_finished {
-            self.shell.run(&format!("col verify {}", archive.name()));
+            let ended = self.shell.run(&format!("col verify {}", archive.name()));
+            assert_eq!(ended.code, Some(13), "{ended:#?}");
         }
         Some(damage)
     }

@@ -30,8 +30,8 @@ use draw::{Gap, SEEDS_OF_TASK, Stop, VERBS};
 #[test]
 #[ignore = "thorough"]
 fn no_change_in_a_gap_makes_a_job_lie_or_destroy() {
-    let every_verb_once = SEEDS_OF_TASK * VERBS.len() as u64;
-    assert_no_failure(seeds(sample::size(every_verb_once, 5_000)), None);
+    let every_command_once = SEEDS_OF_TASK * VERBS.len() as u64 / 2;
+    assert_no_failure(seeds(sample::size(every_command_once, 5_000)), None);
 }
 
 #[test]

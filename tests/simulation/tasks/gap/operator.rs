@@ -249,12 +249,9 @@ impl<'a> Operator<'a> {
             {
                 self.shell.run(verify);
             }
-        } else if said.contains("for a new standby, delete the collection") {
-            let mut without = history.end.server.clone();
-            without
-                .collections
-                .retain(|name, _| !name.ends_with("Next"));
-            self.shell.server.change(&history.end.server, &without);
+        } else if said.contains("delete the collection") {
+            let (server, target) = (&self.shell.server, self.shell.draw.target_of("Doc"));
+            server.delete_collection(&format!("{}{target}", server.prefix));
         } else {
             return Err("no resume and no hint ends the job".to_owned());
         }
