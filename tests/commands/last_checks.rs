@@ -27,17 +27,17 @@ fn plain() -> World {
     world
 }
 
-/// `Article` behind the alias `Live`, with the inactive tenants `t00` to `t09`, the active tenant `x`, and two objects
+/// `Article` behind the alias `Live`, with the inactive tenants `t00` to `t13`, the active tenant `x`, and two objects
 /// in each.
 fn with_tenants() -> World {
     let (store, mut definition) = (Store::new(), sample_definition("Article"));
     definition["multiTenancyConfig"] = json!({"enabled": true});
     store.create(&definition).unwrap();
-    for number in 0..10 {
+    for number in 0..14 {
         store.add_tenant("Article", &format!("t{number:02}"), Activity::Cold);
     }
     store.add_tenant("Article", "x", Activity::Hot);
-    store.fill("Article", 22, 4, 1);
+    store.fill("Article", 30, 4, 1);
     store.add_alias("Live", "Article");
     store.advance_clock(Duration::from_hours(1));
     World::over(Settings::default(), store)
@@ -71,7 +71,7 @@ fn killed_after_checks(words: &str) -> World {
     let (store, seen) = (world.store().clone(), victim.clone());
     world.sandbox.on_request(move |_| {
         let is_due =
-            store.count("Copy") == 22 && store.tenants("Copy").get("t00") == Some(&Activity::Cold);
+            store.count("Copy") == 30 && store.tenants("Copy").get("t00") == Some(&Activity::Cold);
         if let Some(pid) = seen.lock().unwrap().take_if(|_| is_due) {
             kill_process(pid, Signal::KILL).unwrap();
         }
@@ -231,7 +231,8 @@ fn nothing_is_checked_again_in_a_target_that_applications_use() {
 #[test]
 #[ignore = "thorough"]
 fn the_pending_alias_of_a_half_switched_group_is_checked_again() {
-    let aliases = "--name-suffix 2 --switch-alias Live=Article,Writer=Author --force --resume";
+    let aliases =
+        "--switch-alias Live=Article --switch-alias Writer=Author --name-suffix 2 --force --resume";
     for verb in ["copy * --to :", "restore --from out --latest"] {
         for is_changed in [false, true] {
             let (world, words) = (plain(), format!("col {verb} {aliases}"));
@@ -298,7 +299,7 @@ fn a_resume_checks_a_re_created_tenant_again_and_says_how_many_it_has_not() {
         // This attempt deactivates the tenant, and is killed before it has checked it.
         world.run_killed(&words, 1, SET_TENANTS, Moment::After);
         let ended = world.run(&words);
-        let is_whole = world.store().count("Copy") == 22;
+        let is_whole = world.store().count("Copy") == 30;
         assert_eq!(ended.code == Some(0), is_whole, "{ended:#?}");
         assert!(world.unfinished().is_none(), "{ended:#?}");
     }
@@ -314,7 +315,7 @@ fn a_restore_names_an_inactive_tenant_that_was_deleted_while_it_was_stopped() {
         assert!(world.store().tenants("Copy").contains_key("t09"));
         world.store().remove_tenant("Copy", "t09");
         assert_says(&world.run(&words).with(3), "deleted during the job: t09");
-        assert_eq!(world.store().count("Copy"), 20);
+        assert_eq!(world.store().count("Copy"), 28);
     }
 }
 

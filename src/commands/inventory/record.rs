@@ -75,14 +75,6 @@ pub(in crate::commands) fn mark_damaged(archive: &Archive) -> Result<()> {
     write_verification_file(archive, &found)
 }
 
-/// Marks a holder that is not intact as damaged.
-pub(in crate::commands) fn save_verification(holder: &Archive, is_intact: bool) -> Result<()> {
-    if is_intact {
-        return Ok(());
-    }
-    mark_damaged(holder)
-}
-
 /// Marks `archive`, its base or its holders, if reads have found damage in them that nobody has marked yet.
 pub(in crate::commands) fn mark_damage_found_by_reads(archive: &Archive) -> Result<()> {
     let storage = archive.place().0;

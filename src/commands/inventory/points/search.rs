@@ -306,7 +306,7 @@ impl HolderSearch<'_> {
     /// Records beside a holder that it is damaged, so that `status` reports it and retention keeps the older copies.
     fn mark_holder_damaged(&self, archive: &Archive) {
         if !self.session.is_dry_run
-            && let Err(failed) = record::save_verification(archive, false)
+            && let Err(failed) = record::mark_damaged(archive)
         {
             let path = archive.path();
             let warning = format!("cannot mark `{}` as damaged: {failed}", path.display());
