@@ -83,7 +83,7 @@ impl StatusContext<'_> {
 
     /// True if the collection `name` has a reference property for `target`, on the server or in its newest archive. An
     /// encrypted archive hides its references, so it is taken to have one if the server has lost the collection.
-    pub(super) fn collection_has_reference_to(&self, name: &str, target: &str) -> bool {
+    fn collection_has_reference_to(&self, name: &str, target: &str) -> bool {
         let live = self.server.and_then(|it| it.schemas.get(name));
         let targets = live.and_then(|it| it.referred_collections().ok());
         let newest = self.choice.collections.get(name).and_then(|it| it.newest);

@@ -101,10 +101,14 @@ impl StatusContext<'_> {
     /// the referred tenant from a holder of another run. Only the objects would show whether a target is missing.
     pub fn mismatched_copies_notes(&self, chosen: &CollectionChoice<'_>) -> Vec<Finding> {
         let (name, mut notes) = (chosen.collection, Vec::new());
-        for target in self.recovery.points.keys() {
-            if target == name || !self.collection_has_reference_to(name, target) {
-                continue;
-            }
+        let schema = self.server.and_then(|it| it.schemas.get(name));
+        let referred = schema.and_then(|it| it.referred_collections().ok());
+        let archived = chosen.archive.map(|at| &self.choice.holdings.archives[at]);
+        let mut targets = BTreeSet::from_iter(archived.into_iter().flat_map(|it| it.references()));
+        // An encrypted archive hides its references, so those on the server count, too.
+        targets.extend(referred.iter().flatten().map(|it| it.as_str()));
+        targets.retain(|it| *it != name && self.recovery.points.contains_key(*it));
+        for target in targets {
             let tenants = self
                 .tenants_from_different_runs(chosen, target)
                 .unwrap_or_default();
@@ -134,7 +138,7 @@ impl StatusContext<'_> {
                 is_always_shown: true,
                 ..Finding::neutral_note("destination", message)
             };
-            notes.push(note.with_collections(&[name, target.as_str()]));
+            notes.push(note.with_collections(&[name, target]));
         }
         notes
     }
