@@ -77,11 +77,13 @@ fn a_tenant_that_the_backup_has_left_active_is_due_although_it_sleeps_at_the_end
     changed.updated = jiff::Timestamp::now().as_millisecond() + 1_000;
     store.put("Doc", "x", model.id, Some(changed));
     world.at_request(1, ("GET", "/v1/aliases"), move || {
+        // No later activation sees the write again.
+        store.put("Doc", "x", model.id, Some(object));
         store.set_activity("Doc", "x", Cold);
     });
     world.sandbox.faults().clear();
     backup.wait().with(0);
-    world.store().put("Doc", "x", model.id, Some(object));
+    assert_eq!(world.store().tenants("Doc")["x"], Cold);
     assert_eq!(objects_read(&world, "ab"), 30);
     assert_eq!(objects_read(&world, "ab"), 20);
 }
