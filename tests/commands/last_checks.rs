@@ -245,9 +245,13 @@ fn the_pending_alias_of_a_half_switched_group_is_checked_again() {
                 delete_objects(&world, "Author2", "");
             }
             let ended = world.run(&words);
-            let expected = ["Article2", if is_changed { "Author" } else { "Author2" }];
+            // A copy writes the objects again, because it has not handed its target over yet.
+            let is_whole = world.store().count("Author2") == 30;
+            assert!(is_whole || is_changed, "{ended:#?}");
+            let expected = ["Article2", if is_whole { "Author2" } else { "Author" }];
             assert!(world.store().aliases().values().eq(expected), "{ended:#?}");
-            assert_eq!(ended.code == Some(0), !is_changed, "{ended:#?}");
+            assert_eq!(ended.code == Some(0), is_whole, "{ended:#?}");
+            assert_eq!(world.store().count("Article2"), 20);
             assert!(!ended.stderr.contains("alias `Live` was not changed"));
         }
     }
@@ -328,6 +332,18 @@ fn a_copy_whose_source_is_gone_names_the_way_to_end_its_job() {
     let cancel = format!("jobs cancel {job}");
     assert_says(&world.run(&format!("jobs resume {job}")).with(10), &cancel);
     world.run(&cancel).with(0);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_resumed_copy_that_needs_another_flag_says_to_cancel_it_first() {
+    let world = with_tenants();
+    world.run_killed("col copy Article Copy --tenant x", 1, WRITE, Moment::Before);
+    world.store().set_activity("Article", "x", Activity::Cold);
+    let job = world.unfinished().unwrap();
+    let ended = world.run(&format!("jobs resume {job}")).with(6);
+    assert_says(&ended, &format!("jobs cancel {job}"));
+    assert_says(&ended, "--activate-tenants");
 }
 
 #[test]

@@ -307,14 +307,20 @@ impl Operation for CopyOperation<'_> {
             Some(earlier) => unfinished_job::read_recorded_ends(earlier, &self.requests)?,
             None => Vec::new(),
         };
+        let continued = earlier.filter(|it| it.will_be_resumed());
         let mut group = CollectionPlan::plan_each_collection(
             self.session,
             &self.requests,
             self.ends.clone(),
             known,
         )
-        .await?;
-        let continued = earlier.filter(|it| it.will_be_resumed());
+        .await
+        .map_err(|error| match continued {
+            Some(earlier) if error.kind() == Kind::SourceRefused => {
+                session::advise_cancelling_first(error, &earlier.state)
+            }
+            _ => error,
+        })?;
         for (member, planned) in (0..).zip(&mut group) {
             let recorded =
                 continued.map(|it| job_settings::recorded_skipped_vectors(&it.state, member));
