@@ -123,6 +123,16 @@ impl History<'_> {
         self.event.is_some_and(|it| it.replaces(collection))
     }
 
+    /// True if the event has left the collections, the alias and the job's archives as they were.
+    pub fn is_unchanged(&self) -> bool {
+        self.changed
+            .server
+            .differences(&[&self.stop.server])
+            .is_empty()
+            && self.harmed_archive().is_none()
+            && !["Doc", "DocNext"].iter().any(|it| self.is_replaced(it))
+    }
+
     /// The archive that the change has damaged or removed, as it was before.
     pub fn harmed_archive(&self) -> Option<&Archive> {
         let is_harmed = |it: &&Archive| self.changed.archive(it).is_none_or(|it| !it.is_intact);

@@ -386,15 +386,7 @@ impl Judge<'_> {
             Some(Event::DeleteScratch) => false,
             // A restart lifts the block, and the job cannot know who has written meanwhile.
             Some(Event::Restart) => !history.task.flags.has("--block-writes"),
-            _ => {
-                history
-                    .changed
-                    .server
-                    .differences(&[&history.stop.server])
-                    .is_empty()
-                    && history.harmed_archive().is_none()
-                    && !["Doc", "DocNext"].iter().any(|it| history.is_replaced(it))
-            }
+            _ => history.is_unchanged(),
         };
         let codes = &history.exit_codes;
         require(

@@ -60,7 +60,7 @@ fn is_chosen(gap: &Gap, task: &Draw) -> bool {
 }
 
 fn assert_no_failure(seeds: Range<u64>, real: Option<&Connection>) {
-    let (has_aliases, shows_requests) = (has_aliases(real), seeds.clone().count() == 1);
+    let (has_aliases, is_alone) = (has_aliases(real), seeds.clone().count() == 1);
     let rehearsals = Mutex::new(BTreeMap::<u64, Arc<OnceLock<Judged<usize>>>>::new());
     let case = |seed| {
         let task = draw::task(seed).for_server(has_aliases)?;
@@ -74,7 +74,7 @@ fn assert_no_failure(seeds: Range<u64>, real: Option<&Connection>) {
         let setting = operator::Setting {
             task,
             real,
-            shows_requests,
+            is_alone,
         };
         let rehearsal = rehearsals
             .lock()

@@ -23,8 +23,8 @@ const PATIENCE: usize = 6;
 pub struct Setting<'a> {
     pub task: &'a Draw,
     pub real: Option<&'a Connection>,
-    /// True if a failure lists every request of the job.
-    pub shows_requests: bool,
+    /// True if no other seed runs. Its history is then printed with every request, also if it passes.
+    pub is_alone: bool,
 }
 
 struct Operator<'a> {
@@ -63,6 +63,7 @@ impl Setting<'_> {
         self.judged(gap, count, &title, |history| {
             match history.exit_codes.last() {
                 _ if history.event.is_none() => "ended before the gap".to_owned(),
+                _ if history.is_unchanged() => "the event has changed no data".to_owned(),
                 _ if history.is_cancelled => "cancelled".to_owned(),
                 code => format!("exit code {}", code.copied().flatten().unwrap_or(-1)),
             }
@@ -95,17 +96,20 @@ impl Setting<'_> {
             Ok(result(&history))
         });
         let ending = operator.shell.check_clone().and(ending);
-        ending.map_err(|why| {
-            if self.shows_requests {
-                for (at, it) in operator.watch.requests().iter().enumerate() {
-                    operator.shell.transcript += &format!("{at:4} {:?}: {}\n", it.kind, it.title);
-                }
+        if self.is_alone {
+            for (at, it) in operator.watch.requests().iter().enumerate() {
+                operator.shell.transcript += &format!("{at:4} {:?}: {}\n", it.kind, it.title);
             }
-            let clone = if self.task.has_clone {
-                " beside a clone"
-            } else {
-                ""
-            };
+            if ending.is_ok() && count < usize::MAX {
+                println!("{}", operator.shell.explain(title));
+            }
+        }
+        let clone = if self.task.has_clone {
+            " beside a clone"
+        } else {
+            ""
+        };
+        ending.map_err(|why| {
             format!(
                 "{:?}{clone}, {title}: {}",
                 self.task.verb,
