@@ -3,6 +3,11 @@
 //! An [`Error`] has a [`Kind`], which determines the exit code, and a lower-case message. It may also say what is
 //! already safe (`kept`), what to do next (`hint`), and what caused it. Its [`Reaction`] tells the caller how to
 //! continue: retry, send a smaller batch, or give up. `cli` prints errors.
+//!
+//! No error that bears on a verdict is turned into a default, such as a count of 0. Code passes over an error only
+//! where a comment says why. The main cases are records whose loss costs only time (`OnDamage::Ignore`), the tidying
+//! after a cancellation, the test for an application's writes before a tenant is deactivated again, and the list of
+//! aliases for a key that may not read it.
 
 mod remedy;
 

@@ -2,6 +2,9 @@
 //!
 //! Progress bars, JSON output, log files and crash tests are all listeners. Everything that is reported as done is
 //! committed.
+//!
+//! A *notice* is like an event, but only the program's own display and the history of a job get it, because the list of
+//! events is released.
 
 use std::time::Duration;
 

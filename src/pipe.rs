@@ -4,6 +4,8 @@
 //! bytes in which it arrived. [`Walk::walk`] hands its objects to a [`Visit`] as borrowed data. So the reader of a
 //! wire format and the writer of a file format do not know each other, and no object is built in memory in between.
 //! Ends never retry and never touch the journal: the engine does both.
+//!
+//! A *barrier* is the call that makes the earlier writes of a sink durable.
 
 mod buffers;
 mod forward;

@@ -1,4 +1,6 @@
 //! What an archive of version 2.0 is besides a full backup in the clear. Anybody can read this, without a key.
+//!
+//! The *outline* is what a finished archive shows without a key, besides its header.
 
 use serde::{Deserialize, Serialize};
 

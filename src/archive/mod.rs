@@ -10,6 +10,8 @@
 //!
 //! The format version is 1.0, 1.1 for a [`StreamedDocument`], and 2.0 for a folder with features, such as encryption;
 //! other versions are refused by name.
+//!
+//! An archive counts only when it is finished: a folder gets its manifest last, and a single file is renamed last.
 
 mod assurance;
 pub(crate) mod encryption;

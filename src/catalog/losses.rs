@@ -3,6 +3,8 @@
 //! A loss is *open* until somebody accepts it. Until then retention keeps the last archive before it, and a restore of
 //! all collections asks for a decision. No file records a loss. It is found again for as long as two archives stay: the
 //! one before it, and one after it.
+//!
+//! Losses are found within a *history*: the archives of one collection, cluster and selection, in the order of time.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 

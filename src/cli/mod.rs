@@ -2,6 +2,8 @@
 //!
 //! `listeners` turn events into output, and a `Screen` chooses them; `render` turns plans, errors and tables into text;
 //! `confirm` asks questions. Human text goes to stderr and data to stdout. A closed pipe never causes a panic.
+//!
+//! Only this module parses flags. The messages of other modules may name flags in their hints.
 
 pub mod config;
 pub mod confirm;

@@ -2,6 +2,8 @@
 //!
 //! That user can replace any name in these folders at any time. So the owner is set only on an open file, which is reached
 //! from the open folder without following a link.
+//!
+//! No other module gives jobs or archives to another user.
 
 use std::fs::{self, File, Metadata};
 use std::io;

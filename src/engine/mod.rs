@@ -7,6 +7,10 @@
 //! The engine guarantees: an intent is durable before its effect; a commit follows its durable effect; after a crash
 //! at most one batch per lane is repeated; an early stop leaves the same kind of state as a crash; events count
 //! only committed objects; the pages in memory stay within one limit in bytes.
+//!
+//! Each limit has one owner. Only `lane_queue` decides which lanes may run together, and only `rate` how long a request
+//! waits for `--rate`. Only `write_size` fits batches to the speed of the server, and only `batch_limit` ends a batch
+//! that is not full.
 
 mod batch_limit;
 mod committer;

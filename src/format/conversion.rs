@@ -4,6 +4,9 @@
 //! A source applies it after its selection, so writing and comparing see the same objects. It works while a page is
 //! walked, and builds no object in memory. A value that cannot get its type exactly is passed to [`Visit::misfit`]: a
 //! writer rejects its object, and a comparison finds a difference.
+//!
+//! The selection includes `--where`. So `--verify` and the later passes of a copy also see the objects that were
+//! written.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,6 +2,8 @@
 //!
 //! A server can hold such members, and returns them over REST. Written to another collection, they are refused, or
 //! auto-schema adds them to its definition with a guessed type. A backup warns of them, and a restore leaves them out.
+//!
+//! Only this module says which members a schema declares.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,6 @@
 //! The steps of a job, its phases, and its counts.
+//!
+//! A *tally* has the counts of what was read or committed. Some tallies in other modules also have a digest.
 
 use std::fmt;
 

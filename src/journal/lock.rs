@@ -3,6 +3,8 @@
 //! The content of the lock file tells users who holds the lock. The file lies in the folder that it protects, and network
 //! shares restrict such a folder: SMB does not rename it while a file in it is open, and NFS does not delete it. So this
 //! module renames and deletes the folders of jobs and runs.
+//!
+//! No other module renames or removes the folder of a job or a run. Others only sweep up abandoned temporary folders.
 
 use std::fs::{self, File, TryLockError};
 use std::io::Read;

@@ -1,5 +1,7 @@
 //! Notes and flags: named values that verbs store in a job's `state.json`, where they can be read without opening the
 //! journal.
+//!
+//! A *flag* is a note that is only set or not. In a report, the word *note* means a sentence for the user instead.
 
 use std::fmt::Display;
 use std::marker::PhantomData;

@@ -2,6 +2,8 @@
 //!
 //! Lines after the committed length belong to a batch that will be repeated, so a resume removes them. The order is
 //! `append`, `sync`, then the commit of the receipt that records the new length.
+//!
+//! An object that the server has refused is called a *reject*. The job lists it and continues.
 
 use std::fs::File;
 use std::io::Write;

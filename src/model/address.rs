@@ -2,6 +2,8 @@
 //!
 //! No sample of objects can tell a server from a copy of its volume. A second server on a host has another port or a
 //! path, and the default port of gRPC then belongs to the first one. So nothing is guessed for such an address.
+//!
+//! No other module decides whether the address of gRPC is guessed.
 
 use std::fmt;
 

@@ -1,4 +1,6 @@
 //! Limits the nesting depth of external JSON, reads and writes simple strings, and compares and changes JSON values.
+//!
+//! Only `is_same_setting` compares the values of two settings.
 
 use serde_json::{Map, Value};
 

@@ -3,6 +3,8 @@
 //! With `indexTimestamps`, the server adds the times of an object to its properties for a moment, in order to index them.
 //! A replicated write can store them in that moment, on some replicas and not on others (seen with 1.39). They are no data,
 //! so every source of objects hides them, unless its definition declares a property with such a name.
+//!
+//! No other module has a rule for hiding these time stamps.
 
 use std::sync::Arc;
 

@@ -3,6 +3,10 @@
 //! A [`PrintedCommand`] is a verb with operands and typed flags. It becomes text only when it is displayed, and then gets the
 //! flags with which it reaches the same profile, server, keys, jobs and archives as the running command. `origin` has those
 //! flags, and `verb` says which of them each subcommand needs.
+//!
+//! A printed command is never edited as text, and only `verb` chooses those flags. `commands/request/printed_flags.rs`
+//! says which options of a restore its hints repeat. A message may spell out only the name of a command;
+//! `tests/project/printed_commands.rs` checks this.
 
 mod common;
 mod flag;

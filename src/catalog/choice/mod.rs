@@ -7,6 +7,8 @@
 //! - `deletions`: a collection that a later backup run has found gone is left out.
 //! - `aliases`: each name belongs to the collection that had it last.
 //! - `together`: collections that refer to each other come from one backup run.
+//!
+//! An *obstacle* is the reason why a restore of all collections cannot restore one of them without a decision.
 
 mod aliases;
 mod deletions;

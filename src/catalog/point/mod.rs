@@ -5,6 +5,9 @@
 //! archive: the `record`, which has a line for each tenant, and the `summary`, which only names the holders and gives
 //! the totals. Neither needs a key. `succession` has the rules by which a record follows from the earlier archives,
 //! and `size` compares two restore points.
+//!
+//! Only this module decides who holds a tenant, and `commands/backup/point.rs` stores the result. Restores read the
+//! record, and retention and `status` read the summary.
 
 mod record;
 mod schema_shape;

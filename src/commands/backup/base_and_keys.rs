@@ -1,4 +1,7 @@
 //! Decides what a new archive builds on and who can decrypt it, from the request and the archives at the destination.
+//!
+//! These two answers are the archive's *lineage*. A *series* is the archives that have the same settings, so that one
+//! can be the base of another.
 
 use std::path::PathBuf;
 use std::sync::Arc;

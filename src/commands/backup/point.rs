@@ -3,6 +3,8 @@
 //! At its start, a job finds where each tenant was last saved and which tenants are due. It keeps both in
 //! `tenants.json`, so that every attempt and share works with the same answer. At its end, it enters what it has read.
 //! The rules are in `catalog/point`; this module gathers the facts for them.
+//!
+//! A *due* tenant is an inactive tenant that `--activate-every` must read.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,6 @@
 //! The hidden files beside an archive, such as its report.
+//!
+//! Such a file is called a *sidecar*.
 
 use std::path::PathBuf;
 

@@ -1,5 +1,7 @@
 //! Finds the unfinished job that has the same source and target as a new command, and decides whether that job is
 //! resumed, restarted or replaced, or makes the command fail.
+//!
+//! That decision is the job's *fate*. A prune uses the same word for whether an archive is kept or deleted.
 
 pub(super) mod first_release;
 mod guessed_grpc;

@@ -3,6 +3,8 @@
 //!
 //! Whoever finds damage has the archive marked here. A read that fails is no damage. The mark "verified" takes a proof,
 //! and replaces a mark of damage only after the stored bytes were read again.
+//!
+//! Only this module marks an archive as verified or damaged.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;

@@ -1,4 +1,6 @@
 //! Reads a destination into the holdings that the catalogue decides on, and finds the archives that a user names.
+//!
+//! The *stock* is the destination as it was read, together with its holdings (`DestinationContents`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

@@ -6,6 +6,9 @@
 //! was the same before and after the read and equals a listing without new objects. A replica is *stale* if such an
 //! unchanged count differs from the listing, or if the replica had missed a write. With neither a proof nor a stale
 //! replica, the read is *unproven*. For a collection with one replica, nothing is sent and nothing is recorded.
+//!
+//! The result is the read's *assurance*. It follows from the *evidence*, which is what the pages of the read have shown
+//! about the replicas.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;

@@ -5,6 +5,21 @@
 //! jobs. During the job, a [`Receiver`] takes each [`Target`] through the stages and passes. Reading the source is left
 //! to the restore and the copy, which each implement [`Supplier`]. This module changes only collections that are
 //! identified as the job's, and records temporary changes before it makes them.
+//!
+//! A *caution* is an effect that the user may not expect, which the plan shows. A rule that only one verb has stays
+//! with that verb, such as `restore/precheck`, `restore/replace` and `copy/sync`. Restore and copy differ only where
+//! their sources do, or where a release has promised it:
+//!
+//! - A restore remembers the objects of its first pass by position, and a copy by id, because positions in a live
+//!   collection change.
+//! - A restore checks all objects before it writes. A copy checks each one as it goes, because a live collection may
+//!   change after a check.
+//! - A restore looks for the target of a refused reference in what it has restored, because an archive cannot be asked
+//!   for one object. A copy looks in its source.
+//! - `--resume` repeats a finished merging copy, but refuses a finished merging restore whose target has changed. Only
+//!   the copy's source can have something new.
+//! - A restore refuses to create an alias beside those of the archived collection, and a copy warns. They also switch
+//!   it in different stages. Released commands and journals depend on both differences.
 
 mod aliases;
 mod conflicts;

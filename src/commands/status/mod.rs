@@ -6,6 +6,8 @@
 //! findings of the other sources are still shown.
 //!
 //! `catalog` decides which archives a restore would take, and `cli` prints the findings and sets the exit code.
+//!
+//! After `catalog` has chosen, `status` runs the restore's own checks on the archives, through `restore/forecast.rs`.
 
 mod access;
 mod archives;

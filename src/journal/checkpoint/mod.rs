@@ -4,6 +4,10 @@
 //! as on any others, and writes a record whenever a file or the journal has changed. Only finished batches wait, for a few
 //! seconds at most. An intent, an obligation and a definition are therefore at the destination before their effect, and
 //! every record is a state that a crash could have left on a disk. So a job needs no other way to resume.
+//!
+//! To *claim* something is to become the only process that works on it, which is called its *holder*, as with a lock. A
+//! process owns a log for a limited time, its *lease*, and *holds* the log by writing records. In a *takeover*, another
+//! process becomes the owner. *Scratch* is said of any temporary folder, file or collection.
 
 mod cipher;
 mod fenced;

@@ -9,6 +9,10 @@
 //! - A damaged line makes all lines before it void, because it may have been such a mark.
 //!
 //! A lost step costs only time. A check that must start again in each attempt uses [`StageProgress::unrecorded`].
+//!
+//! Every stage that records its progress does so here. What a step has found is called its *findings*. A check that
+//! permits a deletion or the switch of an alias records nothing; `Target::open_stage_progress` and
+//! `Backup::open_stage_progress` in `commands` decide that.
 
 mod log;
 #[cfg(test)]

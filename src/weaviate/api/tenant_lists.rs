@@ -6,6 +6,8 @@
 //! the active ones.
 //!
 //! The nodes show only the shards of active tenants. If those are many, the shards of a few are asked for by name, too.
+//!
+//! Only this module decides whether tenants and their shards are listed or asked for by name.
 
 use std::collections::BTreeSet;
 

@@ -5,6 +5,8 @@
 //! read over REST. Nothing is written only to confirm the address.
 //!
 //! Reading detects another server only if the compared objects differ.
+//!
+//! Only this module decides when a collection has confirmed the address. `model/address.rs` decides when it is guessed.
 
 use std::time::Instant;
 

@@ -1,4 +1,6 @@
 //! Tells what a gRPC status means: a limit, a missing route, bad credentials, or a message that is too large.
+//!
+//! Only this module and `http/errors.rs` decide which replies are worth a retry.
 
 use tonic::{Code, Status};
 

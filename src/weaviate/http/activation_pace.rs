@@ -4,6 +4,8 @@
 //! same mappings, and the server does not show its limit. So nothing waits before the first refusal. After it, a command
 //! activates half as many tenants in a minute as it did in the minute before. The pace eases with time, because others
 //! may have caused the refusal.
+//!
+//! Only this module decides how long an activation waits.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -1,4 +1,6 @@
 //! Evaluates the status of a reply: whether it can be used, and which error it means.
+//!
+//! Only this module and `grpc/status.rs` decide which replies are worth a retry.
 
 use std::sync::atomic::Ordering;
 

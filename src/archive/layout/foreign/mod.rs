@@ -4,6 +4,8 @@
 //! all of it: where the objects are, the definition, the metadata, every object's key, the count, the hash. What is not
 //! understood is refused or reported, never left out silently. A document with a mark or a seal of ours that does not have
 //! our layout was edited or damaged, and is refused.
+//!
+//! *Foreign* means made by another program. Other modules also say it of a collection or a write.
 
 mod by_columns;
 mod choice;

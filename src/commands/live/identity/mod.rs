@@ -12,6 +12,9 @@
 //!
 //! The server's address is checked separately: a server restored from a physical backup has the same shards, ids and
 //! times.
+//!
+//! The shard names of a collection are called its *incarnation*. A witness identifies a collection where they cannot,
+//! as with tenants.
 
 mod activation;
 mod address;

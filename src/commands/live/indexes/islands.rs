@@ -7,6 +7,8 @@
 //!
 //! Writing a missed object again only moves it to the island. So the repair writes the objects of the island again,
 //! until none of them is left in an upper layer. [`GraphDoubt`] says how hard a check looks for the missed objects.
+//!
+//! Only this module decides which objects form an island.
 
 use std::collections::{BTreeSet, HashSet};
 

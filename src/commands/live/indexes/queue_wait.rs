@@ -3,6 +3,8 @@
 //! A shard takes vectors from its queue only once they fill a file of 10 MiB, or after a tenth of a second without a
 //! write (Weaviate 1.39). So the queue of a healthy server can stand still for a long time while applications write. A
 //! wait fails if it stands still for longer than `--retry-for`.
+//!
+//! Only this module decides that an indexing queue has passed or stalled.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};

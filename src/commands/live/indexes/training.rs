@@ -4,6 +4,8 @@
 //! A quantizer that has learnt from a few vectors spoils the recall of all later ones, and cannot be trained again. So
 //! `is_compression_training_due` decides for each tenant. An update of the schema trains every active tenant that has a
 //! vector, so the other untrained tenants are inactive meanwhile. Every request is retried on its own.
+//!
+//! Only this module decides when the server is asked to train.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

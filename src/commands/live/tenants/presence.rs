@@ -3,6 +3,8 @@
 //! After a refused request, the server is asked for the states of the tenants; the text of the refusal decides nothing.
 //! A tenant counts as deleted only if the server says so when asked for it by name. A tenant that could not be read
 //! stays absent for the rest of the attempt, so that all passes over the collection agree.
+//!
+//! An *obstacle* is the reason why a job cannot read a tenant.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -2,6 +2,8 @@
 //!
 //! An active tenant costs the server memory, so a window has only a few tenants that may be large. It may have further
 //! tenants that are known to be small, because each window costs the same round trips however many tenants it has.
+//!
+//! A window has eight tenants unless they are known to be small. No other module decides its size.
 
 use std::collections::BTreeSet;
 

@@ -4,6 +4,8 @@
 //! that was not finished, or by an application on purpose. Nothing tells the two apart, so a merge that keeps such an
 //! object is incomplete. This module saves the ids of these objects in the job's folder, and names the commands that
 //! add their references.
+//!
+//! An object is *unlinked* if it equals that of the source, except that it lacks references.
 
 use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::listing::versions::Versions;

@@ -4,6 +4,8 @@
 //! node then has no index of the whole collection: objects give 404 like deleted ones, and other requests say "non-existing
 //! index". With lazy loading, only requests for that shard fail. In both cases a count may get no reply, because the node
 //! keeps asking the damaged replica. A server that is still starting can look the same, so the error is transient.
+//!
+//! Only this module decides that a collection is listed but not loaded.
 
 mod signs;
 
