@@ -141,6 +141,16 @@ fn a_copy_switches_only_if_nothing_was_written_since_any_of_its_late_requests() 
 }
 
 #[test]
+#[ignore = "thorough"]
+fn no_merge_is_advised_for_a_target_with_a_tenant_that_the_source_has_deleted() {
+    let (world, words) = (with_tenants(), format!("{MOVE} --activate-tenants"));
+    world.run_killed(&words, 1, SWITCH, Moment::Before);
+    world.store().remove_tenant("Article", "t07");
+    assert_says(&world.run(&words).with(3), "a merge deletes nothing");
+    assert_eq!(live(&world), "Article");
+}
+
+#[test]
 fn a_switch_that_has_failed_is_not_retried_on_the_same_comparison() {
     let world = plain();
     let (store, first) = (world.store().clone(), When::Nth(1..=1));
@@ -223,7 +233,7 @@ fn nothing_is_checked_again_in_a_target_that_applications_use() {
         delete_objects(&world, "Copy", "");
         write_more(world.store(), "Copy");
         let used = world.store().dump("Copy");
-        world.run(&words).with(0);
+        assert_says(&world.run(&words).with(0), "is not checked again");
         assert!(live(&world) == "Copy" && world.store().dump("Copy") == used);
     }
 }
@@ -336,14 +346,17 @@ fn a_copy_whose_source_is_gone_names_the_way_to_end_its_job() {
 
 #[test]
 #[ignore = "thorough"]
-fn a_resumed_copy_that_needs_another_flag_says_to_cancel_it_first() {
+fn a_resumed_copy_that_needs_another_flag_names_a_way_that_works() {
     let world = with_tenants();
-    world.run_killed("col copy Article Copy --tenant x", 1, WRITE, Moment::Before);
+    let words = "col copy Article Copy --tenant x --resume";
+    world.run_killed(words, 1, WRITE, Moment::Before);
     world.store().set_activity("Article", "x", Activity::Cold);
-    let job = world.unfinished().unwrap();
-    let ended = world.run(&format!("jobs resume {job}")).with(6);
-    assert_says(&ended, &format!("jobs cancel {job}"));
+    let ended = world.run(words).with(6);
+    assert_says(&ended, "--restart");
     assert_says(&ended, "--activate-tenants");
+    let again = words.replace("--resume", "--restart --activate-tenants");
+    world.run(&again).with(0);
+    assert_eq!(world.store().count("Copy"), 2);
 }
 
 #[test]

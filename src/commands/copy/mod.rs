@@ -316,10 +316,8 @@ impl Operation for CopyOperation<'_> {
         )
         .await
         .map_err(|error| match continued {
-            Some(earlier) if error.kind() == Kind::SourceRefused => {
-                session::advise_cancelling_first(error, &earlier.state)
-            }
-            _ => error,
+            Some(_) => unfinished_job::advise_restart_for_other_flags(error),
+            None => error,
         })?;
         for (member, planned) in (0..).zip(&mut group) {
             let recorded =

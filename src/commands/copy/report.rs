@@ -258,10 +258,14 @@ impl CollectionCopy<'_> {
             ));
         }
         if facts.is_alias_switched() == Some(false) {
-            let remedy = match facts.compare_stage_result()?.removed {
+            let changes = facts.compare_stage_result()?;
+            let remedy = match changes.removed + changes.deleted_tenants {
                 _ if !self.target.has_passed_search_check()? => "copy to a new collection",
                 _ if !self.describe_uncopyable_parts(job, facts)?.is_empty() => {
                     "check what was left out, then copy again or switch the alias yourself"
+                }
+                0 if folder.state()?.spec.identity.is_group() => {
+                    "stop the writes to the source and copy again with --merge, without the collections whose aliases have moved"
                 }
                 0 => "stop the writes to the source and copy again with --merge",
                 _ => "a merge deletes nothing, so copy to a new collection with --block-writes",

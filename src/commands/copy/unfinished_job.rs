@@ -61,6 +61,18 @@ pub(super) fn mention_stranded_job(session: &Session, wanted: &Identity, error: 
     }
 }
 
+/// Rewords the hint of a source's refusal for a resumed copy, because the hint advises flags that the job would refuse.
+pub(super) fn advise_restart_for_other_flags(error: Error) -> Error {
+    let is_plain_refusal = error.kind() == Kind::SourceRefused && error.remedy().is_none();
+    let Some(advice) = error.hint().filter(|_| is_plain_refusal) else {
+        return error;
+    };
+    let restart = Restart::start_over()
+        .preceded_by("an unfinished job takes no other flags, so ")
+        .followed_by(&format!(", and {advice}"));
+    error.with_restart_hint(restart)
+}
+
 impl CopyOperation<'_> {
     /// Checks that one source is still the collection of the unfinished job, and undoes the job's temporary changes in
     /// it, such as blocked writes and activated tenants.

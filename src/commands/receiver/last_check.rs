@@ -36,7 +36,12 @@ impl<M: Supplier> Receiver<'_, M> {
         }
         let in_use = self.find_switched_targets(group).await?;
         for ((member, facts), is_in_use) in group.iter_mut().zip(in_use) {
-            if !is_in_use && is_outdated(*member, facts, switches) {
+            if !is_outdated(*member, facts, switches) {
+                continue;
+            }
+            if is_in_use {
+                member.target().note_unchecked_use();
+            } else {
                 let checked = Box::pin(self.check_collection_again(job, member, facts, switches));
                 let number = member.target().member;
                 checked.await.map_err(|error| error.of_member(number))?;
@@ -177,6 +182,17 @@ impl<M: Supplier> Receiver<'_, M> {
             member.target().switch_alias(proof).await?;
         }
         Ok(())
+    }
+}
+
+impl Target<'_> {
+    /// Tells the user that the result for this target rests on the checks of an earlier attempt.
+    fn note_unchecked_use(&self) {
+        let note = format!(
+            "an alias already brings applications to `{}`, so it is not checked again",
+            self.name
+        );
+        self.session.reporter.event(&Event::Note(&note));
     }
 }
 

@@ -230,7 +230,7 @@ fn an_archive_tier_is_noticed_although_status_keeps_one_part_out_of_it() {
     let requests = desk.store.requests();
     desk.store.fail(move |method, path| {
         let is_warm = requests.contains(&(Method::GET, path.to_owned()));
-        (is_part(path) && !is_warm).then(|| match *method {
+        (is_part(path) && !is_warm).then_some(match *method {
             Method::HEAD => StoreFault::Header("x-amz-archive-status", "ARCHIVE_ACCESS"),
             _ => refusal!(403, "InvalidObjectState", "Not valid for the access tier"),
         })
