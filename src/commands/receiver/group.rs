@@ -23,7 +23,7 @@ use crate::journal::JobFolder;
 use crate::model::{CollectionName, Tenant};
 use crate::printed::{self, PrintedCommand};
 use crate::sync::Mutex;
-use crate::weaviate::TenantState;
+use crate::weaviate::{TenantState, TenantStatus};
 
 /// One collection of a restore or a copy: its target, and the work of the stages that needs its source. Restore and
 /// copy each implement this trait.
@@ -352,7 +352,10 @@ impl<'a, M: Supplier> Receiver<'a, M> {
     ) -> Result<()> {
         let target = member.target();
         if target.may_borrow_tenants()? {
-            let tenants = member.tenants_to_create(facts)?;
+            let mut tenants = member.tenants_to_create(facts)?;
+            // In a restore's own collection, the count reports a missing active tenant as a difference.
+            let are_active_counted = M::LAST_CHECK == Stage::Count && !target.rules.merge;
+            tenants.retain(|it| !are_active_counted || it.status == TenantStatus::Cold);
             facts.common_facts_mut().deleted_tenants = target.find_deleted_tenants(tenants).await?;
         }
         Ok(())
