@@ -113,7 +113,11 @@ pub(in crate::commands) fn complete_killed_backup_records(
                 new_archives: None,
                 is_catalogued_by_run: false,
             };
-            finished.write_report_and_catalogue(&report::read_finished_job_summary(folder)?)?;
+            let summary = report::read_finished_job_summary(folder)?;
+            finished.write_report_and_catalogue(&summary)?;
+            if summary.verdict == Verdict::Complete && stage::WANTED.is_in(job) {
+                record::check_if_unmarked(session, storage, &recorded_archive_name(folder)?)?;
+            }
         }
         lease::remove_lease_files(storage, collection, id)
     };

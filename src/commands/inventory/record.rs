@@ -66,6 +66,21 @@ pub(in crate::commands) fn mark_verified_or_warn(
     })
 }
 
+/// Checks the stored bytes of the archive `name` and marks it, unless it has a mark. This serves a verified backup that
+/// was killed before it wrote its mark, which releases up to 0.1.6 do after the end of the job.
+pub(in crate::commands) fn check_if_unmarked(
+    session: &Session,
+    storage: &Arc<dyn Storage>,
+    name: &str,
+) -> Result<()> {
+    if storage.has_file(&Verification::key(name))? {
+        return Ok(());
+    }
+    let archive = open_for_check(storage, name)?;
+    let proof = check_stored_bytes(&archive, || session.stop.check())?;
+    mark_verified_or_warn(session, &archive, &proof, false)
+}
+
 /// Marks one of our archives as damaged, and its base if the damage is there.
 pub(in crate::commands) fn mark_damaged(archive: &Archive) -> Result<()> {
     if !archive.is_ours() {
