@@ -3,7 +3,9 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use elysiactl::sandbox::{Activity, Fault, Rule, Settings, Store, When, sample_definition};
+use elysiactl::sandbox::{
+    Activity, Fault, ObjectFault, Rule, Settings, Store, When, sample_definition, sample_id,
+};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 use support::program::{Ended, Moment, World};
@@ -265,6 +267,23 @@ fn the_pending_alias_of_a_half_switched_group_is_checked_again() {
             assert!(!ended.stderr.contains("alias `Live` was not changed"));
         }
     }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn an_alias_that_was_moved_by_hand_to_an_incomplete_target_lets_no_other_follow() {
+    let world = plain();
+    world.store().fill("Author", 30, 4, 1);
+    world.store().add_alias("Writer", "Author");
+    let refused = ObjectFault::Says("invalid object");
+    (world.sandbox.faults()).fail_object(sample_id("Article", 1, 2), refused);
+    let store = world.store().clone();
+    let list_last = ("GET", "/v1/objects?class=Author2");
+    world.at_request(1, list_last, move || store.add_alias("Live", "Article2"));
+    let aliases = "--switch-alias Live=Article --switch-alias Writer=Author";
+    let words = format!("col copy * --to : --name-suffix 2 {aliases}");
+    world.run(&words).with(3);
+    assert!(world.store().aliases().values().eq(["Article2", "Author"]));
 }
 
 #[test]

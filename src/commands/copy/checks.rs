@@ -397,8 +397,8 @@ impl CollectionCopy<'_> {
         Ok(())
     }
 
-    /// The verdict on the finished checks of this collection, as far as it decides whether its alias may move.
-    pub fn verdict_on_checks(&self, job: &Job, facts: &MemberFacts) -> Result<Verdict> {
+    /// The verdict on what the copy has read, and on its comparisons with the source.
+    pub fn verdict_on_comparisons(&self, job: &Job, facts: &MemberFacts) -> Result<Verdict> {
         let changes = facts.compare_stage_result()?;
         if !changes.is_empty()
             || self.rejected_keys(facts)?.len() as u64 > changes.gone

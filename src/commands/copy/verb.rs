@@ -353,24 +353,23 @@ impl Supplier for CollectionCopy<'_> {
         })
     }
 
-    fn verdict_before_switch<'s>(
+    fn check_right_before_switch<'s>(
         &'s self,
         job: &'s Job,
         facts: &'s mut MemberFacts,
-        _: &'s [Self],
-    ) -> OperationFuture<'s, Verdict> {
+    ) -> OperationFuture<'s, ()> {
         Box::pin(async move {
-            if self.verdict_on_checks(job, facts)? == Verdict::Complete {
-                if self.target.definition.has_tenants()? {
-                    // The tenants have their final states, and the source may have activated an inactive one since.
-                    let (inactive, filled) =
-                        (&self.target.inactive, self.tenants_with_objects(facts)?);
-                    inactive.load_existing_inactive_tenants(filled).await?;
-                }
-                self.run_last_check(job, facts).await?;
+            if self.target.definition.has_tenants()? {
+                // The tenants have their final states, and the source may have activated an inactive one since.
+                let (inactive, filled) = (&self.target.inactive, self.tenants_with_objects(facts)?);
+                inactive.load_existing_inactive_tenants(filled).await?;
             }
-            self.verdict_on_checks(job, facts)
+            self.run_last_check(job, facts).await
         })
+    }
+
+    fn verdict_on_checks(&self, job: &Job, facts: &MemberFacts, _: &[Self]) -> Result<Verdict> {
+        self.verdict_on_comparisons(job, facts)
     }
 
     fn run_stage_work_needing_source<'s>(

@@ -69,13 +69,17 @@ pub(in crate::commands) trait Supplier: Send + Sync + Sized {
         facts: &'s mut Self::Facts,
     ) -> OperationFuture<'s, ()>;
 
-    /// The verdict on this collection right before its alias moves, after the checks that must come last.
-    fn verdict_before_switch<'s>(
+    /// Makes the check that must come right before this collection's alias moves, if there is one.
+    fn check_right_before_switch<'s>(
         &'s self,
-        job: &'s Job,
-        facts: &'s mut Self::Facts,
-        group: &'s [Self],
-    ) -> OperationFuture<'s, Verdict>;
+        _: &'s Job,
+        _: &'s mut Self::Facts,
+    ) -> OperationFuture<'s, ()> {
+        Box::pin(async { Ok(()) })
+    }
+
+    /// The verdict on the finished checks of this collection, as far as it decides whether aliases may move.
+    fn verdict_on_checks(&self, job: &Job, facts: &Self::Facts, group: &[Self]) -> Result<Verdict>;
 
     /// Makes a complete target ready for the applications that its alias is about to bring.
     fn prepare_for_applications(&self) -> OperationFuture<'_, ()> {

@@ -145,7 +145,7 @@ impl<M: Supplier> Receiver<'_, M> {
         Ok(())
     }
 
-    /// Makes the last checks of the targets that are not `in_use` yet, and returns the worst verdict.
+    /// Makes the last checks of the targets that are not `in_use` yet, and returns whether every target is complete.
     async fn check_before_switch(
         &self,
         job: &Job,
@@ -154,15 +154,19 @@ impl<M: Supplier> Receiver<'_, M> {
     ) -> Result<Verdict> {
         Box::pin(self.repeat_outdated_checks(job, group)).await?;
         for ((member, facts), is_in_use) in group.iter_mut().zip(in_use) {
-            if *is_in_use {
-                continue;
+            if !is_in_use && self.has_passed_checks(job, member, facts)? {
+                member.check_right_before_switch(job, facts).await?;
             }
-            let verdict = member.verdict_before_switch(job, facts, &self.members);
-            if verdict.await? != Verdict::Complete || !member.target().has_passed_search_check()? {
+            if !self.has_passed_checks(job, member, facts)? {
                 return Ok(Verdict::Incomplete);
             }
         }
         Ok(Verdict::Complete)
+    }
+
+    fn has_passed_checks(&self, job: &Job, member: &M, facts: &M::Facts) -> Result<bool> {
+        let verdict = member.verdict_on_checks(job, facts, &self.members)?;
+        Ok(verdict == Verdict::Complete && member.target().has_passed_search_check()?)
     }
 
     async fn switch_pending_aliases(

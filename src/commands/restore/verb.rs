@@ -444,13 +444,8 @@ impl Supplier for CollectionRestore<'_> {
         })
     }
 
-    fn verdict_before_switch<'s>(
-        &'s self,
-        job: &'s Job,
-        facts: &'s mut MemberFacts,
-        group: &'s [Self],
-    ) -> OperationFuture<'s, Verdict> {
-        Box::pin(async move { self.verdict_with_notes(job, facts, group, &mut Vec::new()) })
+    fn verdict_on_checks(&self, job: &Job, facts: &MemberFacts, group: &[Self]) -> Result<Verdict> {
+        self.verdict_with_notes(job, facts, group, &mut Vec::new())
     }
 
     fn prepare_for_applications(&self) -> OperationFuture<'_, ()> {
