@@ -30,6 +30,8 @@ enum Data {
     InactiveTenants,
     /// Twice as many, for a job whose start costs more beside its requests for each tenant.
     MoreTenants,
+    /// Four times as many, for a backup, which needs the fewest requests for each tenant.
+    MostTenants,
     NoTenants,
     /// No tenants, and enough objects for a job that starts cheaply and has few stages.
     FewerObjects,
@@ -44,6 +46,7 @@ impl Data {
         let tenants = match self {
             Data::InactiveTenants => TENANTS,
             Data::MoreTenants => 2 * TENANTS,
+            Data::MostTenants => 4 * TENANTS,
             Data::NoTenants | Data::FewerObjects | Data::Replicas => 0,
         };
         definition["multiTenancyConfig"] = json!({"enabled": tenants > 0});
@@ -60,7 +63,7 @@ impl Data {
             store.add_tenant("Article", &format!("t{number:04}"), Activity::Cold);
         }
         let objects = match self {
-            Data::InactiveTenants | Data::MoreTenants => 2 * tenants,
+            Data::InactiveTenants | Data::MoreTenants | Data::MostTenants => 2 * tenants,
             Data::FewerObjects => OBJECTS / 2,
             Data::NoTenants | Data::Replicas => OBJECTS,
         };
@@ -169,7 +172,7 @@ fn spoil_first_object(world: &World, name: &'static str) {
 #[test]
 #[ignore = "thorough"]
 fn a_verified_backup_of_inactive_tenants_ends() {
-    succeeds_in_tenths(Data::MoreTenants, &[], BACKUP);
+    succeeds_in_tenths(Data::MostTenants, &[], BACKUP);
 }
 
 #[test]
@@ -221,17 +224,17 @@ fn a_verified_restore_without_tenants_ends() {
 #[test]
 #[ignore = "thorough"]
 fn a_verified_copy_of_inactive_tenants_ends() {
-    succeeds_in_tenths(Data::InactiveTenants, &[], COPY).assert_equal("Article", "Copy");
+    succeeds_in_tenths(Data::MoreTenants, &[], COPY).assert_equal("Article", "Copy");
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_copy_of_a_few_ids_in_inactive_tenants_ends() {
-    let all = Data::InactiveTenants.world(&[]).store().dump("Article");
+    let all = Data::MoreTenants.world(&[]).store().dump("Article");
     let ids = [all[0].id, all[all.len() - 1].id];
     let [first, last] = ids;
     let words = format!("col copy Article Copy --activate-tenants --ids {first},{last}");
-    let world = succeeds_in_tenths(Data::InactiveTenants, &[], &words);
+    let world = succeeds_in_tenths(Data::MoreTenants, &[], &words);
     let copied = world.store().dump("Copy");
     assert_eq!(Vec::from_iter(copied.iter().map(|it| it.id)), ids);
 }
@@ -323,7 +326,7 @@ fn the_listing_after_a_low_count_keeps_the_missing_objects() {
 fn a_difference_in_the_target_outlasts_the_attempt_that_has_found_it() {
     for (data, prepare, words) in [
         (Data::InactiveTenants, &[SAVE][..], RESTORE),
-        (Data::InactiveTenants, &[], COPY),
+        (Data::MoreTenants, &[], COPY),
     ] {
         let spoil = |world: &World, number: usize| {
             if number == 1 {
