@@ -380,6 +380,19 @@ fn a_resumed_copy_that_needs_another_flag_names_a_way_that_works() {
 
 #[test]
 #[ignore = "thorough"]
+fn a_restore_ends_if_only_its_inactive_tenants_still_identify_the_target() {
+    let world = with_tenants();
+    world.store().set_activity("Article", "t00", Activity::Hot);
+    let (world, words) = (backed_up(world), format!("{RESTORE} --switch-alias Live"));
+    world.run_killed(&words, 1, SWITCH, Moment::Before);
+    for tenant in ["t00", "x"] {
+        delete_objects(&world, "Copy", tenant);
+    }
+    assert_says(&world.run(&words).with(3), "alias `Live` was not changed");
+}
+
+#[test]
+#[ignore = "thorough"]
 fn a_restore_of_only_inactive_tenants_ends_after_a_kill_at_its_last_requests() {
     let world = || {
         let world = with_tenants();

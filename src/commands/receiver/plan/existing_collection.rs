@@ -14,6 +14,7 @@ use crate::commands::live::identity::{
     unfinished_jobs_writing_to, user_vouches_at_job_address,
 };
 use crate::commands::live::obligations;
+use crate::commands::live::tenants::presence::fetch_tenants_with_status;
 use crate::commands::receiver::schema::merge_compatibility::check_schemas_can_merge;
 use crate::commands::receiver::target_setup::created_collection::{
     has_only_active_tenants, hint_for_replaced_collection, verify_job_target_identity,
@@ -28,7 +29,7 @@ use crate::job::{JobId, JobKind};
 use crate::journal::{JobFolder, State};
 use crate::model::{Definition, Tenant};
 use crate::printed::{self, Flag};
-use crate::weaviate::Collection;
+use crate::weaviate::{Collection, TenantStatus};
 
 impl TargetPlan {
     /// A handle for reading the existing target collection on its server. `found` is the schema that it has there.
@@ -312,7 +313,11 @@ impl TargetPlan {
             CreatedCollection::find_creation_obligation(&folder.obligations()?, name).is_some();
         let is_own = is_claimed || !self.rules.merge || state.spec.identity.kind == JobKind::Copy;
         let same = if is_own && marks.left.is_some() {
-            verify_job_target_identity(session, client, name, &marks, folder).await?
+            let same = verify_job_target_identity(session, client, name, &marks, folder).await?;
+            if same == IsSameCollection::Yes(Proof::Witness) {
+                Box::pin(self.forget_lost_witnesses(session, folder, &mut marks)).await?;
+            }
+            same
         } else {
             self.verify_target_identity(session, folder, &marks).await?
         };
@@ -379,6 +384,26 @@ impl TargetPlan {
                 Ok(Fate::Continues)
             }
         }
+    }
+
+    /// Removes the witnesses in active tenants from the `marks` of an identified collection, if all of them are gone.
+    /// Those in inactive tenants have then identified it, and the running job, which does not read them, would stop.
+    async fn forget_lost_witnesses(
+        &self,
+        session: &Session,
+        folder: &JobFolder,
+        marks: &mut IdentityMarks,
+    ) -> Result<()> {
+        let (policy, client, name) = (session.context().policy, &*self.client, &self.name);
+        let same = identify_collection(&policy, client, name, marks).await?;
+        if !matches!(same, IsSameCollection::Unknown(IdentityDoubt::NotFound(..))) {
+            return Ok(());
+        }
+        let tenants = marks.witness_tenant_names();
+        let find = || fetch_tenants_with_status(client, name, &tenants, TenantStatus::Hot);
+        let active = policy.run("check tenants", find).await?;
+        (marks.witnesses).retain(|it| active.iter().all(|name| name != it.key.tenant.as_str()));
+        marks.save(folder)
     }
 
     /// Applies the rule for resumes to the job with this `state`, whose target collection has been deleted.
