@@ -5,7 +5,7 @@ use fastrand::Rng;
 use crate::tasks::draw::{Draw, Encryption, Inactive, Policy, Verb, one_in, one_of};
 use crate::tasks::{expected, refusals, scene};
 
-/// So many consecutive seeds have the same task.
+/// The number of consecutive seeds that have the same task.
 pub const SEEDS_OF_TASK: u64 = 4;
 /// Enough objects in one tenant for a comparison to record how far it has come.
 const LARGE: u64 = 130;

@@ -53,7 +53,7 @@ impl Setting<'_> {
         })
     }
 
-    /// Returns how the task has ended, for the figures. Its rehearsal has made so many `requests`.
+    /// Returns how the task has ended, for the figures. `requests` is the number that its rehearsal has made.
     pub fn carry_out(&self, gap: &Gap, requests: usize) -> Judged<String> {
         let count = (gap.share * requests as f64) as usize;
         let title = format!(
