@@ -15,6 +15,10 @@
 //! # }
 //! ```
 //!
+//! Only `Outcomes::exit_code() == 0` means that the whole request is done. A runner refuses to delete or overwrite data
+//! unless [`Runner::confirm`] gives it a function that approves the plan. It reads no profile and no environment
+//! variable, and runs no hook.
+//!
 //! The calls need a Tokio runtime with several threads. `examples/round_trip.rs` is a whole program.
 
 mod options;

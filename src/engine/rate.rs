@@ -5,6 +5,9 @@
 //! And a request starts only if its cost fits into the window, together with the requests that are still running or
 //! have ended within it. The last rule prevents a burst after an outage, after a stall, or when many workers start at
 //! once.
+//!
+//! A single object, or the interrupted batch of an attempt with a higher rate, is sent whole even if it costs more than
+//! ten seconds. The searches that check the indexes are not counted, because they return only ids.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -3,6 +3,8 @@
 //! `history.json` in the folder of the job keeps it, and everything that tells a user what has happened reads it. No job
 //! depends on it. Every list is bounded, however long the job takes and however often it is resumed. Times are Unix
 //! milliseconds. The stored names call an attempt a run.
+//!
+//! Jobs that the library runs have no history, and the shares of a partitioned job add only their retries.
 
 mod file;
 mod totals;

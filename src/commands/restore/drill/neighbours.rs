@@ -98,7 +98,7 @@ fn sum_over_component_pairs(one: &[f32], two: &[f32], term: impl Fn(f32, f32) ->
 }
 
 /// One search with the vector of an object, together with the true neighbours of that object. The object itself does
-/// not count, because every index finds it.
+/// not count, because every index finds it. A tie with the tenth neighbour counts as correct.
 pub(super) struct Search {
     pub key: Key,
     vector: Embedding,
