@@ -1,0 +1,222 @@
+//! Finds the losses since the last backup, by comparing the server with the newest archives.
+
+use std::collections::BTreeSet;
+
+use jiff::Timestamp;
+
+use crate::catalog::{Absence, CollectionChoice, PointSize, is_half_or_more_lost};
+use crate::commands::status::context::StatusContext;
+use crate::commands::status::finding::{Finding, join_first_few_names};
+use crate::commands::status::server::ServerState;
+use crate::count::{counted, grouped};
+
+/// A collection that has a usable archive, together with the newest such archive.
+pub(super) struct ArchivedCollection<'a> {
+    /// The name by which the collection is backed up: its own name or an alias.
+    pub name: &'a str,
+    /// The collection's archives, and which of them a restore would take.
+    chosen: &'a CollectionChoice<'a>,
+    /// The index of the collection's newest usable archive in the destination's `Holdings`.
+    pub place: usize,
+    /// The size of the restore point of the collection's newest usable archive.
+    size: PointSize,
+}
+
+impl ArchivedCollection<'_> {
+    /// The number of objects that the collection has on the `server`, if it was counted.
+    fn object_count_on_server(&self, server: &ServerState) -> Option<u64> {
+        *server.counts.get(self.name)?.as_ref().ok()?
+    }
+}
+
+impl<'a> StatusContext<'a> {
+    /// The selected collections that have a usable archive, except those that an unfinished job writes to.
+    pub(super) fn selected_collections_with_usable_archive(&self) -> Vec<ArchivedCollection<'a>> {
+        let with_archive = |(name, chosen): (&'a str, &'a CollectionChoice<'a>)| {
+            let place = chosen.newest?;
+            Some(ArchivedCollection {
+                name,
+                chosen,
+                place,
+                size: self.choice.holdings.point_size(place),
+            })
+        };
+        let all = self
+            .choice
+            .selected_collections(&self.request.selector)
+            .into_iter();
+        let all = all.filter(|it| {
+            !self.is_unfinished_job_target(it.0) && !self.is_unfinished_job_target(it.1.collection)
+        });
+        all.filter_map(with_archive).collect()
+    }
+
+    /// Compares the server with the newest archives, and reports the collections that are missing or have lost half of
+    /// their objects or more. Also returns the names of the collections that must be restored before the next backup.
+    pub fn find_losses_since_backup(&self) -> (Vec<Finding>, BTreeSet<String>) {
+        let Some(server) = self.server else {
+            return Default::default();
+        };
+        let all = self.selected_collections_with_usable_archive();
+        let named = self.explicitly_named_collections();
+        let (there, mut missing): (Vec<_>, Vec<_>) = all
+            .iter()
+            .partition(|it| server.has_collection_or_alias(it.name));
+        missing.retain(|it| !matches!(it.chosen.absence, Some(Absence::Replaced { .. })));
+        let lost = Vec::from_iter(
+            missing
+                .iter()
+                .copied()
+                .filter(|it| it.chosen.absence.is_none()),
+        );
+        if self.is_server_wiped(server, &there, &lost) {
+            let names = Vec::from_iter(lost.iter().chain(&there).map(|it| it.name));
+            let finding = self.wiped_server_problem(server, &names, there.is_empty());
+            return (
+                vec![finding],
+                names.into_iter().map(str::to_owned).collect(),
+            );
+        }
+        let is_large = there.is_empty() || self.is_server_half_lost(server, &there, &lost);
+        // A collection that had shrunk before it disappeared gets its commands in the finding about that earlier loss.
+        missing.retain(|it| !self.archives_show_unaccepted_loss(it.chosen));
+        // Applications delete collections routinely. That is a problem only if the request names the collection, or if
+        // half of all objects are gone.
+        let (wanted, routine): (Vec<_>, Vec<_>) = missing
+            .into_iter()
+            .partition(|it| named.contains(it.name) || is_large && it.chosen.absence.is_none());
+        let [wanted, routine] =
+            [wanted, routine].map(|all| Vec::from_iter(all.iter().map(|it| it.name)));
+        let message = |names: &[&str]| {
+            format!(
+                "archived, but not on the server: {}",
+                join_first_few_names(names)
+            )
+        };
+        let mut findings = Vec::new();
+        if !wanted.is_empty() {
+            let restore = self.commands_to_restore_missing(&wanted);
+            let is_named = wanted.iter().any(|it| named.contains(*it));
+            findings.push(self.build_finding_advising_backup(|backup| {
+                let otherwise = if is_named {
+                    "take it out of the backups"
+                } else {
+                    backup
+                };
+                let remedy = format!("{restore}; or, if the deletion is intended, {otherwise}");
+                Finding::problem("shrunk", message(&wanted), remedy).with_collections(&wanted)
+            }));
+        }
+        if !routine.is_empty() {
+            findings.push(
+                Finding::neutral_note("backups", message(&routine)).with_collections(&routine),
+            );
+        }
+        let mut to_restore = BTreeSet::from_iter(wanted.into_iter().map(str::to_owned));
+        for it in there {
+            let name = it.name;
+            if let Some(Err(error)) = server.counts.get(name) {
+                findings.push(
+                    Finding::neutral_note("shrunk", format!("`{name}` was not counted: {error}"))
+                        .with_collections(&[name]),
+                );
+            } else if let Some(halving) = server.halvings.get(name) {
+                let message = format!(
+                    "`{name}` has {}, and its last archive {}",
+                    counted(halving.after, halving.noun),
+                    grouped(halving.before)
+                );
+                let loss = self.count_loss_by_cause(
+                    it.place,
+                    it.object_count_on_server(server),
+                    Timestamp::MAX,
+                );
+                findings.push(self.build_finding_advising_backup(|backup| {
+                    self.shrunk_collection_problem(name, &loss, message.clone(), backup)
+                }));
+                to_restore.insert(name.to_owned());
+            }
+        }
+        (findings, to_restore)
+    }
+
+    /// True if the server looks new or wiped, so that one restore of everything is the remedy. `there` are the archived
+    /// collections that the server has, all of which must be empty, and `lost` are those that it lacks.
+    fn is_server_wiped(
+        &self,
+        server: &ServerState,
+        there: &[&ArchivedCollection<'_>],
+        lost: &[&ArchivedCollection<'_>],
+    ) -> bool {
+        let counted_here = BTreeSet::from_iter(there.iter().map(|it| it.chosen.collection));
+        let is_in_the_way = |it: &&CollectionChoice<'_>| {
+            it.archive.is_some()
+                && server.has_collection_or_alias(it.collection)
+                && !counted_here.contains(it.collection)
+        };
+        self.unfinished_targets.is_empty()
+            && !self.request.is_narrowed
+            && !self
+                .collections_to_check_for_restore()
+                .iter()
+                .any(is_in_the_way)
+            && there
+                .iter()
+                .all(|it| it.object_count_on_server(server) == Some(0))
+            && (!lost.is_empty() || there.len() > 1)
+            && (there.is_empty() || there.iter().chain(lost).any(|it| it.size.at_most > 0))
+    }
+
+    /// The problem of a wiped server, on which the collections with these `names` are missing or empty.
+    fn wiped_server_problem(
+        &self,
+        server: &ServerState,
+        names: &[&str],
+        are_all_missing: bool,
+    ) -> Finding {
+        let how = if are_all_missing {
+            "not on"
+        } else {
+            "empty or not on"
+        };
+        let message = format!(
+            "archived, but {how} the server: {}",
+            join_first_few_names(names)
+        );
+        let restore = self.recovery.suggested_restore_all_command();
+        self.build_finding_advising_backup(|backup| {
+            let mut remedy = restore.clone();
+            if !are_all_missing || !server.collections.is_empty() {
+                remedy += &format!("; or, if the loss is intended, {backup}");
+            }
+            Finding::problem("shrunk", &message, remedy).with_collections(names)
+        })
+    }
+
+    /// True if half of the archived objects or more are gone, counted over the collections that are still `there` and
+    /// those that are `lost`.
+    fn is_server_half_lost(
+        &self,
+        server: &ServerState,
+        there: &[&ArchivedCollection<'_>],
+        lost: &[&ArchivedCollection<'_>],
+    ) -> bool {
+        let sum = |all: &[&ArchivedCollection<'_>]| {
+            all.iter()
+                .map(|it| {
+                    self.choice
+                        .last_archive_before_loss(it.chosen)
+                        .map_or(0, |at| self.choice.holdings.point_size(at).estimate)
+                        .max(it.size.estimate)
+                })
+                .fold(0, u64::saturating_add)
+        };
+        let left = there.iter().map(|it| {
+            it.object_count_on_server(server)
+                .unwrap_or(u64::MAX)
+                .min(it.size.estimate)
+        });
+        let left = left.fold(0, u64::saturating_add);
+        is_half_or_more_lost(sum(there).saturating_add(sum(lost)), left)
+    }
+}
