@@ -55,12 +55,8 @@ impl Backup<'_> {
             .with_basis(&archive.hash())
     }
 
-    pub(super) async fn verify_finished_archive(
-        &self,
-        job: &Job,
-        facts: &BackupFacts,
-    ) -> Result<Verification> {
-        // Tenants are compared in their original states, and activated again as for the backup.
+    /// Undoes the job's temporary changes, such as activated tenants, unless its collection was replaced.
+    pub(super) async fn undo_changes_if_same_collection(&self) -> Result<()> {
         obligations::check_identity_and_undo_changes(
             self.session,
             &self.folder,
@@ -76,7 +72,16 @@ impl Backup<'_> {
                 Ok(())
             }
             _ => Err(error),
-        })?;
+        })
+    }
+
+    pub(super) async fn verify_finished_archive(
+        &self,
+        job: &Job,
+        facts: &BackupFacts,
+    ) -> Result<Verification> {
+        // Tenants are compared in their original states, and activated again as for the backup.
+        self.undo_changes_if_same_collection().await?;
         self.session.reporter.event(&Event::Stage {
             doing: &format!("verify the archive of `{}`", self.request.collection),
         });
@@ -306,6 +311,7 @@ impl Backup<'_> {
             },
         )
         .await?;
+        self.record_changed_inactive_tenants(&since)?;
         // An empty archive of a collection with skipped tenants protects nothing, which a scheduled backup must say. But a
         // clear skips the same tenants, and deletes only what the archive holds.
         if self.is_before_clear

@@ -83,7 +83,10 @@ impl Backup<'_> {
             rejected: reconcile::read_rejected_keys(&self.folder, 0)?,
             started: self.server_millis_at_start()?,
             has_true_versions: self.reads_avoid_stale_replicas(),
-            lacking: LackingObjects::new(recent.map(HashSet::from_iter)),
+            lacking: LackingObjects::new(
+                recent.map(HashSet::from_iter),
+                self.seen.to_activate.clone(),
+            ),
             presence: Some(self.seen.presence.clone()),
         })
     }

@@ -15,6 +15,7 @@ mod facts;
 mod header;
 mod job;
 mod job_settings;
+mod late_use;
 mod late_writes;
 mod lease;
 mod next_backup;

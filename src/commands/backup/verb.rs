@@ -88,7 +88,8 @@ impl Verb for Backup<'_> {
             }
             Stage::Publish => self.publish_archive(&facts)?,
             Stage::Verify => {
-                facts.set_verification(self.verify_finished_archive(job, &facts).await?)
+                facts.set_verification(self.verify_finished_archive(job, &facts).await?);
+                Box::pin(self.mark_tenants_used_since_seal(&facts)).await?;
             }
             Stage::Deliver => self.send_ending_to_pipe(job, &facts).await?,
         }

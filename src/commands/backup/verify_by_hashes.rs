@@ -162,6 +162,7 @@ impl Backup<'_> {
             mut explained,
             ..
         } = self.compare_remaining_hashes(job, &since, progress).await?;
+        self.record_changed_inactive_tenants(&since)?;
         let digests = digests.map(Digest);
         let sentence = |key| format!("archive and collection differ in object {key}");
         let mut findings = Vec::from_iter(named.iter().map(sentence));

@@ -139,7 +139,7 @@ impl StatusContext<'_> {
         if let Some(other) = marks
             .iter()
             .filter(counts)
-            .find(|it| !it.is_at(self.address))
+            .find(|it| !it.is_at(self.address) && !it.address.is_empty())
         {
             let message = format!(
                 "a restore has changed tenants of `{name}` at {}",

@@ -1,6 +1,8 @@
 //! With `activate_every`, one nightly command reads the inactive tenants that may have changed, and no others.
 
 use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use elysiactl::sandbox::Activity::{Cold, Hot};
 use elysiactl::sandbox::sample_definition;
@@ -86,6 +88,50 @@ fn a_tenant_that_the_backup_has_left_active_is_due_although_it_sleeps_at_the_end
     assert_eq!(world.store().tenants("Doc")["x"], Cold);
     assert_eq!(objects_read(&world, "ab"), 30);
     assert_eq!(objects_read(&world, "ab"), 20);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_tenant_that_changes_before_its_verification_is_due() {
+    for (is_encrypted, stays_active) in [(false, false), (true, false), (false, true)] {
+        let world = site(&["a", "x", "y"], EVERY_WEEK);
+        let mut backup = "col backup".to_owned();
+        if is_encrypted {
+            backup += &format!(" --encrypt-to {}", world.run("key new k").with(0).stdout);
+        }
+        let (store, out) = (world.store().clone(), world.at("out"));
+        let deleted = store.dump("Doc").pop().unwrap().id;
+        let sleep = || {
+            ["x", "y"]
+                .into_iter()
+                .for_each(|it| world.store().set_activity("Doc", it, Cold))
+        };
+        sleep();
+        // The first request for the schema after the archive has appeared begins the verification.
+        let is_done = Arc::new(AtomicBool::new(false));
+        for number in 1..100 {
+            let (store, out, is_done) = (store.clone(), out.clone(), is_done.clone());
+            world.at_request(number, ("GET", "/v1/schema/Doc"), move || {
+                let mut names = std::fs::read_dir(&out).into_iter().flatten().flatten();
+                if names.any(|it| it.file_name().to_string_lossy().starts_with("Doc_"))
+                    && !is_done.swap(true, Ordering::SeqCst)
+                {
+                    match stays_active {
+                        true => store.set_activity("Doc", "y", Hot),
+                        false => store.put("Doc", "y", deleted, None),
+                    }
+                }
+            });
+        }
+        let read = [(); 3].map(|()| {
+            world.run(&backup).with(0);
+            sleep();
+            objects_in_newest(&world)
+        });
+        let again = if stays_active { 20 } else { 19 };
+        assert_eq!(read, [30, again, 10], "{is_encrypted}, {stays_active}");
+        assert_eq!(hidden_with_suffix(&world, ".restored"), 0);
+    }
 }
 
 #[test]

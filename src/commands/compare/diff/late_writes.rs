@@ -2,6 +2,8 @@
 //!
 //! The server gives a batch its time stamp when it arrives, and stores it after the vectorizer has answered. So such an
 //! object was either missed by the backup, or stored late.
+//!
+//! The same record says which of the tenants that the backup has found inactive differ from the archive.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -20,6 +22,8 @@ pub(crate) const LATE: &str =
 pub(crate) struct LackingObjects {
     /// The hashes of the keys of all recent objects, if the backup has listed them before it read any object.
     listed: Option<HashSet<u64>>,
+    /// The tenants that were inactive at the start of the backup.
+    inactive: BTreeSet<Tenant>,
     found: Mutex<LackingPart>,
 }
 
@@ -29,12 +33,16 @@ pub(crate) struct LackingObjects {
 pub(crate) struct LackingPart {
     has_missed: bool,
     undecided: BTreeSet<Tenant>,
+    /// The inactive tenants in which any object differs, for whatever reason.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    changed: BTreeSet<Tenant>,
 }
 
 impl LackingObjects {
-    pub fn new(listed: Option<HashSet<u64>>) -> Self {
+    pub fn new(listed: Option<HashSet<u64>>, inactive: BTreeSet<Tenant>) -> Self {
         LackingObjects {
             listed,
+            inactive,
             found: Mutex::default(),
         }
     }
@@ -56,6 +64,18 @@ impl LackingObjects {
         }
     }
 
+    /// Notes that the archive and the collection differ in the object with this `key`.
+    pub(super) fn record_difference(&self, key: &Key) {
+        if self.inactive.contains(&key.tenant) {
+            self.found.lock().changed.insert(key.tenant.clone());
+        }
+    }
+
+    /// The names of the tenants that were inactive at the start of the backup, and that differ from the archive.
+    pub fn changed_inactive_tenants(&self) -> Vec<String> {
+        Vec::from_iter(self.found.lock().changed.iter().map(Tenant::to_string))
+    }
+
     /// Returns the findings so far about the objects that the archive lacks, limited to these tenants, for the record
     /// of a stage's progress.
     pub fn findings_for_tenants<'t>(
@@ -67,6 +87,7 @@ impl LackingObjects {
         LackingPart {
             has_missed: found.has_missed,
             undecided: undecided.cloned().collect(),
+            changed: found.changed.clone(),
         }
     }
 
@@ -75,6 +96,7 @@ impl LackingObjects {
         let mut found = self.found.lock();
         found.has_missed |= part.has_missed;
         found.undecided.extend(part.undecided);
+        found.changed.extend(part.changed);
     }
 
     /// Returns the tenants in which a lacking object may have been either missed or stored late; `None` if an object

@@ -442,6 +442,7 @@ impl Judge for SinceBackup {
         key: &Key,
         times: [Option<Times>; 2],
     ) -> Judgement {
+        self.lacking.record_difference(key);
         match (self.classify_difference(change, key, times[1]), times) {
             // The backup has read an earlier version, so the recent version in the collection was stored after that
             // read.

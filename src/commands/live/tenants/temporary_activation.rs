@@ -216,7 +216,7 @@ pub(in crate::commands::live) async fn deactivate_unless_written_by_others(
 }
 
 /// In a backup, records that other programs use those of `tenants` that are not the job's `own`. Durable on return.
-fn record_use_by_others(
+pub(crate) fn record_use_by_others(
     folder: &JobFolder,
     name: &CollectionName,
     tenants: &[String],
@@ -253,11 +253,14 @@ pub(super) fn split_off_created_tenants(
     }
 }
 
-/// True if the job only reads at this server, as a backup and the source of a copy do. Every write there then comes
-/// from another program.
+/// True if the job only reads at this server, as a backup, the source of a copy and a finished job do. Every write
+/// there then comes from another program.
 fn job_only_reads_at_server(folder: &JobFolder, client: &Client) -> Result<bool> {
-    let kind = folder.cached_state()?.spec.identity.kind;
-    Ok(kind == JobKind::Backup || kind == JobKind::Copy && client.role() == Role::Source)
+    let state = folder.cached_state()?;
+    let kind = state.spec.identity.kind;
+    Ok(state.is_done
+        || kind == JobKind::Backup
+        || kind == JobKind::Copy && client.role() == Role::Source)
 }
 
 /// The obligation to deactivate these tenants of a collection again.
