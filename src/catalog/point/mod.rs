@@ -4,13 +4,14 @@
 //! archive with its holders is a *restore point*. The backup finds the holders once, and stores two things in its
 //! archive: the `record`, which has a line for each tenant, and the `summary`, which only names the holders and gives
 //! the totals. Neither needs a key. `succession` has the rules by which a record follows from the earlier archives,
-//! and `size` compares two restore points.
+//! `size` compares two restore points, and `shrinkage` keeps the earlier copies of tenants that have shrunk.
 //!
 //! Only this module decides who holds a tenant, and `commands/backup/point.rs` stores the result. Restores read the
 //! record, and retention and `status` read the summary.
 
 mod record;
 mod schema_shape;
+mod shrinkage;
 mod size;
 mod succession;
 mod summary;

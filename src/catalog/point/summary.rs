@@ -25,6 +25,10 @@ pub(crate) struct BackupContext {
     pub skips_inactive: bool,
     /// The ids of the earlier holders of whose objects this backup found half or more gone.
     pub halved: Vec<String>,
+    /// With `--activate-every`: the ids of the earlier holders of the tenants that this backup has found smaller, or of
+    /// all that it has read if the archive hides its counts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub shrunk: Vec<String>,
 }
 
 /// What one holder supplies to a restore point.

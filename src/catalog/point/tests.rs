@@ -63,6 +63,7 @@ impl Nights {
         };
         let own = BTreeMap::from_iter(read.chars().map(|it| (hash(it), found())));
         let others = BTreeMap::from_iter(left_out.chars().map(|it| (hash(it), false)));
+        let shrunk = record.holders_of_shrunken_tenants(&own, self.is_encrypted);
         record.finish(&own, &others, true);
         if self.is_encrypted {
             record.hide_counts();
@@ -76,6 +77,7 @@ impl Nights {
         let context = BackupContext {
             address: HERE.to_owned(),
             activate_every: self.activate_every,
+            shrunk,
             ..BackupContext::default()
         };
         self.archives.push(CatalogArchive {
@@ -305,6 +307,33 @@ fn tenants_that_shrank_shortly_before_a_loss_are_found_and_their_archives_stay()
             nights.holdings().onset_of_loss_after(4).unwrap().archives,
             [0; 0]
         );
+    }
+}
+
+#[test]
+fn the_earlier_copy_of_a_shrunken_tenant_stays_until_a_loss_would_have_shown() {
+    // The third backup reads `objects` in `a`, which had 20. The fourth reads the tenants in `read`.
+    for (hours, is_encrypted, objects, read, expected) in [
+        (2, false, 19, "a", vec![1, 2]),
+        (2, false, 20, "a", vec![]),
+        (2, true, 20, "a", vec![1, 2, 3]),
+        (1, false, 19, "a", vec![]),
+        (2, false, 19, "ab", vec![]),
+    ] {
+        let mut nights = Nights {
+            is_encrypted,
+            activate_every: Some(hours * 3_600),
+            ..Nights::default()
+        };
+        nights.back_up("ab", 20, "");
+        nights.back_up("a", 20, "b");
+        nights.back_up("a", objects, "b");
+        nights.back_up(read, 20, if read == "a" { "b" } else { "" });
+        let holdings = nights.holdings();
+        let found = holdings.archives_around_recent_shrinkage(&[3].into());
+        assert_eq!(Vec::from_iter(found), expected, "{hours} {objects} {read}");
+        let retired = holdings.archives_around_recent_shrinkage(&BTreeSet::new());
+        assert!(retired.is_empty());
     }
 }
 

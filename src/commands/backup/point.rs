@@ -280,6 +280,10 @@ impl Backup<'_> {
             record.note_tenant_active(&TenantHash::from_name(name));
         }
         let mut halved = record.halved_holders(&read, &left_out);
+        let mut shrunk = Vec::new();
+        if self.request.activate_every.is_some() {
+            shrunk = record.holders_of_shrunken_tenants(&read, self.lineage.recipients.is_some());
+        }
         record.finish(&read, &left_out, is_complete);
         if self.lineage.recipients.is_some() {
             record.hide_counts();
@@ -291,6 +295,7 @@ impl Backup<'_> {
             activate_every: self.request.activate_every.map(|it| it.as_secs()),
             skips_inactive: self.request.inactive == Inactive::Skip,
             halved,
+            shrunk,
         };
         Ok(encode_restore_point_notes(&PointSummary::of(&record, context), &record)?.into())
     }

@@ -316,8 +316,8 @@ fn fates_by_policy(
     fates
 }
 
-/// Changes `fates` so that the holders of the archives that stay are kept, too. Archives that are not in the `listing`
-/// are not judged, and so they stay.
+/// Changes `fates` so that the holders of the archives that stay are kept, too, and the earlier copies of tenants that
+/// have just shrunk. Archives that are not in the `listing` are not judged, and so they stay.
 fn keep_needed_holders(
     stock: &DestinationContents,
     listing: &Listing,
@@ -329,7 +329,14 @@ fn keep_needed_holders(
     let mut deleted = BTreeMap::from_iter(deleted.map(|(it, fate)| (&it.entry.file, fate)));
     let all = 0..holdings.archives.len();
     let kept = all.filter(|at| !deleted.contains_key(&holdings.entry_of_archive(*at).file));
-    for (place, role) in holdings.archives_needed_by_restore_points(&kept.collect(), &lists)? {
+    let kept = BTreeSet::from_iter(kept);
+    for place in holdings.archives_around_recent_shrinkage(&kept) {
+        let why = "a tenant may have shrunk, and the resting ones may yet show a loss";
+        if let Some(fate) = deleted.get_mut(&holdings.entry_of_archive(place).file) {
+            **fate = Fate::Needed(why.to_owned());
+        }
+    }
+    for (place, role) in holdings.archives_needed_by_restore_points(&kept, &lists)? {
         let why = match role {
             RestorePointRole::Holder => "newer archives have left out some of its tenants",
             RestorePointRole::EndsSearch => {

@@ -1,0 +1,67 @@
+//! Keeps the earlier copy of a tenant that has shrunk, for as long as that may be the beginning of a loss.
+//!
+//! With `--activate-every`, backups read the tenants that one accident has damaged on different days, and a short
+//! retention would delete the good copies of the first ones before the loss shows. So each backup names the holders of
+//! the tenants that it has found smaller. They stay until all tenants have been read again, or the interval has passed.
+//! A loss has shown by then, and keeps the archives of its onset itself.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::record::{PointRecord, ReadTenant};
+use crate::catalog::holdings::Holdings;
+use crate::catalog::tenant_hash::TenantHash;
+
+/// The longest time, in seconds, for which the earlier copy of a tenant stays.
+const LONGEST_WAIT: u64 = 30 * 24 * 3_600;
+
+impl PointRecord {
+    /// The ids of the holders of the tenants that a backup has `read`, and that may have had more objects before. That
+    /// holds for all of them if the new archive `hides_counts`. Call it before [`PointRecord::finish`].
+    pub fn holders_of_shrunken_tenants(
+        &self,
+        read: &BTreeMap<TenantHash, ReadTenant>,
+        hides_counts: bool,
+    ) -> Vec<String> {
+        let holders = read.iter().filter_map(|(tenant, found)| {
+            let line = self.tenants.get(tenant)?;
+            let may_have_shrunk = hides_counts || line.objects.is_none_or(|it| it > found.objects);
+            line.holder().filter(|_| may_have_shrunk)
+        });
+        let ids = BTreeSet::from_iter(holders.map(|it| &it.id));
+        ids.into_iter().cloned().collect()
+    }
+}
+
+impl Holdings {
+    /// The archives that have a tenant before and after it shrank, while the newest archive of their history still takes
+    /// other tenants from before that time. Only histories whose newest archive is `kept` count.
+    pub fn archives_around_recent_shrinkage(&self, kept: &BTreeSet<usize>) -> BTreeSet<usize> {
+        let mut found = BTreeSet::new();
+        for newest in self.newest_of_histories() {
+            let summary = self.archives[newest].summary.as_ref();
+            let oldest = summary.and_then(|it| it.named_archives().min());
+            let Some(oldest) = oldest.filter(|_| kept.contains(&newest)) else {
+                continue;
+            };
+            let history = self.history_until(newest);
+            for &later in &history {
+                let archive = &self.archives[later];
+                let Some(backup) = archive.summary.as_ref().map(|it| &it.backup) else {
+                    continue;
+                };
+                let wait = backup.activate_every.unwrap_or(0).min(LONGEST_WAIT);
+                let age = self.timeline.seconds_between_archive_starts(later, newest);
+                if age.unsigned_abs() >= wait || oldest.started >= archive.entry.timestamp {
+                    continue;
+                }
+                for &earlier in &history {
+                    let holder = &self.archives[earlier];
+                    if !holder.is_accepted && backup.shrunk.contains(&holder.entry.id) {
+                        found.extend([earlier, later]);
+                    }
+                }
+            }
+        }
+        found
+    }
+}
