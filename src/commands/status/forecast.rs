@@ -40,7 +40,6 @@ impl StatusContext<'_> {
                     .push(Finding::neutral_note("destination", message).with_collections(&[name]));
             }
             findings.extend(self.skipped_tenant_findings(chosen));
-            findings.extend(self.mismatched_copies_notes(chosen));
         }
         findings
     }

@@ -22,6 +22,7 @@ mod job_history;
 mod jobs;
 mod losses;
 mod merge_command;
+mod mismatched_copies;
 mod patterns;
 mod recovery;
 mod restore_obstacles;
@@ -251,6 +252,7 @@ impl BackupCheck<'_> {
             all.extend(server.unloaded_collection_problems(client, Some(&context)));
         }
         all.extend(context.destination_findings());
+        all.extend(Box::pin(context.mismatched_copies_notes(session)).await);
         all.extend(context.vanished_access_findings(session, client).await);
         let unmatched = context.unmatched_patterns_problem(all);
         all.extend(unmatched);

@@ -1,7 +1,7 @@
 //! Forecasts a disaster recovery: what `col restore --all` would do with the archives that are chosen for a server.
 //!
-//! The archives are opened and given to the restore's own checks, so that `status` and the restore cannot disagree. No
-//! objects are read, and nothing is written. This module also builds the restore commands that `status` suggests, with
+//! The archives are opened and given to the restore's own checks, so that `status` and the restore cannot disagree. They
+//! read no objects, and write nothing. This module also builds the restore commands that `status` suggests, with
 //! the flags that these checks have shown to be necessary.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -8,11 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::context::StatusContext;
 use super::finding::{Finding, format_rough_duration, join_first_few_names, time_since};
-use crate::catalog::{ArchiveRef, CollectionChoice, LastCopy, TenantHash};
+use crate::catalog::{CollectionChoice, TenantHash};
 use crate::commands::inventory::accept_loss_command;
 use crate::commands::inventory::points::{AwaitedTenants, Gap, GapCause, TenantRestore};
 use crate::count::counted;
-use crate::printed::Flag;
 use crate::weaviate::TenantStatus;
 
 impl StatusContext<'_> {
@@ -95,89 +94,6 @@ impl StatusContext<'_> {
             });
         }
         Vec::from_iter(findings.into_iter().map(|it| it.with_collections(&[name])))
-    }
-
-    /// The notes about the tenants of a collection whose references a restore may be unable to write, because it takes
-    /// the referred tenant from a holder of another run. Only the objects would show whether a target is missing.
-    pub fn mismatched_copies_notes(&self, chosen: &CollectionChoice<'_>) -> Vec<Finding> {
-        let (name, mut notes) = (chosen.collection, Vec::new());
-        let schema = self.server.and_then(|it| it.schemas.get(name));
-        let referred = schema.and_then(|it| it.referred_collections().ok());
-        let archived = chosen.archive.map(|at| &self.choice.holdings.archives[at]);
-        let mut targets = BTreeSet::from_iter(archived.into_iter().flat_map(|it| it.references()));
-        // An encrypted archive hides its references, so those on the server count, too.
-        targets.extend(referred.iter().flatten().map(|it| it.as_str()));
-        targets.retain(|it| *it != name && self.recovery.points.contains_key(*it));
-        for target in targets {
-            let tenants = self
-                .tenants_from_different_runs(chosen, target)
-                .unwrap_or_default();
-            if tenants.is_empty() {
-                continue;
-            }
-            let live = self.server.and_then(|it| it.tenants.get(name));
-            let live = live
-                .into_iter()
-                .flat_map(BTreeMap::keys)
-                .map(String::as_str);
-            let names =
-                Vec::from_iter(live.filter(|it| tenants.contains(&TenantHash::from_name(it))));
-            let mut which = counted(tenants.len() as u64, "tenant");
-            if !names.is_empty() {
-                which += &format!(" ({})", join_first_few_names(&names));
-            }
-            let message = format!(
-                "a restore of `{name}` will exit with 3 if its references lack their targets, because \
-                 different backups have last read {which} in `{name}` and in `{target}`"
-            );
-            let backup = self
-                .suggested_backup_command()
-                .with([Flag::ActivateTenants]);
-            let note = Finding {
-                remedy: Some(format!("to save both together, run `{backup}`")),
-                is_always_shown: true,
-                ..Finding::neutral_note("destination", message)
-            };
-            notes.push(note.with_collections(&[name, target]));
-        }
-        notes
-    }
-
-    /// The tenants with objects in the `chosen` collection that the restore point of the collection `target` takes from
-    /// a holder of another run. `None` without both records.
-    fn tenants_from_different_runs(
-        &self,
-        chosen: &CollectionChoice<'_>,
-        target: &str,
-    ) -> Option<BTreeSet<TenantHash>> {
-        let (stock, holdings) = (&self.overview?.stock, self.choice.holdings);
-        let (place, other) = (
-            chosen.archive?,
-            self.choice.collections.get(target)?.archive?,
-        );
-        let summaries = [place, other]
-            .into_iter()
-            .flat_map(|at| &holdings.archives[at].summary);
-        let run_of = |at: usize| holdings.timeline.run_that_made_archive(at);
-        let named = summaries.flat_map(|it| it.named_archives());
-        let runs: BTreeMap<&ArchiveRef, Option<usize>> = named
-            .map(|it| (it, holdings.find_named(it).and_then(run_of)))
-            .collect();
-        let run_of_holder = |holder: &ArchiveRef| runs.get(holder).copied().flatten();
-        let ours = stock.read_archive_tenants(place).ok()?;
-        let theirs = stock.read_archive_tenants(other).ok()?;
-        let (ours, theirs) = (ours.record.as_ref()?, theirs.record.as_ref()?);
-        let mismatched = ours.tenants.iter().filter(|(tenant, line)| {
-            let own = match &line.copy {
-                LastCopy::Own => run_of(place),
-                LastCopy::In(holder) => run_of_holder(holder),
-                LastCopy::None | LastCopy::Unknown => return false,
-            };
-            let holder = theirs.tenants.get(*tenant).and_then(|it| it.holder());
-            line.objects != Some(0)
-                && holder.is_some_and(|it| own.is_none() || run_of_holder(it) != own)
-        });
-        Some(mismatched.map(|it| *it.0).collect())
     }
 
     /// True if the profile's backups should have saved at least one of these `tenants` of the collection `name`: the

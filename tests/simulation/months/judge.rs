@@ -1,7 +1,7 @@
 //! The rules of a month. They compare the servers and the files of the archives with the ledger.
 //!
-//! Only three rules read a message. If `status` exits with 0 although the recovery will not, it must have said so. A
-//! recovery that takes an older backup in place of a lost one must name that. And a tenant that was damaged while it
+//! Only three rules read a message. If `status` exits with 0 although the recovery will not, it must have said so, and
+//! only encryption may make that vague. A recovery that takes an older backup in place of a lost one must name that. And a tenant that was damaged while it
 //! slept may stay so only if the program has said that it does not know its count.
 
 use std::collections::BTreeSet;
@@ -46,6 +46,8 @@ pub fn require(holds: bool, rule: &'static str, details: impl Into<String>) -> J
 pub struct Loss {
     /// The saved objects that each tenant has lost.
     pub objects: Contents,
+    /// What the archives held at the accident. With `--activate-every`, no prune may take it before the loss shows.
+    pub stored: BTreeSet<Stored>,
     /// The damaged tenants that were inactive again when the accident ended.
     pub asleep: BTreeSet<Place>,
     /// The time until which backups may still have to read those tenants.
@@ -95,6 +97,7 @@ impl Month {
         };
         self.loss = Some(Loss {
             objects,
+            stored: self.site.vault.objects(),
             asleep: damaged.iter().filter(is_asleep).copied().collect(),
             shows_until: self.site.now() + wait,
             is_declared_uncounted: false,
@@ -150,6 +153,10 @@ impl Month {
     pub fn check_loss_repaired(&mut self, stored: &BTreeSet<Stored>) -> Judged {
         let Some(loss) = self.loss.take().filter(|it| it.must_return) else {
             return Ok(());
+        };
+        let stored = match self.site.setup.current_treatment() {
+            Treatment::Every(_) => &(stored | &loss.stored),
+            _ => stored,
         };
         let present = self.ledger.contents();
         let object = |place: Place, number: &u32| present.get(&place).and_then(|it| it.get(number));
@@ -324,8 +331,18 @@ impl Month {
             );
         }
         self.check_no_tenant_awaited()?;
+        let is_vague = status.stdout.contains("if its references lack");
+        require(
+            !is_vague || self.site.setup.is_encrypted,
+            "`status` does not predict the exit code",
+            "",
+        )?;
         if recovery.code == Some(0) {
-            return Ok(());
+            return require(
+                !status.stdout.contains("some of its references lack"),
+                "`status` predicts a failure, but the recovery succeeds",
+                "",
+            );
         }
         let (recovered, unsaved) = (self.site.spare.contents(), self.ledger.unsaved_tenants());
         let torn =
