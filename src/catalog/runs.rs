@@ -180,9 +180,18 @@ impl RunRecord {
                     && !member.existed_on_server()
                     && member.archive.is_none()
             }
-            None => self.selector.has_pattern() && self.selector.selects(&entry.collection),
+            None => {
+                (self.selector.has_pattern() || self.has_found_nothing())
+                    && self.selector.selects(&entry.collection)
+            }
         };
         is_gone && !self.is_partial && self.cluster == cluster
+    }
+
+    /// True for the record of a backup that has found none of its collections on the server. It only ends their holders.
+    pub fn has_found_nothing(&self) -> bool {
+        let exit_code = self.end.map(|it| it.exit_code);
+        self.collections.is_empty() && exit_code == Some(Kind::NotFound.exit_code())
     }
 
     /// True if the run has made the archive with this seal.

@@ -15,11 +15,12 @@ use crate::cli::run::request::Connections;
 use crate::cli::run::several::{Choice, ChosenCollections, choose};
 use crate::cli::run::{Done, Run, pipes, unfinished};
 use crate::commands::request::{AccessOptions, KeptPeriods};
-use crate::commands::{self, BlockedUntil, Inactive, Labels, Session};
+use crate::commands::{self, BlockedUntil, FruitlessBackup, Inactive, Labels, Session};
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter as _};
 use crate::format::Codec;
 use crate::model::Selector;
+use crate::storage::Writing;
 
 pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
     let (differential, encrypt_to) = (differential(&args.differential), run.encrypt_to()?);
@@ -54,11 +55,15 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
         exclude: &args.exclude,
         with_references: args.with_references,
     };
+    let chosen = choose(&session, &ends.main.connection, choice).await;
+    if chosen.as_ref().is_err_and(|it| it.kind() == Kind::NotFound) {
+        record_deletion(&session, &ends, args, is_append_only).await;
+    }
     let ChosenCollections {
         names,
         existing,
         unmatched,
-    } = choose(&session, &ends.main.connection, choice).await?;
+    } = chosen?;
     if let Some((metrics, existing)) = run.screen.metrics().zip(existing) {
         metrics.set_existing(existing);
     }
@@ -84,17 +89,15 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
         parallel_collections: args.parallel_collections,
         ..run.limits(&args.job, Limits::default())?
     });
-    request.selector = Some(Selector {
-        names: args.names.clone(),
-        all: args.all,
-        exclude: args.exclude.clone(),
-        with_references: args.with_references,
-    });
+    request.selector = Some(selector(args));
     request.left_out = unmatched;
     let access = AccessOptions { new_keys_to: None };
     request.access = args.with_access.then_some(access);
     let began = Instant::now();
     let mut done = run.carry_out(&session, &ends, request).await?;
+    if done.code == ExitCode::NOT_FOUND {
+        record_deletion(&session, &ends, args, is_append_only).await;
+    }
     if args.resume.resume && !args.dry_run && !done.is_step {
         let place = commands::absolute_path(&destination).ok();
         let failed_at = place.as_deref().filter(|_| done.error.is_some());
@@ -114,6 +117,40 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
             .event(&Event::Warning(&format!("old jobs are kept: {error}")));
     }
     Ok(done)
+}
+
+fn selector(args: &BackupArgs) -> Selector {
+    Selector {
+        names: args.names.clone(),
+        all: args.all,
+        exclude: args.exclude.clone(),
+        with_references: args.with_references,
+    }
+}
+
+/// Records at the destination that the server has none of the selected collections, if that is why the backup fails.
+async fn record_deletion(
+    session: &Session,
+    ends: &Connections,
+    args: &BackupArgs,
+    is_append_only: bool,
+) {
+    let (archive, connection) = (&args.archive, &ends.main.connection);
+    if !args.dry_run
+        && !archive.is_piped()
+        && let (Ok(destination), Ok(address)) = (archive.folder(), connection.address())
+    {
+        let backup = FruitlessBackup {
+            selector: selector(args),
+            cluster: archive.cluster_label.clone().unwrap_or(address),
+            destination,
+            writing: Writing {
+                is_group_readable: archive.group_readable,
+                is_append_only,
+            },
+        };
+        Box::pin(backup.record_if_all_deleted(session, connection)).await;
+    }
 }
 
 /// The folder that the backup writes to: that of `--output`, or a temporary one if the archive goes into a pipe.

@@ -57,7 +57,7 @@ impl NewArchives {
         self.proofs.lock().remove(path)
     }
 
-    /// The runs at a destination, oldest first. They are read once for all collections of the command.
+    /// The records of all runs at a destination, oldest first. They are read once for all collections of the command.
     pub fn runs_at_destination(
         &self,
         session: &Session,
@@ -66,7 +66,7 @@ impl NewArchives {
         if let Some(known) = self.runs.lock().get(&storage.path("")) {
             return Ok(known.clone());
         }
-        let runs = Arc::new(Runs::read(session, storage, None)?.0);
+        let runs = Arc::new(Runs::read_every_record(session, storage)?.0);
         self.runs.lock().insert(storage.path(""), runs.clone());
         Ok(runs)
     }

@@ -27,6 +27,13 @@ pub(in crate::commands) struct Runs(pub Vec<RunRecord>);
 impl Runs {
     /// Reads the runs of one cluster, or of all. A record that cannot be read causes a warning: archives do not need it.
     pub fn read(session: &Session, storage: &dyn Storage, cluster: Option<&str>) -> Result<Self> {
+        let Runs(mut all) = Runs::read_every_record(session, storage)?;
+        all.retain(|run| !run.has_found_nothing() && cluster.is_none_or(|it| run.cluster == it));
+        Ok(Runs(all))
+    }
+
+    /// Reads the runs of all clusters, and also the records of the backups that have found no collection.
+    pub fn read_every_record(session: &Session, storage: &dyn Storage) -> Result<Self> {
         let files = RunFiles::list_all(storage)?;
         let files: Vec<&RunFiles> = files.iter().collect();
         let ignore = |key: &str| {
@@ -47,7 +54,6 @@ impl Runs {
                 Err(error) => session.warn(&format!("a run is ignored: {error}")),
             }
         }
-        all.retain(|run| cluster.is_none_or(|cluster| run.cluster == cluster));
         all.sort_by_key(RunRecord::chronological_sort_key);
         Ok(Runs(all))
     }
@@ -208,10 +214,15 @@ pub(crate) fn list_runs(session: &Session, from: &Path, scope: &Scope) -> Result
 
 /// Deletes the records of runs of which no archive is left. The record of a run that has saved nothing stays for a
 /// week, and as long as it is the newest record for its collections. The record of a run which shows when a collection
-/// was deleted also stays.
+/// was deleted also stays, and so does the last record of each backup that has found no collection.
 pub(super) fn prune_run_records(session: &Session, storage: &dyn Storage) -> Result<()> {
     // The records are read before the names, because an archive is there before a record names it.
-    let Runs(runs) = Runs::read(session, storage, None)?;
+    let Runs(all) = Runs::read_every_record(session, storage)?;
+    let (mut fruitless, runs): (Vec<_>, Vec<_>) =
+        all.into_iter().partition(RunRecord::has_found_nothing);
+    fruitless.reverse();
+    let mut seen = BTreeSet::new();
+    fruitless.retain(|run| !seen.insert((run.cluster.clone(), run.selector.clone())));
     let Some(newest) = runs.last().map(|run| run.started) else {
         return Ok(());
     };
@@ -252,7 +263,7 @@ pub(super) fn prune_run_records(session: &Session, storage: &dyn Storage) -> Res
         current.iter().any(|it| it.id == run.id)
             || newest.duration_since(run.started) < FAILURES_KEPT
     };
-    let forgotten = runs.iter().filter(|run| !is_needed(run));
+    let forgotten = runs.iter().filter(|run| !is_needed(run)).chain(&fruitless);
     let ids: Vec<&str> = forgotten.map(|run| run.id.as_str()).collect();
     if ids.is_empty() {
         return Ok(());

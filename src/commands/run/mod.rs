@@ -4,6 +4,7 @@ mod confirmed_collections;
 mod deleted_collections;
 pub(super) mod jobs;
 pub(super) mod missing_archives;
+pub(super) mod missing_collections;
 mod open;
 mod outcomes;
 mod partition_task;

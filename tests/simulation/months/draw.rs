@@ -224,6 +224,7 @@ impl Draw {
         self.add("night; lose-server");
         self.sometimes(2, "lose-jobs");
         self.sometimes(4, "move");
+        self.sometimes(3, "night");
         let tenant = self.tenant();
         match self.random.u8(..5) {
             0 => return self.add("fix; check"),

@@ -49,7 +49,8 @@ impl Month {
     /// Runs a command, enters its effects in the ledger, and judges what it has deleted.
     pub fn run(&mut self, seat: Seat, words: &[String]) -> Judged<Ended> {
         let is_at_home = seat == Seat::Home && !has(words, "--dry-run");
-        let is_backup = is_at_home && has(words, "backup");
+        // On an empty server a backup fails at once, and is no attempt that a recovery may return.
+        let is_backup = is_at_home && has(words, "backup") && !self.is_server_empty();
         let before = is_backup.then(|| self.site.home.activities());
         let (stored, kill) = (self.site.vault.objects(), self.kill.take());
         let ended = self.site.run(seat, words, kill);
@@ -93,6 +94,10 @@ impl Month {
         Ok(ended)
     }
 
+    fn is_server_empty(&self) -> bool {
+        self.site.home.collections().is_empty()
+    }
+
     fn treatment_in(&self, words: &[String]) -> Treatment {
         match words.iter().position(|it| it == "--activate-every") {
             _ if has(words, "--activate-tenants") => Treatment::Activate,
@@ -129,7 +134,8 @@ impl Month {
         )
     }
 
-    /// The scheduled backup, which must succeed unless it is killed or a killed restore still fills the server.
+    /// The scheduled backup, which must succeed unless it is killed, the server is empty, or a killed restore still
+    /// fills the server.
     pub fn back_up(&mut self, flags: &str) -> Judged {
         let ended = self.run_line(&format!("col backup {flags}"))?;
         let is_filling = || {
@@ -140,7 +146,9 @@ impl Month {
                 .any(|it| !it.is_done && it.spec.identity.kind == JobKind::Restore)
         };
         require(
-            matches!(ended.code, None | Some(0)) || is_filling(),
+            matches!(ended.code, None | Some(0))
+                || ended.code == Some(10) && self.is_server_empty()
+                || is_filling(),
             "a scheduled backup fails",
             "",
         )
