@@ -13,6 +13,7 @@ use jiff::Timestamp;
 
 pub(crate) use super::catalog_archive::{AliasesAndReferences, CatalogArchive, Condition};
 use super::entry::Entry;
+use super::history_key::HistoryKey;
 use super::losses::{ArchiveInHistory, Losses, OpenLoss};
 use super::point::{ArchiveRef, PointSize};
 use super::runs::RunRecord;
@@ -134,14 +135,10 @@ impl Holdings {
         else {
             return place;
         };
-        let own = self.entry_of_archive(place);
+        let own = HistoryKey::of(self.entry_of_archive(place));
         let estimated = self.estimated_losses().into_iter().map(|it| it.before);
-        let between = estimated.filter(|at| {
-            let entry = self.entry_of_archive(*at);
-            (&entry.collection, &entry.cluster) == (&own.collection, &own.cluster)
-                && entry.selection_by_user() == own.selection_by_user()
-                && order(*at) < proof
-        });
+        let between =
+            estimated.filter(|at| own.includes(self.entry_of_archive(*at)) && order(*at) < proof);
         between
             .chain([place])
             .max_by_key(|at| order(*at))

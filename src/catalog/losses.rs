@@ -9,6 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::catalog_archive::{CatalogArchive, Condition};
+use super::history_key::HistoryKey;
 use super::point::{PointSize, is_half_or_more_lost};
 use super::sources::ArchivesBySource;
 
@@ -147,18 +148,21 @@ impl Losses {
         steps: impl Iterator<Item = ArchiveInHistory<'a>>,
         is_loss: LossRule<'a>,
     ) -> Self {
-        let mut groups: BTreeMap<[&str; 3], Vec<ArchiveInHistory<'a>>> = BTreeMap::new();
+        let mut groups: BTreeMap<HistoryKey<'a>, Vec<ArchiveInHistory<'a>>> = BTreeMap::new();
         for step in steps {
             let entry = &step.archive.entry;
             if entry.contents != "full" || !entry.has_given_name() {
                 continue;
             }
-            for name in [entry.collection.as_str()]
+            for collection in [entry.collection.as_str()]
                 .into_iter()
                 .chain(entry.alias_used_for_backup())
             {
-                let group = [name, &entry.cluster, entry.selection_by_user()];
-                groups.entry(group).or_default().push(step);
+                let key = HistoryKey {
+                    collection,
+                    ..HistoryKey::of(entry)
+                };
+                groups.entry(key).or_default().push(step);
             }
         }
         let mut found = Losses::default();

@@ -35,6 +35,7 @@ mod dropped_backup;
 mod entry;
 #[cfg(test)]
 mod fuzz_tests;
+mod history_key;
 mod holdings;
 mod losses;
 mod naming;
@@ -68,6 +69,7 @@ pub(crate) use entry::{
     is_far_in_future, split_collection_from_archive_name, swap_full_and_diff,
 };
 pub use entry::{Entry, Group};
+pub(crate) use history_key::{HistoryKey, counts_for_cluster};
 pub(crate) use holdings::{AliasesAndReferences, CatalogArchive, Condition, Holdings};
 pub(crate) use losses::OpenLoss;
 pub use naming::select;

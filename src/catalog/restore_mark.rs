@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use super::history_key::HistoryKey;
 use super::holdings::{CatalogArchive, Condition, Holdings};
 use super::point::ArchiveRef;
 use super::tenant_hash::TenantHash;
@@ -189,11 +190,9 @@ impl Holdings {
             archive.condition == Condition::Good && archive.entry.contents == "full"
         });
         places.sort_by_key(|at| self.timeline.chronological_sort_key_of_archive(*at));
-        let keyed = places.into_iter().map(|at| {
-            let entry = self.entry_of_archive(at);
-            let key = [&entry.collection, &entry.cluster, entry.selection_by_user()];
-            (key, at)
-        });
+        let keyed = places
+            .into_iter()
+            .map(|at| (HistoryKey::of(self.entry_of_archive(at)), at));
         BTreeMap::from_iter(keyed).into_values().collect()
     }
 

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::entry::Entry;
+use super::history_key::HistoryKey;
 use super::holdings::histories::{
     History, histories_with_left_out_tenants, is_candidate_for_tenant_holder,
 };
@@ -60,9 +61,22 @@ pub(crate) enum RestorePointRole {
 impl Holdings {
     /// The indexes of the earlier archives in which the holders of the archive `place` are searched, newest first.
     pub fn holder_candidates(&self, place: usize) -> Vec<usize> {
+        let order = |at: usize| self.timeline.chronological_sort_key_of_archive(at);
+        let mut all = self.history_of_archive(place);
+        all.retain(|at| {
+            is_candidate_for_tenant_holder(&self.archives[*at]) && order(*at) < order(place)
+        });
+        all
+    }
+
+    /// The indexes of the archives with objects that may hold tenants for the history `key`, newest first.
+    pub fn archives_of_history(&self, key: HistoryKey<'_>) -> Vec<usize> {
         let mut all = Vec::from_iter(0..self.archives.len());
         all.retain(|at| {
-            is_candidate_for_tenant_holder(&self.archives[*at]) && self.is_predecessor(*at, place)
+            let archive = &self.archives[*at];
+            archive.could_be_opened()
+                && key.may_take_tenants_from(&archive.entry)
+                && archive.entry.contents == "full"
         });
         all.sort_by_key(|at| {
             std::cmp::Reverse(self.timeline.chronological_sort_key_of_archive(*at))
@@ -70,39 +84,24 @@ impl Holdings {
         all
     }
 
-    /// The indexes of the archives with objects of one collection, cluster and selection, newest first. Archives of
-    /// early releases name no cluster, and belong to each.
+    /// Like [`Holdings::archives_of_history`], for the history of the archive `place`. Later archives are included.
+    pub fn history_of_archive(&self, place: usize) -> Vec<usize> {
+        self.archives_of_history(HistoryKey::of(self.entry_of_archive(place)))
+    }
+
+    /// Like [`Holdings::archives_of_history`], for the three parts of a key.
     pub fn history_of(&self, collection: &str, cluster: &str, selection: &str) -> Vec<usize> {
-        let mut all = Vec::from_iter(0..self.archives.len());
-        all.retain(|at| {
-            let entry = self.entry_of_archive(*at);
-            self.archives[*at].could_be_opened()
-                && (&*entry.collection, &*entry.contents) == (collection, "full")
-                && entry.selection_by_user() == selection
-                && ["", cluster].contains(&entry.cluster.as_str())
-        });
-        all.sort_by_key(|at| {
-            std::cmp::Reverse(self.timeline.chronological_sort_key_of_archive(*at))
-        });
-        all
+        self.archives_of_history(HistoryKey {
+            collection,
+            cluster,
+            selection,
+        })
     }
 
     /// The history of the archive `place` from that archive back, newest first.
     pub fn history_until(&self, place: usize) -> Vec<usize> {
-        let entry = self.entry_of_archive(place);
-        let all = self.history_of(&entry.collection, &entry.cluster, entry.selection_by_user());
+        let all = self.history_of_archive(place);
         all.into_iter().skip_while(|at| *at != place).collect()
-    }
-
-    /// True if the archive `earlier` is older than the archive `later`, and has the same collection, cluster and
-    /// selection.
-    fn is_predecessor(&self, earlier: usize, later: usize) -> bool {
-        let (one, two) = (self.entry_of_archive(earlier), self.entry_of_archive(later));
-        one.collection == two.collection
-            && one.selection_by_user() == two.selection_by_user()
-            && ["", &two.cluster].contains(&one.cluster.as_str())
-            && self.timeline.chronological_sort_key_of_archive(earlier)
-                < self.timeline.chronological_sort_key_of_archive(later)
     }
 
     /// The older archives that the restore points of the `kept` archives need, each with the reason. Tenants that a
@@ -236,8 +235,7 @@ impl Holdings {
     /// The onset of a loss that follows the archive `place`. There is none unless that archive or a later one was made
     /// with `--activate-every`. It reaches back no further than to an archive whose loss is accepted.
     pub fn onset_of_loss_after(&self, place: usize) -> Option<LossOnset> {
-        let entry = self.entry_of_archive(place);
-        let history = self.history_of(&entry.collection, &entry.cluster, entry.selection_by_user());
+        let history = self.history_of_archive(place);
         let nth = history.iter().position(|at| *at == place)?;
         let mut since = history[..=nth].iter().rev();
         let every =

@@ -20,6 +20,7 @@ mod together;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::history_key::counts_for_cluster;
 use super::holdings::{Condition, Holdings};
 use super::runs::{RunRecord, runs_not_superseded};
 use crate::model::{Selector, is_meant};
@@ -153,7 +154,7 @@ impl<'a> Choice<'a> {
             archives, timeline, ..
         } = self.holdings;
         let mut places = Vec::from_iter(0..archives.len());
-        places.retain(|at| ["", self.server].contains(&archives[*at].entry.cluster.as_str()));
+        places.retain(|at| counts_for_cluster(&archives[*at].entry.cluster, self.server));
         places.sort_by_key(|at| timeline.chronological_sort_key_of_archive(*at));
         for place in places {
             let entry = &archives[place].entry;

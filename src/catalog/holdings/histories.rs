@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{CatalogArchive, Condition};
+use crate::catalog::history_key::HistoryKey;
 use crate::catalog::point::PointSize;
 use crate::catalog::tenant_hash::TenantHash;
 use crate::catalog::timeline::Timeline;
@@ -27,17 +28,19 @@ pub fn is_candidate_for_tenant_holder(archive: &CatalogArchive) -> bool {
         && entry.job_still_filling_collection().is_none()
 }
 
-/// The histories (archives of one collection, cluster and selection) in which some archive has left tenants out.
-/// Archives of early releases name no cluster, and belong to the history of each cluster.
+/// The histories in which some archive has left tenants out, each with all archives that may hold tenants for it.
 pub fn histories_with_left_out_tenants(
     archives: &[CatalogArchive],
     timeline: &Timeline,
 ) -> Vec<History> {
-    let mut groups: BTreeMap<[&str; 2], History> = BTreeMap::new();
+    let mut groups: BTreeMap<HistoryKey<'_>, History> = BTreeMap::new();
     for (place, it) in archives.iter().enumerate() {
         if it.could_be_opened() && it.entry.contents == "full" {
-            let key = [&it.entry.collection, it.entry.selection_by_user()];
-            groups.entry(key).or_default().push(place);
+            let of_any_cluster = HistoryKey {
+                cluster: "",
+                ..HistoryKey::of(&it.entry)
+            };
+            groups.entry(of_any_cluster).or_default().push(place);
         }
     }
     let mut histories = Vec::new();
@@ -45,9 +48,9 @@ pub fn histories_with_left_out_tenants(
         group.sort_by_key(|at| std::cmp::Reverse(timeline.chronological_sort_key_of_archive(*at)));
         let entries = group.iter().map(|at| &archives[*at].entry);
         let with_gaps = entries.filter(|it| it.has_left_out_tenants());
-        for cluster in BTreeSet::from_iter(with_gaps.map(|it| it.cluster.as_str())) {
-            let is_own = |at: &usize| ["", cluster].contains(&&*archives[*at].entry.cluster);
-            histories.push(Vec::from_iter(group.iter().copied().filter(is_own)));
+        for key in BTreeSet::from_iter(with_gaps.map(HistoryKey::of)) {
+            let may_hold = |at: &usize| key.may_take_tenants_from(&archives[*at].entry);
+            histories.push(Vec::from_iter(group.iter().copied().filter(may_hold)));
         }
     }
     histories

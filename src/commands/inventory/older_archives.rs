@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use crate::archive::{Archive, short_name};
 use crate::catalog::{
-    self, Entry, PointSize, Verification, is_half_or_more_lost, split_collection_from_archive_name,
-    summary_file_name,
+    self, Entry, HistoryKey, PointSize, Verification, is_half_or_more_lost,
+    split_collection_from_archive_name, summary_file_name,
 };
 use crate::commands::inventory::archived::{
     Archived, archive_name_timestamp, timestamp_in_archive_name,
@@ -137,9 +137,7 @@ impl ArchiveFolder {
         let own = timestamp_in_archive_name(&later.file, &later.collection).unwrap_or(&start);
         let earlier = self.good_archives_before(&later.collection, own, most);
         earlier.filter(move |Description { entry, .. }| {
-            (&entry.collection, &entry.cluster, &entry.contents)
-                == (&later.collection, &later.cluster, &later.contents)
-                && entry.selection_by_user() == later.selection_by_user()
+            HistoryKey::of(&later).includes(entry) && entry.contents == later.contents
         })
     }
 }

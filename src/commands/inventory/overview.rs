@@ -47,7 +47,7 @@ impl Overview {
         stock.load_aliases_and_references(None, |it| is_new || it.cluster == cluster);
         let names = stock.listing.names.keys().map(String::as_str);
         let mut drills = DrillMark::read_marks_among_file_names(&*stock.storage, names)?;
-        drills.retain(|it| ["", cluster].contains(&it.cluster.as_str()));
+        drills.retain(|it| catalog::counts_for_cluster(&it.cluster, cluster));
         let (choice, now) = (
             catalog::choose_archives_to_restore(&stock.holdings, cluster),
             Timestamp::now(),

@@ -321,7 +321,8 @@ impl DestinationContents {
             .archives
             .iter()
             .map(|it| it.entry.cluster.as_str());
-        let others = BTreeSet::from_iter(clusters.filter(|it| !["", own].contains(it)));
+        let others =
+            BTreeSet::from_iter(clusters.filter(|it| !catalog::counts_for_cluster(it, own)));
         let first = quoted(others.first()?);
         Some(format!(
             "the archives of other clusters are neither counted nor deleted: {}; if this server \

@@ -84,8 +84,7 @@ impl ExistingTenants {
         }
         if self.keeps_newer && !self.states.is_empty() && holdings.precedes_loss(place) {
             let entry = holdings.entry_of_archive(place);
-            let history =
-                holdings.history_of(&entry.collection, &entry.cluster, entry.selection_by_user());
+            let history = holdings.history_of_archive(place);
             let hashes = self.states.keys().map(|it| TenantHash::from_name(it));
             let saved = holdings
                 .last_saved_tenants(&history, hashes, &|at| stock.read_archive_tenants(at))?;

@@ -17,9 +17,11 @@ use super::drill::is_scratch_collection;
 use super::facts::MemberFacts;
 use super::precheck::selection::selected_backed_up_tenants;
 use crate::archive::{Archive, Hex, short_name};
-use crate::catalog::{ArchiveRef, LastCopy, RestoreMark, TenantHash, TenantsFromArchive};
+use crate::catalog::{
+    ArchiveRef, HistoryKey, LastCopy, RestoreMark, TenantHash, TenantsFromArchive,
+};
 use crate::commands::inventory::points::{
-    HistoryKey, has_unfinished_archive, is_newest_backup_of_server, was_found_deleted_since,
+    has_unfinished_archive, is_newest_backup_of_server, was_found_deleted_since,
 };
 use crate::commands::inventory::record::storage_with_archive_permissions;
 use crate::commands::inventory::{
@@ -386,12 +388,7 @@ impl TenantChanges {
         newest: usize,
         sources: &BTreeMap<Tenant, Arc<ArchiveRef>>,
     ) -> Result<BTreeSet<Tenant>> {
-        let entry = stock.holdings.entry_of_archive(newest);
-        let key = HistoryKey {
-            collection: &entry.collection,
-            cluster: &entry.cluster,
-            selection: entry.selection_by_user(),
-        };
+        let key = HistoryKey::of(stock.holdings.entry_of_archive(newest));
         let hash = |tenant: &Tenant| TenantHash::from_name(tenant.as_str());
         let saved = stock.find_holders_of_tenants(key, &[], self.tenants.iter().map(hash))?;
         let mut equal = BTreeSet::new();

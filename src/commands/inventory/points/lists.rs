@@ -7,21 +7,13 @@ use std::sync::Arc;
 
 use crate::archive::Archive;
 use crate::catalog::{
-    LastCopy, Outdated, PointRecord, PointSize, RunRecord, TenantHash, TenantsOfArchive,
+    HistoryKey, LastCopy, Outdated, PointRecord, PointSize, RunRecord, TenantHash, TenantsOfArchive,
 };
 use crate::commands::inventory::archived::Archived;
 use crate::commands::inventory::listing::Listing;
 use crate::commands::inventory::stock::DestinationContents;
 use crate::commands::inventory::tenants::tenants_of_archive;
 use crate::error::{Kind, Result};
-
-/// The collection, cluster and selection that identify one history: a series of archives that succeed each other.
-#[derive(Clone, Copy)]
-pub(in crate::commands) struct HistoryKey<'a> {
-    pub collection: &'a str,
-    pub cluster: &'a str,
-    pub selection: &'a str,
-}
 
 impl DestinationContents {
     /// The tenants of the archive at index `place`, as far as it shows them without a key. They are unknown if the
@@ -67,7 +59,7 @@ impl DestinationContents {
         wanted: impl IntoIterator<Item = TenantHash>,
     ) -> Result<PointRecord> {
         let holdings = &self.holdings;
-        let history = holdings.history_of(key.collection, key.cluster, key.selection);
+        let history = holdings.archives_of_history(key);
         let lists = |at: usize| match holdings.archives[at].summary {
             Some(_) => self.read_archive_tenants(at),
             None => self.read_tenants_with_key(at),

@@ -8,8 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
 
-use super::lists::HistoryKey;
-use crate::catalog::{self, ArchiveRef, CatalogArchive, TenantHash};
+use crate::catalog::{self, ArchiveRef, CatalogArchive, HistoryKey, TenantHash};
 use crate::commands::inventory::archived::timestamp_in_archive_name;
 use crate::commands::inventory::stock::DestinationContents;
 use crate::error::Result;

@@ -11,11 +11,11 @@ mod missing_holders;
 mod record;
 mod search;
 
+pub(in crate::commands) use crate::catalog::HistoryKey;
 pub(in crate::commands) use awaited::{AwaitedTenants, update_awaited_tenant_marks};
 pub(in crate::commands) use command::{
     MAX_PRINTED_TENANTS, TenantRestore, restore_command_for_archive, restore_command_for_points,
 };
-pub(in crate::commands) use lists::HistoryKey;
 pub(super) use marks::remove_obsolete_restore_marks;
 pub(in crate::commands) use marks::{
     has_unfinished_archive, is_newest_backup_of_server, was_found_deleted_since,
