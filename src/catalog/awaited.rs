@@ -7,13 +7,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use super::hidden_file::{HiddenFile, HiddenRecord, IfDamaged};
 use super::tenant_hash::TenantHash;
-use crate::error::{Error, Kind, Result};
+use crate::error::Result;
 use crate::storage::Storage;
-use crate::storage::small_file::{read_bytes, to_bytes};
 
-/// The largest size, in bytes, of an `.awaited` file that is read. It is enough for three million tenants.
-const MAX_FILE_BYTES: u64 = 64 << 20;
+/// The tenants that restores of an archive have left missing. The largest size is enough for three million tenants.
+pub(crate) const AWAITED: HiddenRecord<AwaitedTenantsMark> = HiddenRecord {
+    file: HiddenFile { suffix: "awaited" },
+    max_bytes: 64 << 20,
+    is_known_version: |_| true,
+    if_damaged: IfDamaged::Fail,
+};
 
 /// The content of the file `.ARCHIVE.awaited`: the tenants of the archive's restore point that a restore has left
 /// missing on a server.
@@ -29,27 +34,10 @@ pub(crate) struct AwaitedTenantsMark {
 }
 
 impl AwaitedTenantsMark {
-    /// The name of the hidden file that records the awaited and restored tenants of `archive`.
-    pub fn file_name(archive: &str) -> String {
-        format!(".{archive}.awaited")
-    }
-
-    /// The archive that the file named `key` belongs to, if that is an `.ARCHIVE.awaited` file.
-    pub fn archive_of_file_name(key: &str) -> Option<&str> {
-        key.strip_prefix('.')?.strip_suffix(".awaited")
-    }
-
     /// Reads the awaited and restored tenants of `archive`. Without a file the result is empty, and a damaged file is
     /// an error of kind `Difference`.
     pub fn read(storage: &dyn Storage, archive: &str) -> Result<Self> {
-        let key = AwaitedTenantsMark::file_name(archive);
-        let Some(bytes) = read_bytes(storage, &key, MAX_FILE_BYTES)? else {
-            return Ok(AwaitedTenantsMark::default());
-        };
-        serde_json::from_slice(&bytes).map_err(|_| {
-            let message = format!("`{}` is damaged", storage.path(&key).display());
-            Error::new(Kind::Difference, message)
-        })
+        Ok(AWAITED.read(storage, archive)?.unwrap_or_default())
     }
 
     /// Reads the `.awaited` file of `archive`, applies `change`, and writes the file if its content differs. The file
@@ -66,9 +54,9 @@ impl AwaitedTenantsMark {
         if mark == before {
             Ok(())
         } else if mark == AwaitedTenantsMark::default() {
-            storage.remove_file(&AwaitedTenantsMark::file_name(archive))
+            storage.remove_file(&AWAITED.file.name(archive))
         } else {
-            storage.put(&AwaitedTenantsMark::file_name(archive), &to_bytes(&mark)?)
+            AWAITED.save(storage, archive, &mark)
         }
     }
 }

@@ -8,12 +8,20 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::entry::split_collection_from_archive_name;
+use super::hidden_file::{HiddenFile, HiddenRecord, IfDamaged};
 use crate::error::Result;
 use crate::storage::Storage;
-use crate::storage::small_file::{read, rfc3339, to_bytes};
+use crate::storage::small_file::{SMALL_FILE_BYTES, rfc3339};
 
-/// The suffix of the name of the file that holds the result of a drill.
-const ENDING: &str = ".drilled.json";
+/// The result of the last drill of an archive.
+const DRILLED: HiddenRecord<DrillMark> = HiddenRecord {
+    file: HiddenFile {
+        suffix: "drilled.json",
+    },
+    max_bytes: SMALL_FILE_BYTES,
+    is_known_version: |it| it.version == DrillMark::VERSION,
+    if_damaged: IfDamaged::Ignore,
+};
 
 /// The stored result of the last drill (test restore) of an archive: when it ran, whether it passed, and what it
 /// measured.
@@ -52,13 +60,12 @@ impl DrillMark {
         names: impl IntoIterator<Item = &'a str>,
     ) -> Result<Vec<Self>> {
         let mut marks = Vec::new();
-        for name in names {
-            if name.starts_with('.') && name.ends_with(ENDING) {
-                let found: Option<DrillMark> = read(storage, name)?;
-                marks.extend(
-                    found.filter(|it| it.version == Self::VERSION && it.file_name() == name),
-                );
-            }
+        for archive in names.into_iter().filter_map(|it| DRILLED.file.stem_of(it)) {
+            marks.extend(
+                DRILLED
+                    .read(storage, archive)?
+                    .filter(|it| it.archive == archive),
+            );
         }
         marks.sort_by_key(|mark| mark.time);
         Ok(marks)
@@ -71,7 +78,7 @@ impl DrillMark {
     }
 
     pub fn save(&self, storage: &dyn Storage) -> Result<()> {
-        storage.put(&self.file_name(), &to_bytes(self)?)
+        DRILLED.save(storage, &self.archive, self)
     }
 
     /// Removes the other drill results of the same collection and cluster whose archives no longer exist. If the
@@ -86,14 +93,9 @@ impl DrillMark {
                 && other.cluster == self.cluster
                 && other.archive != self.archive;
             if is_earlier && !storage.exists(&other.archive)? {
-                storage.remove(&other.file_name())?;
+                storage.remove(&DRILLED.file.name(&other.archive))?;
             }
         }
         Ok(())
-    }
-
-    /// The name of the hidden file that holds this drill result.
-    fn file_name(&self) -> String {
-        format!(".{}{ENDING}", self.archive)
     }
 }

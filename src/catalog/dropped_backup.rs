@@ -6,11 +6,13 @@
 
 use std::collections::BTreeSet;
 
+use crate::catalog::hidden_file::HiddenFile;
 use crate::catalog::tenant_hash::TenantHash;
 use crate::error::Result;
 use crate::storage::Storage;
 
-const SUFFIX: &str = ".dropped";
+/// The mark of a dropped backup. Its stem is the collection and the hash of the cluster.
+const DROPPED: HiddenFile = HiddenFile { suffix: "dropped" };
 
 /// The file that says that the activating backup of one collection and cluster was dropped.
 pub(crate) struct DroppedBackup(String);
@@ -18,10 +20,8 @@ pub(crate) struct DroppedBackup(String);
 impl DroppedBackup {
     /// Names the file for the collection with this short name. `cluster` is the label or the address of its server.
     pub fn of(short_name: &str, cluster: &str) -> Self {
-        DroppedBackup(format!(
-            ".{short_name}_{}{SUFFIX}",
-            TenantHash::from_name(cluster)
-        ))
+        let stem = format!("{short_name}_{}", TenantHash::from_name(cluster));
+        DroppedBackup(DROPPED.name(&stem))
     }
 
     pub fn file_name(&self) -> &str {
@@ -39,7 +39,7 @@ impl DroppedBackup {
         names: impl Iterator<Item = &'a String>,
     ) -> Result<BTreeSet<String>> {
         let mut present = BTreeSet::new();
-        for name in names.filter(|it| it.starts_with('.') && it.ends_with(SUFFIX)) {
+        for name in names.filter(|it| DROPPED.stem_of(it).is_some()) {
             if storage.has_file(name)? {
                 present.insert(name.clone());
             }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::deletion_mark::DeletionMark;
+use super::deletion_mark::DELETED;
 use super::entry::tests::entry;
 use super::readers::is_deletion_announced;
 use super::{
@@ -69,7 +69,7 @@ fn judge(entries: &[Entry]) {
 /// record, a drill result or a reader's file.
 fn read_file(input: &[u8]) -> bool {
     let (storage, now) = (Memory::default(), Timestamp::UNIX_EPOCH);
-    let (verified, deleted) = (Verification::key("a"), DeletionMark::file_name("a"));
+    let (verified, deleted) = (Verification::key("a"), DELETED.file.name("a"));
     let run = ".runs/20260201_103000_7f3c9a1b.1.end.json";
     for key in [
         FILE,
@@ -84,7 +84,8 @@ fn read_file(input: &[u8]) -> bool {
     }
     let entries = cached(&storage).unwrap();
     judge(&entries);
-    let _ = DeletionMark::read(&storage, "a")
+    let _ = DELETED
+        .read(&storage, "a")
         .unwrap()
         .map(|mark| mark.age(now));
     let _ = (

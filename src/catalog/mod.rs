@@ -18,7 +18,8 @@
 //! | `.runs/…` | which collections a run was to save, and its archives |
 //! | `.NAME.deleted` | that an archive is being deleted |
 //!
-//! At an append-only destination, a listing still shows such a file after it was removed; it then reads as missing.
+//! Each file about one archive or collection is declared once, as `hidden_file.rs` describes. At an append-only
+//! destination, a listing still shows a hidden file after it was removed; it then reads as missing.
 //!
 //! One function, `choose_archives_to_restore`, decides which archive is restored for each collection. No decision
 //! relies on the cache. This module opens no archives: `commands::inventory` does that, and describes them in a
@@ -35,6 +36,7 @@ mod dropped_backup;
 mod entry;
 #[cfg(test)]
 mod fuzz_tests;
+mod hidden_file;
 mod history_key;
 mod holdings;
 mod losses;
@@ -54,7 +56,7 @@ mod timeline;
 mod verification;
 
 pub(crate) use access_summary::AccessSummary;
-pub(crate) use awaited::AwaitedTenantsMark;
+pub(crate) use awaited::{AWAITED, AwaitedTenantsMark};
 pub use cache::{FILE, cached, remember};
 pub(crate) use choice::{
     Absence, Choice, CollectionChoice, MAX_FALLBACK_SECONDS, Obstacle,
@@ -69,6 +71,7 @@ pub(crate) use entry::{
     is_far_in_future, split_collection_from_archive_name, swap_full_and_diff,
 };
 pub use entry::{Entry, Group};
+pub(crate) use hidden_file::{ACCEPTED, HiddenFile, REPEATED, SUMMARY};
 pub(crate) use history_key::{HistoryKey, counts_for_cluster};
 pub(crate) use holdings::{AliasesAndReferences, CatalogArchive, Condition, Holdings};
 pub(crate) use losses::OpenLoss;
@@ -82,7 +85,7 @@ pub(crate) use point::{
 pub use readers::{Reading, reader_of, used};
 pub(crate) use removal::{
     REPEATED_SUFFIX, accepted_loss_file_name, archive_object_lock_expiry,
-    mark_unfinished_archive_for_deletion, summary_file_name,
+    mark_unfinished_archive_for_deletion,
 };
 pub use removal::{Removal, remove, remove_rest};
 pub(crate) use restore_mark::{RestoreMark, TenantsFromArchive};
@@ -93,4 +96,5 @@ pub(crate) use saved_access::archives_of_vanished_access;
 pub(crate) use sources::ArchivesBySource;
 pub(crate) use tenant_hash::TenantHash;
 pub(crate) use tenants::{TenantSearch, TenantsOfArchive};
+pub(crate) use verification::VERIFIED;
 pub use verification::Verification;

@@ -12,10 +12,11 @@ use std::time::Instant;
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::awaited::AwaitedTenantsMark;
-use super::deletion_mark::{DELETION_TIMEOUT, DeletionMark, archive_exists};
+use super::awaited::AWAITED;
+use super::deletion_mark::{DELETED, DELETION_TIMEOUT, DeletionMark, archive_exists};
+use super::hidden_file::{ACCEPTED, HiddenFile, REPEATED, SUMMARY};
 use super::readers::{DeletionAnnouncement, reader_of, remove_readers_folder_of_archive};
-use super::verification::Verification;
+use super::verification::VERIFIED;
 use crate::error::{Error, Kind, Result};
 use crate::storage::{MANIFEST, Staging, Storage};
 
@@ -123,8 +124,7 @@ impl<'a> ArchiveDeletion<'a> {
     fn withdraw_announcement_after_failure(&self) -> Result<()> {
         self.announcement.withdraw(self.storage)?;
         if archive_exists(self.storage, self.archive)? {
-            self.storage
-                .remove(&DeletionMark::file_name(self.archive))?;
+            self.storage.remove(&DELETED.file.name(self.archive))?;
         }
         Ok(())
     }
@@ -147,8 +147,8 @@ impl<'a> ArchiveDeletion<'a> {
             .with_hint("run `elysiactl backups prune` again later"));
         }
         // Once the mark is written, the next prune deletes whatever remains of the archive.
-        let is_marked =
-            false_if_disk_full(DeletionMark::with_start_time(self.now).save(storage, archive))?;
+        let mark = DeletionMark::with_start_time(self.now);
+        let is_marked = false_if_disk_full(DELETED.save(storage, archive, &mark))?;
         if storage.is_folder(archive)? {
             storage.remove_file(&format!("{archive}/{MANIFEST}"))?;
             if is_marked {
@@ -170,7 +170,8 @@ pub(crate) fn mark_unfinished_archive_for_deletion(
 ) -> Result<()> {
     let staging = Staging::of(storage, archive);
     if staging.lacks_manifest()? && !staging.was_finished()? {
-        DeletionMark::with_start_time(Timestamp::now()).save(storage, archive)?;
+        let mark = DeletionMark::with_start_time(Timestamp::now());
+        DELETED.save(storage, archive, &mark)?;
     }
     Ok(())
 }
@@ -192,42 +193,28 @@ fn false_if_disk_full(written: Result<()>) -> Result<bool> {
     }
 }
 
-/// The suffix of the hidden file `.ARCHIVE.repeated`. That file marks an archive as a repetition: its backup run had
-/// already made an archive of the same collection.
-pub(crate) const REPEATED_SUFFIX: &str = "repeated";
-
-/// The name of the hidden file which says that somebody has accepted the loss of the objects that only `archive` still
-/// holds.
+/// The name of the hidden file which says that somebody has accepted the loss of what only `archive` still holds.
 pub(crate) fn accepted_loss_file_name(archive: &str) -> String {
-    format!(".{archive}.accepted")
+    ACCEPTED.name(archive)
 }
 
-/// The name of the hidden file that describes `archive` to a listing, so that a large archive need not be opened.
-pub(crate) fn summary_file_name(archive: &str) -> String {
-    format!(".{archive}.summary.json")
-}
+/// The suffix of the hidden file that marks an archive as a repetition.
+pub(crate) const REPEATED_SUFFIX: &str = REPEATED.suffix;
 
 /// Deletes all files of an archive and the hidden files beside it, except the result of a drill. The deletion mark goes
 /// last, so that after a crash the next prune finds what remains.
 fn remove_archive_and_side_files(storage: &dyn Storage, archive: &str) -> Result<()> {
     storage.remove(archive)?;
-    for suffix in [
-        "report.json",
-        "report.html",
-        "rejects.jsonl",
-        REPEATED_SUFFIX,
-    ] {
-        storage.remove_file(&format!(".{archive}.{suffix}"))?;
-        if suffix != REPEATED_SUFFIX {
-            storage.remove_file(&format!(".{archive}.{suffix}.age"))?;
-        }
+    for suffix in ["report.json", "report.html", "rejects.jsonl"] {
+        let plain = HiddenFile { suffix }.name(archive);
+        storage.remove_file(&plain)?;
+        storage.remove_file(&format!("{plain}.age"))?;
     }
-    storage.remove_file(&Verification::key(archive))?;
-    storage.remove_file(&accepted_loss_file_name(archive))?;
-    storage.remove_file(&summary_file_name(archive))?;
-    storage.remove_file(&AwaitedTenantsMark::file_name(archive))?;
+    for file in [REPEATED, VERIFIED.file, ACCEPTED, SUMMARY, AWAITED.file] {
+        storage.remove_file(&file.name(archive))?;
+    }
     remove_readers_folder_of_archive(storage, archive)?;
-    storage.remove_file(&DeletionMark::file_name(archive))
+    storage.remove_file(&DELETED.file.name(archive))
 }
 
 /// Finishes the deletion of an archive that an earlier prune has begun. Returns true if the remaining files are now
@@ -237,14 +224,14 @@ fn remove_archive_and_side_files(storage: &dyn Storage, archive: &str) -> Result
 /// archive that can still be opened is never deleted here; only its outdated deletion mark is.
 pub fn remove_rest(storage: &dyn Storage, archive: &str, now: Timestamp) -> Result<bool> {
     // Another prune may have removed the mark. A file of that name that is no valid mark was written by somebody else.
-    let Some(mark) = DeletionMark::read(storage, archive)? else {
+    let Some(mark) = DELETED.read(storage, archive)? else {
         return Ok(false);
     };
     let age = mark.age(now);
     if archive_exists(storage, archive)? {
         // A prune was killed before it deleted anything, or is about to. The archive is as good as any other.
         if age > DELETION_TIMEOUT {
-            storage.remove(&DeletionMark::file_name(archive))?;
+            storage.remove(&DELETED.file.name(archive))?;
         }
         return Ok(false);
     }
@@ -376,11 +363,10 @@ mod tests {
             killed.run_next_deletion_step().unwrap();
             let is_announced = |time| is_deletion_announced(&*storage, archive, time).unwrap();
             assert!(is_announced(now) && !is_announced(now + MINUTE * 11));
-            DeletionMark::with_start_time(now - MINUTE * 11)
-                .save(&*storage, archive)
-                .unwrap();
+            let mark = DeletionMark::with_start_time(now - MINUTE * 11);
+            DELETED.save(&*storage, archive, &mark).unwrap();
             assert!(!remove_rest(&*storage, archive, now).unwrap());
-            assert!(!storage.exists(&DeletionMark::file_name(archive)).unwrap());
+            assert!(!storage.exists(&DELETED.file.name(archive)).unwrap());
             assert!(archive_exists(&*storage, archive).unwrap());
             // The next prune leaves nothing of the killed one.
             remove(&*storage, archive, now).unwrap();

@@ -10,18 +10,24 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use super::hidden_file::{HiddenFile, HiddenRecord, IfDamaged};
 use super::history_key::HistoryKey;
 use super::holdings::{CatalogArchive, Condition, Holdings};
 use super::point::ArchiveRef;
 use super::tenant_hash::TenantHash;
 use crate::error::Result;
 use crate::storage::Storage;
-use crate::storage::small_file::{read_bytes, to_bytes};
 
-const SUFFIX: &str = ".restored";
-
-/// The largest size, in bytes, of a mark that is read. It is enough for two million tenants.
-const MAX_FILE_BYTES: u64 = 64 << 20;
+/// The mark of a restore. Its stem is `COLLECTION_ID`. The largest size is enough for two million tenants.
+const RESTORED: HiddenRecord<RestoreMark> = HiddenRecord {
+    file: HiddenFile { suffix: "restored" },
+    max_bytes: 64 << 20,
+    is_known_version: |_| true,
+    if_damaged: IfDamaged::Assume(|| RestoreMark {
+        is_damaged: true,
+        ..RestoreMark::default()
+    }),
+};
 
 /// The tenants of one collection that one restore writes to, and that may then differ from their newest holders.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -61,15 +67,9 @@ impl RestoreMark {
         format!("{job}-{}", &uuid::Uuid::new_v4().simple().to_string()[..8])
     }
 
-    /// The short name of the collection and the id, if `key` is the name of a mark's file.
-    pub fn split_file_name(key: &str) -> Option<(&str, &str)> {
-        key.strip_prefix('.')?
-            .strip_suffix(SUFFIX)?
-            .rsplit_once('_')
-    }
-
-    fn file_name(&self) -> String {
-        format!(".{}_{}{SUFFIX}", self.short_name, self.id)
+    /// The part of the file name that identifies this mark.
+    fn stem(&self) -> String {
+        format!("{}_{}", self.short_name, self.id)
     }
 
     /// Reads the marks among the files with these `names`, for the collections whose short names `is_wanted` accepts.
@@ -79,16 +79,14 @@ impl RestoreMark {
         is_wanted: impl Fn(&str) -> bool,
     ) -> Result<Vec<Self>> {
         let mut marks = Vec::new();
-        for key in names {
-            if let Some((short_name, id)) = Self::split_file_name(key).filter(|it| is_wanted(it.0))
-                && let Some(bytes) = read_bytes(storage, key, MAX_FILE_BYTES)?
+        for stem in names.into_iter().filter_map(|it| RESTORED.file.stem_of(it)) {
+            if let Some((short_name, id)) = stem.rsplit_once('_').filter(|it| is_wanted(it.0))
+                && let Some(mark) = RESTORED.read(storage, stem)?
             {
-                let decoded = serde_json::from_slice::<RestoreMark>(&bytes).ok();
                 marks.push(RestoreMark {
                     id: id.to_owned(),
                     short_name: short_name.to_owned(),
-                    is_damaged: decoded.is_none(),
-                    ..decoded.unwrap_or_default()
+                    ..mark
                 });
             }
         }
@@ -103,11 +101,11 @@ impl RestoreMark {
     }
 
     pub fn save(&self, storage: &dyn Storage) -> Result<()> {
-        storage.put(&self.file_name(), &to_bytes(self)?)
+        RESTORED.save(storage, &self.stem(), self)
     }
 
     pub fn remove(&self, storage: &dyn Storage) -> Result<()> {
-        storage.remove_file(&self.file_name())
+        storage.remove_file(&RESTORED.file.name(&self.stem()))
     }
 
     /// The id of the restore job that has set the mark.

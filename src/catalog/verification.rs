@@ -6,9 +6,20 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::hidden_file::{HiddenFile, HiddenRecord, IfDamaged};
 use crate::error::Result;
 use crate::storage::Storage;
-use crate::storage::small_file::{read, rfc3339, to_bytes};
+use crate::storage::small_file::{SMALL_FILE_BYTES, rfc3339};
+
+/// The result of the last verification of an archive.
+pub(crate) const VERIFIED: HiddenRecord<Verification> = HiddenRecord {
+    file: HiddenFile {
+        suffix: "verified.json",
+    },
+    max_bytes: SMALL_FILE_BYTES,
+    is_known_version: |it| it.version == 1,
+    if_damaged: IfDamaged::Ignore,
+};
 
 /// The stored result of the last verification of an archive: when it ended, and whether the archive was undamaged and
 /// complete.
@@ -64,18 +75,19 @@ impl Verification {
 
     /// The name of the hidden file that holds the result of the last verification of `archive`.
     pub fn key(archive: &str) -> String {
-        format!(".{archive}.verified.json")
+        VERIFIED.file.name(archive)
     }
 
     /// Reads the result of the last verification of `archive`. Returns `None` if there is none, or if it is for content
     /// with another seal.
     pub fn of(storage: &dyn Storage, archive: &str, seal: &str) -> Result<Option<Self>> {
-        let found: Option<Verification> = read(storage, &Verification::key(archive))?;
-        Ok(found.filter(|found| found.version == 1 && found.seal == seal))
+        Ok(VERIFIED
+            .read(storage, archive)?
+            .filter(|found| found.seal == seal))
     }
 
     /// Writes this result to the hidden file beside `archive`, replacing an earlier result.
     pub fn save(&self, storage: &dyn Storage, archive: &str) -> Result<()> {
-        storage.put(&Verification::key(archive), &to_bytes(self)?)
+        VERIFIED.save(storage, archive, self)
     }
 }

@@ -5,7 +5,7 @@
 use std::path::PathBuf;
 
 use crate::archive::encryption::{ENDING, encrypt_for};
-use crate::catalog::REPEATED_SUFFIX;
+use crate::catalog::REPEATED;
 use crate::commands::backup::ARCHIVE_KEY;
 use crate::error::Result;
 use crate::journal::State;
@@ -19,7 +19,7 @@ pub(super) fn write_sidecar_file(
     bytes: &[u8],
 ) -> Result<PathBuf> {
     let mut name = format!(".{archive}.{what}");
-    match ARCHIVE_KEY.of(state)?.filter(|_| what != REPEATED_SUFFIX) {
+    match ARCHIVE_KEY.of(state)?.filter(|_| what != REPEATED.suffix) {
         Some(key) => {
             name += ENDING;
             storage.put(&name, &encrypt_for(&[key], bytes)?)?;

@@ -12,9 +12,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::archive::{Archive, Outline};
-use crate::catalog::{
-    AliasesAndReferences, Entry, PointSummary, TenantsOfArchive, summary_file_name,
-};
+use crate::catalog::{AliasesAndReferences, Entry, PointSummary, SUMMARY, TenantsOfArchive};
 use crate::commands::inventory::archived::{aliases_and_references, entry_from_archive};
 use crate::commands::inventory::record::storage_with_archive_permissions;
 use crate::commands::inventory::tenants::{
@@ -176,7 +174,7 @@ pub(in crate::commands) fn save_summary_file(archive: &Archive) -> Result<()> {
     else {
         return Ok(());
     };
-    let key = summary_file_name(&entry.file);
+    let key = SUMMARY.name(&entry.file);
     let content = to_bytes(&SummaryFile {
         fingerprint: fingerprint_and_parts(&*storage, &entry.file)?.0,
         entry,
@@ -215,7 +213,7 @@ impl SummaryFile {
     /// longer describes that archive.
     fn read(storage: &dyn Storage, name: &str) -> Result<Option<Description>> {
         let checked = || -> Result<Option<Description>> {
-            let bytes = read_bytes(storage, &summary_file_name(name), MAX_FILE_BYTES)?;
+            let bytes = read_bytes(storage, &SUMMARY.name(name), MAX_FILE_BYTES)?;
             let Some(file) = bytes.and_then(|it| SummaryFile::decode(&it)) else {
                 return Ok(None);
             };

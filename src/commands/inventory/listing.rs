@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::archive::{Outline, short_name};
-use crate::catalog::{self, DrillMark, Entry, Verification, summary_file_name};
+use crate::catalog::{self, DrillMark, Entry, HiddenFile, SUMMARY, Verification};
 use crate::commands::inventory::archived::Archived;
 use crate::commands::inventory::description::{Description, Origin};
 use crate::commands::inventory::{Scope, open_existing_destination};
@@ -140,6 +140,11 @@ impl Listing {
         listing.names = names;
         listing.mark_differentials_without_base();
         Ok(listing)
+    }
+
+    /// True if the listing shows a hidden file of this kind beside `archive`.
+    pub(super) fn has_hidden_file(&self, file: HiddenFile, archive: &str) -> bool {
+        self.names.contains_key(&file.name(archive))
     }
 
     /// The features and files that a listed archive shows without a key; empty if the listing has no outline of it.
@@ -339,7 +344,7 @@ impl ArchiveReader<'_> {
     }
 
     fn has_summary_file(&self, name: &str) -> bool {
-        self.names.contains_key(&summary_file_name(name)) && !self.deleted.contains(name)
+        self.names.contains_key(&SUMMARY.name(name)) && !self.deleted.contains(name)
     }
 
     /// Reads one archive and the result of its last verification.

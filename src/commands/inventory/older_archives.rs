@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use crate::archive::{Archive, short_name};
 use crate::catalog::{
-    self, Entry, HistoryKey, PointSize, Verification, is_half_or_more_lost,
-    split_collection_from_archive_name, summary_file_name,
+    self, Entry, HistoryKey, PointSize, SUMMARY, Verification, is_half_or_more_lost,
+    split_collection_from_archive_name,
 };
 use crate::commands::inventory::archived::{
     Archived, archive_name_timestamp, timestamp_in_archive_name,
@@ -107,7 +107,7 @@ impl ArchiveFolder {
 
     /// Describes the archive `name`, unless it is missing or cannot be read.
     fn read_description(&self, name: &str) -> Option<Description> {
-        let has_summary_file = self.names.contains(&summary_file_name(name));
+        let has_summary_file = self.names.contains(&SUMMARY.name(name));
         Description::read(&self.storage, name, has_summary_file).ok()?
     }
 

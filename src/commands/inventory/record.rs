@@ -13,12 +13,12 @@ use std::sync::Arc;
 use jiff::Timestamp;
 
 use crate::archive::Archive;
-use crate::catalog::{self, Entry, Verification};
+use crate::catalog::{self, Entry, VERIFIED, Verification};
 use crate::commands::inventory::archived::entry_from_archive;
 use crate::commands::proof::IntactArchive;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
-use crate::storage::{self, Storage, hurried, small_file};
+use crate::storage::{self, Storage, hurried};
 
 /// Marks one of our archives as verified. `is_decrypted` is true if a check has decrypted it.
 ///
@@ -106,7 +106,7 @@ pub(in crate::commands) fn mark_damage_found_by_reads(archive: &Archive) -> Resu
 
 /// True if the last verification of the archive `name` has found damage. The archive is not opened.
 pub(in crate::commands) fn is_marked_damaged(storage: &dyn Storage, name: &str) -> Result<bool> {
-    let found: Option<Verification> = small_file::read(storage, &Verification::key(name))?;
+    let found = VERIFIED.read_any_version(storage, name)?;
     Ok(found.as_ref().is_some_and(says_damaged))
 }
 
@@ -136,7 +136,7 @@ pub(in crate::commands) fn open_for_check(
     };
     remove_from_catalogue(&path);
     // Only the earlier mark still has the seal. A failure is ignored, because the error itself reports the damage.
-    let earlier = small_file::read::<Verification>(&**storage, &Verification::key(name));
+    let earlier = VERIFIED.read_any_version(&**storage, name);
     if let Ok(Some(mut mark)) = earlier {
         (mark.is_good, mark.is_intact, mark.time) = (false, false, Timestamp::now());
         let _ = mark.save(&**storage, name);

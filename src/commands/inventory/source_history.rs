@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::catalog::{ArchivesBySource, Entry, Group, accepted_loss_file_name, is_far_in_future};
+use crate::catalog::{ACCEPTED, ArchivesBySource, Entry, Group, is_far_in_future};
 use crate::commands::inventory::accept_loss_command;
 use crate::commands::inventory::listing::Listing;
 use crate::commands::inventory::protected::Reasons;
@@ -32,8 +32,7 @@ pub(super) struct GroupHistory<'a> {
 }
 
 fn is_loss_accepted(listing: &Listing, place: usize) -> bool {
-    let key = accepted_loss_file_name(&listing.archives[place].entry.file);
-    listing.names.contains_key(&key)
+    listing.has_hidden_file(ACCEPTED, &listing.archives[place].entry.file)
 }
 
 impl<'a> GroupHistory<'a> {

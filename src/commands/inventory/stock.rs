@@ -11,8 +11,8 @@ use jiff::Timestamp;
 use crate::archive::encryption::{Recipients, keyring};
 use crate::archive::{Archive, short_name};
 use crate::catalog::{
-    self, AwaitedTenantsMark, CatalogArchive, Choice, CollectionChoice, Condition, Entry, Holdings,
-    RunRecord, accepted_loss_file_name, split_collection_from_archive_name,
+    self, ACCEPTED, AWAITED, AwaitedTenantsMark, CatalogArchive, Choice, CollectionChoice,
+    Condition, Entry, Holdings, RunRecord, split_collection_from_archive_name,
 };
 use crate::commands::inventory::archived::{
     Archived, Status, aliases_and_references, timestamp_in_archive_name,
@@ -81,10 +81,7 @@ impl DestinationContents {
         );
         for holding in &mut archives {
             let file = &holding.entry.file;
-            if listing
-                .names
-                .contains_key(&AwaitedTenantsMark::file_name(file))
-            {
+            if listing.has_hidden_file(AWAITED.file, file) {
                 holding.restored = match AwaitedTenantsMark::read(&*storage, file) {
                     Err(error) if error.kind() == Kind::Difference => BTreeSet::new(),
                     mark => mark?.restored,
@@ -472,9 +469,7 @@ fn to_catalog_archive(listing: &Listing, archived: &Archived) -> CatalogArchive 
     holding.lacks_key =
         outline.is_some_and(|it| it.features.encryption.is_some()) && !keyring::has_secrets();
     holding.is_verified = archived.status() == Status::Verified;
-    holding.is_accepted = listing
-        .names
-        .contains_key(&accepted_loss_file_name(&holding.entry.file));
+    holding.is_accepted = listing.has_hidden_file(ACCEPTED, &holding.entry.file);
     if let Some(origin) = listing.origins.get(&holding.entry.file) {
         holding.finished = origin.finished.unwrap_or(holding.finished);
         holding.traits.clone_from(&origin.traits);

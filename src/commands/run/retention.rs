@@ -33,7 +33,7 @@ pub(super) fn mark_repeated_archives(session: &Session, run: &RunState) -> Resul
     for job in run.members(&jobs).filter(|job| job.exit_code == Some(0)) {
         let is_repeat = !counted.insert(job.collection()) || run.repeats_after.is_some();
         if run.kind == JobKind::Backup && is_repeat {
-            put_beside_archive(job, catalog::REPEATED_SUFFIX, run.id.as_str().as_bytes())?;
+            put_beside_archive(job, catalog::REPEATED.suffix, run.id.as_str().as_bytes())?;
         }
     }
     Ok(())

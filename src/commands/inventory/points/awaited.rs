@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::command::TenantRestore;
 use crate::archive::{Archive, short_name};
-use crate::catalog::{AwaitedTenantsMark, LastCopy, TenantHash};
+use crate::catalog::{AWAITED, AwaitedTenantsMark, LastCopy, TenantHash};
 use crate::commands::inventory::archived::timestamp_in_archive_name;
 use crate::commands::inventory::record::storage_with_archive_permissions;
 use crate::commands::inventory::stock::DestinationContents;
@@ -39,9 +39,7 @@ pub(in crate::commands) fn update_awaited_tenant_marks(
     let own = archive.place().1;
     let collection = archive.header().collection.as_str();
     let listed = storage.list_starting(&format!(".{}_", short_name(collection)))?;
-    let marked = listed
-        .iter()
-        .filter_map(|it| AwaitedTenantsMark::archive_of_file_name(&it.0));
+    let marked = listed.iter().filter_map(|it| AWAITED.file.stem_of(&it.0));
     let is_not_older = |file: &&str| {
         let stamps = timestamp_in_archive_name(file, collection)
             .zip(timestamp_in_archive_name(own, collection));
@@ -74,11 +72,7 @@ impl DestinationContents {
         let mut all = released_merges::legacy_awaited_tenants(self, jobs);
         for (place, it) in archives.iter().enumerate() {
             let file = &it.entry.file;
-            if !self
-                .listing
-                .names
-                .contains_key(&AwaitedTenantsMark::file_name(file))
-            {
+            if !self.listing.has_hidden_file(AWAITED.file, file) {
                 continue;
             }
             let servers = match AwaitedTenantsMark::read(&*self.storage, file) {
