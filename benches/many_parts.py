@@ -13,22 +13,11 @@ import tempfile
 from datetime import date, timedelta
 from pathlib import Path
 
-from many import HOST, serving, show
+from many import serving, show
 from restore_points import Site, Usage
 
 # The largest factor by which the memory of a command may grow from two archives to all of them.
 GROWTH = 1.2
-PROFILE = """[profile.default]
-url = "http://{host}:{ports[0]}"
-grpc_url = "http://{host}:{ports[1]}"
-
-[profile.default.backup]
-output = "{folder}/backups"
-format = "jsonl"
-verify = true
-resume = true
-keep_last = {archives}
-"""
 BACKUP = "col backup --batch-size 1 --part-size 1"
 
 
@@ -59,9 +48,7 @@ def main() -> int:
     server = [str(program), "sandbox", "--port", "0", "--objects", str(arguments.parts), "--dims", "4"]
     with serving(server, 2) as ports, tempfile.TemporaryDirectory() as folder:
         site = Site(program, Path(folder), ports[0], [])
-        profile = site.folder / ".config/elysiactl/config.toml"
-        profile.parent.mkdir(parents=True)
-        profile.write_text(PROFILE.format(host=HOST, ports=ports, folder=folder, archives=archives))
+        site.write_profile(ports, f"keep_last = {archives}")
         site.run(BACKUP)
         (archive,) = site.folder.glob("backups/Article_*")
         if (parts := len(list(archive.glob("objects/*")))) < arguments.parts:

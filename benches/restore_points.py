@@ -29,10 +29,9 @@ grpc_url = "http://{host}:{ports[1]}"
 [profile.default.backup]
 output = "{folder}/backups"
 format = "jsonl"
-{inactive}
 verify = true
 resume = true
-keep_last = 7
+{settings}
 """
 
 
@@ -54,6 +53,12 @@ class Site:
     folder: Path
     port: int
     tenants: list[str]
+
+    def write_profile(self, ports: Sequence[int], settings: str) -> None:
+        """Writes the profile for the sandbox with these ports. `settings` are further lines for its backups."""
+        profile = self.folder / ".config/elysiactl/config.toml"
+        profile.parent.mkdir(parents=True)
+        profile.write_text(PROFILE.format(host=HOST, ports=ports, folder=self.folder, settings=settings))
 
     def run(self, words: str) -> Usage:
         usage = self.folder / "usage"
@@ -125,10 +130,8 @@ def main() -> int:
     server = [str((arguments.sandbox or program).resolve()), "sandbox", "--port", "0"]
     with serving(server, 2) as ports, tempfile.TemporaryDirectory() as folder:
         site = Site(program, Path(folder), ports[0], tenants)
-        profile = site.folder / ".config/elysiactl/config.toml"
-        profile.parent.mkdir(parents=True)
         inactive = "skip_inactive = true" if arguments.skip_inactive else 'activate_every = "7d"'
-        profile.write_text(PROFILE.format(host=HOST, ports=ports, folder=folder, inactive=inactive))
+        site.write_profile(ports, f"{inactive}\nkeep_last = 7")
         site.fill()
         first = site.night(0, arguments.due // 2, "--activate-tenants")
         print(f"the first backup reads every tenant: {first.megabytes:.0f} MB, {first.seconds:.1f} s", flush=True)
