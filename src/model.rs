@@ -15,6 +15,7 @@ mod json;
 mod object_id;
 mod older;
 mod property;
+mod reference_graph;
 mod selector;
 mod similar;
 mod tenant;
@@ -31,6 +32,7 @@ pub use json::{
 pub use object_id::ObjectId;
 pub use older::stored_name;
 pub use property::{DataType, PropertyType};
+pub(crate) use reference_graph::{Reached, ReferenceGraph, reachable_from};
 pub(crate) use selector::{Selector, is_meant, is_pattern};
 pub use similar::closest;
 pub use tenant::Tenant;
@@ -284,6 +286,16 @@ impl Definition {
             .flat_map(|it| it.targets())
             .cloned()
             .collect())
+    }
+
+    /// The first collection that its properties refer to and for which `is_meant` is true.
+    pub(crate) fn first_reference_target(
+        &self,
+        is_meant: impl Fn(&str) -> bool,
+    ) -> Result<Option<CollectionName>> {
+        let references = self.references()?;
+        let mut targets = references.iter().flat_map(|it| it.targets());
+        Ok(targets.find(|it| is_meant(it.as_str())).cloned())
     }
 
     /// The modules that compute vectors: the name of each vector, empty for the unnamed one, and its module.

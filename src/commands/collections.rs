@@ -3,8 +3,6 @@
 
 mod create;
 
-use std::collections::BTreeMap;
-
 use serde_json::Value;
 
 use super::session::Session;
@@ -12,7 +10,7 @@ use crate::commands::live::{lookup, permissions};
 use crate::commands::restore::drill::is_scratch_collection;
 use crate::error::Result;
 use crate::event::Plan;
-use crate::model::{CollectionName, Definition, PropertyType, Tenant, is_meant};
+use crate::model::{CollectionName, Definition, ReferenceGraph, Tenant, is_meant};
 use crate::weaviate::{Client, Connection, Role, TenantStatus};
 pub(crate) use create::create_from_schema;
 pub use create::{create_collection, definitions_in};
@@ -91,24 +89,22 @@ pub async fn definitions(session: &Session, connection: &Connection) -> Result<V
 /// Appends to `names` the collections that those in `names` refer to, directly or through others, in the order in which
 /// they are found. `all` are the schemas in which the references are looked up.
 pub fn add_referenced(names: &mut Vec<CollectionName>, all: &[Definition]) -> Result<()> {
-    let mut references = BTreeMap::new();
+    let mut references = Vec::new();
     for definition in all {
-        references.insert(definition.name()?, definition.references()?);
-    }
-    let mut at = 0;
-    while let Some(name) = names.get(at) {
-        at += 1;
-        let properties = references.get(name).into_iter().flatten();
-        let targets: Vec<CollectionName> = properties
-            .flat_map(PropertyType::targets)
-            .cloned()
-            .collect();
-        for target in targets {
-            if !names.contains(&target) {
-                names.push(target);
-            }
+        let name = definition.name()?;
+        for property in definition.references()? {
+            references.extend(
+                property
+                    .targets()
+                    .iter()
+                    .map(|it| (name.clone(), it.clone())),
+            );
         }
     }
+    let graph = ReferenceGraph::from_iter(references.iter().map(|it| (&it.0, &it.1)));
+    let needed = graph.needs(&Vec::from_iter(names.iter()));
+    let needed = Vec::from_iter(needed.iter().map(|it| it.collection.clone()));
+    names.extend(needed);
     Ok(())
 }
 

@@ -4,18 +4,35 @@
 //! most one archive of each. Going back further would lose more than it keeps consistent, so the newest archives are
 //! then taken and the group is reported as mixed.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap};
 
 use super::{Choice, CollectionChoice, MAX_FALLBACK_SECONDS};
 use crate::catalog::holdings::Holdings;
+use crate::model::ReferenceGraph;
 
 impl<'a> Choice<'a> {
-    /// The other collections that the collection `name` refers to, according to its chosen archive.
-    fn referenced_collections(&self, name: &str) -> Vec<&'a str> {
-        let archive = self.collections.get(name).and_then(|it| it.archive);
-        let holding = archive.map(|at| &self.holdings.archives[at]);
-        let all = holding.into_iter().flat_map(|it| it.references());
-        all.filter(|it| *it != name).collect()
+    /// The references among the collections that have a chosen archive and for which `is_meant` is true, according to
+    /// those archives.
+    fn references_among(
+        &self,
+        is_meant: fn(&CollectionChoice<'a>) -> bool,
+    ) -> ReferenceGraph<&'a str> {
+        let archives = &self.holdings.archives;
+        let archive_of = |name: &str| {
+            self.collections
+                .get(name)
+                .filter(|it| is_meant(it))?
+                .archive
+        };
+        let mut references = Vec::new();
+        for &name in self.collections.keys() {
+            let targets = archive_of(name)
+                .into_iter()
+                .flat_map(|at| archives[at].references());
+            let targets = targets.filter(|it| archive_of(it).is_some());
+            references.extend(targets.map(|target| (name, target)));
+        }
+        ReferenceGraph::from_iter(references)
     }
 
     /// Includes in the restore each deleted or replaced collection that a restored collection refers to, directly or
@@ -25,17 +42,9 @@ impl<'a> Choice<'a> {
             .collections
             .values()
             .filter(|it| it.is_included_in_restore());
-        let mut waiting = Vec::from_iter(restored.map(|it| it.collection));
-        while let Some(name) = waiting.pop() {
-            for target in self.referenced_collections(name) {
-                if let Some(it) = self.collections.get_mut(target)
-                    && it.archive.is_some()
-                    && !it.is_included_in_restore()
-                {
-                    it.needed_by = Some(name);
-                    waiting.push(it.collection);
-                }
-            }
+        let restored = Vec::from_iter(restored.map(|it| it.collection));
+        for it in self.references_among(|_| true).needs_depth_first(&restored) {
+            self.get_or_add_collection(it.collection).needed_by = Some(it.cause);
         }
     }
 
@@ -65,33 +74,9 @@ impl<'a> Choice<'a> {
     /// The groups of collections that are tied by references, directly or through others. Deleted and replaced
     /// collections belong to no group, because no later run has saved them.
     fn groups_linked_by_references(&self) -> Vec<Vec<&'a str>> {
-        let is_present = |name: &&str| {
-            let chosen = self.collections.get(name);
-            chosen.is_some_and(|it| it.archive.is_some() && it.absence.is_none())
-        };
-        let mut neighbours: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-        for name in self.collections.keys().copied().filter(is_present) {
-            for target in self
-                .referenced_collections(name)
-                .into_iter()
-                .filter(is_present)
-            {
-                neighbours.entry(name).or_default().push(target);
-                neighbours.entry(target).or_default().push(name);
-            }
-        }
-        let mut groups = Vec::new();
-        while let Some((first, mut waiting)) = neighbours.pop_first() {
-            let mut group = vec![first];
-            while let Some(name) = waiting.pop() {
-                if let Some(more) = neighbours.remove(name) {
-                    group.push(name);
-                    waiting.extend(more);
-                }
-            }
-            group.sort_unstable();
-            groups.push(group);
-        }
+        let references = self.references_among(|it| it.absence.is_none());
+        let mut groups = references.groups(self.collections.keys().copied());
+        groups.retain(|it| it.len() > 1);
         groups
     }
 

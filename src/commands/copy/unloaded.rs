@@ -12,7 +12,7 @@ use crate::commands::request::{LeftOut, Work};
 use crate::commands::session::Outcome;
 use crate::commands::session::server::Server;
 use crate::error::{Error, Result};
-use crate::model::{CollectionName, Tenant};
+use crate::model::{CollectionName, ReferenceGraph, Tenant};
 use crate::weaviate::{Client, Role, TenantStatus};
 
 /// Copies the requested collections, without those that a server has not loaded. Returns the outcome of the job, and
@@ -65,9 +65,9 @@ async fn find_collections_to_omit(
         source.new_client(Role::Source)?,
         target.new_client(Role::Target)?,
     );
-    let (mut left_out, mut intact) = (Vec::new(), Vec::new());
-    for request in all {
-        let mut found = None;
+    let (mut left_out, mut unloaded, mut collections) = (Vec::new(), Vec::new(), Vec::new());
+    for (place, request) in all.iter().enumerate() {
+        let (mut found, mut targets) = (None, BTreeSet::new());
         for (client, name) in [(&source, &request.collection), (&target, &request.name)] {
             let is_first = first
                 .unloaded()
@@ -80,7 +80,10 @@ async fn find_collections_to_omit(
             }
         }
         match found {
-            Some(part) => left_out.push(part),
+            Some(part) => {
+                left_out.push(part);
+                unloaded.push(place);
+            }
             None => {
                 let live = lookup::connect_and_find_collection(
                     driver.session,
@@ -88,20 +91,14 @@ async fn find_collections_to_omit(
                     &request.collection,
                 )
                 .await?;
-                let referred = live.definition.referred_collections()?.into_iter();
-                intact.push((
-                    request,
-                    BTreeSet::from_iter(referred.filter(|_| !request.skip_references)),
-                ));
+                targets = live.definition.referred_collections()?;
+                targets.retain(|_| !request.skip_references);
             }
         }
+        collections.push((&request.collection, targets));
     }
-    while let Some((at, cause)) = intact.iter().enumerate().find_map(|(at, (_, referred))| {
-        let is_left_out =
-            |name: &&CollectionName| left_out.iter().any(|it| it.subject == name.as_str());
-        Some((at, referred.iter().find(is_left_out)?.clone()))
-    }) {
-        let name = &intact.remove(at).0.collection;
+    for it in ReferenceGraph::among(&collections).dependents(&unloaded) {
+        let (name, cause) = (&all[it.collection].collection, &all[it.cause].collection);
         let error = Error::new(
             first.kind(),
             format!("`{name}` is left out, because it refers to `{cause}`"),

@@ -11,6 +11,7 @@ use crate::commands::inventory::loss::Shrinkage;
 use crate::commands::inventory::{accept_loss_command, describe_run_briefly, format_to_minute};
 use crate::count::{counted, some_of};
 use crate::error::{Error, Kind, Result};
+use crate::model::ReferenceGraph;
 use crate::printed::{self, Flag, PrintedCommand};
 
 impl<'a> Chooser<'a> {
@@ -171,7 +172,8 @@ impl<'a> Chooser<'a> {
     /// with one command.
     fn pairs_around_linked_losses(&self, choice: &Choice<'_>, own: [usize; 2]) -> Vec<[usize; 2]> {
         let selected = choice.selected_collections(&self.selector).into_iter();
-        let mut others = Vec::from_iter(selected.filter_map(|(_, it)| {
+        let mut pairs = vec![own];
+        pairs.extend(selected.filter_map(|(_, it)| {
             let obstacle = choice.obstacle_to_restore(it);
             let is_decided = self.user_chosen_archive(it, obstacle).is_some();
             match obstacle? {
@@ -181,17 +183,15 @@ impl<'a> Chooser<'a> {
                 _ => None,
             }
         }));
-        let refers = |from: usize, to: usize| {
-            let target = &self.holdings.entry_of_archive(to).collection;
-            self.holdings.archives[from]
-                .references()
-                .any(|it| it == target)
-        };
-        let (mut linked, mut next) = (vec![own], 0);
-        while let Some(&[_, last]) = linked.get(next) {
-            linked.extend(others.extract_if(.., |it| refers(last, it[1]) || refers(it[1], last)));
-            next += 1;
-        }
+        let collections = pairs.iter().map(|&[_, last]| {
+            let targets = self.holdings.archives[last].references().map(str::to_owned);
+            (
+                &self.holdings.entry_of_archive(last).collection,
+                targets.collect(),
+            )
+        });
+        let places = ReferenceGraph::among(&Vec::from_iter(collections)).group_of(0);
+        let mut linked = Vec::from_iter(places.into_iter().map(|at| pairs[at]));
         linked.sort_by_key(|it| &self.holdings.entry_of_archive(it[1]).collection);
         linked
     }

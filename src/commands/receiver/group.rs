@@ -20,7 +20,7 @@ use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::{ConflictPolicy, Job, Member, Pass, Summary, Tally, Verdict};
 use crate::journal::JobFolder;
-use crate::model::{CollectionName, Tenant};
+use crate::model::{CollectionName, ReferenceGraph, Tenant};
 use crate::printed::{self, PrintedCommand};
 use crate::sync::Mutex;
 use crate::weaviate::{TenantState, TenantStatus};
@@ -158,17 +158,14 @@ impl<'a, M: Supplier> Receiver<'a, M> {
 
     /// The collections of the job that refer to the collection `member`, directly or through others.
     pub fn transitively_referring_collections(&self, member: Member) -> Vec<Member> {
-        let mut found = Vec::from_iter(self.targets().filter(|it| it.member == member));
-        let mut at = 0;
-        while let Some(target) = found.get(at).copied() {
-            at += 1;
-            for other in self.targets().filter(|it| it.refers_to(&target.name)) {
-                if found.iter().all(|known| known.member != other.member) {
-                    found.push(other);
-                }
-            }
+        let mut references = Vec::new();
+        for from in self.targets() {
+            let referred = from.definition.referred_collections().unwrap_or_default();
+            let targets = self.targets().filter(|it| referred.contains(&it.name));
+            references.extend(targets.map(|it| (from.member, it.member)));
         }
-        found.iter().skip(1).map(|it| it.member).collect()
+        let dependents = ReferenceGraph::from_iter(references).dependents(&[member]);
+        dependents.iter().map(|it| it.collection).collect()
     }
 
     /// The collections that this attempt still writes to, each with its facts: those that have not failed and are not

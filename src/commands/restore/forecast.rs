@@ -12,9 +12,7 @@ use crate::commands::receiver::{
 };
 use crate::commands::request::RestoreOptions;
 use crate::commands::restore::group::Group;
-use crate::commands::restore::triage::{
-    describe_possible_vector_cost, first_missing_reference_target, needs_user_decision,
-};
+use crate::commands::restore::triage::{describe_possible_vector_cost, needs_user_decision};
 use crate::commands::session::Session;
 use crate::error::{Error, Result};
 use crate::event::Silent;
@@ -119,13 +117,12 @@ impl<'a> Forecaster<'a> {
         );
         let planned = BTreeSet::from_iter(all.iter().map(|it| it.0.as_str()));
         for (name, definition) in &all {
-            if let Some(target) =
-                first_missing_reference_target(definition, |it| !archived.contains(it))?
-            {
+            if let Some(target) = definition.first_reference_target(|it| !archived.contains(it))? {
                 self.forecast
                     .lacking_targets
                     .insert(name.to_string(), target.to_string());
-            } else if first_missing_reference_target(definition, |it| !planned.contains(it))?
+            } else if definition
+                .first_reference_target(|it| !planned.contains(it))?
                 .is_none()
                 && let Some((target, why)) = find_unacceptable_reference_property(
                     &self.session,

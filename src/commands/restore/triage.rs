@@ -24,7 +24,7 @@ use crate::error::{Error, Kind, Remedy, Result};
 use crate::event::Event;
 use crate::job::Verdict;
 use crate::journal::State;
-use crate::model::{CollectionName, Definition, Tenant};
+use crate::model::{Definition, ReferenceGraph, Tenant};
 use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::weaviate::{Collection, SettingDifference, TenantStatus, definition_holds};
 
@@ -348,22 +348,19 @@ impl RestoreOperation<'_> {
     /// The indexes of the collections without tenants that a restore of some tenants has no reason to write to. A
     /// collection that the others refer to must be restored only if it is missing on the server.
     pub async fn collections_needing_no_write(&self) -> Result<BTreeSet<usize>> {
-        let (group, mut needed) = (self.plan_targets().await?, BTreeSet::new());
-        let mut waiting = Vec::new();
-        for planned in &group {
-            if planned.target.wanted.definition.has_tenants()? {
-                waiting.push(planned);
-            }
+        let group = self.plan_targets().await?;
+        let (mut collections, mut needed) = (Vec::new(), Vec::new());
+        let existing = group.iter().filter(|it| it.target.collection_exists());
+        let existing = BTreeSet::from_iter(existing.map(|it| &it.target.name));
+        for (place, planned) in group.iter().enumerate() {
+            let schema = &planned.target.wanted.definition;
+            needed.extend(schema.has_tenants()?.then_some(place));
+            let mut targets = schema.referred_collections()?;
+            targets.retain(|it| !existing.contains(it));
+            collections.push((&planned.target.name, targets));
         }
-        while let Some(planned) = waiting.pop() {
-            if needed.insert(planned.target.member as usize) {
-                let targets = planned.target.wanted.definition.referred_collections()?;
-                let is_needed = |it: &&ArchivePlan| {
-                    !it.target.collection_exists() && targets.contains(&it.target.name)
-                };
-                waiting.extend(group.iter().filter(is_needed));
-            }
-        }
+        let missing = ReferenceGraph::among(&collections).needs(&needed);
+        needed.extend(missing.iter().map(|it| it.collection));
         Ok((0..group.len()).filter(|it| !needed.contains(it)).collect())
     }
 }
@@ -404,29 +401,18 @@ fn verified_merge_command(planned: &ArchivePlan, group: &[ArchivePlan]) -> Resul
 
 /// The printed command that restores the `planned` archive, together with the archives of the `group` that are linked
 /// to it by references. A reference can be written only if its target exists, so one command must restore all these
-/// collections. Each collection keeps its new name.
+/// collections. Each collection keeps its new name. `group` has all archives of the job, in their order.
 fn linked_archives_restore_command(
     planned: &ArchivePlan,
     group: &[ArchivePlan],
 ) -> Result<PrintedCommand> {
-    let refers_to = |one: &ArchivePlan, other: &ArchivePlan| {
-        let targets = one.stored.last_definition().referred_collections()?;
-        Ok::<_, Error>(targets.contains(&other.stored.header().collection))
-    };
-    let (mut linked, mut next) = (vec![planned], 0);
-    while let Some(&own) = linked.get(next) {
-        for other in group {
-            if linked
-                .iter()
-                .all(|it| it.target.member != other.target.member)
-                && (refers_to(own, other)? || refers_to(other, own)?)
-            {
-                linked.push(other);
-            }
-        }
-        next += 1;
+    let mut collections = Vec::new();
+    for it in group {
+        let targets = it.stored.last_definition().referred_collections()?;
+        collections.push((&it.stored.header().collection, targets));
     }
-    linked.sort_by_key(|it| it.target.member);
+    let places = ReferenceGraph::among(&collections).group_of(planned.target.member as usize);
+    let linked = Vec::from_iter(places.into_iter().map(|at| &group[at]));
     let names = linked.iter().filter_map(|it| {
         let (archived, target) = (&it.stored.header().collection, &it.target.name);
         (archived != target).then(|| Flag::Name(format!("{archived}={target}")))
@@ -443,16 +429,6 @@ fn linked_archives_restore_command(
         )
     });
     Ok(restore_command_for_points(&Vec::from_iter(archives)).with(names))
-}
-
-/// The first collection that `schema` refers to and for which `is_missing` is true.
-pub(super) fn first_missing_reference_target(
-    schema: &Definition,
-    is_missing: impl Fn(&str) -> bool,
-) -> Result<Option<CollectionName>> {
-    let references = schema.references()?;
-    let mut targets = references.iter().flat_map(|it| it.targets());
-    Ok(targets.find(|it| is_missing(it.as_str())).cloned())
 }
 
 /// True if the error is about one collection, and the user can decide how to go on.
@@ -475,7 +451,11 @@ fn has_same_selection_and_schema(earlier: &RestoreOptions, wanted: &RestoreOptio
 /// would lead to objects that are not there.
 fn refuse_references_to_held_back(planned: &ArchivePlan, held: &BTreeSet<String>) -> Result<()> {
     let is_held = |name: &str| !planned.request.skip_references && held.contains(name);
-    match first_missing_reference_target(planned.archive.last_definition(), is_held)? {
+    match planned
+        .archive
+        .last_definition()
+        .first_reference_target(is_held)?
+    {
         None => Ok(()),
         Some(target) => {
             let message = format!(

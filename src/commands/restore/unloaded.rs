@@ -13,6 +13,7 @@ use crate::commands::restore::{RestoreOperation, may_have_unfinished_job, restor
 use crate::commands::session::Outcome;
 use crate::commands::session::server::Server;
 use crate::error::{Error, Result};
+use crate::model::ReferenceGraph;
 use crate::printed::{PrintedCommand, Verb};
 
 /// True if a restore may do without some of these collections. The collections of `--replace` and `--switch-alias` must
@@ -95,14 +96,21 @@ impl RestoreOperation<'_> {
                 .with_hint_of(cause);
             found.push((place, LeftOut::from_error(name.as_str(), &error)));
         }
-        let awaited = |place: usize, found: &[(usize, LeftOut)]| {
-            let referred = parts[place].wanted.definition.referred_collections().ok()?;
-            let mut missing = found.iter().map(|it| &parts[it.0].name);
-            let is_open =
-                !self.requests[place].skip_references && found.iter().all(|it| it.0 != place);
-            Some((place, missing.find(|it| is_open && referred.contains(*it))?))
-        };
-        while let Some((place, target)) = (0..parts.len()).find_map(|it| awaited(it, &found)) {
+        let collections = parts.iter().zip(&self.requests).map(|(part, request)| {
+            let targets = part.wanted.definition.referred_collections().ok();
+            (
+                &part.name,
+                targets
+                    .filter(|_| !request.skip_references)
+                    .unwrap_or_default(),
+            )
+        });
+        let graph = ReferenceGraph::among(&Vec::from_iter(collections));
+        for dependent in graph.dependents(&Vec::from_iter(found.iter().map(|it| it.0))) {
+            let place = dependent.collection;
+            // Of several targets that are left out, the message names the one that is reported first.
+            let target = found.iter().find(|it| graph.refers_to(place, it.0));
+            let target = &parts[target.map_or(dependent.cause, |it| it.0)].name;
             let name = &parts[place].name;
             let message = format!("`{name}` is left out, because it refers to `{target}`");
             // The last error is that of the command, and should be a cause.

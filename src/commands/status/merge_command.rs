@@ -6,6 +6,7 @@
 use super::context::StatusContext;
 use super::recovery::format_with_decryption_hint;
 use crate::catalog::{Absence, Entry, is_half_or_more_lost};
+use crate::model::reachable_from;
 use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::weaviate::definitions_match;
 
@@ -65,20 +66,18 @@ impl StatusContext<'_> {
     /// The indexes of the archives that one merge must restore together: `place`, followed by an archive for each
     /// collection that is tied to its collection by references and has also lost data.
     pub(super) fn archives_to_merge_together(&self, place: usize) -> Vec<usize> {
-        let collection_at = |at: &usize| self.catalog_entry_at(*at).collection.as_str();
-        let (mut places, mut next) = (vec![place], 0);
-        while let Some(own) = places.get(next).map(collection_at) {
-            for other in self.choice.collections.keys() {
-                if places.iter().all(|it| collection_at(it) != *other)
+        let collection_at = |at: usize| self.catalog_entry_at(at).collection.as_str();
+        reachable_from(place, |at| {
+            let (first, own) = (collection_at(place), collection_at(at));
+            let linked = self.choice.collections.keys().filter(|other| {
+                ![first, own].contains(other)
                     && (self.collection_has_reference_to(own, other)
                         || self.collection_has_reference_to(other, own))
-                {
-                    places.extend(self.archive_holding_lost_objects(other, place));
-                }
-            }
-            next += 1;
-        }
-        places
+            });
+            Vec::from_iter(
+                linked.filter_map(|other| self.archive_holding_lost_objects(other, place)),
+            )
+        })
     }
 
     /// True if the collection `name` has a reference property for `target`, on the server or in its newest archive. An

@@ -8,10 +8,7 @@ use crate::commands::request::{DrillOptions, DrillSettings};
 use crate::commands::session::Session;
 use crate::error::{Kind, Result};
 use crate::event::Event;
-use crate::model::CollectionName;
-
-/// The archives of one drill, by the names of their collections.
-type DrillGroup = BTreeMap<CollectionName, PathBuf>;
+use crate::model::{CollectionName, ReferenceGraph};
 
 /// The options of one drill for each group of collections that refer to each other, among the archives at `paths`.
 /// `find` returns the archive of a further collection that they refer to. Blocks while it opens the archives.
@@ -23,7 +20,7 @@ pub(crate) fn group_archives_by_references(
     find: impl Fn(&CollectionName) -> Result<Vec<PathBuf>>,
 ) -> Result<Vec<DrillOptions>> {
     let policy = session.context().policy;
-    let (mut groups, mut links) = (Vec::<DrillGroup>::new(), Vec::new());
+    let (mut archives, mut links) = (BTreeMap::new(), Vec::new());
     let mut known = BTreeSet::new();
     while !paths.is_empty() {
         for path in std::mem::take(&mut paths) {
@@ -35,7 +32,7 @@ pub(crate) fn group_archives_by_references(
                 links.extend(targets.map(|target| (name.clone(), target.clone())));
             }
             known.insert(name.clone());
-            groups.push(DrillGroup::from([(name.clone(), path)]));
+            archives.insert(name.clone(), path);
         }
         for (name, target) in links.iter().filter(|(_, it)| known.insert(it.clone())) {
             match find(target) {
@@ -47,19 +44,16 @@ pub(crate) fn group_archives_by_references(
             session.reporter.event(&Event::Note(&note));
         }
     }
-    for (name, target) in &links {
-        let is_linked = |it: &mut DrillGroup| it.contains_key(name) || it.contains_key(target);
-        let joined = groups.extract_if(.., is_linked).flatten().collect();
-        groups.push(joined);
-    }
-    groups.sort();
-    let options = |group: DrillGroup| {
+    let links = links.iter().filter(|it| archives.contains_key(&it.1));
+    let graph = ReferenceGraph::from_iter(links.map(|it| (&it.0, &it.1)));
+    let options = |group: Vec<&CollectionName>| {
         Some(DrillOptions {
-            collection: group.keys().next()?.clone(),
+            collection: (*group.first()?).clone(),
             destination: destination.to_owned(),
-            archives: group.into_values().collect(),
+            archives: group.iter().map(|it| archives[*it].clone()).collect(),
             settings: settings.clone(),
         })
     };
+    let groups = graph.groups(archives.keys());
     Ok(groups.into_iter().filter_map(options).collect())
 }

@@ -215,9 +215,8 @@ impl DrillOperation<'_> {
                     .with_kept("nothing was changed")
                     .with_hint("name another server with --url, or pass --same-cluster"));
             }
-            let references = planned.target.fitted.definition.references()?;
-            let mut targets = references.iter().flat_map(|it| it.targets());
-            if let Some(target) = targets.find(|it| !scratch.contains(&it.as_str())) {
+            let schema = &planned.target.fitted.definition;
+            if let Some(target) = schema.first_reference_target(|it| !scratch.contains(&it))? {
                 let message = format!("`{name}` refers to `{target}`, which has no usable archive");
                 return Err(Error::new(Kind::Incompatible, message)
                     .with_kept("nothing was changed")

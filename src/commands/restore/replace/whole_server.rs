@@ -1,6 +1,6 @@
 //! `--replace` with `--all`: holds back the collections that need a decision, and names what the server has beyond the backup.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crate::commands::receiver::{version_supports_aliases, visible_aliases};
 use crate::commands::request::LeftOut;
@@ -9,7 +9,7 @@ use crate::commands::restore::{ArchivePlan, RestoreOperation};
 use crate::commands::session::Session;
 use crate::commands::session::server::Server;
 use crate::error::{Error, Kind, Result};
-use crate::model::is_meant;
+use crate::model::{Reached, ReferenceGraph, is_meant};
 use crate::printed::{PrintedCommand, Verb};
 
 impl OpenedArchives {
@@ -24,7 +24,7 @@ impl OpenedArchives {
             .plan_targets()
             .await?;
         warn_of_items_beyond_backup(session, &group, excluded).await?;
-        let (mut held, mut links) = (BTreeMap::new(), Vec::new());
+        let (mut errors, mut collections) = (Vec::new(), Vec::new());
         for (place, planned) in group.iter().enumerate() {
             let (target, mut checked) = (
                 &planned.target,
@@ -47,25 +47,20 @@ impl OpenedArchives {
                     );
                 }
             }
-            let places = referred
-                .iter()
-                .filter_map(|name| group.iter().position(|it| it.target.name == *name));
-            links.extend(places.flat_map(|other| [(place, other), (other, place)]));
+            collections.push((&target.name, referred));
             match checked {
                 Err(error) if matches!(error.kind(), Kind::Usage | Kind::Incompatible) => {
-                    drop(held.insert(place, error))
+                    errors.push((place, error));
                 }
                 checked => checked?,
             }
         }
         // A replace deletes objects, so it can break references in both directions.
-        let (mut places, mut errors) = (
-            BTreeSet::from_iter(held.keys().copied()),
-            Vec::from_iter(held),
-        );
-        while let Some(&(cause, place)) = links
-            .iter()
-            .find(|it| places.contains(&it.0) && !places.contains(&it.1))
+        let held = Vec::from_iter(errors.iter().map(|it| it.0));
+        for Reached {
+            collection: place,
+            cause,
+        } in ReferenceGraph::among(&collections).linked(&held)
         {
             let kind = errors
                 .iter()
@@ -80,8 +75,8 @@ impl OpenedArchives {
                 place,
                 error.with_hint(format!("it follows once you have decided about `{cause}`")),
             ));
-            places.insert(place);
         }
+        let places = BTreeSet::from_iter(errors.iter().map(|it| it.0));
         // The last error becomes that of the command, so the order is reversed to end with a cause and not with a
         // consequence.
         for (place, error) in errors.into_iter().rev() {
