@@ -2,37 +2,35 @@
 //!
 //! A window is the small group of inactive tenants that one lane keeps active while it reads them. A lane is read in
 //! parts. A part ends before the next tenant that cannot be read in its present state, or with the last tenant of the
-//! window. A lane with inactive tenants is not split. `temporary_activation` records and undoes the activations.
+//! window. A lane with inactive tenants is not split. `temporary_activation` records and undoes the activations, and
+//! `read_counts` checks that each activated tenant was read whole.
+
+mod read_counts;
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::commands::listing::pages::Pages;
-use crate::commands::live::handle::{CollectionHandle, Fields};
+use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::identity::IdentityGuard;
 use crate::commands::live::tenants::presence::{TenantObstacle, TenantStateTracker};
 use crate::commands::live::tenants::visits::WindowVisitor;
 use crate::commands::live::tenants::window::TenantWindow;
 use crate::commands::live::tenants::window_size::MAX_WINDOW_TENANTS;
 use crate::error::Result;
-use crate::job::{Bounds, Cursor, Intent, Lane, LaneId, Receipt};
-use crate::journal::{Flag, JobFolder, Note};
+use crate::job::{Bounds, Cursor, Intent, Lane, LaneId};
+use crate::journal::{Flag, JobFolder};
 use crate::model::{Key, ObjectId, Tenant};
 use crate::pipe::{Budget, Page, Selection, Source};
 use crate::sync::Mutex;
 use crate::weaviate::CollectionSource;
+pub(crate) use read_counts::TENANTS_WITH_COUNT_MISMATCH;
+use read_counts::{TenantReadCounts, key_counts_by_tenant};
 
 /// The number of tenants that the server can list at a lower cost than one page of objects. The reader uses this number
 /// to decide how many pages it reads between two requests for the states of all tenants.
 const TENANTS_LISTED_PER_PAGE: u64 = 500;
-/// The size of a page when the ids of a tenant are listed a second time, to explain a count that differs.
-const RELISTING_BUDGET: Budget = Budget::of(1_000, 4 << 20);
-
-/// An entry in the job's state: the number of activated tenants in which the server counts more or fewer objects than
-/// the job has read, unless a second listing explains the difference.
-pub(crate) const TENANTS_WITH_COUNT_MISMATCH: Note<u64> = Note::named("uncounted tenants");
 
 /// A flag in the job's state: the job has left out a deactivated tenant, although it may have read some of its objects.
 pub(crate) const TENANT_CUT_SHORT: Flag = Flag::named("tenant cut short");
@@ -136,19 +134,6 @@ pub(crate) struct ActivatingSource<S = CollectionSource> {
     unselected: Arc<AtomicU64>,
 }
 
-/// The numbers of objects that an `ActivatingSource` has read, and the server's counts with which it compares them.
-#[derive(Default)]
-struct TenantReadCounts {
-    /// The number of objects that were read in each tenant.
-    read: HashMap<Tenant, u64>,
-    /// The number of objects that were read in all tenants together.
-    total: u64,
-    /// The server's count of the objects in each activated tenant, taken after the tenant was read.
-    counted: BTreeMap<Tenant, u64>,
-    /// For each tenant, the number of objects that this attempt has read and that the job's filter has not selected.
-    passed_over: HashMap<Tenant, u64>,
-}
-
 /// The next stretch of a lane that can be read without activating or skipping another tenant.
 struct LanePart {
     lane: Lane,
@@ -232,62 +217,6 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             is_counting: false,
             ..self
         }
-    }
-
-    /// Adds the objects in the `receipts` of earlier attempts to the source's numbers of objects read. `selection` is
-    /// the filter with which those attempts have read.
-    pub fn with_counts_from_receipts(
-        mut self,
-        receipts: &[&Receipt],
-        selection: &Selection,
-    ) -> Self {
-        for tally in receipts.iter().flat_map(|receipt| &receipt.tenants) {
-            self.add_read_count(&tally.tenant, tally.count);
-        }
-        self.selection = selection.selects_objects().then(|| selection.clone());
-        self
-    }
-
-    /// Adds the `counts` of objects that earlier attempts have read in each tenant to the source's numbers of objects
-    /// read.
-    pub fn with_earlier_read_counts(self, counts: &BTreeMap<Tenant, u64>) -> Self {
-        for (tenant, count) in counts {
-            self.add_read_count(tenant, *count);
-        }
-        self
-    }
-
-    /// The number of objects that were read in a tenant, whether or not the job's filter has selected them.
-    pub fn objects_read_in_tenant(&self, tenant: &Tenant) -> u64 {
-        self.numbers.lock().read.get(tenant).copied().unwrap_or(0)
-    }
-
-    /// The server's count of the objects in each tenant that this source has activated, taken after the tenant was
-    /// read. Each count is returned once.
-    pub fn take_server_counts(&self) -> BTreeMap<Tenant, u64> {
-        std::mem::take(&mut self.numbers.lock().counted)
-    }
-
-    /// Adds `count` to the number of objects that were read in a tenant, and to the total.
-    fn add_read_count(&self, tenant: &Tenant, count: u64) {
-        let tenant = self.source.tenant_name_on_server(tenant);
-        let mut numbers = self.numbers.lock();
-        *numbers.read.entry(tenant.clone()).or_default() += count;
-        numbers.total += count;
-    }
-
-    /// Adds the objects of a page to the numbers of read and of unselected objects.
-    fn count_page_as_read(&self, page: &Page) {
-        object_counts_by_tenant(page)
-            .for_each(|(tenant, count)| self.add_read_count(tenant, count));
-        for (tenant, count) in key_counts_by_tenant(&page.unselected) {
-            let tenant = self.source.tenant_name_on_server(tenant).clone();
-            *self.numbers.lock().passed_over.entry(tenant).or_default() += count;
-        }
-        let unselected =
-            key_counts_by_tenant(&page.unselected).filter(|it| self.presence.is_active(it.0));
-        self.unselected
-            .fetch_add(unselected.map(|it| it.1).sum(), Ordering::Relaxed);
     }
 
     /// The tenants that a lane has yet to read, wholly or in part, if it stands at the key `from` and ends at `until`.
@@ -474,103 +403,6 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         Ok(())
     }
 
-    /// Compares the server's count of each tenant with the number of objects read, including those of the page `last`.
-    /// Adds the number of tenants that differ to the job's state.
-    async fn record_count_mismatches(
-        &self,
-        lane: &Lane,
-        tenants: &[Tenant],
-        last: Option<&Page>,
-    ) -> Result<()> {
-        let CollectionHandle { client, name, .. } = &self.live;
-        let mut uncounted = 0;
-        for (tenant, count) in tenants.iter().zip(client.counts_of(name, tenants).await?) {
-            let in_last: u64 = last
-                .into_iter()
-                .flat_map(object_counts_by_tenant)
-                .filter(|it| self.source.tenant_name_on_server(it.0) == tenant)
-                .map(|it| it.1)
-                .sum();
-            self.numbers.lock().counted.insert(tenant.clone(), count);
-            let read = self.objects_read_in_tenant(tenant) + in_last;
-            let is_whole = self.has_read_whole_tenant(tenant, read, count).await?
-                || Box::pin(self.has_read_whole_selection(
-                    tenant,
-                    read - self.unselected_object_count(tenant, last),
-                    count,
-                ))
-                .await?;
-            uncounted += u64::from(!is_whole);
-        }
-        if uncounted > 0 {
-            let why = "an activated tenant has another count than the objects that it lists";
-            client.note_lacking(name, why.to_owned());
-            let note = TENANTS_WITH_COUNT_MISMATCH.of_member(lane.member);
-            let before = note.of(&self.folder.state()?)?.unwrap_or(0);
-            self.folder
-                .update_state(|state| note.set(state, &(before + uncounted)))?;
-        }
-        Ok(())
-    }
-
-    /// True if `read` objects are all that a tenant holds, given that the server counts `count`.
-    ///
-    /// Replicas count the objects whose deletion they have missed, some for ever. So if the two numbers differ, a
-    /// listing of the ids on each node decides, provided that the client can reach each node.
-    async fn has_read_whole_tenant(&self, tenant: &Tenant, read: u64, count: u64) -> Result<bool> {
-        let CollectionHandle { client, name, .. } = &self.live;
-        if count == read || !client.checks_replicas(name) || !client.lists_each_node() {
-            return Ok(count == read);
-        }
-        let keys = self
-            .live
-            .new_object_source(Fields::KeysOverRest, [tenant.clone()]);
-        let listed = Box::pin(keys.count_by_listing(tenant)).await?;
-        Ok(listed == Some(read) && !client.evidence(name).misses_a_node(read, count))
-    }
-
-    /// The number of objects in a tenant that this attempt has read and the job's filter has not selected, including
-    /// those of the page `last`.
-    fn unselected_object_count(&self, tenant: &Tenant, last: Option<&Page>) -> u64 {
-        let keys = last.into_iter().flat_map(|it| &it.unselected);
-        let in_last = keys.filter(|it| self.source.tenant_name_on_server(&it.tenant) == tenant);
-        in_last.count() as u64 + self.numbers.lock().passed_over.get(tenant).unwrap_or(&0)
-    }
-
-    /// True if the job has read all objects of a tenant that its filter selects. Lists the tenant again: the listing
-    /// must agree with the server's `count`, and have `read` selected objects. False if the job has no filter.
-    async fn has_read_whole_selection(
-        &self,
-        tenant: &Tenant,
-        read: u64,
-        count: u64,
-    ) -> Result<bool> {
-        let Some(selection) = self.selection.clone() else {
-            return Ok(false);
-        };
-        let source = self
-            .live
-            .new_object_source(Fields::KeysOverRest, [tenant.clone()])
-            .only(selection);
-        let mut pages = Pages::new(
-            &self.live.policy,
-            "list ids",
-            &source,
-            source.lanes(),
-            RELISTING_BUDGET,
-        );
-        let mut selected = 0;
-        let mut others = 0;
-        while let Some(page) = pages.next().await? {
-            selected += (page.keys.len() + page.unreadable.len()) as u64;
-            others += page.unselected.len() as u64;
-        }
-        Ok(selected == read
-            && self
-                .has_read_whole_tenant(tenant, selected + others, count)
-                .await?)
-    }
-
     /// Runs the request `read` after checking that the collection is still the same one, and repeats it if a change of
     /// tenants has made it fail. After a failure, the identity of the collection and the lane's activated tenants are
     /// checked again.
@@ -724,21 +556,6 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
 /// The highest possible key in a tenant. A cursor after this key has passed the whole tenant.
 fn last_possible_key(tenant: &Tenant) -> Key {
     Key::of(ObjectId::MAX).in_tenant(tenant)
-}
-
-/// For each run of consecutive keys with the same tenant, that tenant and the number of keys.
-fn key_counts_by_tenant(keys: &[Key]) -> impl Iterator<Item = (&Tenant, u64)> {
-    let runs = keys.chunk_by(|one, two| one.tenant == two.tenant);
-    runs.map(|run| (&run[0].tenant, run.len() as u64))
-}
-
-/// The numbers of objects that a page covers, by tenant, including unselected and unreadable objects. A tenant may
-/// appear several times.
-fn object_counts_by_tenant(page: &Page) -> impl Iterator<Item = (&Tenant, u64)> {
-    let unreadable = page.unreadable.iter().map(|it| (&it.key.tenant, 1));
-    key_counts_by_tenant(&page.keys)
-        .chain(key_counts_by_tenant(&page.unselected))
-        .chain(unreadable)
 }
 
 impl<S: CollectionBackedSource> Source for ActivatingSource<S> {

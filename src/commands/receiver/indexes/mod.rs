@@ -12,3 +12,4 @@ pub(super) mod state;
 pub(super) mod training;
 mod vanished_objects;
 mod windows;
+mod written_keys;
