@@ -63,6 +63,11 @@ impl Key {
         }
     }
 
+    /// The highest possible key in a tenant. A cursor after this key has passed the whole tenant.
+    pub(crate) fn last_in(tenant: &Tenant) -> Self {
+        Key::of(ObjectId::MAX).in_tenant(tenant)
+    }
+
     /// The same id in another tenant.
     pub(crate) fn in_tenant(&self, tenant: &Tenant) -> Self {
         Key {

@@ -106,7 +106,7 @@ fn narrowed(frame: &Frame, tenants: &BTreeSet<Tenant>) -> Option<Frame> {
     {
         let within = tenants.range(&first.tenant..=&last.tenant);
         let lowest = Key::of(ObjectId::NIL).in_tenant(within.clone().next()?);
-        let highest = Key::of(ObjectId::MAX).in_tenant(within.clone().next_back()?);
+        let highest = Key::last_in(within.clone().next_back()?);
         *first = lowest.max(first.clone());
         *last = highest.min(last.clone());
     }

@@ -6,12 +6,13 @@ mod create;
 use serde_json::Value;
 
 use super::session::Session;
+use crate::commands::live::obligations::definition::active_tenants_among;
 use crate::commands::live::{lookup, permissions};
 use crate::commands::restore::drill::is_scratch_collection;
 use crate::error::Result;
 use crate::event::Plan;
 use crate::model::{CollectionName, Definition, ReferenceGraph, Tenant, is_meant};
-use crate::weaviate::{Client, Connection, Role, TenantStatus};
+use crate::weaviate::{Client, Connection, Role};
 pub(crate) use create::create_from_schema;
 pub use create::{create_collection, definitions_in};
 
@@ -123,11 +124,7 @@ async fn read_collection_details(
     words.extend(vectors.named);
     let (count, tenants, inactive_tenants) = if definition.has_tenants()? {
         let tenants = session.server_handle(client).tenants(&name).await?;
-        let active: Vec<Tenant> = tenants
-            .iter()
-            .filter(|tenant| tenant.status == TenantStatus::Hot)
-            .map(|tenant| Tenant::named(&tenant.name))
-            .collect();
+        let active = active_tenants_among(&tenants);
         let count = count_unless_unloaded(
             session,
             session.server_handle(client).count_in(&name, &active).await,

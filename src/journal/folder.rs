@@ -447,6 +447,16 @@ impl JobFolder {
         Ok(Some(to))
     }
 
+    /// Ends a job that has failed with an error of this `kind` and cannot be resumed. Marks it as finished, and only
+    /// then deletes its journal.
+    pub(crate) fn close_after_failure(&self, kind: Kind) -> Result<()> {
+        self.update_state(|state| {
+            state.is_done = true;
+            state.exit_code = Some(kind.exit_code());
+        })?;
+        self.delete_journal()
+    }
+
     /// Deletes the journal of a finished job. Write the final state first. Summary, report and rejects remain.
     pub fn delete_journal(&self) -> Result<()> {
         self.hooks

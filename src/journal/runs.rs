@@ -4,10 +4,12 @@
 
 use std::path::PathBuf;
 
+use serde::de::DeserializeOwned;
+
 use super::lock::{self, Lock};
 use super::state_dir::list_ids;
 use super::{Hooks, StateDir, durable};
-use crate::error::Result;
+use crate::error::{Error, Kind, Result};
 use crate::job::JobId;
 
 /// The folder of a run that this process has locked. Dropping it releases the lock.
@@ -51,6 +53,24 @@ impl StateDir {
     /// Reads a file of a run without taking its lock; `None` if there is none.
     pub(crate) fn read_run_file(&self, id: &JobId, name: &str) -> Result<Option<Vec<u8>>> {
         durable::read(&self.run_folder_path(id).join(name))
+    }
+
+    /// Parses the `bytes` of the named JSON file of a run. The error says that the file is damaged, and what to do.
+    pub(crate) fn parse_run_file<T: DeserializeOwned>(
+        &self,
+        id: &JobId,
+        name: &str,
+        bytes: &[u8],
+    ) -> Result<T> {
+        serde_json::from_slice(bytes).map_err(|cause| {
+            let path = self.run_folder_path(id).join(name);
+            Error::new(
+                Kind::JournalDamaged,
+                format!("`{}` is damaged", path.display()),
+            )
+            .with_cause(cause)
+            .with_hint("run the first command again with --resume")
+        })
     }
 
     /// True if a process is working on the run.

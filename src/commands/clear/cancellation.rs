@@ -44,11 +44,7 @@ pub(super) async fn delete_scratch_and_recreate_collection(
 /// Marks a job as finished instead of deleting it, because its folder has the only copy of a deleted collection's
 /// schema. The folder then stays until `jobs prune`.
 pub(super) fn close_job_keeping_schema(session: &Session, folder: &JobFolder) -> Result<()> {
-    folder.update_state(|state| {
-        state.is_done = true;
-        state.exit_code = Some(Kind::TargetRefused.exit_code());
-    })?;
-    folder.delete_journal()?;
+    folder.close_after_failure(Kind::TargetRefused)?;
     session.reporter.event(&Event::Note(&format!(
         "job {} is closed; the schema of the deleted collection stays in `{}` until `{}`",
         folder.id(),

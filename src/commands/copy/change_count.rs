@@ -9,7 +9,7 @@ use crate::commands::live::progress::ListedObjects;
 use crate::commands::live::tenants::inactive::group_tenants_into_windows;
 use crate::error::Result;
 use crate::journal::{KeyWalk, StageProgress};
-use crate::model::{Key, ObjectId, Tenant};
+use crate::model::{Key, Tenant};
 
 /// A function that builds the comparison of source and target for the given tenants of the source.
 pub(super) type ComparisonOf<'a> = &'a (dyn Fn(&[Tenant]) -> Result<Comparison> + Sync);
@@ -48,7 +48,7 @@ impl ChangeCount {
             }
             let end = match &group {
                 Some(group) => group.ends_step.clone(),
-                None => Some(Key::of(ObjectId::MAX).in_tenant(last)),
+                None => Some(Key::last_in(last)),
             };
             if let Some(end) = end {
                 let step = CountedStep {

@@ -13,7 +13,7 @@ use crate::error::Result;
 use crate::event::Event;
 use crate::job::Job;
 use crate::journal::{KeyWalk, StageProgress};
-use crate::model::{Key, ObjectId, Tenant};
+use crate::model::{Key, Tenant};
 
 /// The name of the note that is set once a comparison has begun to copy what only the source has.
 const COPIES_LATE: &str = "copies late";
@@ -143,7 +143,7 @@ impl CollectionCopy<'_> {
                 recorded = copied;
             }
         }
-        let end = Key::of(ObjectId::MAX).in_tenant(last);
+        let end = Key::last_in(last);
         walk.record_keys_done_through(Some(&end), &(copied - recorded))?;
         Ok(copied)
     }

@@ -7,6 +7,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use crate::commands::listing::pages::Pages;
+use crate::commands::live::obligations::definition::active_tenants_among;
 use crate::commands::live::server::ServerHandle;
 use crate::commands::session::Session;
 use crate::engine::RateLimiter;
@@ -15,7 +16,7 @@ use crate::job::Bounds;
 use crate::model::{CollectionName, Definition, Key, Tenant};
 use crate::pipe::{Budget, Page, Reject, Source};
 use crate::retry::Policy;
-use crate::weaviate::{Client, CollectionSource, ReadPlan, TenantStatus, Wanted};
+use crate::weaviate::{Client, CollectionSource, ReadPlan, Wanted};
 
 /// The words that describe a read of objects in messages about retries.
 const READ_OBJECTS: &str = "read objects";
@@ -83,9 +84,8 @@ impl CollectionHandle {
         if !self.definition.has_tenants()? {
             return Ok(vec![Tenant::NONE]);
         }
-        let mut all = self.server_handle().tenants(&self.name).await?;
-        all.retain(|it| it.status == TenantStatus::Hot);
-        Ok(all.iter().map(|it| Tenant::named(&it.name)).collect())
+        let all = self.server_handle().tenants(&self.name).await?;
+        Ok(active_tenants_among(&all))
     }
 
     /// A handle of the same collection with another schema, for use after the schema has changed. Both handles share

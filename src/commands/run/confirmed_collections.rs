@@ -15,9 +15,9 @@ use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::job::JobId;
 use crate::journal::RunFolder;
-use crate::model::{CollectionName, Tenant};
+use crate::model::CollectionName;
 use crate::printed;
-use crate::weaviate::{Client, Collection, TenantStatus};
+use crate::weaviate::{Client, Collection};
 
 const FILE: &str = "identity.json";
 
@@ -56,17 +56,10 @@ impl ConfirmedCollections {
 
     pub fn read(session: &Session, run: &JobId) -> Result<Self> {
         let text = session.state.read_run_file(run, FILE)?.unwrap_or_default();
-        serde_json::from_slice(&text)
+        session
+            .state
+            .parse_run_file(run, FILE, &text)
             .map(ConfirmedCollections)
-            .map_err(|cause| {
-                let path = session.state.run_folder_path(run).join(FILE);
-                Error::new(
-                    Kind::JournalDamaged,
-                    format!("`{}` is damaged", path.display()),
-                )
-                .with_cause(cause)
-                .with_hint("run the first command again with --resume")
-            })
     }
 
     /// Fails if the collection `name` is not the same collection that had this name when the run started.
@@ -124,13 +117,8 @@ async fn fetch_collection_identity_marks(
             .shards,
     );
     if marks.relies_on_witnesses() {
-        let mut readable = vec![Tenant::default()];
-        if definition.has_tenants()? {
-            let tenants = session.server_handle(client).tenants(name).await?;
-            let active = tenants.iter().filter(|it| it.status == TenantStatus::Hot);
-            readable = active.map(|it| Tenant::named(&it.name)).collect();
-        }
         let live = CollectionHandle::new(session, client, name, &definition);
+        let readable = live.fetch_active_tenants().await?;
         marks.add_witnesses(read_witnesses_across_tenants(&live, &readable).await?);
     }
     Ok(Some(marks))

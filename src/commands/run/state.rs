@@ -49,16 +49,9 @@ impl RunState {
     /// The run with this id; `None` if there is none, or if a crash has kept it from starting.
     pub fn read(jobs: &StateDir, id: &JobId) -> Result<Option<Self>> {
         let bytes = jobs.read_run_file(id, FILE)?;
-        let parsed = bytes.map(|bytes| serde_json::from_slice(&bytes));
-        parsed.transpose().map_err(|cause| {
-            let path = jobs.run_folder_path(id).join(FILE);
-            Error::new(
-                Kind::JournalDamaged,
-                format!("`{}` is damaged", path.display()),
-            )
-            .with_cause(cause)
-            .with_hint("run the first command again with --resume")
-        })
+        bytes
+            .map(|it| jobs.parse_run_file(id, FILE, &it))
+            .transpose()
     }
 
     /// The run that a job belongs to, unless it was cancelled or pruned.

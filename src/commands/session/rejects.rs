@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::io::BufRead;
+use std::path::Path;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -52,6 +53,23 @@ impl RejectGroup {
     }
 }
 
+/// Calls `visit` with the path of the job's `rejects.jsonl` and each of its lines. A job without that file has rejected
+/// no object.
+pub(super) fn for_each_reject_line(
+    folder: &JobFolder,
+    mut visit: impl FnMut(&Path, &str) -> Result<()>,
+) -> Result<()> {
+    let path = folder.path().join("rejects.jsonl");
+    let doing = || format!("cannot read `{}`", path.display());
+    let file = match std::fs::File::open(&path) {
+        Ok(file) => file,
+        Err(cause) if cause.kind() == std::io::ErrorKind::NotFound => return Ok(()),
+        Err(cause) => return Err(Error::new(Kind::Failed, doing()).with_cause(cause)),
+    };
+    let mut lines = std::io::BufReader::new(file).lines();
+    lines.try_for_each(|line| visit(&path, &line.doing(doing)?))
+}
+
 /// Reads the rejected objects of a job from its `rejects.jsonl`, and groups them by reason, the most frequent reason
 /// first. With `only`, just the objects of that collection of the job are counted.
 pub(in crate::commands) fn read_grouped_by_reason(
@@ -67,22 +85,16 @@ pub(in crate::commands) fn read_grouped_by_reason(
         #[serde(default)]
         reason: String,
     }
-    let path = folder.path().join("rejects.jsonl");
-    let doing = || format!("cannot read `{}`", path.display());
-    let file = match std::fs::File::open(&path) {
-        Ok(file) => file,
-        Err(cause) if cause.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
-        Err(cause) => return Err(Error::new(Kind::Failed, doing()).with_cause(cause)),
-    };
     let mut kinds: BTreeMap<String, RejectGroup> = BTreeMap::new();
-    for line in std::io::BufReader::new(file).lines() {
-        let line: RejectLine = serde_json::from_str(&line.doing(doing)?).map_err(|cause| {
+    for_each_reject_line(folder, |path, line| {
+        let line: RejectLine = serde_json::from_str(line).map_err(|cause| {
             Error::new(Kind::Failed, format!("`{}` is damaged", path.display())).with_cause(cause)
         })?;
         if only.is_none_or(|member| member == line.member) {
             add_reject_to_group(&mut kinds, line.id, line.reason);
         }
-    }
+        Ok(())
+    })?;
     Ok(sort_by_frequency(kinds))
 }
 

@@ -5,16 +5,17 @@
 //! members of its own.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::BufRead;
 
 use serde_json::{Value, json};
 
 use crate::archive::{Archive, Hex, Selection, Trailer};
 use crate::catalog::TenantHash;
-use crate::commands::session::rejects::{RejectGroup, read_grouped_by_reason};
+use crate::commands::session::rejects::{
+    RejectGroup, for_each_reject_line, read_grouped_by_reason,
+};
 use crate::commands::session::report_members::set_report_members;
 use crate::engine::Memory;
-use crate::error::{Error, IoContext, Kind, Result};
+use crate::error::{Error, Kind, Result};
 use crate::job::{Phase, Summary, Verdict};
 use crate::journal::history::History;
 use crate::journal::{JobFolder, State};
@@ -69,24 +70,11 @@ struct RejectSummary {
 impl RejectSummary {
     /// Reads and counts the rejected objects in the job's `rejects.jsonl`. A job without that file has none.
     fn read(folder: &JobFolder) -> Result<Self> {
-        let path = folder.path().join("rejects.jsonl");
-        let file = match std::fs::File::open(&path) {
-            Ok(file) => file,
-            Err(cause) if cause.kind() == std::io::ErrorKind::NotFound => {
-                return Ok(RejectSummary::default());
-            }
-            Err(cause) => {
-                return Err(
-                    Error::new(Kind::Failed, format!("cannot read `{}`", path.display()))
-                        .with_cause(cause),
-                );
-            }
-        };
         let mut rejects = RejectSummary::default();
-        for line in std::io::BufReader::new(file).lines() {
-            let line = line.doing(|| format!("cannot read `{}`", path.display()))?;
-            rejects.count_reject_line(&line);
-        }
+        for_each_reject_line(folder, |_, line| {
+            rejects.count_reject_line(line);
+            Ok(())
+        })?;
         Ok(rejects)
     }
 

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use super::{FLUSH_EVERY, STEPS_PER_DOUBLING, StageProgress};
 use crate::error::Result;
 use crate::job::Bounds;
-use crate::model::{Key, ObjectId, Tenant};
+use crate::model::{Key, Tenant};
 
 /// The least work between two recorded steps of a stage, counted in objects. That is about the size of the first page
 /// of a read.
@@ -85,7 +85,7 @@ impl StageProgress {
 
     /// Returns a walk from the start of a tenant, which [`StageProgress::resume_tenant_walks`] can continue.
     pub fn new_tenant_walk(&self, tenant: &Tenant) -> KeyWalk {
-        let until = Some(Key::of(ObjectId::MAX).in_tenant(tenant));
+        let until = Some(Key::last_in(tenant));
         KeyWalk::new(self, Bounds::Keys { after: None, until })
     }
 }

@@ -6,7 +6,7 @@
 use std::sync::atomic::Ordering;
 
 use crate::error::{Error, Result};
-use crate::model::{CollectionName, Key, ObjectId, Tenant};
+use crate::model::{CollectionName, Key, Tenant};
 use crate::sync::erased;
 use crate::weaviate::api::calls::ObjectRequest;
 use crate::weaviate::http::client::Client;
@@ -45,7 +45,7 @@ impl Client {
             && self.degraded().is_none()
             && !self.missing.are_asked.load(Ordering::Relaxed);
         if let Some(collection) = self.checked(name).filter(|_| is_due) {
-            let key = Key::of(ObjectId::MAX).in_tenant(tenant);
+            let key = Key::last_in(tenant);
             let request = ObjectRequest::times(name, &key);
             // A node in maintenance need not hold a replica.
             if let Some(poll) = erased(self.poll(&collection, request)).await?

@@ -490,11 +490,8 @@ fn parallel_listing_ranges(tenants: &[Tenant]) -> Vec<KeyRange> {
         (1..PARTS as u128).map(|part| Key::of(id(part))).collect()
     } else {
         let some = tenants.chunks(tenants.len().div_ceil(PARTS).max(1));
-        let end = |tenant: &Tenant| Key {
-            tenant: tenant.clone(),
-            id: ObjectId::MAX,
-        };
-        some.filter_map(|some| some.last().map(end)).collect()
+        some.filter_map(|some| some.last().map(Key::last_in))
+            .collect()
     };
     let borders = borders.into_iter().map(Some);
     let afters = [None].into_iter().chain(borders.clone());

@@ -7,7 +7,7 @@ use crate::commands::copy::sync::tenants::TenantPair;
 use crate::commands::live::tenants::scope::TenantScope;
 use crate::commands::live::tenants::{TENANTS_PER_WINDOW, change};
 use crate::error::Result;
-use crate::model::{Key, ObjectId, Tenant};
+use crate::model::{Key, Tenant};
 use crate::weaviate::TenantStatus;
 
 /// The most tenants in a window, active ones included. The limit keeps it cheap to read a window again when one of its
@@ -30,7 +30,7 @@ pub(super) fn divide_into_windows(
     let (mut windows, mut window, mut activated) = (Vec::new(), Window::default(), 0);
     for tenant in tenants {
         activated += usize::from(needs_activation(&tenant));
-        let end = Key::of(ObjectId::MAX).in_tenant(&tenant);
+        let end = Key::last_in(&tenant);
         window.tenants.push(tenant);
         if activated == TENANTS_PER_WINDOW || window.tenants.len() == MAX_TENANTS {
             window.until = Some(end.clone());

@@ -30,11 +30,7 @@ pub(in crate::commands::copy) fn close_early_refused_job(
     if !is_refused || has_written || !folder.obligations()?.is_empty() {
         return Ok(());
     }
-    folder.update_state(|state| {
-        state.is_done = true;
-        state.exit_code = Some(error.kind().exit_code());
-    })?;
-    folder.delete_journal()
+    folder.close_after_failure(error.kind())
 }
 
 /// Cancels the unfinished sync that writes from the target of this copy to its source, unless it creates a standby.

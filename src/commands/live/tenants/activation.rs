@@ -221,7 +221,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
 
     /// The tenants that a lane has yet to read, wholly or in part, if it stands at the key `from` and ends at `until`.
     fn remaining_lane_tenants(&self, from: Option<&Key>, until: Option<&Key>) -> &[Tenant] {
-        let is_read = |it: &Tenant| from.is_some_and(|from| last_possible_key(it) <= *from);
+        let is_read = |it: &Tenant| from.is_some_and(|from| Key::last_in(it) <= *from);
         let rest = &self.tenants[self.tenants.partition_point(is_read)..];
         &rest[..rest.partition_point(|it| until.is_none_or(|until| *it <= until.tenant))]
     }
@@ -305,7 +305,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
                 self.folder
                     .update_state(|state| TENANT_CUT_SHORT.set(state))?;
             }
-            (part.cursor, ahead) = (Cursor::After(last_possible_key(first)), rest);
+            (part.cursor, ahead) = (Cursor::After(Key::last_in(first)), rest);
         }
         let Some(first) = ahead.first() else {
             return Ok(part);
@@ -336,7 +336,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         if let ([.., last], [_, ..]) = ahead.split_at(ahead.partition_point(is_within))
             && let Bounds::Keys { until, .. } = &mut part.lane.bounds
         {
-            part.end = Some(last_possible_key(last));
+            part.end = Some(Key::last_in(last));
             until.clone_from(&part.end);
         }
         Ok(part)
@@ -551,11 +551,6 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             None => Ok(None),
         }
     }
-}
-
-/// The highest possible key in a tenant. A cursor after this key has passed the whole tenant.
-fn last_possible_key(tenant: &Tenant) -> Key {
-    Key::of(ObjectId::MAX).in_tenant(tenant)
 }
 
 impl<S: CollectionBackedSource> Source for ActivatingSource<S> {

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::commands::listing::key_merge::{KeyStream, Next};
 use crate::commands::listing::versions::{VersionReader, Versions};
 use crate::error::{Error, Result};
-use crate::model::{Key, ObjectId, Tenant};
+use crate::model::{Key, Tenant};
 
 /// A stream of the written keys that belong to some tenants, without those that searches have already found.
 pub(super) struct WrittenKeysToSearchFor<'a> {
@@ -22,14 +22,13 @@ pub(super) struct WrittenKeysToSearchFor<'a> {
 
 impl<'a> WrittenKeysToSearchFor<'a> {
     pub fn new(all: &'a Versions, tenants: &'a BTreeSet<Tenant>) -> Self {
-        let end_of = |tenant: &Tenant| Key::of(ObjectId::MAX).in_tenant(tenant);
         // The first tenant's name without its last letter sorts shortly before that name.
         let before = tenants.first().and_then(Tenant::name).map(|name| {
             let mut letters = name.chars();
             letters.next_back();
-            end_of(&Tenant::named(letters.as_str()))
+            Key::last_in(&Tenant::named(letters.as_str()))
         });
-        let keys = all.reader_for_range(before, tenants.last().map(end_of));
+        let keys = all.reader_for_range(before, tenants.last().map(Key::last_in));
         WrittenKeysToSearchFor {
             found: BTreeMap::new(),
             seen: 0,

@@ -261,11 +261,7 @@ impl Drill<'_> {
         if matches!(error.kind(), Kind::Interrupted | Kind::Exhausted) {
             return Ok(());
         }
-        folder.update_state(|state| {
-            state.is_done = true;
-            state.exit_code = Some(error.kind().exit_code());
-        })?;
-        folder.delete_journal()
+        folder.close_after_failure(error.kind())
     }
 }
 

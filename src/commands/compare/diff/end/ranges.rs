@@ -2,7 +2,7 @@
 
 use crate::archive::Archive;
 use crate::job::{Bounds, Tuning};
-use crate::model::{Key, ObjectId, Tenant};
+use crate::model::{Key, Tenant};
 
 /// The number of objects at which a range of tenants takes no further tenant, so that little is read ahead.
 const OBJECTS: u64 = 128;
@@ -19,10 +19,7 @@ pub(super) fn key_ranges_by_tenants(counts: &[(Tenant, u64)]) -> Vec<Bounds> {
     for (tenant, count) in counts {
         (tenants, objects) = (tenants + 1, count.saturating_add(objects));
         if tenants >= TENANTS || objects >= OBJECTS {
-            let border = Key {
-                tenant: tenant.clone(),
-                id: ObjectId::MAX,
-            };
+            let border = Key::last_in(tenant);
             let until = Some(border.clone());
             let after = after.replace(border);
             ranges.push(Bounds::Keys { after, until });
@@ -111,6 +108,7 @@ pub(super) fn even_key_ranges(spans: &[Span<'_>], tuning: &Tuning) -> Vec<Bounds
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::ObjectId;
 
     fn tenants(counts: impl IntoIterator<Item = u64>) -> Vec<(Tenant, u64)> {
         let counts = (0..).zip(counts);
