@@ -3,8 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use super::after_backup::is_object_new_since;
+use super::after_restore::KEPT;
 use super::end::InspectedEnd;
-use super::live::{KEPT, NAMED, as_target_error, is_object_new_since};
+use super::live::{NAMED, as_target_error};
 use super::merge::{ComputedVectors, Judge, Judgement};
 use super::{ComparisonOptions, compare_ends};
 use crate::archive::Selection;

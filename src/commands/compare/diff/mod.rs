@@ -5,7 +5,9 @@
 //! collection are compared in up to four ranges of keys at the same time. Memory holds two pages of each end and range,
 //! and the differences that are shown.
 
+mod after_backup;
 mod after_copy;
+mod after_restore;
 mod definition;
 mod difference_text;
 mod end;
@@ -35,17 +37,19 @@ use crate::model::{Key, Renames, Times};
 use crate::pipe::Budget;
 use crate::weaviate::Replicas;
 
+pub(crate) use after_backup::{
+    BackupComparison, DELETED_SINCE, SinceBackup, recreated_source_error, verify_backup,
+};
 pub(crate) use after_copy::{CopiedPart, has_seen_source_change, verify_copy};
+pub(crate) use after_restore::{
+    RestoredPart, archive_contains_whole_collection, compare_and_record_surplus, verify_restore,
+    verify_restore_activating_tenants,
+};
 pub use end::End;
 pub(crate) use end::InspectedCollection;
 pub(crate) use late_writes::{LATE, LackingObjects, LackingPart, SLOWEST_WRITE};
 pub use live::verify_live;
-pub(crate) use live::verify_live_with_replicas;
-pub(crate) use live::{
-    BackupComparison, DELETED_SINCE, RestoredPart, SinceBackup, archive_contains_whole_collection,
-    as_target_error, compare_and_record_surplus, recreated_source_error, verify_backup,
-    verify_restore, verify_restore_activating_tenants,
-};
+pub(crate) use live::{as_target_error, verify_live_with_replicas};
 pub use report::{Change, Comparison, Counts, Difference, EndTally, MAX_LISTED_PARTS};
 pub(crate) use surplus::SurveyFiles;
 
