@@ -14,6 +14,7 @@ mod first_sync_writes;
 mod inactive_tenants;
 mod job_settings;
 mod migration;
+mod opening;
 mod plan;
 mod replicas;
 mod report;
@@ -29,34 +30,29 @@ mod unloaded;
 mod verb;
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
 
 use super::access::{Transfer, WithAccess};
 use super::driver::{Driver, NewJob, Operation};
 use super::earlier::{Earlier, Fate};
 use super::live::identity::{
-    IdentityGuard, WitnessRenewalRule, check_server_address_unchanged, record_source_address,
-    state_with_source_as_target,
+    check_server_address_unchanged, record_source_address, state_with_source_as_target,
 };
 use super::live::source::ReadScope;
 use super::receiver::{
-    self, CreatedCollection, RestoreOrCopyWording, Target, TargetRules, join_names_for_display,
+    self, CreatedCollection, RestoreOrCopyWording, TargetPlan, TargetRules, join_names_for_display,
 };
 use super::request::{BlockWrites, CopyOptions, Work};
 use super::session::notes::SERVER_START_TIME;
 use super::session::question::{Question, Risk};
 use super::session::server::Server;
-use super::session::{self, ClaimedJob, OperationFuture, Outcome, Session, Unfinished};
-use crate::commands::receiver::{Receiver, TargetPlan, TimeToLiveRule};
+use super::session::{ClaimedJob, OperationFuture, Outcome, Session, Unfinished};
 use crate::commands::session::notes::is_sync_job;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::{ConflictPolicy, Identity};
 use crate::journal::{JobFolder, Obligation, Reached, State};
 use crate::model::{CollectionName, matches_glob};
-use crate::sync::Mutex;
 pub(super) use cancel::cancel;
-use collection_copy::CollectionCopy;
 use collection_plan::{CollectionPlan, Ends};
 pub(super) use job_settings::apply_recorded_options;
 use job_settings::first_entry_or_error;
@@ -65,7 +61,6 @@ pub(super) use sync::index_repair::RepairedStandby;
 pub(super) use sync::lag::StandbyLag;
 pub(super) use unfinished_job::decode_definitions;
 pub(super) use unloaded::copy_loaded_collections;
-use verb::Copy;
 
 impl CopyOptions {
     /// Returns what the copy reads from its source: the collection, the tenants, and whether vectors are included.
@@ -505,7 +500,7 @@ impl Operation for CopyOperation<'_> {
         claimed: ClaimedJob,
     ) -> Result<Outcome> {
         let subject = join_names_for_display(&self.identity.targets().collect::<Vec<&str>>());
-        let verb = build_copy_verb(self, group, &claimed)?;
+        let verb = opening::build_copy_verb(self.session, group, &claimed)?;
         // The last stage may still refuse the sync of standbys, so they get roles and users after the job.
         let only_syncs = verb.receiver.members.iter().all(|it| it.is_standby);
         self.holds_targets.fetch_or(!only_syncs, Ordering::Relaxed);
@@ -541,78 +536,6 @@ fn record_group_options(group: &[CollectionPlan], state: &mut State) {
     }
 }
 
-fn build_copy_verb<'a>(
-    operation: &CopyOperation<'a>,
-    group: Vec<CollectionPlan>,
-    claimed: &ClaimedJob,
-) -> Result<Copy<'a>> {
-    let (session, state) = (operation.session, &claimed.state);
-    let targets = Target::open_all(session, &target_plans(&group), claimed)?;
-    let members = group
-        .into_iter()
-        .zip(targets)
-        .map(|(planned, target)| open_collection_copy(planned, target, state));
-    Ok(Copy {
-        receiver: Receiver::new(
-            session,
-            claimed.folder.clone(),
-            members.collect::<Result<_>>()?,
-        ),
-        moves_together: is_sync_job(state)
-            || job_settings::switches_aliases(state)
-            || job_settings::recorded_write_block_settings(state)?.is_some(),
-        judged: OnceLock::new(),
-    })
-}
-
 fn target_plans(group: &[CollectionPlan]) -> Vec<&TargetPlan> {
     group.iter().map(|planned| &planned.target).collect()
-}
-
-fn open_collection_copy<'a>(
-    planned: CollectionPlan,
-    target: Target<'a>,
-    state: &State,
-) -> Result<CollectionCopy<'a>> {
-    let (request, source, folder) = (&planned.request, planned.ends.source, &target.folder);
-    let source_name = request.collection.clone();
-    let source_guard = IdentityGuard::for_copy_source(source.clone(), source_name, folder.clone())?;
-    // New witnesses may replace rewritten ones only if the final comparison would show every foreign object, and no
-    // application moves to the target.
-    let is_cut_over = job_settings::switches_aliases(state)
-        || job_settings::recorded_write_block_settings(state)?.is_some();
-    let may_renew = request.sync.is_some() || !request.merge && !is_cut_over;
-    let source_guard = source_guard.with_witness_renewal(if may_renew {
-        WitnessRenewalRule::IfAnyExists
-    } else {
-        WitnessRenewalRule::Never
-    });
-    source_guard.mark_as_just_checked()?;
-    let began = session::notes::job_start_millis(state)?;
-    let selection = TimeToLiveRule::narrow_selection_to_unexpired(
-        planned.selection,
-        &planned.ends.found.definition,
-        began,
-    )?;
-    let unread = planned.seen.chosen.iter().filter(|_| target.is_resumed);
-    Ok(CollectionCopy {
-        unread: Mutex::new(unread.cloned().collect()),
-        number: target.member,
-        session: target.session,
-        request: request.clone(),
-        source,
-        conversion: request.object_conversion(
-            &planned.ends.found.definition,
-            &planned.target.wanted.definition,
-        )?,
-        source_version: planned.ends.found.version,
-        source_definition: planned.ends.found.definition,
-        source_guard: Arc::new(source_guard),
-        seen: planned.seen,
-        selection,
-
-        is_standby: planned.is_standby,
-        began,
-        target,
-    })
 }
