@@ -211,6 +211,12 @@ impl Identity {
         self.target.split(", ").filter(move |_| !is_drill)
     }
 
+    /// True if the job reads, writes or clears a collection with this name.
+    pub(crate) fn uses(&self, collection: &str) -> bool {
+        let sources = self.source.split(", ");
+        sources.chain(self.targets()).any(|it| it == collection)
+    }
+
     /// The name of the setting that holds the label of the cluster that a backup reads.
     pub(crate) const CLUSTER_LABEL: &str = "cluster label";
 

@@ -185,10 +185,8 @@ impl<'a> CopyOperation<'a> {
             ));
         }
         let identity = job_settings::job_identity_of_copy(requests)?;
-        let ends = Ends::connect(session, source, target, requests).await;
         Ok(CopyOperation {
-            ends: ends
-                .map_err(|it| unfinished_job::mention_stranded_job(session, &identity, it))?,
+            ends: Ends::connect(session, source, target, requests).await?,
             identity,
             requests: requests.to_vec(),
             access: None,

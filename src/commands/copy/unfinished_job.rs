@@ -15,9 +15,7 @@ use crate::commands::receiver::CreatedCollection;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::job::{Identity, Member};
-use crate::journal::State;
 use crate::model::{CollectionName, Definition};
-use crate::printed;
 use crate::weaviate::Client;
 
 /// Returns what the unfinished job has recorded about the source and the target of each request.
@@ -42,23 +40,6 @@ pub(super) fn read_recorded_ends(
         })
     };
     requests.iter().map(known).collect()
-}
-
-/// If a source of the `wanted` copy is gone, adds to that `error` how to end the unfinished job that was copying it.
-pub(super) fn mention_stranded_job(session: &Session, wanted: &Identity, error: Error) -> Error {
-    if error.kind() != Kind::NotFound {
-        return error;
-    }
-    // If the jobs cannot be listed, the error only lacks this hint.
-    let listed = session.state.jobs_with_work_left().into_iter().flatten();
-    let mut jobs = listed.flat_map(|it| it.state);
-    match jobs.find(|it| !it.is_done && it.spec.identity.is_about_the_same(wanted)) {
-        Some(State { job, .. }) => error.with_hint(format!(
-            "job {job} is unfinished and needs it; if this is the right server, end the job with `{}`",
-            printed::jobs_cancel(&job)
-        )),
-        None => error,
-    }
 }
 
 /// Rewords the hint of a source's refusal for a resumed copy, because the hint advises flags that the job would refuse.

@@ -8,6 +8,8 @@
 
 pub(super) mod checkpoint;
 mod inheritance;
+mod new_job;
+mod operation;
 pub(super) mod partitioned;
 
 use std::collections::BTreeSet;
@@ -19,141 +21,20 @@ use crate::commands::inventory::new_archives::NewArchives;
 use crate::commands::request::{Request, Work};
 use crate::commands::session::cancel::drop_obligations_and_delete_job;
 use crate::commands::session::notes::{
-    JOURNAL_LOST, LOCAL_START_TIME, REPLACED_JOB, REPLACES_A_JOB, RESUME_COUNT, RUN,
-    SKIPS_INDEX_WAIT,
+    JOURNAL_LOST, REPLACED_JOB, RESUME_COUNT, RUN, SKIPS_INDEX_WAIT,
 };
-use crate::commands::session::question::{Confirm, Question, Risk};
-use crate::commands::session::shares::{PLANNED, RUN_ID, SHARES};
+use crate::commands::session::question::{Confirm, Question};
 use crate::commands::session::{
     ClaimedJob, Outcome, Session, Unfinished, describe_source_and_target,
 };
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Remedy, Result};
 use crate::event::{Event, Notice};
-use crate::job::{Identity, JobId, JobKind, Spec};
+use crate::job::{Identity, JobId, JobKind};
 use crate::journal::checkpoint::LogOwnership;
-use crate::journal::{InheritedFile, JobFolder, Obligation, Reached, State};
-
-/// The steps of the life cycle that differ between backup, restore, copy and clear. [`Driver`] calls the methods in
-/// about the order in which they are declared.
-pub(super) trait Operation {
-    /// What the operation has learnt about its source and its target before it changes anything.
-    type Plan;
-
-    /// The kind of job, its source and its target, by which an unfinished job of the same command is found. Only one
-    /// unfinished job may have the same key.
-    fn unfinished_job_lookup_key(&self) -> &Identity;
-
-    /// Fails if the unfinished `job` was started against other servers than those that this command connects to.
-    fn check_same_servers(&self, job: &State) -> Result<()>;
-
-    /// The settings with which this command reaches the source server of a copy.
-    fn source_reached(&self) -> Option<&Reached> {
-        None
-    }
-
-    /// Fails if a repeated command must not take the unfinished job over from a process that may still be alive. Only
-    /// `jobs resume` may then take the job over.
-    fn check_takeover_allowed(&self, _: &State) -> Result<()> {
-        Ok(())
-    }
-
-    /// True if everything that an unfinished job has written is gone, because its target collections no longer exist. A
-    /// repeated command then starts over instead of resuming.
-    async fn are_written_targets_gone(&self, _: &State) -> Result<bool> {
-        Ok(false)
-    }
-
-    /// Why a repeated command replaces the stopped `job` although its settings differ; `None` if it must resume or
-    /// refuse that job.
-    fn reason_to_replace_job(&self, _job: &State) -> Option<String> {
-        None
-    }
-
-    /// The questions that the user must confirm before `--restart` undoes the earlier, unfinished job.
-    async fn questions_before_restart(&self, _: &Earlier) -> Result<Vec<Question>> {
-        Ok(Vec::new())
-    }
-
-    /// Checks that the source is still that of the earlier, unfinished job, and undoes that job's temporary changes to
-    /// the source, so that the plan sees the source as the user left it. May decide that a new job replaces the earlier
-    /// one. Not called in a dry run.
-    async fn check_source_and_undo_changes(&self, _: &mut Earlier) -> Result<()> {
-        Ok(())
-    }
-
-    /// Inspects the source and the target, and returns the plan of the job. Changes nothing.
-    async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<Self::Plan>;
-
-    /// The full identity of the planned job: its key and the settings that a later command must match to resume the
-    /// job.
-    fn identity_of_planned_job(&self, _: &Self::Plan) -> Identity {
-        self.unfinished_job_lookup_key().clone()
-    }
-
-    /// Returns the outcome of the `finished` job with the same identity, if a repeated command has nothing left to do.
-    /// `None` means that a new job must run.
-    async fn outcome_if_already_done(
-        &self,
-        _: &Self::Plan,
-        _finished: &State,
-    ) -> Result<Option<Outcome>> {
-        Ok(None)
-    }
-
-    /// Carries out `--dry-run`: shows the plan with estimates, and refuses what the real run would refuse before its
-    /// first write.
-    async fn dry_run(&self, plan: &Self::Plan, earlier: Option<&Earlier>) -> Result<()>;
-
-    /// The questions that the user must confirm before the plan is carried out. Empty if the user has already confirmed
-    /// them for the earlier, unfinished job.
-    async fn questions_to_confirm(
-        &self,
-        _: &Self::Plan,
-        _: Option<&Earlier>,
-    ) -> Result<Vec<Question>> {
-        Ok(Vec::new())
-    }
-
-    /// Tells the operation that the user has confirmed a risk of the plan, so that the operation can adjust the plan.
-    fn adjust_plan_to_accepted_risk(&mut self, _: &mut Self::Plan, _: &Risk) {}
-
-    /// Shows the plan to the user, and fails if the servers, the keys or the destination do not allow the job.
-    async fn show_and_check_plan(
-        &mut self,
-        plan: &Self::Plan,
-        earlier: Option<&Earlier>,
-    ) -> Result<()>;
-
-    /// Decides whether the earlier, unfinished job can continue with the collections that exist now, or must be
-    /// replaced by a new job.
-    async fn decide_fate_of_earlier_job(
-        &self,
-        plan: &Self::Plan,
-        earlier: &Earlier,
-    ) -> Result<Fate>;
-
-    /// Prepares for a new job: undoes what the earlier, unfinished job has done, and refuses a target that cannot be
-    /// used. Returns the obligations of the earlier job that the new job takes over.
-    async fn prepare_for_new_job(
-        &self,
-        plan: &mut Self::Plan,
-        earlier: Option<&Earlier>,
-    ) -> Result<Vec<Obligation>>;
-
-    /// Deletes the folder of the earlier, unfinished job, which has no obligations left.
-    fn delete_earlier_job(&self, folder: JobFolder, _: &State) -> Result<()> {
-        folder.remove()
-    }
-
-    /// The options of the operation, in the form in which the job records them in its `request.json`.
-    fn options_to_record(&self) -> Work;
-
-    /// Creates the new job in the state directory, with the files and notes that its stages need.
-    async fn create_job(&self, plan: &mut Self::Plan, new: NewJob<'_>) -> Result<ClaimedJob>;
-
-    /// Runs the new or resumed job, and undoes its temporary changes whether it succeeds or fails.
-    async fn run_job(&mut self, plan: Self::Plan, claimed: ClaimedJob) -> Result<Outcome>;
-}
+use crate::journal::{JobFolder, State};
+use crate::printed;
+pub(super) use new_job::NewJob;
+pub(super) use operation::Operation;
 
 /// Takes the operations of one request through the life cycle of a job: lock, plan, confirm, start or resume, and run.
 #[derive(Clone)]
@@ -207,6 +88,8 @@ impl<'a> Driver<'a> {
             .flatten()
             .find(|it| it.is_resumed_restore_or_copy());
         let unfinished = unfinished.map(|it| it.state.job.clone());
+        let taken_up = earlier.iter().flatten().find(|it| !it.blocks_new_command());
+        let taken_up = taken_up.map(|it| it.state.job.clone());
         let mut attempted = Vec::new();
         let outcome =
             async { Box::pin(self.plan_and_run_locked(operation, earlier?, &mut attempted)).await }
@@ -223,8 +106,22 @@ impl<'a> Driver<'a> {
                 }
                 _ => error,
             };
+            let job = attempted.last().or(taken_up.as_ref());
+            let error = match job.filter(|it| self.is_left_unfinished(it)) {
+                Some(job) => with_way_to_end(error, job),
+                None => error,
+            };
             checkpoint::prefer_lost_ownership_error(self.session, error)
         })
+    }
+
+    /// True if the `job` still exists after a failed attempt, and the user must end it. A partitioned job is left to the
+    /// scheduler, which repeats its tasks.
+    fn is_left_unfinished(&self, job: &JobId) -> bool {
+        let listed = self.session.state.job(job);
+        self.request.partition.is_none()
+            && !self.session.is_dry_run
+            && listed.is_some_and(|it| it.state.is_ok_and(|it| !it.is_done))
     }
 
     /// With `--checkpoint`, takes ownership of the job's log at the checkpoint, from another process if necessary. A
@@ -487,77 +384,6 @@ impl<'a> Driver<'a> {
         })
     }
 
-    /// Creates a new job. An earlier, unfinished job is undone and deleted. The new job inherits its doubts, its record
-    /// of inactive tenants, and those of its obligations that the operation takes over. Fails if the earlier job is
-    /// partitioned and its shares are planned.
-    async fn create_job_replacing_earlier<O: Operation>(
-        &self,
-        operation: &O,
-        plan: &mut O::Plan,
-        mut earlier: Option<Earlier>,
-    ) -> Result<ClaimedJob> {
-        if let Some(earlier) = earlier.as_ref().filter(|it| PLANNED.is_in(&it.state)) {
-            return Err(earlier.partitioned_restart_error());
-        }
-        if let Some(Fate::Replaced(Some(why))) = earlier.as_ref().map(|it| &it.fate) {
-            self.session.warn(why);
-        }
-        let taken_over = operation
-            .prepare_for_new_job(plan, earlier.as_ref())
-            .await?;
-        let inherited = earlier
-            .as_ref()
-            .map(inheritance::read_inherited_files)
-            .transpose()?;
-        let discard = |earlier: Earlier| {
-            for owed in earlier.folder.obligations()? {
-                if earlier.fate == Fate::Restarts || taken_over.contains(&owed) {
-                    earlier.folder.discharge(&owed)?;
-                }
-            }
-            operation.delete_earlier_job(unwrap_job_folder_arc(earlier.folder)?, &earlier.state)
-        };
-        // What the new job inherits must be recorded in one of the two jobs at all times, so a job with such records is
-        // deleted only after the new one exists. Any other job is deleted first, because its files may fill the disk.
-        let writes = matches!(
-            operation.unfinished_job_lookup_key().kind,
-            JobKind::Restore | JobKind::Copy
-        );
-        let is_undone = |it: &Earlier| {
-            it.fate == Fate::Restarts
-                || it
-                    .folder
-                    .obligations()
-                    .is_ok_and(|owed| owed.iter().all(Obligation::may_stay))
-        };
-        if let Some(earlier) =
-            earlier.take_if(|it| taken_over.is_empty() && !(writes && is_undone(it)))
-        {
-            discard(earlier)?;
-        }
-        let new = NewJob {
-            taken_over: &taken_over,
-            replaced: earlier.as_ref().map(|it| it.state.job.to_string()),
-            inherited,
-            ..self.new_job_spec(operation.options_to_record())
-        };
-        let claimed = operation.create_job(plan, new).await?;
-        earlier.map_or(Ok(()), discard)?;
-        Ok(claimed)
-    }
-
-    /// Describes a job that is about to be created with the options `work`, and that inherits nothing from an earlier
-    /// job.
-    pub fn new_job_spec(&self, work: Work) -> NewJob<'_> {
-        NewJob {
-            driver: self,
-            work,
-            taken_over: &[],
-            replaced: None,
-            inherited: None,
-        }
-    }
-
     /// Saves the request in the job's folder, with `work` as its options. A job that is a step of a larger operation
     /// saves the options of that operation instead.
     fn save_request(&self, work: Work, folder: &JobFolder) -> Result<()> {
@@ -579,68 +405,22 @@ impl<'a> Driver<'a> {
     }
 }
 
-/// A job that is about to be created, with what it inherits from the unfinished job that it replaces.
-pub(super) struct NewJob<'a> {
-    pub driver: &'a Driver<'a>,
-    /// The options that the new job records in its request.
-    work: Work,
-    /// The obligations of the replaced job that the new job takes over.
-    taken_over: &'a [Obligation],
-    /// The id of the unfinished job that the new job replaces, if that job is not deleted yet.
-    replaced: Option<String>,
-    /// The records that the new job inherits from the replaced job; `None` if it replaces no job.
-    inherited: Option<Vec<InheritedFile>>,
-}
-
-impl NewJob<'_> {
-    /// Creates the job with an empty journal, and opens it. `fill` writes further files into the job's folder, and
-    /// `note` adds to the job's state. Both appear atomically with the job and its request, because the job cannot be
-    /// resumed without them.
-    pub fn create(
-        self,
-        identity: Identity,
-        fill: impl FnOnce(&JobFolder) -> Result<()>,
-        note: impl FnOnce(&mut State),
-    ) -> Result<ClaimedJob> {
-        let session = self.driver.session;
-        let spec = Spec {
-            identity,
-            tuning: session.tuning.clone(),
-        };
-        let note = |state: &mut State| {
-            state.reached.clone_from(&session.reached);
-            LOCAL_START_TIME.set(state, &jiff::Timestamp::now().as_millisecond());
-            self.driver.note_run_and_wait_flag(state);
-            if let Some(partition) = &self.driver.request.partition {
-                RUN_ID.set(state, &partition.run_id);
-                SHARES.set(state, &partition.count);
-            }
-            if self.inherited.is_some() {
-                REPLACES_A_JOB.set(state);
-            }
-            if let Some(job) = &self.replaced {
-                REPLACED_JOB.set(state, job);
-            }
-            note(state);
-        };
-        let folder = session
-            .state
-            .create_job_with_notes(&spec, session.store, note, |folder| {
-                self.driver.save_request(self.work, folder)?;
-                for owed in self.taken_over {
-                    folder.save_obligation(owed)?;
-                }
-                for file in self.inherited.iter().flatten() {
-                    file.save_in(folder)?;
-                }
-                fill(folder)
-            })?;
-        Ok(ClaimedJob {
-            opened: folder.open_store()?,
-            state: folder.state()?,
-            folder: Arc::new(folder),
-            is_resumed: false,
-        })
+/// Adds to the `error` of an unfinished `job` how to end that job, unless it already names a way on. Otherwise the job
+/// would refuse the next command with the same source and target, and its temporary changes would stay.
+fn with_way_to_end(error: Error, job: &JobId) -> Error {
+    let is_passing = matches!(
+        error.kind(),
+        Kind::Interrupted | Kind::Exhausted | Kind::Locked
+    );
+    let cancel = printed::jobs_cancel(job);
+    match error.hint() {
+        Some(hint) if is_passing || hint.contains(&job.to_string()) => error,
+        Some(_) if matches!(error.remedy(), Some(Remedy::Restart(_))) => error,
+        Some(_) => error.with_further_hint(&format!("to give the job up, run `{cancel}`")),
+        None => error.with_hint(format!(
+            "correct the cause and run `{}`; to give the job up, run `{cancel}`",
+            printed::jobs_resume(job)
+        )),
     }
 }
 
@@ -661,8 +441,8 @@ pub(super) fn unwrap_job_folder_arc(folder: Arc<JobFolder>) -> Result<JobFolder>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::job::Tuning;
-    use crate::journal::{StateDir, StoreKind};
+    use crate::job::{Spec, Tuning};
+    use crate::journal::{Obligation, StateDir, StoreKind};
     use crate::model::CollectionName;
 
     /// Creates an unfinished backup job in the state directory `state`, as one that a command is going to resume.
@@ -677,6 +457,31 @@ mod tests {
             state: folder.state().unwrap(),
             folder: Arc::new(folder),
             fate: Fate::Continues,
+        }
+    }
+
+    #[test]
+    fn the_error_of_an_unfinished_job_names_one_way_to_end_it() {
+        let job = JobId::parse("0123abcd").unwrap();
+        let (resume, cancel) = (printed::jobs_resume(&job), printed::jobs_cancel(&job));
+        let hint = |error| with_way_to_end(error, &job).hint().unwrap().to_owned();
+        let refusal = || Error::new(Kind::TargetRefused, "x");
+        let give_up = format!("to give the job up, run `{cancel}`");
+        assert_eq!(
+            hint(refusal()),
+            format!("correct the cause and run `{resume}`; {give_up}")
+        );
+        assert_eq!(
+            hint(refusal().with_hint("wait")),
+            format!("wait; {give_up}")
+        );
+        for error in [
+            refusal().with_hint(format!("run `{resume}`")),
+            refusal().with_restart_hint(crate::error::Restart::pass()),
+            Error::transient("x").with_hint("run the same command again"),
+        ] {
+            let before = error.hint().unwrap().to_owned();
+            assert_eq!(hint(error), before);
         }
     }
 

@@ -13,6 +13,7 @@ use crate::commands::live::tenants::presence::fetch_tenants_with_status;
 use crate::commands::session::Session;
 use crate::error::{Error, IoContext, Kind, Reaction, Result};
 use crate::event::Plan;
+use crate::journal::State;
 use crate::model::{CollectionName, Definition, PropertyType, Tenant, closest, selected_by};
 use crate::printed;
 use crate::storage;
@@ -345,13 +346,26 @@ pub(crate) async fn read_required_schema(
     }
 }
 
-/// The error for a collection that does not exist. For a source, the hint suggests the most similar name on the server.
+/// The error for a collection that does not exist. If an unfinished job needs it, the hint says how to end that job.
+/// Otherwise it suggests, for a source, the most similar name on the server.
 async fn missing_collection_error(
     session: &Session,
     client: &Client,
     name: &CollectionName,
 ) -> Error {
-    // If the list cannot be read, the error has no suggestion.
+    let message = format!("there is no collection `{name}` at {}", client.address());
+    let error = Error::new(Kind::NotFound, message);
+    // If the jobs or the collections cannot be listed, the error only lacks that advice.
+    let listed = session.state.jobs_with_work_left().into_iter().flatten();
+    let mut jobs = listed.flat_map(|it| it.state);
+    if let Some(State { job, .. }) =
+        jobs.find(|it| !it.is_done && it.spec.identity.uses(name.as_str()))
+    {
+        return error.with_hint(format!(
+            "job {job} is unfinished and needs it; if this is the right server, end the job with `{}`",
+            printed::jobs_cancel(&job)
+        ));
+    }
     let there = session
         .server_handle(client)
         .collections()
@@ -360,8 +374,7 @@ async fn missing_collection_error(
     // A command that changes or deletes must not be led to another collection.
     let offered = there.iter().filter(|_| client.role() == Role::Source);
     let names: Vec<CollectionName> = offered.flat_map(Definition::name).collect();
-    let message = format!("there is no collection `{name}` at {}", client.address());
-    Error::new(Kind::NotFound, message).with_hint(hint_for(name.as_str(), &names))
+    error.with_hint(hint_for(name.as_str(), &names))
 }
 
 /// The hint for a collection name that is not among `names`: it suggests the most similar one, or else the command that
