@@ -153,6 +153,46 @@ fn no_merge_is_advised_for_a_target_with_a_tenant_that_the_source_has_deleted() 
 }
 
 #[test]
+fn an_object_that_was_overwritten_in_the_target_prevents_the_switch() {
+    let world = killed_at_last(plain, MOVE, SWITCH);
+    world.store().advance_clock(Duration::from_secs(5));
+    let id = world.store().dump("Copy")[0].id;
+    let patch = json!({"class": "Copy", "properties": {"title": "other"}}).to_string();
+    let path = format!("/v1/objects/Copy/{id}");
+    support::send(world.sandbox.addr(), "PATCH", &path, &patch);
+    assert_says(&world.run(MOVE).with(3), "overwritten by another program");
+    assert_eq!(live(&world), "Article");
+}
+
+#[test]
+#[ignore = "thorough"]
+fn an_inactive_tenant_that_the_target_loses_during_the_block_prevents_the_switch() {
+    let world = with_tenants();
+    let store = world.store().clone();
+    world.at_request(1, BLOCK, move || store.remove_tenant("Copy", "t07"));
+    let ended = world.run(&format!("{MOVE} --activate-tenants --block-writes"));
+    assert_says(&ended.with(3), "deleted during the job: t07");
+    assert_eq!(live(&world), "Article");
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_new_tenant_of_the_source_makes_a_copy_incomplete_unless_it_is_empty() {
+    let words = "col copy Article Copy --skip-inactive --resume";
+    for (objects, code) in [(0, 0), (1, 3)] {
+        let world = with_tenants();
+        world.run_killed(words, 1, WRITE, Moment::Before);
+        world.store().add_tenant("Article", "y", Activity::Hot);
+        let object = json!({"class": "Article", "tenant": "y"}).to_string();
+        for _ in 0..objects {
+            support::send(world.sandbox.addr(), "POST", "/v1/objects", &object);
+        }
+        let ended = world.run(words).with(code);
+        assert_says(&ended, "1 tenant created in the source");
+    }
+}
+
+#[test]
 fn a_switch_that_has_failed_is_not_retried_on_the_same_comparison() {
     let world = plain();
     let (store, first) = (world.store().clone(), When::Nth(1..=1));
@@ -353,14 +393,37 @@ fn a_restore_names_an_inactive_tenant_that_was_deleted_while_it_was_stopped() {
 }
 
 #[test]
-fn a_copy_whose_source_is_gone_names_the_way_to_end_its_job() {
-    let world = plain();
-    world.run_killed("col copy Article Copy", 1, WRITE, Moment::After);
+fn a_job_whose_source_is_gone_names_the_way_to_end_it() {
+    let delete = ("DELETE", "/v1/batch/objects");
+    for (words, kind) in [
+        ("col copy Article Copy", WRITE),
+        ("col clear Article --method by-id --force", delete),
+    ] {
+        let world = plain();
+        world.run_killed(words, 1, kind, Moment::After);
+        let job = world.unfinished().unwrap();
+        support::send(world.sandbox.addr(), "DELETE", "/v1/schema/Article", "");
+        let cancel = format!("jobs cancel {job}");
+        assert_says(&world.run(&format!("{words} --resume")).with(10), &cancel);
+        world.run(&cancel).with(0);
+    }
+}
+
+#[test]
+fn a_job_that_the_server_refuses_halfway_names_the_ways_to_end_it() {
+    let (world, second) = (plain(), When::Nth(2..=u64::MAX));
+    let unsupported = Fault::Status {
+        status: 405,
+        retry_after: None,
+        body: "{}".to_owned(),
+    };
+    let refusal = Rule::new(WRITE.0, WRITE.1, second, unsupported);
+    world.sandbox.faults().add(refusal);
+    let ended = world.run("col copy Article Copy --batch-size 10 --workers 1");
     let job = world.unfinished().unwrap();
-    support::send(world.sandbox.addr(), "DELETE", "/v1/schema/Article", "");
-    let cancel = format!("jobs cancel {job}");
-    assert_says(&world.run(&format!("jobs resume {job}")).with(10), &cancel);
-    world.run(&cancel).with(0);
+    assert_says(&ended, &format!("jobs cancel {job}"));
+    world.run(&format!("jobs cancel {job}")).with(0);
+    assert_eq!(world.unfinished(), None);
 }
 
 #[test]

@@ -60,7 +60,8 @@ pub(super) struct Changes {
     pub gone: u64,
     /// The number of tenants that became inactive during the copy, so that they could not be compared.
     pub closed_tenants: u64,
-    /// True if some of the tenants that became inactive were not read to their end, or cannot be verified.
+    /// True if some of the tenants that became inactive were not read to their end or cannot be verified, or if a new
+    /// tenant may have objects.
     #[serde(default)]
     pub has_unread_tenants: bool,
     /// The number of tenants that were deleted from the source and are still in the target.
@@ -226,6 +227,8 @@ pub(super) struct Comparison {
     pub copied: Option<Arc<Versions>>,
     /// The update time from which objects are compared by their contents, although `copied` has their version.
     pub rereads_from: i64,
+    /// Like `rereads_from`, for the update times in the target.
+    pub rereads_target_from: i64,
     /// The file that gets the keys of copied objects that applications have since deleted from the target. It is set
     /// only if applications may use the target.
     pub vanished: Option<Versions>,
@@ -270,6 +273,7 @@ impl Comparison {
             computed: vectors_target_may_compute(request, made)?,
             copied: None,
             rereads_from: i64::MAX,
+            rereads_target_from: i64::MAX,
             vanished: None,
             is_filtered: !selection.filters.is_empty(),
         })
@@ -525,7 +529,10 @@ impl Differences<'_> {
                 Pair::First(times) => found
                     .changed
                     .push((key, self.of.classify_source_only_object(times))),
-                Pair::Both(times, _) if !self.is_current_version_copied(&key, times)? => {
+                Pair::Both(times, there)
+                    if !self.is_current_version_copied(&key, times)?
+                        || there.updated >= self.of.rereads_target_from =>
+                {
                     doubtful.push(key)
                 }
                 Pair::Both(..) => {}

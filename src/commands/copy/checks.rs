@@ -173,6 +173,7 @@ impl CollectionCopy<'_> {
                         || seen.presence.is_deleted_or_unreadable(&it);
                     is_left_out || verifies && !seen.presence.may_activate
                 });
+        changes.has_unread_tenants |= self.may_have_objects(&tenants.new).await?;
         changes.new_properties = self
             .properties_missing_in_target(facts, &now)?
             .names()
@@ -231,6 +232,7 @@ impl CollectionCopy<'_> {
                 rejected: self.rejected_keys(facts)?,
                 copied: Some(versions.clone()),
                 rereads_from,
+                rereads_target_from: facts.written_until.unwrap_or(i64::MAX),
                 vanished: is_in_use
                     .then(|| self.target.open_missing_keys_file())
                     .transpose()?,

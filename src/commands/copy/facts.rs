@@ -52,6 +52,10 @@ pub(super) struct MemberFacts {
     /// again.
     #[serde(default)]
     pub saw_source_change: bool,
+    /// When a copy that switches an alias had written its objects, in Unix milliseconds by the target's clock. An object
+    /// with a later update time may have been overwritten by another program.
+    #[serde(default)]
+    pub written_until: Option<i64>,
     /// What [`Stage::Sync`] has changed in the standby; `None` until that stage has finished.
     #[serde(default)]
     pub synced: Option<Synced>,

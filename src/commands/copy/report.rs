@@ -333,7 +333,7 @@ fn verdict_on_rejects(rejects: &[Reject], gone: u64, notes: &mut Vec<String>) ->
 }
 
 /// Returns the verdict on the remaining differences between source and target, and describes them in `notes`.
-/// Differences in tenants and properties alone make only a live migration incomplete.
+/// Differences in tenants and properties that leave out no object make only a live migration incomplete.
 fn verdict_on_differences(changes: &Changes, is_move: bool, notes: &mut Vec<String>) -> Verdict {
     let incomplete = [
         (

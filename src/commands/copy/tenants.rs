@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use crate::commands::copy::changes::Changes;
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::{FollowedTenants, MemberFacts};
+use crate::commands::live::obligations::definition::active_tenants_among;
+use crate::commands::live::source::Inactive;
 use crate::commands::live::tenants::presence;
 use crate::error::{Error, Kind, Result};
 use crate::model::Tenant;
@@ -54,6 +56,19 @@ impl CollectionCopy<'_> {
             }
         }
         Ok(found)
+    }
+
+    /// True if one of these tenants of the source has objects, or is inactive and not left out by `--skip-inactive`.
+    pub(super) async fn may_have_objects(&self, tenants: &[TenantState]) -> Result<bool> {
+        let active = active_tenants_among(tenants);
+        if active.len() < tenants.len() && self.request.inactive != Inactive::Skip {
+            return Ok(true);
+        }
+        if active.is_empty() {
+            return Ok(false);
+        }
+        let counts = self.source.counts_of(&self.request.collection, &active);
+        Ok(counts.await?.iter().any(|it| *it > 0))
     }
 
     /// Compares the source's current tenants with the target's, and activates in the target those that are active in

@@ -66,7 +66,14 @@ impl Copy<'_> {
                 }
                 migration::catch_up(&mut group).await?;
             }
-            Stage::CutOver => migration::cut_over(job, &mut group).await?,
+            Stage::CutOver => {
+                migration::cut_over(job, &mut group).await?;
+                for (member, facts) in group {
+                    if facts.is_alias_switched() == Some(false) {
+                        self.receiver.record_deleted_tenants(member, facts).await?;
+                    }
+                }
+            }
             Stage::SwitchAlias => Box::pin(self.receiver.switch_aliases(job, &mut group)).await?,
             Stage::CheckConflicts
             | Stage::CreateTenants
@@ -393,7 +400,14 @@ impl Supplier for CollectionCopy<'_> {
                 Stage::CheckReplicas if self.target.has_replicas() => {
                     self.replicate_copied_objects(job, facts).await?;
                 }
-                Stage::MakeSearchable if !has_record => self.make_searchable(job, facts).await?,
+                Stage::MakeSearchable if !has_record => {
+                    if facts.written_until.is_none()
+                        && switches_aliases(&self.target.folder.state()?)
+                    {
+                        facts.written_until = self.target.client.server_time().await?;
+                    }
+                    self.make_searchable(job, facts).await?
+                }
                 Stage::Compare => {
                     self.run_last_check(job, facts).await?;
                     facts.dangling =

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::commands::live::tenants::undo;
+use crate::commands::receiver::aliases::switch::AliasSwitch;
 use crate::commands::receiver::stage::{Stage, TargetFacts};
 use crate::commands::receiver::target_setup::creation::PreparedCollection;
 use crate::commands::receiver::{Target, TargetRules};
@@ -345,14 +346,13 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         Ok(())
     }
 
-    /// Stores in `facts` which of the job's tenants others have deleted, if they have had the opportunity.
-    pub(super) async fn record_deleted_tenants(
-        &self,
-        member: &M,
-        facts: &mut M::Facts,
-    ) -> Result<()> {
+    /// Stores in `facts` which of the job's tenants others have deleted. A job that switches no alias looks only if they
+    /// have had the opportunity.
+    pub async fn record_deleted_tenants(&self, member: &M, facts: &mut M::Facts) -> Result<()> {
         let target = member.target();
-        if target.may_borrow_tenants()? {
+        if target.may_borrow_tenants()?
+            || AliasSwitch::job_switches_any_alias(&*self.folder.cached_state()?)
+        {
             let mut tenants = member.tenants_to_create(facts)?;
             // In a restore's own collection, the count reports a missing active tenant as a difference.
             let are_active_counted = M::LAST_CHECK == Stage::Count && !target.rules.merge;
@@ -451,13 +451,6 @@ impl<'a, M: Supplier> Receiver<'a, M> {
             .iter()
             .partition(|it| it.verdict == Verdict::Complete);
         let names: Vec<&str> = complete.iter().map(|it| it.name.as_str()).collect();
-        let mut hint = error
-            .hint()
-            .map_or_else(String::new, |it| format!("{it}; "));
-        hint += &format!(
-            "to {verb} the others, correct the cause and run `{}`",
-            printed::jobs_resume(&job)
-        );
         let mut kept = format!("{} of {all} collections are complete", names.len());
         if !names.is_empty() {
             kept += &format!(": {}", some_of(&names));
@@ -465,6 +458,16 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         for FinishedTarget { name, notes, .. } in others {
             kept += &format!("; `{name}` is incomplete ({})", notes.join("; "));
         }
+        if finished.len() == all {
+            return error.with_kept(kept);
+        }
+        let mut hint = error
+            .hint()
+            .map_or_else(String::new, |it| format!("{it}; "));
+        hint += &format!(
+            "to {verb} the others, correct the cause and run `{}`",
+            printed::jobs_resume(&job)
+        );
         error.with_kept(kept).with_hint(hint)
     }
 }

@@ -155,6 +155,7 @@ impl<M: Supplier> Receiver<'_, M> {
         Box::pin(self.repeat_outdated_checks(job, group)).await?;
         for ((member, facts), is_in_use) in group.iter_mut().zip(in_use) {
             if !is_in_use && self.has_passed_checks(job, member, facts)? {
+                self.record_deleted_tenants(member, facts).await?;
                 member.check_right_before_switch(job, facts).await?;
             }
             if !self.has_passed_checks(job, member, facts)? {

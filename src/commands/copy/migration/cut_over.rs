@@ -53,9 +53,10 @@ pub(in crate::commands::copy) async fn cut_over(
     };
     let outcome = cut_over_unswitched_collections(job, group, asked.at_most).await;
     let stays = asked.stays
-        && outcome
-            .as_ref()
-            .is_ok_and(|all| all.iter().all(CutOver::is_complete));
+        && outcome.as_ref().is_ok_and(|all| {
+            all.iter()
+                .all(|it| it.is_complete() && it.is_switched != Some(false))
+        });
     if !stays {
         // This wait does not count as blocked time, because applications already write to the target.
         drain::wait_before_unblocking_source(first.session, &first.target.folder, &first.source)
@@ -157,7 +158,8 @@ async fn catch_up_and_cut_over(
                 .describe_uncopyable_parts(job, passes.facts)?
                 .is_empty();
     }
-    if is_incomplete && switches_aliases(&first.target.folder.state()?) {
+    let switches = switches_aliases(&first.target.folder.state()?);
+    if switches && (is_incomplete || rounds.has_lost_tenants().await?) {
         return compare_without_blocking(job, &rounds).await;
     }
     let mut drain_time = Duration::ZERO;
@@ -212,10 +214,12 @@ async fn catch_up_and_cut_over(
         });
     }
     let check = async {
-        if switches_aliases(&first.target.folder.state()?) {
+        if switches {
             make_last_changes_searchable(job, &rounds, at_most, began).await?;
         }
-        if !results.iter().all(CutOver::is_complete) {
+        if !results.iter().all(CutOver::is_complete)
+            || switches && rounds.has_lost_tenants().await?
+        {
             return Ok(Verdict::Incomplete);
         }
         check_aliases_and_record_tenants(&rounds, at_most).await?;

@@ -130,6 +130,21 @@ impl Rounds<'_> {
         Ok(())
     }
 
+    /// True if another program has deleted a copied tenant from a target. The passes do not notice that of an inactive
+    /// tenant.
+    pub async fn has_lost_tenants(&self) -> Result<bool> {
+        for passes in &self.members {
+            let mut tenants = passes.facts.full_create_stage_result()?.tenants.clone();
+            let followed = passes.progress_so_far().tenants;
+            tenants.retain(|it| followed.target_has_tenant(&it.name, true));
+            let deleted = passes.member.target.find_deleted_tenants(tenants).await?;
+            if !deleted.is_empty() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     fn rejected_count(&self) -> usize {
         self.members.iter().map(CatchUp::rejected_count).sum()
     }

@@ -223,7 +223,7 @@ impl Target<'_> {
 
     /// Finds those of the job's `tenants` that another program has deleted from the target. Inactive tenants that the
     /// job has not created yet are created first.
-    pub(in crate::commands::receiver) async fn find_deleted_tenants(
+    pub async fn find_deleted_tenants(
         &self,
         tenants: Vec<TenantState>,
     ) -> Result<BTreeSet<Tenant>> {
