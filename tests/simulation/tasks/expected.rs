@@ -41,7 +41,7 @@ pub fn selected(draw: &Draw, before: &Model, name: &str) -> Collection {
 }
 
 pub fn after(draw: &Draw, before: &Model) -> Expected {
-    let mut model = before.clone();
+    let (mut model, mut keeps_unlinked) = (before.clone(), false);
     for name in draw.sources().iter().filter(|_| draw.verb.has_target()) {
         let part = selected(draw, before, name);
         let empty = Collection {
@@ -61,11 +61,10 @@ pub fn after(draw: &Draw, before: &Model) -> Expected {
                 objects: [].into(),
                 ..tenant
             };
-            write(
-                draw.verb,
-                target.tenants.entry(name).or_insert(empty),
-                tenant,
-            );
+            let there = target.tenants.entry(name).or_insert(empty);
+            keeps_unlinked |= matches!(draw.verb.policy(), Some(Policy::Skip | Policy::Newer))
+                && lacks_only_references(there, &tenant);
+            write(draw.verb, there, tenant);
         }
     }
     if draw.verb == Verb::RestoreAndSwitch && before.alias.is_some() {
@@ -91,7 +90,7 @@ pub fn after(draw: &Draw, before: &Model) -> Expected {
         };
         draw.verb.is_copy() && !moves_applications && !before.has_target(tenant, &in_source)
     };
-    let is_incomplete = !refused.iter().all(is_excused);
+    let is_incomplete = keeps_unlinked || !refused.iter().all(is_excused);
     if restores_alias || draw.verb.switches_alias() && !is_incomplete {
         model.alias = Some(draw.target_of("Doc"));
     }
@@ -166,6 +165,15 @@ fn write(verb: Verb, target: &mut Tenant, source: Tenant) {
         }
         _ => target.objects = source.objects,
     }
+}
+
+/// True if an object of the target differs from that of the source only by missing references.
+fn lacks_only_references(target: &Tenant, source: &Tenant) -> bool {
+    source.objects.iter().any(|(rank, object)| {
+        target.objects.get(rank).is_some_and(|there| {
+            there.values == object.values && there.references.len() < object.references.len()
+        })
+    })
 }
 
 fn wins(policy: Policy, object: &Object, there: &Object) -> bool {

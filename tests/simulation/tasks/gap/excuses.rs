@@ -1,6 +1,7 @@
 //! The only changes that a job may miss. `docs/explanation/guarantees.md` lists them for users.
 //!
-//! 1. A change after this attempt's last check of that thing began. The requests show when that was.
+//! 1. A change after this attempt's last check of that thing began. The requests show when that was. The last check
+//!    of a copy's source ends with its block, and that of an inactive tenant in its target may be the receipt of a batch.
 //! 2. An edit behind a comparison that the attempt has continued.
 //! 3. A change after the job has handed its result over.
 //! 4. A change in an inactive tenant that an earlier attempt has checked, if no alias is switched.
@@ -42,6 +43,12 @@ impl History<'_> {
         self.is_after_last_check(place, decision, begins_check)
             || is_earlier_enough && check == Check::Comparison && self.has(0..self.gap, is_behind)
             || self.is_handed_over()
+            || (is_earlier_enough || self.is_in_first_attempt(decision))
+                && [&self.stop, &self.end]
+                    .iter()
+                    .any(|it| is_inactive(&it.server))
+                && self.has_only_receipt(place, decision)
+            || self.is_after_block() && place.collection == "Doc"
             || is_earlier_enough
                 && place.tenant(&self.changed.server).is_some()
                 && (is_inactive(&self.changed.server) || is_inactive(&self.end.server))
@@ -49,6 +56,34 @@ impl History<'_> {
             || self.task.verb.is_copy()
                 && place.collection == "Doc"
                 && self.event == Some(Event::Application("Doc", Edit::DeleteTenant))
+    }
+
+    /// True if a copy had written this object before the change, and has not listed its tenant since. A copy does not list
+    /// an inactive tenant that it has just written, so the receipt is its check. A list of tenants shows one that is gone.
+    fn has_only_receipt(&self, place: Place<'_>, decision: usize) -> bool {
+        let is_gone = place.tenant(&self.changed.server).is_none();
+        let notices = |it: &Request| {
+            it.begins_listing() && it.concerns(place.collection, place.tenant)
+                || is_gone && it.kind == Kind::ListTenants && it.concerns_collection("DocNext")
+        };
+        self.task.verb.is_copy()
+            && place.collection == "DocNext"
+            && place.object(&self.stop.server).is_some()
+            && !self.has(self.gap..decision, notices)
+    }
+
+    /// True if the process had already ended its block of the source. Its last check of the source is that of the block.
+    fn is_after_block(&self) -> bool {
+        let unblocks = |it: &Request| it.unblocks() && it.concerns_collection("Doc");
+        self.is_held && self.exit_codes.len() == 1 && self.has(0..self.gap, unblocks)
+    }
+
+    /// True if the job may exit with 0 or switch its alias, although a restart has taken this object out of an index.
+    pub fn may_miss_hole(&self, place: Place<'_>) -> bool {
+        let decision = self.switch().unwrap_or(self.requests.len());
+        let searches = |it: &Request| it.is_search && it.concerns(place.collection, place.tenant);
+        self.is_in_first_attempt(decision) && self.has(0..self.gap, searches)
+            || self.is_handed_over()
     }
 
     /// True if the job could not know of an application's write when it deleted or overwrote the object.
@@ -76,7 +111,7 @@ impl History<'_> {
             && self.harmed_archive().is_some_and(|it| it.is_finished)
     }
 
-    /// True if the job had switched its alias before the change, or if the job for `Doc` had finished.
+    /// True if the job had switched its alias before the change, or had finished `Doc` or called it complete.
     pub fn is_handed_over(&self) -> bool {
         let mut new_jobs = self
             .stop
@@ -92,7 +127,7 @@ impl History<'_> {
                 .any(|it| it.ends_with("Doc"));
             job.exit_code == Some(0) && is_for_docs && !it.target.ends_with("saved")
         });
-        has_finished || self.switch().is_some_and(|at| at < self.gap)
+        has_finished || self.is_called_complete || self.switch().is_some_and(|at| at < self.gap)
     }
 
     /// The request with which the job has first switched its alias.

@@ -45,6 +45,10 @@ pub struct History<'a> {
     /// The exit code of each attempt that ended after the change.
     pub exit_codes: Vec<Option<i32>>,
     pub is_cancelled: bool,
+    /// True if the attempt before the change has said that the target of `Doc` is complete.
+    pub is_called_complete: bool,
+    /// The tenants and ranks of the objects in the target of `Doc` that an index lacks at the end. Only the sandbox tells.
+    pub unfindable: Vec<(String, u64)>,
 }
 
 impl Moment {

@@ -1,7 +1,8 @@
 //! The one judge of a task with a gap. It knows what each command promises, and nothing of its stages.
 //!
 //! - Nothing is destroyed without consent, and nothing without the safety copy that the command has promised.
-//! - Exit code 0, the switch of an alias and the marks "verified" and "drilled" are true.
+//! - Exit code 0, the switch of an alias and the marks "verified" and "drilled" are true, and searches find what
+//!   the job has written.
 //! - A change that concerns nothing of the job causes no alarm, and no tenant is left in another state.
 //!
 //! A result is measured by two ideal runs: one that begins after the change, and one without it.
@@ -271,7 +272,24 @@ impl Judge<'_> {
                 .filter(|it| it.object(end) != it.object(&self.ideal) && !self.may_differ(*it));
             require_none(&format!("{claim}, but the target is wrong"), wrong)?;
         }
-        Ok(())
+        self.check_searches(claim)
+    }
+
+    /// Searches find every object that the job has written.
+    fn check_searches(&self, claim: &str) -> Judged {
+        let history = self.history;
+        let collection = &history.task.target_of("Doc");
+        let missed = history.unfindable.iter().map(|(tenant, rank)| Place {
+            collection,
+            tenant,
+            rank: *rank,
+        });
+        let is_written =
+            |it: &Place<'_>| it.values(&history.start.server) != it.values(&history.end.server);
+        require_none(
+            &format!("{claim}, but searches miss objects"),
+            missed.filter(|it| is_written(it) && !history.may_miss_hole(*it)),
+        )
     }
 
     /// True if the target may differ from the ideal at this place.
@@ -284,6 +302,14 @@ impl Judge<'_> {
         if history.is_touched(place) {
             return found.map(|it| &it.values) == place.values(&history.changed.server)
                 && self.may_keep_change(place);
+        }
+        // A merge deletes nothing, not even what it has begun to write from a source that has since been replaced.
+        let is_orphan = self.verb.is_copy()
+            && self.verb.policy().is_some()
+            && history.is_replaced(in_source.collection)
+            && in_source.object(&history.changed.server).is_none();
+        if is_orphan && found == place.object(&history.changed.server) {
+            return true;
         }
         if found != place.object(&self.undisturbed) {
             return false;
@@ -388,9 +414,19 @@ impl Judge<'_> {
             Some(Event::Restart) => !history.task.flags.has("--block-writes"),
             _ => history.is_unchanged(),
         };
+        // Nothing identifies a collection whose tenants are all inactive or empty, so a clear asks again (exit code 8).
+        let mut tenants = history
+            .start
+            .server
+            .collections
+            .get("Doc")
+            .into_iter()
+            .flat_map(|it| it.tenants.values());
+        let may_ask =
+            self.verb == Verb::Clear && tenants.all(|it| !it.is_active || it.objects.is_empty());
         let codes = &history.exit_codes;
         require(
-            !is_harmless || *codes == [Some(0)],
+            !is_harmless || *codes == [Some(0)] || may_ask && *codes == [Some(8), Some(0)],
             &format!("nothing of the job has changed, but it exits with {codes:?}"),
         )
     }

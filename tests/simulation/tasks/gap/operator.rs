@@ -15,6 +15,7 @@ use super::judge;
 use super::watch::Watch;
 use crate::tasks::command;
 use crate::tasks::draw::Draw;
+use crate::tasks::server::rank;
 use crate::tasks::shell::{Judged, Shell, printed};
 
 /// The most commands that the operator runs after the gap.
@@ -136,6 +137,9 @@ impl<'a> Operator<'a> {
         );
         let (is_held, first_attempt) = (change.is_some(), watch.requests().len());
         self.attempts = vec![self.shell.record(&self.command, ended)];
+        let complete = self.attempts[0].stderr.split("are complete: ").nth(1);
+        let complete = complete.and_then(|it| it.split(['\n', ';']).next());
+        let is_called_complete = !is_held && complete.is_some_and(|it| it.contains("Doc"));
         if self.gap.stop != Stop::Hold && matches!(self.attempts[0].code, None | Some(4)) {
             change = Some(self.change(&first));
             self.attempts = vec![self.shell.run(&self.resume_command())];
@@ -161,7 +165,19 @@ impl<'a> Operator<'a> {
             first_attempt,
             exit_codes: self.attempts.iter().map(|it| it.code).collect(),
             is_cancelled,
+            is_called_complete,
+            unfindable: self.unfindable(),
         })
+    }
+
+    fn unfindable(&self) -> Vec<(String, u64)> {
+        let target = self.shell.server.prefix.clone() + &self.shell.draw.target_of("Doc");
+        let missed = self
+            .shell
+            .store
+            .iter()
+            .flat_map(|it| it.unfindable(&target));
+        Vec::from_iter(missed.map(|(tenant, id)| (tenant, rank(&id.to_string()))))
     }
 
     fn change(&mut self, start: &Moment) -> Change {
@@ -225,6 +241,12 @@ impl<'a> Operator<'a> {
             };
             let ended = self.shell.run(&words);
             if words.starts_with("jobs cancel") {
+                // The operator vouches only for a collection that is gone.
+                let is_gone = ended.stderr.contains("there is no collection");
+                let vouch = printed(&ended.stderr, "jobs cancel ")
+                    .pop()
+                    .filter(|_| is_gone);
+                let ended = vouch.map_or(ended, |it| self.shell.run(&format!("{it} --force")));
                 is_cancelled |= ended.code == Some(0);
             } else {
                 self.attempts.push(ended);

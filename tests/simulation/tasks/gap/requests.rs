@@ -16,6 +16,8 @@ pub struct Request {
     /// The path and the body, in which the ids of objects are text.
     text: String,
     pub kind: Kind,
+    /// True for a search by a vector, which is also a [`Kind::Look`].
+    pub is_search: bool,
     /// The collections with the tenants that it concerns. A collection without tenants has one with an empty name.
     pub places: Vec<(String, String)>,
 }
@@ -164,6 +166,7 @@ impl Request {
             title: format!("{method} {}", query.unwrap_or(path)).replace(prefix, ""),
             text: format!("{path} {body}"),
             kind,
+            is_search: query.is_some_and(|it| it.contains("near")),
             places,
         }
     }
@@ -173,6 +176,7 @@ impl Request {
         let search = Search::decode(message).ok().filter(|it| it.limit > 0);
         let count = Aggregate::decode(message).ok().filter(|it| it.counts);
         let text = String::from_utf8_lossy(message).into_owned();
+        let is_search = search.as_ref().is_some_and(|it| it.near_vector.is_some());
         let (kind, place, limit) = match (search, count) {
             (Some(it), _) => {
                 let is_page =
@@ -201,6 +205,7 @@ impl Request {
             title: format!("gRPC {places:?} limit {limit}"),
             text,
             kind,
+            is_search,
             places,
         }
     }
@@ -217,6 +222,10 @@ impl Request {
 
     pub fn names(&self, id: Uuid) -> bool {
         self.text.contains(&id.to_string())
+    }
+
+    pub fn unblocks(&self) -> bool {
+        self.title.starts_with("PUT") && self.text.contains("\"READY\"")
     }
 
     pub fn begins_listing(&self) -> bool {
