@@ -198,9 +198,6 @@ pub(crate) fn accepted_loss_file_name(archive: &str) -> String {
     ACCEPTED.name(archive)
 }
 
-/// The suffix of the hidden file that marks an archive as a repetition.
-pub(crate) const REPEATED_SUFFIX: &str = REPEATED.suffix;
-
 /// Deletes all files of an archive and the hidden files beside it, except the result of a drill. The deletion mark goes
 /// last, so that after a crash the next prune finds what remains.
 fn remove_archive_and_side_files(storage: &dyn Storage, archive: &str) -> Result<()> {

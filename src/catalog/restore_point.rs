@@ -89,15 +89,6 @@ impl Holdings {
         self.archives_of_history(HistoryKey::of(self.entry_of_archive(place)))
     }
 
-    /// Like [`Holdings::archives_of_history`], for the three parts of a key.
-    pub fn history_of(&self, collection: &str, cluster: &str, selection: &str) -> Vec<usize> {
-        self.archives_of_history(HistoryKey {
-            collection,
-            cluster,
-            selection,
-        })
-    }
-
     /// The history of the archive `place` from that archive back, newest first.
     pub fn history_until(&self, place: usize) -> Vec<usize> {
         let all = self.history_of_archive(place);

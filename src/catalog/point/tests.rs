@@ -9,7 +9,7 @@ use serde_json::json;
 use super::*;
 use crate::catalog::entry::tests::entry;
 use crate::catalog::{
-    CatalogArchive, Condition, Holdings, RestoreMark, TenantHash, TenantsFromArchive,
+    CatalogArchive, Condition, HistoryKey, Holdings, RestoreMark, TenantHash, TenantsFromArchive,
     TenantsOfArchive, describe_left_out_tenants,
 };
 use crate::model::Definition;
@@ -47,7 +47,7 @@ impl Nights {
     /// The record with which a backup of these tenants starts.
     fn start(&self, tenants: &str) -> PointRecord {
         let holdings = self.holdings();
-        let history = holdings.history_of("A", "x", "");
+        let history = holdings.archives_of_history(HistoryKey::of(&entry("A", "x", 0)));
         let start = holdings.last_saved_tenants(&history, tenants.chars().map(hash), &self.lists());
         let mut start = start.unwrap();
         start.apply_marks(&self.marks, HERE, |it| holdings.find_named(it).is_some());

@@ -20,11 +20,10 @@ use super::source_fingerprint::tenant_name_fingerprints;
 use super::tenants::TenantRoster;
 use crate::archive::{Options, short_name};
 use crate::catalog::{
-    ArchiveRef, BackupContext, CatalogArchive, Condition, PointRecord, PointSummary, ReadTenant,
-    RecordedTenant, RestoreMark, RunRecord, SchemaShape, TenantHash,
+    ArchiveRef, BackupContext, CatalogArchive, Condition, HistoryKey, PointRecord, PointSummary,
+    ReadTenant, RecordedTenant, RestoreMark, RunRecord, SchemaShape, TenantHash,
 };
 use crate::commands::inventory::new_archives::NewArchives;
-use crate::commands::inventory::points::HistoryKey;
 use crate::commands::inventory::{
     DestinationContents, describe_backup_filters, encode_restore_point_notes, unread_tenant_names,
 };
@@ -149,11 +148,8 @@ impl EarlierArchives<'_> {
         seen: &InspectedSource,
         marks: &[RestoreMark],
     ) -> Result<PointRecord> {
-        let key = HistoryKey {
-            collection: self.request.collection.as_str(),
-            cluster: self.request.labels.cluster_label_or_address(self.address),
-            selection: &self.request.selection_text_for_catalogue(),
-        };
+        let selection = self.request.selection_text_for_catalogue();
+        let key = self.history_key(&selection);
         let tenants = seen.selected_tenants_and_unselected_count().0;
         let tenants = tenants.iter().map(|it| TenantHash::from_name(&it.name));
         let mut earlier = stock.find_holders_of_tenants(key, runs, tenants)?;
@@ -177,12 +173,20 @@ impl EarlierArchives<'_> {
                 .iter()
                 .any(|it| own.contains(it))
         };
-        let history = stock.holdings.history_of(
-            self.request.collection.as_str(),
-            self.request.labels.cluster_label_or_address(self.address),
-            &self.request.selection_text_for_catalogue(),
-        );
+        let selection = self.request.selection_text_for_catalogue();
+        let history = stock
+            .holdings
+            .archives_of_history(self.history_key(&selection));
         history.iter().position(is_own).is_some_and(|nth| nth > 0)
+    }
+
+    /// The key of the history that this backup continues. `selection` is the backup's selection text for the catalogue.
+    fn history_key<'k>(&'k self, selection: &'k str) -> HistoryKey<'k> {
+        HistoryKey {
+            collection: self.request.collection.as_str(),
+            cluster: self.request.labels.cluster_label_or_address(self.address),
+            selection,
+        }
     }
 }
 

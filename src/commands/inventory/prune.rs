@@ -409,10 +409,7 @@ fn decide_final_fates(
 /// Marks in `fates` those of the archives at the indexes `places` that the retention policy keeps. These archives must
 /// be able to replace each other.
 fn mark_kept_by_policy(listing: &Listing, places: &[usize], policy: &Policy, fates: &mut [Fate]) {
-    let is_repeat = |it: &Archived| {
-        let mark = format!(".{}.{}", it.entry.file, catalog::REPEATED_SUFFIX);
-        listing.names.contains_key(&mark)
-    };
+    let is_repeat = |it: &Archived| listing.has_hidden_file(catalog::REPEATED, &it.entry.file);
     let archives = places.iter().map(|at| &listing.archives[*at]);
     let complete = archives.clone().filter(|it| it.status().is_good());
     let newest_first = Vec::from_iter(complete.rev());

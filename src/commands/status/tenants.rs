@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::context::StatusContext;
 use super::finding::{Finding, format_rough_duration, join_first_few_names, time_since};
-use crate::catalog::{CollectionChoice, TenantHash};
+use crate::catalog::{CollectionChoice, TenantHash, counts_for_cluster};
 use crate::commands::inventory::accept_loss_command;
 use crate::commands::inventory::points::{AwaitedTenants, Gap, GapCause, TenantRestore};
 use crate::count::counted;
@@ -132,7 +132,7 @@ impl StatusContext<'_> {
             let name = entry.collection.as_str();
             // Another machine may have reached the same server by another address.
             let lacks_all = |all: &BTreeMap<String, TenantStatus>| {
-                ["", self.choice.server].contains(&entry.cluster.as_str())
+                counts_for_cluster(&entry.cluster, self.choice.server)
                     && !all
                         .keys()
                         .any(|name| it.tenants.contains(&TenantHash::from_name(name)))

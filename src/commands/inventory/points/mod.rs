@@ -11,7 +11,6 @@ mod missing_holders;
 mod record;
 mod search;
 
-pub(in crate::commands) use crate::catalog::HistoryKey;
 pub(in crate::commands) use awaited::{AwaitedTenants, update_awaited_tenant_marks};
 pub(in crate::commands) use command::{
     MAX_PRINTED_TENANTS, TenantRestore, restore_command_for_archive, restore_command_for_points,

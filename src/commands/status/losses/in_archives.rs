@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::LossBreakdown;
-use crate::catalog::{Obstacle, OpenLoss};
+use crate::catalog::{Obstacle, OpenLoss, counts_for_cluster};
 use crate::commands::inventory::{Shrinkage, accept_loss_command};
 use crate::commands::status::context::StatusContext;
 use crate::commands::status::finding::{Finding, join_first_few_names};
@@ -84,7 +84,7 @@ impl StatusContext<'_> {
             let chosen = self.choice.collection_by_name_or_alias(name);
             let is_checked = chosen.is_some_and(|it| counting.contains(it.collection))
                 || counting.contains(later.collection.as_str());
-            if !["", self.choice.server].contains(&later.cluster.as_str())
+            if !counts_for_cluster(&later.cluster, self.choice.server)
                 || !is_checked
                 || self.is_unfinished_job_target(name)
                 || !seen.insert(loss.before)
