@@ -13,7 +13,9 @@ mod details;
 mod freshness;
 pub(super) mod listing;
 mod loss;
+mod named_archives;
 pub(super) mod new_archives;
+mod newer_archives;
 mod older_archives;
 mod overview;
 pub(super) mod points;
@@ -55,6 +57,7 @@ pub use freshness::{Freshness, check_fresh};
 pub(crate) use listing::list_drills;
 pub use listing::{Listing, list_archives};
 pub(crate) use loss::{Shrinkage, accept_losses, warn_of_earlier_unaccepted_losses};
+pub use named_archives::{find_archives, find_exactly, show_archive};
 pub(super) use older_archives::{next_older_archive, warn_if_shrunk_or_unencrypted};
 pub(super) use overview::Overview;
 pub use prune::{Fate, PrunePlan, PruneRequest, PrunedArchives, Verdict, plan_prune, prune};
@@ -63,7 +66,6 @@ pub(crate) use rekey::rekey;
 pub(crate) use replacement::substitute_user_chosen_archives;
 pub(crate) use runs::{ArchiveFate, ListedRun, list_runs};
 pub(super) use stock::DestinationContents;
-pub use stock::{find_archives, find_exactly, show_archive};
 pub(super) use tenants::{
     encode_omitted_tenants_note, encode_restore_point_notes, has_readable_tenant_names,
     left_out_tenant_names, restore_point_summary, unread_tenant_names,

@@ -1,9 +1,9 @@
-//! Reads a destination into the holdings that the catalogue decides on, and finds the archives that a user names.
+//! Reads a destination into the holdings that the catalogue decides on.
 //!
 //! The *stock* is the destination as it was read, together with its holdings (`DestinationContents`).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use jiff::Timestamp;
@@ -11,21 +11,22 @@ use jiff::Timestamp;
 use crate::archive::encryption::{Recipients, keyring};
 use crate::archive::{Archive, short_name};
 use crate::catalog::{
-    self, ACCEPTED, AWAITED, AwaitedTenantsMark, CatalogArchive, Choice, CollectionChoice,
-    Condition, Entry, Holdings, RunRecord, split_collection_from_archive_name,
+    self, ACCEPTED, AWAITED, AwaitedTenantsMark, CatalogArchive, CollectionChoice, Condition,
+    Entry, Holdings, RunRecord, split_collection_from_archive_name,
 };
 use crate::commands::inventory::archived::{
     Archived, Status, aliases_and_references, timestamp_in_archive_name,
 };
-use crate::commands::inventory::listing::{Listing, map_on_threads, unknown_collection_error};
+use crate::commands::inventory::listing::{Listing, map_on_threads};
 use crate::commands::inventory::runs::{Runs, with_clusters_from_runs};
 use crate::commands::inventory::tenants::tenants_of_archive;
-use crate::commands::inventory::{accept_loss_command, open_existing_destination, quoted};
+use crate::commands::inventory::{open_existing_destination, quoted};
 use crate::commands::session::Session;
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
-use crate::model::{Selector, is_meant};
 use crate::storage::Storage;
+
+pub(super) use super::newer_archives::skipped_newer_archive_warnings;
 
 /// Everything that was read from a destination. The archives of the listing have the same indexes in the holdings; the
 /// unreadable ones follow.
@@ -177,76 +178,6 @@ impl DestinationContents {
         Archive::open_in(self.storage.clone(), &entry.file)
     }
 
-    /// The warning for an archive that is `taken` because a newer one is not at the destination.
-    pub(super) fn missing_newer_archive_warning(
-        &self,
-        choice: &Choice<'_>,
-        chosen: &CollectionChoice<'_>,
-        taken: usize,
-    ) -> Option<String> {
-        let missing = self.missing_newer_archive(choice, chosen)?;
-        let file = &choice.holdings.entry_of_archive(taken).file;
-        Some(format!(
-            "`{file}` is used, because the newer `{missing}` is missing"
-        ))
-    }
-
-    /// The name of an archive that is known to be newer than the newest usable one, and is not at the destination.
-    fn missing_newer_archive<'a>(
-        &'a self,
-        choice: &Choice<'a>,
-        chosen: &CollectionChoice<'_>,
-    ) -> Option<&'a str> {
-        let recorded = choice
-            .newer_archive_recorded_but_missing(chosen)
-            .filter(|it| !self.listing.names.contains_key(*it));
-        recorded.or_else(|| {
-            self.later_missing_archive_name(choice.holdings.entry_of_archive(chosen.newest?))
-        })
-    }
-
-    /// Returns a phrase that says which later archive is damaged or missing, if the newest usable archive of a
-    /// collection was made with `--activate-every`. Such backups promise to recover all that the last backup has seen,
-    /// so a restore of the older archive is incomplete.
-    pub fn describe_lost_later_archive(
-        &self,
-        choice: &Choice<'_>,
-        chosen: &CollectionChoice<'_>,
-    ) -> Option<String> {
-        let archives = &choice.holdings.archives;
-        archives[chosen.newest?]
-            .summary
-            .as_ref()?
-            .backup
-            .activate_every?;
-        let newer = choice
-            .newer_archives_passed_over(chosen, chosen.newest)
-            .into_iter();
-        let damaged = newer.map(|at| &archives[at]).find(|it| {
-            matches!(it.condition, Condition::Damaged | Condition::Unreadable)
-                && it.is_unfiltered_backup()
-        });
-        let damaged = damaged.map(|it| format!("`{}` is damaged", it.entry.file));
-        damaged.or_else(|| {
-            Some(format!(
-                "`{}` is missing",
-                self.missing_newer_archive(choice, chosen)?
-            ))
-        })
-    }
-
-    /// The name of the last archive after `entry` of which only the report is left. A backup of one collection leaves
-    /// no other trace.
-    fn later_missing_archive_name(&self, entry: &Entry) -> Option<&str> {
-        let own = timestamp_in_archive_name(&entry.file, &entry.collection)?;
-        let (stamp, file) = self
-            .report_only_archives(&entry.collection)
-            .filter_map(|it| Some((timestamp_in_archive_name(it, &entry.collection)?, it)))
-            .max()?;
-        // A report does not show its server, so it counts only if the destination has archives of a single one.
-        (stamp > own && self.holdings.servers().len() == 1).then_some(file)
-    }
-
     /// The names of the archives with objects of which only the report is left, among those that begin with the name of
     /// this `collection`.
     pub(super) fn report_only_archives(
@@ -269,48 +200,6 @@ impl DestinationContents {
         })
     }
 
-    /// Returns the names of the archives that a prune must keep, each with the reason: those that a restore would take,
-    /// those that show a loss, and those with tenants that a server still awaits or has just got back. Their holders
-    /// are not included.
-    pub(super) fn archives_to_keep(&self, session: &Session) -> Result<BTreeMap<String, String>> {
-        let (holdings, mut needed) = (&self.holdings, BTreeMap::new());
-        let file = |at: usize| holdings.entry_of_archive(at).file.clone();
-        for choice in catalog::choose_archives_for_each_server(holdings) {
-            let why = "a restore needs it";
-            needed.extend(
-                choice
-                    .archives_that_prune_must_keep()
-                    .map(|at| (file(at), why.to_owned())),
-            );
-        }
-        let until_accepted = |at: usize, why: &str| {
-            let accept = accept_loss_command(&*self.storage, [holdings.entry_of_archive(at)]);
-            (file(at), format!("{why}; to let it go, run `{accept}`"))
-        };
-        let why =
-            "newer archives lack tenants, and may have lost half of the objects that it has read";
-        let before_losses = holdings.archives_before_possible_losses().into_iter();
-        needed.extend(before_losses.map(|at| until_accepted(at, why)));
-        for awaited in self.awaited_tenants(&session.state)? {
-            let why = "a restore has left some of its tenants missing";
-            needed.extend([until_accepted(awaited.place, why)]);
-        }
-        let why = "tenants were restored from it, and no backup has read them since";
-        needed.extend(
-            self.archives_protected_by_marks()?
-                .into_iter()
-                .map(|at| (file(at), why.to_owned())),
-        );
-        let losses = holdings.losses.losses_protected_from_prune();
-        for loss in &losses {
-            let why = format!("it shows the loss since `{}`", file(loss.before));
-            needed.insert(file(loss.proof), why);
-        }
-        let why = "half of its objects or more were lost after it";
-        needed.extend(losses.iter().map(|it| until_accepted(it.before, why)));
-        Ok(needed)
-    }
-
     /// A note that names the servers besides `own` that have archives at this destination, if there are any.
     pub fn other_clusters_message(&self, own: &str) -> Option<String> {
         let clusters = self
@@ -327,90 +216,6 @@ impl DestinationContents {
              with `cluster_label` in the profile",
             some_of(&Vec::from_iter(others))
         ))
-    }
-
-    /// Finds the archive that a user names by id, by file name or as `latest`. Warns if `latest` passes over a newer
-    /// archive.
-    pub(super) fn find_named_archive(&self, session: &Session, wanted: &str) -> Result<&Archived> {
-        let place =
-            catalog::find_archive_named_by_user(&self.holdings, wanted).map_err(|error| {
-                let refusal = self
-                    .listing
-                    .refusal_among(|file| may_be_named(file, wanted));
-                refusal
-                    .filter(|_| error.kind() == Kind::NotFound)
-                    .unwrap_or(error)
-            })?;
-        let entry = self.holdings.entry_of_archive(place);
-        if wanted.starts_with("latest") && wanted != entry.file {
-            let choice = catalog::choose_archives_to_restore(&self.holdings, &entry.cluster);
-            if let Some(chosen) = choice.collections.get(entry.collection.as_str()) {
-                self.refuse_unreadable_newer_archive(&choice, chosen, place)?;
-                let missing = self.missing_newer_archive_warning(&choice, chosen, place);
-                for warning in missing.into_iter().chain(skipped_newer_archive_warnings(
-                    &choice,
-                    chosen,
-                    place,
-                    |_| false,
-                )) {
-                    session.warn(&warning);
-                }
-            }
-        }
-        Ok(&self.listing.archives[place])
-    }
-
-    /// Fails if using the archive at index `taken` would pass over a newer archive that may be intact, because only
-    /// this process cannot read that archive.
-    pub(super) fn refuse_unreadable_newer_archive(
-        &self,
-        choice: &Choice<'_>,
-        chosen: &CollectionChoice<'_>,
-        taken: usize,
-    ) -> Result<()> {
-        let (holdings, mut newer) = (
-            choice.holdings,
-            choice
-                .newer_archives_passed_over(chosen, Some(taken))
-                .into_iter(),
-        );
-        let refused = newer.find(|at| holdings.archives[*at].condition == Condition::Refused);
-        let Some(error) =
-            refused.and_then(|at| self.error_from_opening_archive(holdings.entry_of_archive(at)))
-        else {
-            return Ok(());
-        };
-        let Entry { file, id, .. } = holdings.entry_of_archive(taken);
-        let older = format!(
-            "to use the older `{file}`, name its id {id}, or pass --use-archive {id} with --latest or --all"
-        );
-        let hints: Vec<&str> = error.hint().into_iter().chain([older.as_str()]).collect();
-        Err(Error::new(error.kind(), error.message()).with_hint(hints.join("; ")))
-    }
-
-    /// Refuses a name or a pattern that matches no archive.
-    pub(super) fn refuse_unmatched_patterns(
-        &self,
-        choices: &[Choice<'_>],
-        names: &[String],
-    ) -> Result<()> {
-        let has_archives = |choice: &Choice<'_>, name: &String| {
-            let selector = Selector {
-                names: vec![name.clone()],
-                ..Selector::default()
-            };
-            choice
-                .collection_by_name_or_alias(name)
-                .is_some_and(|it| !it.archives.is_empty())
-                || choice
-                    .selected_collections(&selector)
-                    .iter()
-                    .any(|it| !it.1.archives.is_empty())
-        };
-        let unknown = names
-            .iter()
-            .find(|name| !choices.iter().any(|it| has_archives(it, name)));
-        unknown.map_or(Ok(()), |name| Err(unknown_collection_error(name)))
     }
 
     /// The error with which the archive of this `entry` could not be opened, if there is one.
@@ -445,16 +250,6 @@ impl DestinationContents {
             _ => Error::new(Kind::Difference, message)
                 .with_hint("back the collection up again, or name the other collections"),
         })
-    }
-}
-
-/// True if the user's word `wanted` may mean the archive `file`, of which only that name is known.
-fn may_be_named(file: &str, wanted: &str) -> bool {
-    let split = split_collection_from_archive_name;
-    match wanted.strip_prefix("latest:") {
-        Some(name) => split(file).is_some_and(|it| is_meant(&short_name(name), it.0)),
-        // An id, or a plain `latest`, may mean any archive.
-        None => file == wanted || split(wanted).is_none(),
     }
 }
 
@@ -503,96 +298,4 @@ fn unreadable_archives(listing: &Listing) -> Vec<CatalogArchive> {
         })
     };
     listing.unreadable.iter().filter_map(holding).collect()
-}
-
-/// Returns the warnings for a restore that uses the archive at index `taken` although a newer archive exists, of the
-/// whole collection or of a part. Newer archives of another collection behind the same alias cause no warning if
-/// `is_restored` is true for that collection.
-pub(super) fn skipped_newer_archive_warnings(
-    choice: &Choice<'_>,
-    chosen: &CollectionChoice<'_>,
-    taken: usize,
-    is_restored: impl Fn(&str) -> bool,
-) -> Vec<String> {
-    let (holdings, mut all) = (
-        choice.holdings,
-        choice.newer_archives_passed_over(chosen, Some(taken)),
-    );
-    all.retain(|at| {
-        let collection = &holdings.entry_of_archive(*at).collection;
-        collection == chosen.collection || !is_restored(collection)
-    });
-    let (whole, parts): (Vec<usize>, Vec<usize>) = all
-        .iter()
-        .partition(|at| holdings.archives[**at].is_unfiltered_backup());
-    let is_sound = |at: &&usize| {
-        holdings.archives[**at].is_usable_for_restore()
-            && !holdings.timeline.is_dated_in_future(**at)
-    };
-    let named = [whole.iter().find(is_sound).or(whole.first()), parts.first()];
-    named
-        .into_iter()
-        .flatten()
-        .map(|at| skipped_newer_archive_message(holdings, taken, *at))
-        .collect()
-}
-
-fn skipped_newer_archive_message(holdings: &Holdings, taken: usize, place: usize) -> String {
-    let (file, newer) = (
-        &holdings.entry_of_archive(taken).file,
-        &holdings.archives[place],
-    );
-    let why = match (newer.condition, newer.entry.job_still_filling_collection()) {
-        (Condition::Damaged | Condition::Unreadable, _) => "is damaged".to_owned(),
-        (Condition::Refused, _) => "cannot be read".to_owned(),
-        (_, Some(job)) => format!("was made while job {job} was still filling the collection"),
-        (Condition::Incomplete, _) => "is incomplete".to_owned(),
-        _ if holdings.timeline.is_dated_in_future(place) => {
-            "is dated in the future; a clock is wrong".to_owned()
-        }
-        _ if !newer.is_unfiltered_backup() => {
-            format!("holds only a part: {}", newer.entry.selection)
-        }
-        _ => {
-            return format!("`{file}` is used, although `{}` is newer", newer.entry.file);
-        }
-    };
-    format!(
-        "`{file}` is used, because the newer `{}` {why}",
-        newer.entry.file
-    )
-}
-
-/// The paths of the archives that a user names at a destination: by id, by file name, `latest` or `latest:COLLECTION`.
-pub fn find_archives(session: &Session, from: &Path, wanted: &[String]) -> Result<Vec<PathBuf>> {
-    let stock = DestinationContents::read(session, from)?;
-    stock.listing.warn_of_unusable_archives(session);
-    stock.listing.check_has_archives(&*stock.storage)?;
-    let find = |wanted: &String| {
-        Ok(stock
-            .storage
-            .path(&stock.find_named_archive(session, wanted)?.entry.file))
-    };
-    wanted.iter().map(find).collect()
-}
-
-/// Returns the path of the archive at a destination whose id or file name is exactly `word`, or that `latest` means.
-/// Returns `None` if there is no such archive, because `word` may then be the name of a collection.
-pub fn find_exactly(session: &Session, from: &Path, word: &str) -> Result<Option<PathBuf>> {
-    let stock = DestinationContents::read(session, from)?;
-    let is_latest = word == "latest" || word.starts_with("latest:");
-    let is_named = |it: &Archived| it.entry.id == word || it.entry.file == word;
-    if !is_latest && !stock.listing.archives.iter().any(is_named) {
-        return Ok(None);
-    }
-    let found = stock.find_named_archive(session, word)?;
-    Ok(Some(stock.storage.path(&found.entry.file)))
-}
-
-/// Finds the archive that a user names by id, by file name or as `latest`, and returns it with its path.
-pub fn show_archive(session: &Session, from: &Path, wanted: &str) -> Result<(Archived, PathBuf)> {
-    let stock = DestinationContents::read(session, from)?;
-    stock.listing.warn_of_unusable_archives(session);
-    let found = stock.find_named_archive(session, wanted)?;
-    Ok((found.clone(), stock.storage.path(&found.entry.file)))
 }

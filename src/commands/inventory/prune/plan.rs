@@ -1,88 +1,25 @@
-//! `backups prune`: deletes the archives that the retention policy does not keep.
+//! Plans a prune: decides for each archive whether it is kept or deleted, and why. Nothing is changed.
+//!
+//! An archive is deleted unless a rule keeps it. The retention policy and the needs of a restore come first. The holders
+//! of the archives that stay follow, then the archives that are in use or locked, and last the bases of differentials.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
-use std::sync::Arc;
 
 use jiff::Timestamp;
 
-use crate::catalog::{self, Candidate, Group, Policy, Reason, Removal, RestorePointRole};
+use super::needed::{UnfinishedJobs, archives_needed_for_restore};
+use super::{Fate, PrunePlan, PruneRequest, Verdict};
+use crate::catalog::{self, Candidate, Group, Policy, Reason, RestorePointRole};
 use crate::commands::inventory::archived::{Archived, Status};
 use crate::commands::inventory::listing::{Listing, map_on_threads};
-use crate::commands::inventory::points::remove_obsolete_restore_marks;
-use crate::commands::inventory::runs::prune_run_records;
+use crate::commands::inventory::protected;
 use crate::commands::inventory::source_history::GroupHistory;
 use crate::commands::inventory::stock::DestinationContents;
-use crate::commands::inventory::{Scope, open_existing_destination, protected};
 use crate::commands::session::Session;
-use crate::error::{Error, IoContext as _, Kind, Result};
+use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::printed;
-use crate::storage::{Storage, is_locked, old_revisions};
-
-/// What `backups prune` was asked for.
-#[derive(Clone, Debug)]
-pub struct PruneRequest {
-    /// The destination whose archives are pruned.
-    pub from: PathBuf,
-    /// The archives that are judged; all others are kept.
-    pub scope: Scope,
-    /// The names of archives whose groups are pruned; empty means all groups. The named archives themselves are always
-    /// kept.
-    pub groups_of: Vec<String>,
-    /// The policy that says which archives of each group are kept.
-    pub policy: Policy,
-}
-
-/// What a prune does with an archive.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Fate {
-    /// The policy keeps the archive, for these reasons.
-    Kept(Vec<Reason>),
-    /// The policy does not keep the archive, but something else still needs it. The text says what.
-    Needed(String),
-    /// The archive is kept without being judged, because somebody has renamed or copied it.
-    Renamed,
-    /// The archive is deleted.
-    Deleted,
-}
-
-/// An archive, and what a prune does with it.
-#[derive(Clone, Debug)]
-pub struct Verdict {
-    /// The archive that was judged.
-    pub archived: Archived,
-    /// Whether the archive is kept or deleted, and why.
-    pub fate: Fate,
-}
-
-/// The plan of a prune: which archives it would keep and which it would delete.
-#[derive(Debug)]
-pub struct PrunePlan {
-    /// The decision for each archive, sorted by collection and time.
-    pub verdicts: Vec<Verdict>,
-    /// The names of the archives that earlier prunes have begun to delete, and of which some files are left.
-    pub leftovers: Vec<String>,
-}
-
-impl PrunePlan {
-    /// The archives that are deleted.
-    pub fn deleted(&self) -> impl Iterator<Item = &Archived> {
-        let deleted = self.verdicts.iter().filter(|it| it.fate == Fate::Deleted);
-        deleted.map(|it| &it.archived)
-    }
-}
-
-/// What a prune has done.
-#[derive(Debug, Default)]
-pub struct PrunedArchives {
-    /// The deleted archives.
-    pub deleted: Vec<Archived>,
-    /// The number of deleted archives of which some files are left, for a later prune to delete.
-    pub later: usize,
-    /// The number of archives that another process has deleted at the same time.
-    pub by_others: usize,
-}
+use crate::storage::Storage;
 
 /// Decides what a prune at the time `now` would delete. Deletes nothing.
 pub fn plan_prune(session: &Session, request: &PruneRequest, now: Timestamp) -> Result<PrunePlan> {
@@ -222,17 +159,6 @@ fn plan_prune_with_policy(
         verdicts,
         leftovers,
     })
-}
-
-/// Returns the names of the archives that a restore of collections, or of roles and users, needs, each with the reason.
-fn archives_needed_for_restore(
-    session: &Session,
-    stock: &DestinationContents,
-) -> Result<BTreeMap<String, String>> {
-    let mut needed =
-        BTreeMap::from_iter(catalog::archives_of_vanished_access(&stock.holdings.runs));
-    needed.extend(stock.archives_to_keep(session)?);
-    Ok(needed)
 }
 
 /// Warns of each `--keep-tag` that no judged archive has. Fails if no tag matches and the policy has no other rule,
@@ -476,215 +402,5 @@ fn to_retention_candidate(archived: &Archived) -> Candidate {
         tags: archived.entry.tags.clone(),
         is_complete: status.is_good(),
         is_verified: status == Status::Verified,
-    }
-}
-
-/// The unfinished jobs of this state directory, each with the text of its state.
-struct UnfinishedJobs(Vec<(String, String)>);
-
-impl UnfinishedJobs {
-    fn read(session: &Session) -> Result<Self> {
-        let mut jobs = Vec::new();
-        for listed in session.state.jobs_with_work_left()? {
-            // A state that cannot be parsed may still name the archive.
-            if listed.state.is_ok_and(|state| state.is_done) {
-                continue;
-            }
-            let path = session.state.folder(&listed.id).join("state.json");
-            // A job that cannot be read protects its archives only at the destination, like that of another machine.
-            match std::fs::read(&path).doing(|| format!("cannot read `{}`", path.display())) {
-                Ok(text) => {
-                    jobs.push((listed.id.to_string(), String::from_utf8_lossy(&text).into()))
-                }
-                Err(error) if error.kind() == Kind::Exhausted => return Err(error),
-                Err(_) if matches!(path.try_exists(), Ok(false)) => {}
-                Err(error) => session.warn(&format!(
-                    "cannot check whether job {} needs an archive: {error}",
-                    listed.id
-                )),
-            }
-        }
-        Ok(UnfinishedJobs(jobs))
-    }
-
-    /// A phrase that names an unfinished job which needs the archive `file`, if there is one. The whole text of each
-    /// state is searched, because a job may name its archives in many places, and the names are unique.
-    fn describe_job_needing_archive(&self, file: &str) -> Option<String> {
-        let file = serde_json::Value::from(file).to_string();
-        let file = file.trim_matches('"');
-        let job = self.0.iter().find(|(_, state)| state.contains(file));
-        job.map(|(id, _)| format!("unfinished job {id}"))
-    }
-}
-
-/// Deletes the archives that `plan` does not keep, and the files that earlier prunes have left. The plan may be hours
-/// old, so an archive that is needed by now is kept. A whole group is kept if another prune has deleted archives of it
-/// that this plan keeps.
-pub fn prune(
-    session: &Session,
-    request: &PruneRequest,
-    plan: &PrunePlan,
-    now: Timestamp,
-) -> Result<PrunedArchives> {
-    let storage = open_existing_destination(&request.from, &session.context().policy)?;
-    let (jobs, changed) = (
-        UnfinishedJobs::read(session)?,
-        groups_pruned_by_others(&*storage, plan)?,
-    );
-    for group in &changed {
-        session.warn(&format!(
-            "no archive of `{}` is deleted, because another process is deleting its archives; run `elysiactl backups prune` again",
-            group.collection
-        ));
-    }
-    let mut pruned = PrunedArchives::default();
-    let is_unchanged = |it: &&Archived| !changed.contains(&it.entry.group());
-    let is_differential = |it: &&Archived| catalog::is_differential_archive_name(&it.entry.file);
-    let (differentials, others): (Vec<&Archived>, Vec<&Archived>) = plan
-        .deleted()
-        .filter(is_unchanged)
-        .partition(is_differential);
-    let mut remove_all = |deleted: &[&Archived], bases: BTreeMap<&str, &str>| {
-        let remove = |archived: &Archived| {
-            session.stop.check()?;
-            let file = archived.entry.file.as_str();
-            let dependant = bases.get(file).map(|it| format!("the base of `{it}`"));
-            match jobs.describe_job_needing_archive(file).or(dependant) {
-                Some(reader) => Ok(Removal::Read(reader)),
-                None => catalog::remove(&*storage, file, now),
-            }
-        };
-        let mut outcome = Ok(());
-        for (place, removal) in map_on_threads(&*storage, deleted, remove) {
-            match removal {
-                Ok(removal) => pruned.record_removal(session, deleted[place], removal),
-                Err(error) if is_locked(&error) => session.warn(&format!(
-                    "`{}` is kept, because it is still locked: {error}",
-                    deleted[place].entry.file
-                )),
-                Err(error) => outcome = outcome.and(Err(error)),
-            }
-        }
-        outcome
-    };
-    let mut outcome = remove_all(&differentials, BTreeMap::new());
-    if !others.is_empty() {
-        // A differential may have stayed, or may have been made since the plan.
-        let left =
-            Listing::read_matching_archives(&storage, &[], catalog::is_differential_archive_name);
-        let removed = left.and_then(|it| {
-            remove_all(
-                &others,
-                protected::bases_needed_by_differentials(
-                    &it.outlines,
-                    &it.unreadable,
-                    &BTreeSet::new(),
-                ),
-            )
-        });
-        outcome = outcome.and(removed);
-    }
-    for name in &plan.leftovers {
-        outcome = outcome.and_then(|()| {
-            session.stop.check()?;
-            match catalog::remove_rest(&*storage, name, now) {
-                Err(error) if is_locked(&error) => {
-                    session.warn(&format!("files of `{name}` are still locked: {error}"));
-                    Ok(())
-                }
-                removed => removed.map(drop),
-            }
-        });
-    }
-    remove_from_catalogue(session, &storage, &pruned.deleted);
-    if outcome.is_ok() {
-        remove_obsolete_records(session, request, &storage);
-    }
-    match (outcome, pruned.deleted.len()) {
-        (Ok(()), _) => Ok(pruned),
-        (Err(error), 0) => Err(error.with_kept("no archive was deleted")),
-        (Err(error), count) => Err(error.with_kept(format!(
-            "all archives except {count} that were deleted before the error"
-        ))),
-    }
-}
-
-/// Deletes the records of runs, the marks of restores and the hidden files that no archive needs any more. A failure is
-/// only a warning.
-fn remove_obsolete_records(session: &Session, request: &PruneRequest, storage: &Arc<dyn Storage>) {
-    if let Err(error) = prune_run_records(session, &**storage) {
-        session.warn(&format!("the records of old runs are kept: {error}"));
-    }
-    if let Err(error) = remove_obsolete_restore_marks(storage) {
-        session.warn(&format!("the marks of old restores are kept: {error}"));
-    }
-    if let Err(error) = remove_old_revisions(session, request, &**storage) {
-        session.warn(&format!("old hidden files are kept: {error}"));
-    }
-}
-
-/// Deletes the leases, marks and other hidden files that commands at an append-only destination had to leave.
-fn remove_old_revisions(
-    session: &Session,
-    request: &PruneRequest,
-    storage: &dyn Storage,
-) -> Result<()> {
-    let old = old_revisions(&request.from, &session.context().policy)?;
-    let names = old.names()?;
-    let names: Vec<&String> = names.iter().collect();
-    let remove = |name: &String| session.stop.check().and_then(|()| old.remove(name));
-    let mut removed = map_on_threads(storage, &names, remove).into_iter();
-    removed.try_for_each(|(_, outcome)| outcome)
-}
-
-/// The groups that have lost an archive which the `plan` keeps, because another process is pruning them.
-fn groups_pruned_by_others(storage: &dyn Storage, plan: &PrunePlan) -> Result<BTreeSet<Group>> {
-    let names: BTreeSet<String> = storage
-        .list("")?
-        .into_iter()
-        .map(|(name, _)| name)
-        .collect();
-    let deleted = catalog::leftovers(names.iter().map(String::as_str));
-    let mut changed = BTreeSet::new();
-    for kept in plan.verdicts.iter().filter(|it| it.fate != Fate::Deleted) {
-        let file = &kept.archived.entry.file;
-        // A prune that was refused, and a bucket that was undeleted, leave marks beside whole archives.
-        if !names.contains(file)
-            || deleted.contains(file) && !catalog::archive_exists(storage, file)?
-        {
-            changed.insert(kept.archived.entry.group());
-        }
-    }
-    Ok(changed)
-}
-
-impl PrunedArchives {
-    fn record_removal(&mut self, session: &Session, archived: &Archived, removal: Removal) {
-        match removal {
-            Removal::Read(by) => session.warn(&format!(
-                "`{}` is not deleted, because it is needed now: {by}",
-                archived.entry.file
-            )),
-            Removal::Gone => self.by_others += 1,
-            Removal::Begun => {
-                self.later += 1;
-                self.deleted.push(archived.clone());
-            }
-            Removal::Done => self.deleted.push(archived.clone()),
-        }
-    }
-}
-
-/// Removes deleted archives from the catalogue file.
-fn remove_from_catalogue(session: &Session, storage: &Arc<dyn Storage>, deleted: &[Archived]) {
-    if deleted.is_empty() {
-        return;
-    }
-    let gone: BTreeSet<&str> = deleted.iter().map(|it| it.entry.file.as_str()).collect();
-    let updated = catalog::remember(&**storage, |entries| {
-        entries.retain(|entry| !gone.contains(entry.file.as_str()));
-    });
-    if let Err(error) = updated {
-        session.warn(&format!("the catalogue is not updated: {error}"));
     }
 }
