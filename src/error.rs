@@ -348,6 +348,12 @@ impl Error {
         self.is_transient() && self.reaction() != Reaction::Suspect
     }
 
+    /// True if the retries are used up, or a signal has stopped the work. Such an error says nothing about the thing that
+    /// was asked for, so a caller that tolerates damage or absence must still pass it on.
+    pub(crate) fn is_inconclusive(&self) -> bool {
+        matches!(self.kind(), Kind::Exhausted | Kind::Interrupted)
+    }
+
     /// True if the request timed out or its connection broke.
     pub fn is_time_out(&self) -> bool {
         matches!(self.0.reaction, Reaction::TimedOut { .. })

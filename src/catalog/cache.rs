@@ -7,7 +7,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::entry::Entry;
-use crate::error::{Kind, Result};
+use crate::error::Result;
 use crate::storage::small_file::{read_bytes, to_bytes};
 use crate::storage::{Storage, Swapped};
 
@@ -39,9 +39,7 @@ pub fn cached(storage: &dyn Storage) -> Result<Vec<Entry>> {
 /// storage, counts as empty. Fails only if the retries are used up or the read is interrupted.
 fn read_cache_bytes(storage: &dyn Storage) -> Result<Option<Vec<u8>>> {
     match read_bytes(storage, FILE, MAX_FILE_BYTES) {
-        Err(error) if !matches!(error.kind(), Kind::Exhausted | Kind::Interrupted) => {
-            Ok(Some(Vec::new()))
-        }
+        Err(error) if !error.is_inconclusive() => Ok(Some(Vec::new())),
         bytes => bytes,
     }
 }

@@ -97,7 +97,7 @@ impl CatalogArchive {
     /// True if the archive was made to hold everything that a backup can read without activating a tenant: it has
     /// objects, and the user has not limited it to a selection.
     pub fn is_unfiltered_backup(&self) -> bool {
-        self.entry.contents == "full" && self.entry.selection_by_user().is_empty()
+        self.entry.has_objects() && self.entry.selection_by_user().is_empty()
     }
 
     /// True if a restore of the collection may choose this archive: it is in good condition, has objects, and is not

@@ -117,6 +117,11 @@ impl Entry {
         }
     }
 
+    /// True if the archive was made to hold objects, and not only the schema. Their number may be zero.
+    pub(crate) fn has_objects(&self) -> bool {
+        self.contents == "full"
+    }
+
     /// True if the backup that made this archive has left out inactive or offloaded tenants.
     pub(crate) fn has_left_out_tenants(&self) -> bool {
         self.selection_by_user().len() < self.selection.len()
@@ -138,7 +143,7 @@ impl Entry {
         let start = self.timestamp.strftime("_%Y%m%d_%H%M%S").to_string();
         let contents = if is_differential_archive_name(&self.file) {
             "_diff"
-        } else if self.contents == "full" {
+        } else if self.has_objects() {
             "_full"
         } else {
             "_schema"
@@ -150,6 +155,11 @@ impl Entry {
     /// The alias by which the backup has named the collection, if the archive was made by `col backup ALIAS`.
     pub(crate) fn alias_used_for_backup(&self) -> Option<&str> {
         self.tags.iter().find_map(|it| it.strip_prefix(ALIAS_TAG))
+    }
+
+    /// The name of the archived collection, followed by the alias by which the backup has named it, if any.
+    pub(crate) fn collection_and_alias(&self) -> impl Iterator<Item = &str> {
+        std::iter::once(self.collection.as_str()).chain(self.alias_used_for_backup())
     }
 
     /// The job that was still filling the collection while the backup read it, if the archive's tags name one.
@@ -186,7 +196,7 @@ impl Entry {
 
     /// True if the archive was made to hold the whole collection: it has objects, and nothing was selected or left out.
     pub fn is_of_everything(&self) -> bool {
-        self.contents == "full" && self.selection.is_empty()
+        self.has_objects() && self.selection.is_empty()
     }
 }
 

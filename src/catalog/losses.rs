@@ -151,13 +151,10 @@ impl Losses {
         let mut groups: BTreeMap<HistoryKey<'a>, Vec<ArchiveInHistory<'a>>> = BTreeMap::new();
         for step in steps {
             let entry = &step.archive.entry;
-            if entry.contents != "full" || !entry.has_given_name() {
+            if !entry.has_objects() || !entry.has_given_name() {
                 continue;
             }
-            for collection in [entry.collection.as_str()]
-                .into_iter()
-                .chain(entry.alias_used_for_backup())
-            {
+            for collection in entry.collection_and_alias() {
                 let key = HistoryKey {
                     collection,
                     ..HistoryKey::of(entry)

@@ -244,10 +244,10 @@ impl DeletionAnnouncement {
         remove_reader_or_prune_file(storage, &self.folder, &self.key).or_else(|error| {
             let key = format!("{}{WITHDRAWN_SUFFIX}", self.key);
             let past = Timestamp::UNIX_EPOCH;
-            match error.kind() {
-                Kind::Exhausted | Kind::Interrupted => Err(error),
-                _ => write_reader_or_prune_file(storage, &self.folder, &key, "a prune", past),
+            if error.is_inconclusive() {
+                return Err(error);
             }
+            write_reader_or_prune_file(storage, &self.folder, &key, "a prune", past)
         })
     }
 }

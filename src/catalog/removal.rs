@@ -47,7 +47,7 @@ pub fn remove(storage: &dyn Storage, archive: &str, now: Timestamp) -> Result<Re
             Ok(None) => {}
             Ok(Some(removal)) => return Ok(removal),
             // The storage may still carry out the deletion, so the announcement stays until it expires.
-            Err(error) if matches!(error.kind(), Kind::Exhausted | Kind::Interrupted) => {
+            Err(error) if error.is_inconclusive() => {
                 return Err(error);
             }
             Err(error) => {

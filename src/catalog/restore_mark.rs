@@ -185,7 +185,7 @@ impl Holdings {
         let mut places = Vec::from_iter(0..self.archives.len());
         places.retain(|at| {
             let archive = &self.archives[*at];
-            archive.condition == Condition::Good && archive.entry.contents == "full"
+            archive.condition == Condition::Good && archive.entry.has_objects()
         });
         places.sort_by_key(|at| self.timeline.chronological_sort_key_of_archive(*at));
         let keyed = places

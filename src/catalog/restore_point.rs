@@ -76,7 +76,7 @@ impl Holdings {
             let archive = &self.archives[*at];
             archive.could_be_opened()
                 && key.may_take_tenants_from(&archive.entry)
-                && archive.entry.contents == "full"
+                && archive.entry.has_objects()
         });
         all.sort_by_key(|at| {
             std::cmp::Reverse(self.timeline.chronological_sort_key_of_archive(*at))

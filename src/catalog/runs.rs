@@ -196,8 +196,12 @@ impl RunRecord {
 
     /// True if the run has made the archive with this seal.
     pub fn has_archive_with_seal(&self, seal: &str) -> bool {
-        let mut saved = self.collections.iter().flat_map(|it| &it.archive);
-        saved.any(|it| it.seal == seal)
+        self.archives().any(|it| it.seal == seal)
+    }
+
+    /// The archives that this run has made.
+    pub fn archives(&self) -> impl Iterator<Item = &SavedArchive> {
+        self.collections.iter().flat_map(|it| &it.archive)
     }
 
     /// True if this run makes the run `other` unnecessary: it was to save each collection of `other` that `is_wanted`
@@ -244,7 +248,7 @@ impl RunRecord {
         match known.map_or(Ok(None), |it| it.read_newest_record(storage, |_| ())) {
             Ok(Some(run)) if run.id == self.id => Ok(run.chronological_sort_key().0),
             Ok(Some(run)) => Ok(own.max(run.chronological_sort_key().0.saturating_add(1))),
-            Err(error) if matches!(error.kind(), Kind::Exhausted | Kind::Interrupted) => Err(error),
+            Err(error) if error.is_inconclusive() => Err(error),
             // No command uses a record that it cannot read.
             _ => Ok(own),
         }

@@ -43,8 +43,7 @@ pub(crate) fn archives_of_vanished_access(runs: &[RunRecord]) -> Vec<(String, St
             "run {} has roles and users that the server has lost",
             run.id
         );
-        let archives = run.collections.iter().flat_map(|it| &it.archive);
-        all.extend(archives.map(|it| (it.file.clone(), why.clone())));
+        all.extend(run.archives().map(|it| (it.file.clone(), why.clone())));
     }
     all
 }

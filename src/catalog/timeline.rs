@@ -165,7 +165,7 @@ impl Timeline {
 fn run_of_each_archive(archives: &[DatedArchive<'_>], runs: &[RunRecord]) -> Vec<Option<usize>> {
     let mut made = HashMap::new();
     for (rank, run) in runs.iter().enumerate() {
-        for saved in run.collections.iter().flat_map(|it| &it.archive) {
+        for saved in run.archives() {
             made.extend([(saved.seal.as_str(), rank), (saved.file.as_str(), rank)]);
         }
     }

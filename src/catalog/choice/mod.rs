@@ -344,7 +344,7 @@ impl<'a> Choice<'a> {
         let series = alias.and_then(|it| self.series.get(it));
         let is_newer = |at: &usize| {
             let entry = holdings.entry_of_archive(*at);
-            entry.contents == "full"
+            entry.has_objects()
                 && taken.is_none_or(|taken| {
                     let is_copy = !entry.seal.is_empty()
                         && entry.seal == holdings.entry_of_archive(taken).seal;

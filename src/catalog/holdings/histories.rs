@@ -24,7 +24,7 @@ pub type History = Vec<usize>;
 pub fn is_candidate_for_tenant_holder(archive: &CatalogArchive) -> bool {
     let entry = &archive.entry;
     archive.could_be_opened()
-        && entry.contents == "full"
+        && entry.has_objects()
         && entry.job_still_filling_collection().is_none()
 }
 
@@ -35,7 +35,7 @@ pub fn histories_with_left_out_tenants(
 ) -> Vec<History> {
     let mut groups: BTreeMap<HistoryKey<'_>, History> = BTreeMap::new();
     for (place, it) in archives.iter().enumerate() {
-        if it.could_be_opened() && it.entry.contents == "full" {
+        if it.could_be_opened() && it.entry.has_objects() {
             let of_any_cluster = HistoryKey {
                 cluster: "",
                 ..HistoryKey::of(&it.entry)

@@ -18,7 +18,7 @@ use crate::commands::inventory::record::storage_with_archive_permissions;
 use crate::commands::inventory::tenants::{
     lacks_wanted_offloaded_tenants, restore_point_summary, tenants_of_archive,
 };
-use crate::error::{Kind, Result};
+use crate::error::Result;
 use crate::storage::small_file::{read_bytes, to_bytes};
 use crate::storage::{MANIFEST, Storage};
 
@@ -223,7 +223,7 @@ impl SummaryFile {
         };
         match checked() {
             // The archive is opened instead, and that reports what is wrong with it.
-            Err(error) if !matches!(error.kind(), Kind::Exhausted | Kind::Interrupted) => Ok(None),
+            Err(error) if !error.is_inconclusive() => Ok(None),
             read => read,
         }
     }

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use crate::archive::encryption::keyring;
 use crate::archive::{Outline, short_name};
 use crate::catalog::{self, DrillMark, Entry, HiddenFile, SUMMARY, Verification};
 use crate::commands::inventory::archived::Archived;
@@ -123,7 +124,7 @@ impl Listing {
                     // It was deleted meanwhile.
                     Kind::NotFound => {}
                     // The storage cannot be reached, so nothing is known about any archive.
-                    Kind::Exhausted | Kind::Interrupted => return Err(error),
+                    _ if error.is_inconclusive() => return Err(error),
                     _ => listing.unreadable.push((name.to_owned(), error)),
                 },
             }
@@ -145,6 +146,18 @@ impl Listing {
     /// True if the listing shows a hidden file of this kind beside `archive`.
     pub(super) fn has_hidden_file(&self, file: HiddenFile, archive: &str) -> bool {
         self.names.contains_key(&file.name(archive))
+    }
+
+    /// True if the archive `file` is encrypted, and the command has no key.
+    pub(super) fn lacks_key_for(&self, file: &str) -> bool {
+        let outline = self.outlines.get(file);
+        outline.is_some_and(|it| it.features.encryption.is_some()) && !keyring::has_secrets()
+    }
+
+    /// The error with which the archive `file` could not be opened, if there is one.
+    pub(super) fn opening_error(&self, file: &str) -> Option<&Error> {
+        let mut all = self.unreadable.iter();
+        all.find(|it| it.0 == file).map(|it| &it.1)
     }
 
     /// The features and files that a listed archive shows without a key; empty if the listing has no outline of it.

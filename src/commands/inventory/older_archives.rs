@@ -229,7 +229,7 @@ pub(in crate::commands) fn next_older_archive(
             );
             let earlier = earlier.map(|it| it.entry);
             let mut earlier =
-                earlier.filter(|it| it.contents == "full" && it.selection_by_user().is_empty());
+                earlier.filter(|it| it.has_objects() && it.selection_by_user().is_empty());
             match Archive::cluster_of_damaged(&folder.storage, name) {
                 Some(cluster) => earlier.find(|it| it.cluster == cluster)?,
                 None => {

@@ -14,7 +14,7 @@ use crate::commands::inventory::archived::Archived;
 use crate::commands::inventory::listing::{Listing, list_archives, map_on_threads};
 use crate::commands::inventory::{Scope, open_existing_destination};
 use crate::commands::session::Session;
-use crate::error::{Kind, Result};
+use crate::error::Result;
 use crate::model::is_meant;
 use crate::storage::Storage;
 
@@ -48,7 +48,7 @@ impl Runs {
         }) {
             match read {
                 Ok(record) => all.extend(record),
-                Err(error) if matches!(error.kind(), Kind::Exhausted | Kind::Interrupted) => {
+                Err(error) if error.is_inconclusive() => {
                     return Err(error);
                 }
                 Err(error) => session.warn(&format!("a run is ignored: {error}")),
@@ -66,8 +66,7 @@ pub(super) fn with_clusters_from_runs(
 ) -> Vec<CatalogArchive> {
     let mut servers = BTreeMap::new();
     for run in runs.iter().filter(|_| !archives.is_empty()) {
-        let saved = run.collections.iter().flat_map(|it| &it.archive);
-        servers.extend(saved.map(|it| (&it.file, &run.cluster)));
+        servers.extend(run.archives().map(|it| (&it.file, &run.cluster)));
     }
     for CatalogArchive { entry, .. } in &mut archives {
         if let Some(server) = servers.get(&entry.file) {
@@ -153,7 +152,7 @@ impl<'a> ArchivesBySeal<'a> {
             return ArchiveFate::NotSaved;
         };
         let copies = self.archives.get(saved.seal.as_str()).into_iter().flatten();
-        let is_unreadable = || self.listing.unreadable.iter().any(|it| it.0 == saved.file);
+        let is_unreadable = || self.listing.opening_error(&saved.file).is_some();
         match copies.max_by_key(|it| (it.status().is_good(), it.entry.file == saved.file)) {
             Some(archived) => ArchiveFate::Archive(Box::new(Archived::clone(archived))),
             None if is_unreadable() => ArchiveFate::Unreadable,
@@ -256,9 +255,8 @@ pub(super) fn prune_run_records(session: &Session, storage: &dyn Storage) -> Res
         if witnesses.contains(&run.id) {
             return true;
         }
-        let archives = || run.collections.iter().filter_map(|it| it.archive.as_ref());
-        if run.end.is_some() && archives().next().is_some() {
-            return archives().any(|it| names.contains(it.file.as_str()));
+        if run.end.is_some() && run.archives().next().is_some() {
+            return run.archives().any(|it| names.contains(it.file.as_str()));
         }
         current.iter().any(|it| it.id == run.id)
             || newest.duration_since(run.started) < FAILURES_KEPT

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 
-use crate::archive::encryption::{Recipients, keyring};
+use crate::archive::encryption::Recipients;
 use crate::archive::{Archive, short_name};
 use crate::catalog::{
     self, ACCEPTED, AWAITED, AwaitedTenantsMark, CatalogArchive, CollectionChoice, Condition,
@@ -122,12 +122,10 @@ impl DestinationContents {
             let mut places = Vec::from_iter(0..holdings.archives.len());
             places.retain(|at| {
                 let CatalogArchive { entry, links, .. } = &holdings.archives[*at];
-                let outline = self.listing.outlines.get(&entry.file);
-                let is_encrypted = outline.is_some_and(|it| it.features.encryption.is_some());
                 links.is_none()
                     && files.contains(&entry.file)
                     && is_wanted(entry)
-                    && (!is_encrypted || keyring::has_secrets())
+                    && !self.listing.lacks_key_for(&entry.file)
                     && tried.insert(*at)
             });
             if places.is_empty() {
@@ -163,7 +161,7 @@ impl DestinationContents {
     /// read.
     pub fn open_archive(&self, entry: &Entry) -> Result<Archive> {
         let outline = self.listing.outlines.get(&entry.file);
-        let is_locked = self.encryption_recipients(entry).is_some() && !keyring::has_secrets();
+        let is_locked = self.listing.lacks_key_for(&entry.file);
         let mut found = self
             .listing
             .origins
@@ -220,8 +218,7 @@ impl DestinationContents {
 
     /// The error with which the archive of this `entry` could not be opened, if there is one.
     pub fn error_from_opening_archive(&self, entry: &Entry) -> Option<&Error> {
-        let mut all = self.listing.unreadable.iter();
-        all.find(|it| it.0 == entry.file).map(|it| &it.1)
+        self.listing.opening_error(&entry.file)
     }
 
     /// Fails if no archive of the `chosen` collection can be opened, because the collection would otherwise be left out
@@ -260,9 +257,7 @@ fn to_catalog_archive(listing: &Listing, archived: &Archived) -> CatalogArchive 
         Status::Bad => Condition::Damaged,
     };
     let mut holding = CatalogArchive::new(archived.entry.clone(), condition);
-    let outline = listing.outlines.get(&archived.entry.file);
-    holding.lacks_key =
-        outline.is_some_and(|it| it.features.encryption.is_some()) && !keyring::has_secrets();
+    holding.lacks_key = listing.lacks_key_for(&archived.entry.file);
     holding.is_verified = archived.status() == Status::Verified;
     holding.is_accepted = listing.has_hidden_file(ACCEPTED, &holding.entry.file);
     if let Some(origin) = listing.origins.get(&holding.entry.file) {

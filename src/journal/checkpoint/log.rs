@@ -368,7 +368,7 @@ impl Log {
             .try_for_each(|(local, it)| local.record_changed_files(shelf, &self.name, it, needed));
         let written = files.and_then(|()| self.try_create_next_record(known, is_held));
         if let Err(error) = &written
-            && matches!(error.kind(), Kind::Exhausted | Kind::Interrupted)
+            && error.is_inconclusive()
         {
             let outage = || (error.kind(), error.to_string());
             self.common.outage.get_or_init(outage);

@@ -13,7 +13,7 @@ use crate::commands::inventory::archived::Archived;
 use crate::commands::inventory::listing::Listing;
 use crate::commands::inventory::stock::DestinationContents;
 use crate::commands::inventory::tenants::tenants_of_archive;
-use crate::error::{Kind, Result};
+use crate::error::Result;
 
 impl DestinationContents {
     /// The tenants of the archive at index `place`, as far as it shows them without a key. They are unknown if the
@@ -113,7 +113,7 @@ impl Listing {
 /// Turns the failure to open one archive into `None`. An interruption or an unreachable store stays an error.
 fn none_if_unreadable<T>(opened: Result<T>) -> Result<Option<T>> {
     match opened {
-        Err(error) if matches!(error.kind(), Kind::Exhausted | Kind::Interrupted) => Err(error),
+        Err(error) if error.is_inconclusive() => Err(error),
         opened => Ok(opened.ok()),
     }
 }

@@ -88,10 +88,7 @@ impl DestinationContents {
         }
         let runs = self.holdings.runs.iter();
         let runs = runs.filter(|it| it.cluster == key.cluster && !it.is_partial);
-        for saved in runs
-            .flat_map(|it| &it.collections)
-            .flat_map(|it| &it.archive)
-        {
+        for saved in runs.flat_map(|it| it.archives()) {
             let mut present = self.holdings.archives.iter().map(|it| &it.entry);
             if key.selection.is_empty()
                 && last_stamp.is_some()
@@ -151,10 +148,7 @@ impl DestinationContents {
     /// of another cluster.
     fn may_be_of_cluster(&self, file: &str, cluster: &str) -> bool {
         let mut others = self.holdings.runs.iter().filter(|it| it.cluster != cluster);
-        !others.any(|run| {
-            let mut saved = run.collections.iter().flat_map(|it| &it.archive);
-            saved.any(|it| it.file == file)
-        })
+        !others.any(|run| run.archives().any(|it| it.file == file))
     }
 
     /// Returns the tenants that an archive's backup has read, according to the report beside the archive. Returns

@@ -154,10 +154,9 @@ impl HolderSearch<'_> {
     /// Returns a phrase that says whether a holder that the record names, and that is not among the usable archives, is
     /// missing or cannot be opened.
     fn explain_missing_holder(&self, named: &ArchiveRef) -> String {
-        let mut unreadable = self.stock.listing.unreadable.iter();
-        match unreadable.any(|it| it.0 == named.file) {
-            true => format!("`{}` cannot be opened", named.file),
-            false => LostArchive::for_missing_archive(named).why,
+        match self.stock.listing.opening_error(&named.file) {
+            Some(_) => format!("`{}` cannot be opened", named.file),
+            None => LostArchive::for_missing_archive(named).why,
         }
     }
 
@@ -416,8 +415,5 @@ impl<'a> SearchFindings<'a> {
 
 /// True for an error that ends the search, because it says nothing about the archive, such as a lost connection.
 fn is_fatal_search_error(error: &Error) -> bool {
-    matches!(
-        error.kind(),
-        Kind::Exhausted | Kind::Interrupted | Kind::Failed
-    )
+    error.is_inconclusive() || error.kind() == Kind::Failed
 }

@@ -45,12 +45,7 @@ pub(crate) fn plan_single_archive_removal(
 ) -> Result<PrunePlan> {
     let mut stock = DestinationContents::read(session, &request.from)?;
     stock.listing.warn_of_unusable_archives(session);
-    if stock
-        .listing
-        .unreadable
-        .iter()
-        .any(|(file, _)| file == wanted)
-    {
+    if stock.listing.opening_error(wanted).is_some() {
         let message = format!(
             "archive `{wanted}` cannot be opened, so it may hold the last copy of something"
         );
