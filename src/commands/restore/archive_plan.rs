@@ -1,0 +1,235 @@
+//! Makes the [`ArchivePlan`] of each archive from what the server has under the name of its target, and answers the
+//! questions that the checks before a job ask of that plan.
+//!
+//! Nothing here changes the server. `plan` turns an [`ArchivePlan`] into the text that the user sees.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use tokio::sync::OnceCell;
+
+use super::group::{self, Group};
+use super::precheck::{Precheck, selection};
+use super::{ArchivePlan, RestoreOperation, foreign_file_gaps, questions};
+use crate::archive::Selection;
+use crate::commands::compare::diff::RestoredPart;
+use crate::commands::earlier::Earlier;
+use crate::commands::live::lookup;
+use crate::commands::receiver::{
+    MissingProperties, TargetPlan, adapt_schema_to_version, refuse_unconfirmed_vectorization,
+};
+use crate::commands::request::RestoreOptions;
+use crate::commands::session::Session;
+use crate::error::Result;
+use crate::journal::StageProgress;
+use crate::model::{Tenant, matches_glob};
+use crate::weaviate::{Client, Collection};
+
+impl RestoreOperation<'_> {
+    /// Looks up the target collection of every archive on the server, and returns a plan for each archive.
+    pub(in crate::commands) async fn plan_targets(&self) -> Result<Vec<ArchivePlan>> {
+        let (client, group) = (&self.client, &self.group);
+        let policy = self.session.context().policy;
+        let find_all = Box::pin(async {
+            let mut found = Vec::new();
+            for (request, part) in self.requests.iter().zip(&group.parts) {
+                let look = || {
+                    let there = client.collection(&part.name);
+                    client.ask_ahead(there, request.check_read_permission(client, &part.name))
+                };
+                found.push(policy.run("find the collection", look).await?);
+            }
+            Ok(found)
+        });
+        let (version, found) = lookup::connect_grpc_during(self.session, client, find_all).await?;
+        group.plan_each_archive(&self.requests, client, &version, found)
+    }
+}
+
+impl Group {
+    /// The plan of each archive for a server of this `version`. For each target, `found` has what exists under its
+    /// name, and `Some` if the API key is known to be allowed to read it.
+    pub(super) fn plan_each_archive(
+        &self,
+        requests: &[RestoreOptions],
+        client: &Arc<Client>,
+        version: &str,
+        found: Vec<(Collection, Option<()>)>,
+    ) -> Result<Vec<ArchivePlan>> {
+        let (mut all, parts) = (Vec::new(), requests.iter().zip(&self.parts));
+        for (member, ((request, part), (there, readable))) in (0..).zip(parts.zip(found)) {
+            let part = part.converted_to_target_schema(request, &there)?;
+            let request = &request.with_renamed_tenant_selected(&part.archive);
+            let mut fitted = adapt_schema_to_version(&part.wanted.definition, version)?;
+            if let (Collection::Found(found), true) = (&there, request.replace) {
+                // An import may have added properties, and the server cannot remove one.
+                let later = MissingProperties::between_schemas(found, &fitted.definition)?;
+                fitted.definition = later.add_to_schema(&fitted.definition)?;
+            }
+            let selection =
+                selection::build_archive_selection(request, &part.archive, &fitted.definition)?;
+            if let Some(tenants) = &selection.tenants {
+                client.focus_on_tenants(&part.name, tenants);
+            }
+            all.push(ArchivePlan {
+                request: request.clone(),
+                selection,
+                contents: OnceCell::new(),
+                survey: None,
+                safety_archive: None,
+                target: TargetPlan {
+                    client: client.clone(),
+                    version: version.to_owned(),
+                    name: part.name,
+                    renames: self.renames.clone(),
+                    rules: request.rules_for_writing_target(&part.archive),
+                    wanted: part.wanted,
+                    compares_schema: self.identity.is_group() || request.replace,
+                    filled: BTreeSet::new(),
+                    aliased: None,
+                    cautions: Vec::new(),
+                    member,
+                    fitted,
+                    current_collection: there,
+                },
+                archive: part.archive,
+                stored: self.stored[member as usize].clone(),
+                is_known_readable: readable.is_some(),
+            });
+        }
+        group::check_tenant_flag_applies(&all)?;
+        Ok(all)
+    }
+}
+
+impl ArchivePlan {
+    pub(super) fn new_precheck<'a>(&'a self, session: &'a Session) -> Precheck<'a> {
+        Precheck {
+            session,
+            request: &self.request,
+            archive: &self.archive,
+            client: &self.target.client,
+            name: &self.target.name,
+            definition: &self.target.fitted.definition,
+            contents: &self.contents,
+            progress: StageProgress::unrecorded(),
+        }
+    }
+
+    /// The label or the address of the server that the archive comes from, unless that is the address of the target.
+    pub(super) fn source_server_if_different(&self) -> Option<&str> {
+        let source = self.archive.header().options.cluster.as_str();
+        Some(source).filter(|it| !["", self.target.client.address()].contains(it))
+    }
+
+    /// Fails if the server or the API key does not allow this restore, or if the user has not confirmed the cost of
+    /// computing vectors. Also warns of data that the restore would leave out or erase.
+    pub(super) async fn check_permissions_and_vector_cost(
+        &self,
+        session: &Session,
+        earlier: Option<&Earlier>,
+    ) -> Result<()> {
+        let (request, client, name) = (&self.request, &self.target.client, &self.target.name);
+        for warning in foreign_file_gaps::partition_column_warnings(self)
+            .into_iter()
+            .chain(foreign_file_gaps::erased_properties_warning(self))
+        {
+            session.warn(&warning);
+        }
+
+        // Only an address proves that the source is another server; a label may well be that of the target.
+        if let Some(source) = self
+            .source_server_if_different()
+            .filter(|it| request.replace && it.contains("://"))
+        {
+            session.warn(&format!(
+                "`{name}` is made equal to an archive of another server, {source}"
+            ));
+        }
+        let writes = request.restores_objects(&self.archive);
+        let deletes = self.survey.as_ref().is_some_and(|it| it.extra > 0);
+        self.target
+            .check_server_and_permissions(session, &request.tenants, writes, deletes)
+            .await?;
+        if !self.is_known_readable {
+            let (policy, look) = (session.context().policy, || {
+                request.check_read_permission(client, name)
+            });
+            policy.run("check the permissions of the key", look).await?;
+        }
+        if writes && self.target.rules.is_narrowed && !earlier.is_some_and(Earlier::will_be_resumed)
+        {
+            Box::pin(foreign_file_gaps::refuse_erasing_merge(session, self)).await?;
+        }
+        refuse_unconfirmed_vectorization(
+            questions::describe_unconfirmed_vector_cost(session, self, earlier).await?,
+        )
+    }
+
+    /// Describes the part of the archive in `selection` for a comparison with the target collection.
+    pub(super) fn archive_part_for_comparison(&self, selection: Selection) -> RestoredPart<'_> {
+        let target = &self.target;
+        RestoredPart {
+            archive: self.archive.clone(),
+            selection,
+            definition: target.fitted.definition.clone(),
+            client: &target.client,
+            renames: target.renames.clone(),
+            name: &target.name,
+            rejected: BTreeSet::new(),
+            merged: false,
+            keeps: false,
+            ended: None,
+        }
+    }
+
+    /// The tenants that the restore writes objects to. Reads the archive only if its table of contents does not tell.
+    pub(super) async fn tenants_to_write(&self, session: &Session) -> Result<BTreeSet<Tenant>> {
+        let (request, archive, target) = (&self.request, &self.archive, &self.target);
+        if !request.has_anything_to_restore() || !target.fitted.definition.has_tenants()? {
+            return Ok(BTreeSet::new());
+        }
+        if request.replace {
+            return selection::selected_backed_up_tenants(archive, &self.selection);
+        }
+        let entries = archive
+            .trailer()
+            .into_iter()
+            .flat_map(|it| &it.integrity.tenants);
+        let mut all = BTreeSet::from_iter(
+            entries
+                .filter(|it| it.count > 0)
+                .map(|it| it.tenant.clone()),
+        );
+        let (precheck, writes) = (
+            self.new_precheck(session),
+            request.restores_objects(archive),
+        );
+        // The job reports an archive that cannot be read, and continues with the others.
+        if writes
+            && (!archive.is_ours() || request.subset.selects_objects())
+            && let Ok(contents) = precheck
+                .summarise_objects(target.schema_to_merge_into())
+                .await
+        {
+            all = contents.tenants.keys().cloned().collect();
+        }
+        let is_chosen = |it: &Tenant| {
+            request.tenants.is_empty()
+                || request
+                    .tenants
+                    .iter()
+                    .any(|pattern| matches_glob(pattern, it.as_str()))
+        };
+        all.retain(|it| writes && self.selection.has(it) && is_chosen(it));
+        Ok(all)
+    }
+
+    /// The expected number of objects to restore.
+    pub(super) fn expected_object_count(&self) -> u64 {
+        if self.request.skip_data {
+            return 0;
+        }
+        selection::object_count_without_reading(&self.archive, &self.selection)
+    }
+}
