@@ -2,14 +2,15 @@
 //!
 //! The words are parsed once to find out which flags the command has and which were typed. Then the values from the
 //! environment are added like typed words, and everything is parsed again. A typed flag takes precedence over a
-//! variable that conflicts with it. Tests need no real environment.
+//! variable that conflicts with it. A variable is ignored if its flag needs another one that the command lacks, because
+//! it was set for other commands. Tests need no real environment.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use clap::error::ContextKind;
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 
@@ -64,6 +65,16 @@ pub(super) fn ignores_variable(command: &str, flag: &str) -> bool {
     let mut own = IGNORED.iter().filter(|(name, _)| *name == command);
     own.any(|(_, flags)| flags.split(' ').any(|it| it == flag))
 }
+
+/// Flags whose variables fail a command that lacks the flags which they need. Each is a part of one setting, and without
+/// that setting the command would do the work of all tasks, or use another server.
+pub(super) const PARTS_OF_A_SETTING: &[&str] = &[
+    "partition",
+    "run-id",
+    "target-grpc-url",
+    "target-client-cert",
+    "target-client-key",
+];
 
 /// The prefixes of the variables that this program reads.
 const READ: [&str; 5] = ["ELYSIACTL_", "WEAVIATE_", "WCD_", "XDG_", "HOME"];
@@ -224,11 +235,11 @@ pub(super) fn parse(
         .try_get_matches_from_mut(&words)
         .map_err(|error| refusal(&negative_value_error(command, &words).unwrap_or(error)))?;
     environment.check().map_err(Refusal::Usage)?;
-    let (added, variables) = additions(&built, &typed, environment).map_err(Refusal::Usage)?;
+    let mut added = additions(&built, &typed, environment).map_err(Refusal::Usage)?;
     if added.is_empty() {
         return Ok(Layered {
             matches: typed,
-            variables,
+            variables: BTreeMap::new(),
         });
     }
     // After `--` everything is a name.
@@ -237,11 +248,35 @@ pub(super) fn parse(
         .position(|word| word == "--")
         .unwrap_or(words.len());
     let (flags, names) = words.split_at(end);
-    let all: Vec<OsString> = [flags, &added, names].concat();
-    let matches = built
-        .try_get_matches_from(all)
-        .map_err(|error| with_variables(&error, &variables))?;
+    let mut parse_with =
+        |more: &[OsString]| built.try_get_matches_from_mut([flags, more, names].concat());
+    let all_words = |added: &Additions| Vec::from_iter(added.values().flatten().cloned());
+    let mut parsed = parse_with(&all_words(&added));
+    let missing = missing_arguments(&parsed);
+    if !missing.is_empty() {
+        added.retain(|flag, own| {
+            PARTS_OF_A_SETTING.contains(&flag.as_str())
+                || missing_arguments(&parse_with(own))
+                    .iter()
+                    .all(|it| !missing.contains(it))
+        });
+        parsed = parse_with(&all_words(&added));
+    }
+    let variables = BTreeMap::from_iter(added.keys().map(|flag| (flag.clone(), variable_of(flag))));
+    let matches = parsed.map_err(|error| with_variables(&error, &variables))?;
     Ok(Layered { matches, variables })
+}
+
+/// The required arguments that a command line lacks, as clap displays them.
+pub(super) fn missing_arguments(parsed: &Result<ArgMatches, clap::Error>) -> Vec<String> {
+    let error = parsed
+        .as_ref()
+        .err()
+        .filter(|it| it.kind() == ErrorKind::MissingRequiredArgument);
+    match error.and_then(|it| it.get(ContextKind::InvalidArg)) {
+        Some(ContextValue::Strings(all)) => all.clone(),
+        _ => Vec::new(),
+    }
 }
 
 /// The error about a negative value among the `words`, such as `-1d`, which clap would report as an unknown flag.
@@ -259,7 +294,7 @@ fn negative_value_error(command: &Command, words: &[OsString]) -> Option<clap::E
     joined[at].push("=");
     joined[at].push(value);
     let error = command.clone().try_get_matches_from(joined).err()?;
-    (error.kind() == clap::error::ErrorKind::ValueValidation).then_some(error)
+    (error.kind() == ErrorKind::ValueValidation).then_some(error)
 }
 
 /// Names the variable of a flag that the error is about.
@@ -276,7 +311,8 @@ fn with_variables(error: &clap::Error, variables: &BTreeMap<String, String>) -> 
     }
 }
 
-type Additions = (Vec<OsString>, BTreeMap<String, String>);
+/// The words that the variables add, by the name of their flag.
+type Additions = BTreeMap<String, Vec<OsString>>;
 
 /// `command` must have parsed `typed`, because only then does the chosen command have the global flags.
 fn additions(
@@ -289,7 +325,7 @@ fn additions(
     let path: Vec<&str> = below.map(|(name, _)| name).collect();
     let is_typed =
         |arg: &Arg| matches.value_source(arg.get_id().as_str()) == Some(ValueSource::CommandLine);
-    let (mut words, mut variables) = (Vec::new(), BTreeMap::new());
+    let mut all = Additions::new();
     for arg in leaf.get_arguments() {
         let Some((flag, variable, value)) = lookup(arg, environment) else {
             continue;
@@ -304,11 +340,10 @@ fn additions(
         }
         let added = words_for(arg, flag, &variable, value)?;
         if !added.is_empty() {
-            variables.insert(flag.to_owned(), variable);
+            all.insert(flag.to_owned(), added);
         }
-        words.extend(added);
     }
-    Ok((words, variables))
+    Ok(all)
 }
 
 // clap records a conflict on one of the two sides only.

@@ -322,6 +322,32 @@ fn a_flag_overrides_a_conflicting_variable() {
 }
 
 #[test]
+fn a_variable_is_ignored_if_its_flag_needs_one_that_the_command_lacks() {
+    let variables = [
+        ("ELYSIACTL_RETRY_FOR", "1m"),
+        ("ELYSIACTL_ON_CONFLICT", "skip"),
+        ("ELYSIACTL_FULL_EVERY", "7d"),
+        ("ELYSIACTL_DIFFERENTIAL", "1"),
+        ("ELYSIACTL_NAME_SUFFIX", "Copy"),
+    ];
+    for (words, used) in [
+        ("col verify f", ""),
+        ("col verify f --live", "retry-for"),
+        ("col restore f", "name-suffix retry-for"),
+        ("col restore f --merge", "name-suffix on-conflict retry-for"),
+        ("col copy A B", "retry-for"),
+        ("col backup A", "differential full-every retry-for"),
+    ] {
+        let line = typed_with(words, &variables).unwrap();
+        let names = Vec::from_iter(line.globals.variables.keys().map(String::as_str));
+        assert_eq!(names.join(" "), used, "{words}");
+    }
+    assert!(error_of(typed("col verify f --retry-for 1m")).contains("--live"));
+    let half = typed_with("col backup A", &[("ELYSIACTL_PARTITION", "1/2")]);
+    assert!(error_of(half).contains("--run-id"));
+}
+
+#[test]
 fn arguments_after_two_hyphens_are_names() {
     let line = typed_with("col backup -- A", &[("ELYSIACTL_WORKERS", "3")]).unwrap();
     let Command::Col(ColCommand::Backup(args)) = &line.command else {

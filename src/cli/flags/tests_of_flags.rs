@@ -3,7 +3,10 @@
 use std::collections::BTreeSet;
 
 use super::collections::ColCommand;
-use super::environment::{COMMAND_LINE_ONLY, IGNORED, ignores_variable, variable_of};
+use super::environment::{
+    COMMAND_LINE_ONLY, IGNORED, PARTS_OF_A_SETTING, ignores_variable, missing_arguments,
+    variable_of,
+};
 use super::tests::{error_of, typed, typed_with};
 use super::*;
 
@@ -97,7 +100,16 @@ fn every_flag_of_every_command_reads_its_variable_or_is_an_exception() {
             let parsed = parse(&variables);
             let is_read = parsed.map_or(true, |it| it.variables.contains_key(flag));
             let is_exception = ignores_variable(&path, flag);
-            assert_ne!(is_read, is_exception, "{path} --{flag}");
+            let lacks_other_flag = |word: &String| {
+                let words = line.split_whitespace().chain([word.as_str()]);
+                !missing_arguments(&program.clone().try_get_matches_from(words)).is_empty()
+            };
+            let is_of_no_use = !is_read
+                && !PARTS_OF_A_SETTING.contains(&flag)
+                && [format!("--{flag}"), format!("--{flag}=1")]
+                    .iter()
+                    .any(lacks_other_flag);
+            assert_ne!(is_read, is_exception || is_of_no_use, "{path} --{flag}");
             ignored += usize::from(is_exception);
         }
     }
