@@ -1,7 +1,7 @@
 //! `--replace` leaves what the archive has, and deletes nothing that the user was not asked about.
 
 use elysiactl::error::Kind;
-use elysiactl::sandbox::{Activity, Dumped, sample_id};
+use elysiactl::sandbox::{Activity, Dumped, sample_definition, sample_id};
 use serde_json::json;
 use support::program::schema::{check_line, schema};
 use support::program::{Moment, World, start};
@@ -327,4 +327,27 @@ fn a_job_without_the_record_of_equal_objects_compares_all_of_them() {
     std::fs::remove_file(record.unwrap()).unwrap();
     assert_says(&world.run(&restore).with(0), "37 equal");
     assert!(dump(&world) == expected);
+}
+
+#[test]
+fn a_resumed_replace_counts_the_writes_of_its_interrupted_batch() {
+    for has_references in [false, true] {
+        let (world, mut definition) =
+            (World::new(Default::default()), sample_definition("Article"));
+        let properties = definition["properties"].as_array_mut().unwrap();
+        properties.extend(has_references.then(|| json!({"name": "next", "dataType": ["Article"]})));
+        world.store().create(&definition).unwrap();
+        import(&world, "", &[0, 1, 2, 3, 4, 5], &json!({"title": "good"}));
+        let restore = back_up(&world, "--workers 1") + " --replace --force --resume --workers 1";
+        import(&world, "", &[0, 1, 2], &json!({"title": "spoilt"}));
+        world
+            .store()
+            .put("Article", "", sample_id("Article", 1, 3), None);
+        // The first write adds an object, and the second overwrites others.
+        world.run_killed(&restore, 2, WRITE, Moment::After);
+        assert_says(
+            &world.run(&restore).with(0),
+            "2 equal (not written again), 3 overwritten, 0 kept; 1 object added",
+        );
+    }
 }

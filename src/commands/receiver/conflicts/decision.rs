@@ -92,6 +92,8 @@ struct ObjectHistory {
     original: Option<i64>,
     /// True if the object was written after the comparison of `--replace` had read it.
     is_changed: bool,
+    /// True if the object existed during the comparison of `--replace`.
+    was_compared: bool,
 }
 
 /// What a merge has decided about the objects of one batch. Before each write request, the decisions are checked
@@ -104,6 +106,9 @@ pub(super) struct BatchDecisions {
     /// The keys of existing objects that need no write, but that an interrupted or failed write may have stored without
     /// indexing them.
     pub doubted: Vec<Key>,
+    /// The objects that an interrupted attempt of `--replace` has written without counting them, each with whether it
+    /// existed before.
+    written_earlier: Vec<(Key, bool)>,
     state: Mutex<DecisionState>,
 }
 
@@ -220,7 +225,7 @@ impl ConflictResolver {
         let mut decided = self.rejections_for_deleted_objects(&absent)?;
         absent.retain(|key| !decided.contains_key(key));
         let mut written = Vec::from_iter(absent.iter().map(|key| (key, &ours[key])));
-        let mut doubted = Vec::new();
+        let (mut doubted, mut written_earlier) = (Vec::new(), Vec::new());
         let of_equal = match self.scope {
             PassScope::Missing => ConflictDecision::DeferToSecondPass,
             PassScope::All | PassScope::Existing => ConflictDecision::AlreadyEqual,
@@ -241,13 +246,17 @@ impl ConflictResolver {
                 written.push((key, ours));
             }
             let may_be_ours = since.is_some_and(|since| theirs.times.updated >= since);
-            if may_be_ours
-                && matches!(
-                    decision,
-                    ConflictDecision::AlreadyEqual | ConflictDecision::Adopt
-                )
-            {
+            let is_stored = matches!(
+                decision,
+                ConflictDecision::AlreadyEqual | ConflictDecision::Adopt
+            );
+            if may_be_ours && is_stored {
                 doubted.push(key.clone());
+            }
+            // The second pass counts the objects that the first one leaves to it.
+            let is_counted_later = history.was_compared && self.scope == PassScope::Missing;
+            if is_stored && history.is_changed && sent.contains(key) && !is_counted_later {
+                written_earlier.push((key.clone(), history.was_compared));
             }
             let is_equal = decision == ConflictDecision::AlreadyEqual;
             decided.insert(key.clone(), if is_equal { of_equal } else { decision });
@@ -274,6 +283,7 @@ impl ConflictResolver {
             }),
             ours,
             doubted,
+            written_earlier,
         })
     }
 
@@ -328,16 +338,16 @@ impl ConflictResolver {
         let mut all = Vec::new();
         for ((key, content), original) in stored.iter().zip(originals) {
             let updated = content.times.updated;
-            let is_changed = match &mut compared {
-                // An object that cannot be read has no time.
-                Some(compared) => {
-                    updated != 0 && compared.version_of_key(key)? != Some(Version::Updated(updated))
-                }
-                None => false,
-            };
+            let then = compared
+                .as_mut()
+                .map(|it| it.version_of_key(key))
+                .transpose()?;
             all.push(ObjectHistory {
                 original,
-                is_changed,
+                // An object that cannot be read has no time.
+                is_changed: updated != 0
+                    && then.is_some_and(|it| it != Some(Version::Updated(updated))),
+                was_compared: matches!(then, Some(Some(_))),
             });
         }
         Ok(all)
@@ -416,9 +426,16 @@ impl BatchDecisions {
     }
 
     /// Returns the final decisions once the batch is written, and records the objects that were kept although they lack
-    /// references.
+    /// references. What an interrupted attempt of `--replace` has written counts as overwritten or new, not as equal.
     pub fn finalize_and_record_unlinked(&self) -> Result<BTreeMap<Key, ConflictDecision>> {
-        let decided = self.current_decisions();
+        let mut decided = self.current_decisions();
+        for (key, has_existed) in &self.written_earlier {
+            match decided.get(key) {
+                Some(ConflictDecision::Keep | ConflictDecision::Reject(_)) => None,
+                _ if *has_existed => decided.insert(key.clone(), ConflictDecision::Overwrite),
+                _ => decided.remove(key),
+            };
+        }
         if let Some(file) = &self.resolver.unlinked {
             let unlinked = decided
                 .iter()
