@@ -224,7 +224,8 @@ fn show(run: &Run, args: &JobArgs) -> Result<Done> {
     Ok(Done::default())
 }
 
-/// The connections of a job, as it has recorded them. The source of a copy comes with its purpose.
+/// The connections of a job, as it has recorded them. The source of a copy comes with its purpose. From now on, printed
+/// commands reach the `main` server in the same way.
 fn reconnect(
     run: &Run,
     main: &Endpoint,
@@ -243,7 +244,9 @@ fn reconnect(
     let connect =
         |end, purpose| connect_job::connect(&run.line.globals, &run.environment, end, purpose);
     let Some((source, purpose_of_source)) = source else {
-        return Ok(Connections::to(run.told(connect(main, purpose)?)));
+        let only = connect(main, purpose)?;
+        run.pass_on_recorded_server(&only.reached);
+        return Ok(Connections::to(run.told(only)));
     };
     let mut from = connect(source, purpose_of_source)?;
     let mut to = connect(main, purpose)?;
@@ -253,6 +256,7 @@ fn reconnect(
     };
     from.advise_repeated_copy(source.reached.as_ref(), "--grpc-url");
     to.advise_repeated_copy(main.reached.as_ref(), flag);
+    run.pass_on_recorded_server(&to.reached);
     Ok(Connections {
         source: Some(run.told(from)),
         main: run.told(to),
@@ -293,7 +297,6 @@ async fn run_again(
     let request = &mut recorded.request;
     request.limits = run.limits(&flags.job, request.limits.clone())?;
     request.limits.resume_within = flags.resume_within.unwrap_or(request.limits.resume_within);
-    run.pass_on_recorded_server(&ends.main.reached);
     let runner = run.runner(session, ends, request)?;
     run.done(
         session,

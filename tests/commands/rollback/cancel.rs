@@ -1,6 +1,6 @@
 //! `jobs cancel` repairs what it can, and says truly what stays.
 
-use elysiactl::sandbox::{Activity, Settings, sample_definition};
+use elysiactl::sandbox::{Activity, Settings, Store, sample_definition};
 use serde_json::json;
 use support::program::{Ended, Moment, World};
 
@@ -85,4 +85,29 @@ fn a_refused_resume_does_not_deny_the_writes_of_its_job() {
     world.store().set_activity("Article", "b", Activity::Frozen);
     let ended = world.run(&restore).with(7);
     assert!(!ended.stderr.contains("nothing was written"), "{ended:#?}");
+}
+
+#[test]
+fn a_cancelled_restore_of_everything_has_one_hint_and_a_check_that_reaches_its_server() {
+    let world = World::with(3);
+    world.store().fill("Author", 3, 4, 2);
+    world.run("col backup --all -o all").with(0);
+    world.store().restore(&Store::new().snapshot());
+    let restore = "col restore --all --from all --workers 1";
+    world.run_killed(restore, 1, WRITE, Moment::After);
+    let ended = cancel(&world);
+    assert_says(&ended, "partly restored: Article, Author; to add");
+    assert_eq!(ended.stderr.matches("--merge").count(), 1, "{ended:#?}");
+    let (url, grpc) = (world.sandbox.url(), world.sandbox.grpc_url());
+    assert_says(
+        &ended,
+        &format!("col check Article Author --url {url} --grpc-url {grpc}"),
+    );
+    world
+        .run(&format!("{restore} --merge --on-conflict skip --force"))
+        .with(0);
+    assert_eq!(
+        ["Article", "Author"].map(|it| world.store().count(it)),
+        [3, 3]
+    );
 }

@@ -33,6 +33,7 @@ use crate::commands::session::question::{Question, Risk};
 use crate::commands::session::server::Server;
 use crate::commands::session::shares::SHARES;
 use crate::commands::session::{ClaimedJob, Session};
+use crate::count::some_of;
 use crate::error::Result;
 use crate::event::{Event, Plan};
 use crate::job::{Job, JobKind};
@@ -341,13 +342,10 @@ pub(in crate::commands) async fn cancel_restore_or_copy(
                 missing.push(name);
             }
         }
-        for CreatedCollection { name, .. } in all.iter().filter(|_| !remove_target) {
-            let note = if missing.contains(name) {
-                format!("collection `{name}` does not exist")
-            } else {
-                describe_kept_collection(client, state, name).await
-            };
-            session.reporter.event(&Event::Note(&note));
+        if !remove_target {
+            for note in describe_created_collections(client, state, &all, &missing).await {
+                session.reporter.event(&Event::Note(&note));
+            }
         }
         // A collection that was never created, or was just deleted, has no settings to restore.
         let is_gone = |it: &&CreatedCollection| {
@@ -366,19 +364,38 @@ pub(in crate::commands) async fn cancel_restore_or_copy(
     })
 }
 
-/// Builds the note that a collection which a cancelled job has created is kept, with the way to add its missing
-/// objects. Errors of the server are ignored, because a job can be cancelled while its server is unreachable.
-async fn describe_kept_collection(client: &Client, state: &State, name: &CollectionName) -> String {
-    let (done, again) = match state.spec.identity.kind {
-        JobKind::Copy => ("copied", "copy the same source"),
-        _ => ("restored", "restore the same archive"),
+/// The notes on `all` collections that a cancelled job was to create, of which some are `missing`. One note says how to
+/// complete the others, because references need them in one command. Errors of the server are ignored, because a job
+/// can be cancelled while its server is unreachable.
+async fn describe_created_collections(
+    client: &Client,
+    state: &State,
+    all: &[CreatedCollection],
+    missing: &[CollectionName],
+) -> Vec<String> {
+    let (done, verb) = match state.spec.identity.kind {
+        JobKind::Copy => ("copied", "copy"),
+        _ => ("restored", "restore"),
     };
-    let kept = match client.aliases(name).await.as_deref() {
-        Ok([alias, ..]) => format!("`{name}` is kept and in use: alias `{alias}` leads to it"),
-        _ => format!("the partly {done} collection `{name}` is kept"),
-    };
-    format!(
-        "{kept}; to add the objects that it lacks, {again} into it with --merge --on-conflict \
-         skip, and without flags that switch an alias"
-    )
+    let (mut notes, mut kept) = (Vec::new(), Vec::new());
+    for CreatedCollection { name, .. } in all {
+        if missing.contains(name) {
+            notes.push(format!("collection `{name}` does not exist"));
+            continue;
+        }
+        if let Ok([alias, ..]) = client.aliases(name).await.as_deref() {
+            notes.push(format!(
+                "`{name}` is kept and in use: alias `{alias}` leads to it"
+            ));
+        }
+        kept.push(name.as_str());
+    }
+    if !kept.is_empty() {
+        notes.push(format!(
+            "kept, and perhaps only partly {done}: {}; to add the missing objects, repeat the \
+             {verb} with --merge --on-conflict skip, and without flags that switch an alias",
+            some_of(&kept)
+        ));
+    }
+    notes
 }
