@@ -198,6 +198,7 @@ impl CollectionPlan {
             fitted: adapt_schema_to_version(&wanted.definition, &ends.version)?,
             compares_schema: true,
             filled: BTreeSet::new(),
+            missing_tenants: Vec::new(),
             aliased: None,
             cautions: wanted.cautions.clone(),
             member,

@@ -277,6 +277,8 @@ pub(super) struct TargetPlan {
     pub compares_schema: bool,
     /// The tenants that the job writes objects to.
     pub filled: BTreeSet<Tenant>,
+    /// Those of the `filled` tenants that the existing collection lacks.
+    pub missing_tenants: Vec<String>,
     /// The collection that the alias of `--switch-alias` leads to now.
     pub aliased: Option<CollectionName>,
     /// The effects of the job on this target that the user may not expect, as the checks have found them.

@@ -86,6 +86,7 @@ impl Group {
                     wanted: part.wanted,
                     compares_schema: self.identity.is_group() || request.replace,
                     filled: BTreeSet::new(),
+                    missing_tenants: Vec::new(),
                     aliased: None,
                     cautions: Vec::new(),
                     member,

@@ -351,3 +351,22 @@ fn a_resumed_replace_counts_the_writes_of_its_interrupted_batch() {
         );
     }
 }
+
+#[test]
+fn the_plan_for_a_deleted_tenant_says_that_it_is_created() {
+    let world = with_tenants();
+    let restore = back_up(&world, "");
+    world.store().remove_tenant("Article", "b");
+    for (flags, conflicts) in [
+        ("--tenant b --merge", "conflicts none: only missing tenants"),
+        (
+            "--tenant b --replace",
+            "conflicts none: only missing tenants",
+        ),
+        ("--merge", "conflicts existing objects with the same id"),
+    ] {
+        let asked = world.run(&format!("{restore} {flags}")).with(15);
+        assert_says(&asked, "missing tenants will be created: b ");
+        assert_says(&asked, conflicts);
+    }
+}

@@ -111,7 +111,8 @@ impl TargetPlan {
     }
 
     /// Adds a caution to the plan that names the inactive tenants of collection `name` that the job will activate for a
-    /// while. Refuses the job if such a tenant is offloaded, or if the API key may not activate tenants.
+    /// while. Refuses the job if such a tenant is offloaded, or if the API key may not activate tenants. Also notes
+    /// which tenants the target lacks.
     async fn plan_tenant_activation(
         &mut self,
         session: &Session,
@@ -120,6 +121,14 @@ impl TargetPlan {
         let policy = session.context().policy;
         let list = || fetch_visible_tenants(&self.client, name);
         let mut needed = policy.run("list tenants", list).await?;
+        if *name == self.name && self.rules.retried_since.is_none() {
+            let existing = BTreeSet::from_iter(needed.iter().map(|it| it.name.as_str()));
+            let missing = self
+                .filled
+                .iter()
+                .filter(|it| !existing.contains(it.as_str()));
+            self.missing_tenants = missing.map(Tenant::to_string).collect();
+        }
         needed.retain(|it| {
             it.status != TenantStatus::Hot && self.filled.contains(&Tenant::named(&it.name))
         });

@@ -12,7 +12,7 @@ use crate::commands::receiver::plan::server_compatibility::describe_unsupported_
 use crate::commands::receiver::schema::merge_compatibility::{
     MissingProperties, describe_tolerated_schema_differences,
 };
-use crate::count::{counted, grouped};
+use crate::count::{counted, grouped, some_of};
 use crate::error::Result;
 use crate::event::Plan;
 use crate::job::ConflictPolicy;
@@ -22,13 +22,20 @@ use crate::weaviate::Collection;
 const NAME_IS_ALIAS_TEXT: &str = "no, but an alias has this name";
 
 impl TargetPlan {
-    /// Adds lines to the displayed plan that name the target's server and say whether the collection exists there.
+    /// Adds lines to the displayed plan that name the target's server and say whether the collection and its tenants
+    /// exist there.
     pub fn add_target_to_plan(&self, plan: &mut Plan) {
         plan.server(self.client.address(), &self.version);
         match self.current_collection {
             Collection::Alias(_) => plan.typed("exists", NAME_IS_ALIAS_TEXT, false),
             _ => plan.flag("exists", self.collection_exists()),
         };
+        if !self.missing_tenants.is_empty() {
+            let names = some_of(&Vec::from_iter(
+                self.missing_tenants.iter().map(String::as_str),
+            ));
+            plan.words("missing tenants", format!("will be created: {names}"));
+        }
     }
 
     /// Adds lines about the target's schema to the displayed plan: a summary, the user's changes, the settings that the
@@ -81,6 +88,11 @@ impl TargetPlan {
             }
             Collection::Found(_) if self.rules.retried_since.is_some() => {
                 "objects that were changed since are kept"
+            }
+            Collection::Found(_)
+                if !self.filled.is_empty() && self.missing_tenants.len() == self.filled.len() =>
+            {
+                "none: only missing tenants get objects"
             }
             Collection::Found(_) => describe_conflict_policy(self.rules.on_conflict),
             Collection::Missing => "none: the collection is new",
