@@ -1,7 +1,6 @@
 //! `col restore --all`, unless it merges, replaces or switches: then the user has said what becomes of each collection.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::collections::BTreeSet;
 
 use super::access::restore_of_omitted;
 use super::request::Connections;
@@ -143,18 +142,7 @@ async fn archives_of(
                 printed::jobs_resume(&id)
             ))
         })?;
-    let lost = paths.iter().zip(&earlier.options);
-    let lost = lost.filter_map(|(path, it)| Some((path.clone(), it.superseded_by.clone()?)));
-    let superseded = BTreeMap::from_iter(lost);
-    let moved = earlier.options.iter().map(|it| it.moved_aliases.clone());
-    let moved_aliases: BTreeMap<PathBuf, Vec<String>> = paths.iter().cloned().zip(moved).collect();
-    Ok(ChosenArchives {
-        points: paths.iter().cloned().collect(),
-        paths,
-        moved_aliases,
-        superseded,
-        ..ChosenArchives::default()
-    })
+    Ok(same_selection::choice_of_job(earlier, &paths))
 }
 
 /// The requests that the job carries out, and whether a collection that is restored already lacks tenants or is not

@@ -85,9 +85,17 @@ pub(super) async fn archives_of_job(
         }
         return Ok(None);
     }
+    let paths = Vec::from_iter(earlier.options.iter().map(|it| it.archive.clone()));
+    Ok(Some((
+        choice_of_job(earlier, &paths),
+        earlier.left_out.clone(),
+    )))
+}
+
+/// What was known about the archives of the `earlier` job when they were chosen. They are now at these `paths`.
+pub(super) fn choice_of_job(earlier: &EarlierRestore, paths: &[PathBuf]) -> ChosenArchives {
     let mut chosen = ChosenArchives::default();
-    for options in &earlier.options {
-        let path = &options.archive;
+    for (path, options) in paths.iter().zip(&earlier.options) {
         chosen.paths.push(path.clone());
         chosen.points.insert(path.clone());
         chosen
@@ -97,8 +105,11 @@ pub(super) async fn archives_of_job(
         chosen
             .superseded
             .extend(lost.map(|why| (path.clone(), why)));
+        chosen
+            .outdated
+            .extend(options.has_later_backup.then(|| path.clone()));
     }
-    Ok(Some((chosen, earlier.left_out.clone())))
+    chosen
 }
 
 /// Gives the `earlier` job the archives that are `chosen` today, so that `--restart` finds and replaces it.

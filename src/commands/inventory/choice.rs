@@ -14,6 +14,7 @@ use crate::commands::inventory::chooser::{
     nothing_selected_error,
 };
 use crate::commands::inventory::listing::no_archives_error;
+use crate::commands::inventory::loss::outdated_archives;
 use crate::commands::inventory::replacement::Replacement;
 use crate::commands::inventory::source_history::GroupHistory;
 use crate::commands::inventory::stock::DestinationContents;
@@ -109,6 +110,7 @@ pub(crate) fn choose_archives(
             group.warn_of_shared_cluster_name(session);
         }
     }
+    chosen.outdated = outdated_archives(&stock.holdings, &chosen.paths);
     let is_everything = matches!(wanted.point, WantedState::Everything(_));
     chooser.report_on_chosen_archives(&mut chosen, is_everything);
     if !matches!(

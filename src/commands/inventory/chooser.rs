@@ -65,6 +65,8 @@ pub(crate) struct ChosenArchives {
     /// The archives whose restore is incomplete because a later archive is lost, each with what has happened to the
     /// later one.
     pub superseded: BTreeMap<PathBuf, String>,
+    /// The chosen archives whose collection has a later usable backup.
+    pub outdated: BTreeSet<PathBuf>,
     /// The collections that are not restored until the user has made a decision, each with the error that asks for it.
     pub held: Vec<(String, Error)>,
     /// The warnings about collections that are not restored.

@@ -97,8 +97,12 @@ pub(super) fn warn_of_unaccepted_losses(
 }
 
 /// Warns of the losses that nobody has accepted and that come before the `archives` with these paths. A destination
-/// that cannot be read is skipped without a warning.
-pub(crate) fn warn_of_earlier_unaccepted_losses(session: &Session, archives: &[PathBuf]) {
+/// that cannot be read is skipped without a warning. Returns the [`outdated_archives`] among them.
+pub(crate) fn warn_of_earlier_unaccepted_losses(
+    session: &Session,
+    archives: &[PathBuf],
+) -> BTreeSet<PathBuf> {
+    let mut outdated = BTreeSet::new();
     let mut folders: BTreeMap<&Path, BTreeSet<&str>> = BTreeMap::new();
     for path in archives {
         let name = path.file_name().and_then(|it| it.to_str());
@@ -138,7 +142,39 @@ pub(crate) fn warn_of_earlier_unaccepted_losses(session: &Session, archives: &[P
                 warn_of_unaccepted_losses(session, &*storage, &holdings, place);
             }
         }
+        outdated.extend(outdated_archives(&holdings, archives));
     }
+    outdated
+}
+
+/// Those of the archives at these `paths` whose collection has a later usable backup in `holdings`.
+pub(super) fn outdated_archives(holdings: &Holdings, paths: &[PathBuf]) -> BTreeSet<PathBuf> {
+    let by_file = BTreeMap::from_iter(
+        paths
+            .iter()
+            .filter_map(|it| Some((it.file_name()?.to_str()?, it))),
+    );
+    let (timeline, mut saved) = (&holdings.timeline, BTreeSet::new());
+    let mut newest_first = Vec::from_iter(0..holdings.archives.len());
+    newest_first
+        .sort_by_key(|at| std::cmp::Reverse(timeline.chronological_sort_key_of_archive(*at)));
+    let mut outdated = BTreeSet::new();
+    for at in newest_first {
+        let archive = &holdings.archives[at];
+        let history = catalog::HistoryKey::of(&archive.entry);
+        let path = by_file.get(archive.entry.file.as_str());
+        outdated.extend(
+            path.filter(|_| saved.contains(&history))
+                .map(|it| (*it).clone()),
+        );
+        if archive.is_unfiltered_backup()
+            && archive.is_usable_for_restore()
+            && !timeline.is_dated_in_future(at)
+        {
+            saved.insert(history);
+        }
+    }
+    outdated
 }
 
 /// Records that the user accepts the loss of the roles and users that the run `id` has saved, so that prunes may delete

@@ -79,6 +79,9 @@ pub struct RestoreOptions {
     /// archive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) superseded_by: Option<String>,
+    /// True if the destination of the archive has a later usable backup of its collection.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_later_backup: bool,
     /// The destination of the target server's own backups, which must learn of the tenants that the restore changes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) backups_at: Option<PathBuf>,
@@ -150,6 +153,7 @@ impl RestoreOptions {
             columns: ColumnOptions::default(),
             moved_aliases: Vec::new(),
             superseded_by: None,
+            has_later_backup: false,
             backups_at: None,
             backup_label: None,
             everything: None,

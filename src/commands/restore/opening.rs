@@ -65,6 +65,7 @@ impl CommonRestoreOptions<'_> {
                     let moved = chosen.moved_aliases.get(&request.archive);
                     request.moved_aliases = moved.cloned().unwrap_or_default();
                     request.superseded_by = chosen.superseded.get(&request.archive).cloned();
+                    request.has_later_backup = chosen.outdated.contains(&request.archive);
                     request.is_restore_point = chosen.points.contains(&request.archive);
                     archived.push(name);
                     all.requests.push(request);
@@ -304,20 +305,22 @@ impl OpenedArchives {
         }
     }
 
-    /// Warns about each archive that was made after its collection had lost objects. It is meant for archives that the
-    /// user has named one by one.
-    pub async fn warn_of_shrunk_archives(&self, session: &Session) -> Result<()> {
+    /// Warns about each archive that was made after its collection had lost objects. Also notes which archives have a
+    /// later backup. It is meant for archives that the user has named one by one.
+    pub async fn warn_of_shrunk_archives(&mut self, session: &Session) -> Result<()> {
         let is_ours = |it: &&RestoreOptions| it.opened.as_ref().is_some_and(Archive::is_ours);
         let ours = self.requests.iter().filter(is_ours);
         let (paths, session) = (
             Vec::from_iter(ours.map(|it| it.archive.clone())),
             session.clone(),
         );
-        run_on_blocking_thread(move || {
-            warn_of_earlier_unaccepted_losses(&session, &paths);
-            Ok(())
-        })
-        .await
+        let outdated =
+            run_on_blocking_thread(move || Ok(warn_of_earlier_unaccepted_losses(&session, &paths)))
+                .await?;
+        for request in &mut self.requests {
+            request.has_later_backup = outdated.contains(&request.archive);
+        }
+        Ok(())
     }
 }
 

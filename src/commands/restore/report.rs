@@ -303,6 +303,14 @@ impl CollectionRestore<'_> {
             ));
         }
         remarks.extend(describe_tenants_backup_omitted(&self.archive));
+        let (request, archived) = (&self.request, &self.archive.header().collection);
+        let takes_its_place = self.target.name == *archived || request.switch_alias.is_some();
+        if request.has_later_backup && takes_its_place && !request.skip_data {
+            remarks.push(format!(
+                "`{archived}` has a later backup, which may hold what this restore has undone; \
+                 make a new backup, so that the next restore does not take that one"
+            ));
+        }
         Ok(remarks)
     }
 

@@ -370,3 +370,32 @@ fn the_plan_for_a_deleted_tenant_says_that_it_is_created() {
         assert_says(&asked, conflicts);
     }
 }
+
+#[test]
+#[ignore = "thorough"]
+fn a_restore_that_passes_over_a_later_backup_asks_for_a_new_one() {
+    const ADVICE: &str = "make a new backup";
+    let world = World::with(5);
+    let by_path = back_up(&world, "");
+    let good = jiff::Timestamp::now().as_second() + 1;
+    while jiff::Timestamp::now().as_second() <= good {
+        std::thread::sleep(std::time::Duration::from_millis(20));
+    }
+    import(&world, "", &[0], &json!({"title": "spoilt"}));
+    back_up(&world, "");
+    let time = jiff::Timestamp::from_second(good).unwrap();
+    let undo = format!("col restore Article --from out --at {time} --replace --force --resume");
+    world.run_killed(&undo, 1, WRITE, Moment::After);
+    assert_says(&world.run(&undo).with(0), ADVICE);
+    for (words, is_advised) in [
+        (format!("{by_path} --replace --force"), true),
+        (format!("{by_path} --name Before"), false),
+        (
+            "col restore --latest --from out --replace --force".to_owned(),
+            false,
+        ),
+    ] {
+        let ended = world.run(&words).with(0);
+        assert_eq!(ended.stderr.contains(ADVICE), is_advised, "{ended:#?}");
+    }
+}
