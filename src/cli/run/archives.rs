@@ -4,10 +4,11 @@
 use std::path::{Path, PathBuf};
 
 use super::Run;
+use crate::api::RestoreOptions;
 use crate::cli::flags::Command;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::collections::ColCommand;
-use crate::cli::flags::restore::{ChoiceFlags, USUAL_FOLDER, is_latest, is_path};
+use crate::cli::flags::restore::{ChoiceFlags, RestoreArgs, USUAL_FOLDER, is_latest, is_path};
 use crate::cli::flags::values::expand_list;
 use crate::commands::{
     self, ArchiveChoice, ChosenArchives, Scope, WantedState, run_on_blocking_thread,
@@ -108,18 +109,21 @@ impl Run {
                 cluster: args.cluster_label.clone(),
             },
             own_server: None,
+            flags_for_left_out: Vec::new(),
             exclude: expand_list(&args.exclude)?,
         })
     }
 
-    /// The archives of these collections at `from`, or of all: those of `--run` or `--at`, or else the last complete ones.
+    /// The archives at `from` for a restore with these `options`: those of `--run` or `--at`, or else the last complete ones.
     pub(super) async fn choose_archives(
         &self,
-        names: &[String],
-        args: &ChoiceFlags,
+        args: &RestoreArgs,
+        options: &RestoreOptions,
         from: &str,
     ) -> Result<ChosenArchives> {
-        let choice = self.choice(names, args, from).await?;
+        let mut choice = self.choice(&args.files, &args.choice, from).await?;
+        choice.flags_for_left_out =
+            options.flags_for_other_collections(args.name_suffix.as_deref());
         let (session, from) = (self.looking_session()?, destination(from)?);
         let chosen =
             run_on_blocking_thread(move || commands::choose_archives(&session, &from, &choice))

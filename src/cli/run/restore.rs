@@ -73,11 +73,12 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
         of_job = same_selection::archives_of_job(run, args, session, ends, earlier).await?;
     }
     let is_continued = of_job.is_some();
+    let options = options_of(run, args)?;
     let (mut chosen, left_out) = of_job.unwrap_or_default();
     match &args.choice.from {
         _ if is_continued => {}
         Some(from) if args.choice.is_by_collection() => {
-            chosen = run.choose_archives(&args.files, &args.choice, from).await?;
+            chosen = run.choose_archives(args, &options, from).await?;
         }
         _ => chosen = named_archives(run, &args.files, &args.choice).await?,
     }
@@ -91,7 +92,7 @@ async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
     if let Some(earlier) = earlier.filter(|_| args.resume.restart) {
         same_selection::hand_over_to_restart(&session, &earlier, &chosen)?;
     }
-    let mut opened = requests_for(run, &session, &ends, args, &chosen)?;
+    let mut opened = requests_for(run, &session, &ends, args, options, &chosen)?;
     Box::pin(opened.match_tenant_patterns(&session, is_continued)).await?;
     let server = &ends.servers().main;
     opened.leave_out_dependents(&session, server).await?;
@@ -179,22 +180,13 @@ fn name_archive(run: &Run, request: &RestoreOptions) {
     }
 }
 
-/// The requests for the `chosen` archives.
-pub(super) fn requests_for(
-    run: &Run,
-    session: &Session,
-    ends: &Connections,
-    args: &RestoreArgs,
-    chosen: &ChosenArchives,
-) -> Result<OpenedArchives> {
-    args.check_names(chosen.paths.len())?;
-    let first = backup_first(run, args)?;
+/// The options that depend on neither an archive nor the server.
+pub(super) fn options_of(run: &Run, args: &RestoreArgs) -> Result<RestoreOptions> {
     let definitions = match &args.schema {
-        Some(file) => commands::definitions_in(session, file)?,
+        Some(file) => commands::definitions_in(&run.looking_session()?, file)?,
         None => Vec::new(),
     };
-    let backups = run.backups_of(&ends.main.connection).unwrap_or_default();
-    let options = RestoreOptions {
+    Ok(RestoreOptions {
         reading: reading(args, definitions)?,
         columns: args.columns()?,
         subset: args.selection.subset.subset(),
@@ -209,12 +201,29 @@ pub(super) fn requests_for(
         replace: args.replace,
         on_conflict: args.write.on_conflict.into(),
         force_schema: args.definition.force_schema,
+        ..RestoreOptions::new("")
+    })
+}
+
+/// The requests for the `chosen` archives, with the `options` of [`options_of`].
+pub(super) fn requests_for(
+    run: &Run,
+    session: &Session,
+    ends: &Connections,
+    args: &RestoreArgs,
+    options: RestoreOptions,
+    chosen: &ChosenArchives,
+) -> Result<OpenedArchives> {
+    args.check_names(chosen.paths.len())?;
+    let first = backup_first(run, args)?;
+    let backups = run.backups_of(&ends.main.connection).unwrap_or_default();
+    let options = RestoreOptions {
         backup_to: first.backup_to,
         encrypt_to: first.encrypt_to,
         is_append_only: first.is_append_only,
         backups_at: backups.text("output").and_then(|it| destination(it).ok()),
         backup_label: backups.text("cluster_label").map(str::to_owned),
-        ..RestoreOptions::new("")
+        ..options
     };
     let protect = &ends.main.protect;
     let wishes = CommonRestoreOptions {

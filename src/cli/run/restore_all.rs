@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::access::restore_of_omitted;
 use super::request::Connections;
-use super::restore::{request_of, requests_for};
+use super::restore::{options_of, request_of, requests_for};
 use super::{Done, Run, same_selection};
 use crate::api::RestoreOptions;
 use crate::cli::config::Purpose;
@@ -34,13 +34,14 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
         session.unfinished = Unfinished::Restart;
     }
     let restarted = earlier.take_if(|_| session.unfinished == Unfinished::Restart);
+    let options = options_of(run, args)?;
     let chosen = match &earlier {
-        Some(earlier) => archives_of(run, args, from, earlier).await?,
-        None => run.choose_archives(&[], &args.choice, from).await?,
+        Some(earlier) => archives_of(run, args, &options, from, earlier).await?,
+        None => run.choose_archives(args, &options, from).await?,
     };
     let (mut requests, mut left_out) = (Vec::new(), Vec::new());
     if !chosen.paths.is_empty() {
-        let mut opened = requests_for(run, &session, &ends, args, &chosen)?;
+        let mut opened = requests_for(run, &session, &ends, args, options, &chosen)?;
         Box::pin(opened.match_tenant_patterns(&session, earlier.is_some())).await?;
         OpenedArchives { requests, left_out } = opened;
     }
@@ -109,13 +110,14 @@ fn everything(run: &Run, args: &RestoreArgs, from: &str) -> Result<RestoreAllReq
 async fn archives_of(
     run: &Run,
     args: &RestoreArgs,
+    options: &RestoreOptions,
     from: &str,
     earlier: &EarlierRestore,
 ) -> Result<ChosenArchives> {
     let mut paths = Vec::from_iter(earlier.archives_with_damage_state().map(|it| it.0.clone()));
     let mut replacements = Vec::new();
     if earlier.archives_with_damage_state().any(|it| it.2) {
-        let now = run.choose_archives(&[], &args.choice, from).await?;
+        let now = run.choose_archives(args, options, from).await?;
         let damaged = BTreeSet::from_iter(
             earlier
                 .archives_with_damage_state()

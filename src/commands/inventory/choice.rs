@@ -83,6 +83,7 @@ pub(crate) fn choose_archives(
         server,
         selector,
         replacements: Replacement::read_all_at_destination(session, &stock, &wanted.replacements)?,
+        flags_for_left_out: &wanted.flags_for_left_out,
     };
     chooser.warn_of_unmatched_excludes();
     chooser.warn_of_narrowly_excluded_backup();

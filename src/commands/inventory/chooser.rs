@@ -45,6 +45,8 @@ pub(crate) struct ArchiveChoice {
     /// The archives of `--use-archive`, each of which is restored instead of the archive that would be chosen for its
     /// collection.
     pub replacements: Vec<PathBuf>,
+    /// The flags of the printed command that restores a collection which is left out.
+    pub flags_for_left_out: Vec<Flag>,
 }
 
 /// The archives that were chosen for an [`ArchiveChoice`], with the warnings and errors about collections that are left
@@ -89,6 +91,8 @@ pub(super) struct Chooser<'a> {
     pub server: Option<&'a str>,
     pub selector: Selector,
     pub replacements: Vec<Replacement>,
+    /// The flags of the printed command that restores a collection which is left out.
+    pub flags_for_left_out: &'a [Flag],
 }
 
 impl Chooser<'_> {

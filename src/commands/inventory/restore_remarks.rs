@@ -202,7 +202,7 @@ impl Chooser<'_> {
                     .map(|it| printed::absolute(&self.archive_path(it.1))),
             )
         };
-        let restore = restore.with([Flag::Verify]);
+        let restore = restore.with(self.flags_for_left_out.to_vec());
         let is_loss = |(chosen, at): &(&CollectionChoice<'_>, usize)| {
             matches!(chosen.absence, Some(Absence::Deleted { is_loss: true, .. }))
                 && !self.holdings.archives[*at].is_accepted

@@ -1,11 +1,13 @@
 //! Says which options of a restore the commands in its hints repeat.
 //!
 //! A hint that restores more of the same data must read the archive and shape the target as the running restore does.
-//! It must also be a command that the program accepts, so options that its mode refuses are left out.
+//! It must also be a command that the program accepts, so options that its mode refuses are left out. So no
+//! merge gets `--switch-alias`, which needs a new collection; the result prints the request that moves the alias.
 
 use super::RestoreOptions;
 use crate::archive::Archive;
-use crate::printed::Flag;
+use crate::job::ConflictPolicy;
+use crate::printed::{self, Flag};
 
 impl RestoreOptions {
     /// The flags of a printed command that restores more of `archive`: those of its `mode`, such as `--merge`, and then
@@ -15,6 +17,49 @@ impl RestoreOptions {
         archive: &Archive,
         mode: &[Flag],
     ) -> Vec<Flag> {
+        self.add_flags_to_mode(
+            mode,
+            archive.foreign().is_some_and(|it| it.lacks_definition),
+        )
+    }
+
+    /// The flags of a printed command that does with an older archive what this restore was to do with `archive`.
+    pub(in crate::commands) fn flags_for_same_work(&self, archive: &Archive) -> Vec<Flag> {
+        let policy = Flag::on_conflict(self.on_conflict);
+        let has_policy = self.merge && self.on_conflict != ConflictPolicy::default();
+        let mut flags = selected_flags([
+            (self.replace, Flag::Replace),
+            (!self.replace && !self.needs_new_collection(), Flag::Merge),
+            (has_policy, policy),
+            (self.force_schema, Flag::ForceSchema),
+            (self.skip_data, Flag::SkipData),
+            (self.verify, Flag::Verify),
+            (self.is_append_only, Flag::AppendOnly),
+            (self.subset.ids.is_some(), Flag::Open("ids", "IDS")),
+        ]);
+        let (subset, for_all) = (&self.subset, &self.reading.tenant_for_all);
+        let backup_to = self.backup_to.as_ref();
+        flags.extend(subset.filter.clone().map(Flag::Where));
+        flags.extend(for_all.clone().map(Flag::TenantForAll));
+        flags.extend(backup_to.map(|it| Flag::BackupTo(printed::absolute(it.as_ref()))));
+        let recipients = self.encrypt_to.iter().flat_map(|it| &it.keys);
+        flags.extend(recipients.map(|it| Flag::Repeated("encrypt-to".to_owned(), it.clone())));
+        self.flags_to_repeat(archive, &flags)
+    }
+
+    /// The flags of a printed command that restores a collection which this restore has left out, and gives it the shape
+    /// of the others. `name_suffix` is the value of `--name-suffix`.
+    pub(crate) fn flags_for_other_collections(&self, name_suffix: Option<&str>) -> Vec<Flag> {
+        let mut mode = selected_flags([
+            (true, Flag::Verify),
+            (self.skip_data, Flag::SkipData),
+            (self.force_schema, Flag::ForceSchema),
+        ]);
+        mode.extend(name_suffix.map(|it| Flag::Repeated("name-suffix".to_owned(), it.to_owned())));
+        self.add_flags_to_mode(&mode, false)
+    }
+
+    fn add_flags_to_mode(&self, mode: &[Flag], archive_lacks_schema: bool) -> Vec<Flag> {
         let is_merge = mode.contains(&Flag::Merge);
         let mut flags = mode.to_vec();
         if is_merge && self.skip_references {
@@ -22,12 +67,12 @@ impl RestoreOptions {
             flags.retain(|it| *it != Flag::Verify);
         }
         flags.extend(self.flags_for_objects());
-        flags.extend(self.flags_for_schema(archive, is_merge));
+        flags.extend(self.flags_for_schema(archive_lacks_schema, is_merge));
         flags
     }
 
     /// True if this restore has an option that only a restore without `--merge` accepts for an archive of elysiactl.
-    pub(in crate::commands) fn needs_new_collection(&self) -> bool {
+    fn needs_new_collection(&self) -> bool {
         self.reshape.schema.is_some() || self.reshape.without_vectorizers
     }
 
@@ -61,12 +106,12 @@ impl RestoreOptions {
         flags
     }
 
-    fn flags_for_schema(&self, archive: &Archive, is_merge: bool) -> Vec<Flag> {
+    fn flags_for_schema(&self, archive_lacks_schema: bool, is_merge: bool) -> Vec<Flag> {
         let reshape = &self.reshape;
-        let takes_schema = !is_merge || archive.foreign().is_some_and(|it| it.lacks_definition);
+        let has_schema = reshape.schema.is_some() || !self.reading.definitions.is_empty();
         let mut flags = selected_flags([
             (
-                reshape.schema.is_some() && takes_schema,
+                has_schema && (!is_merge || archive_lacks_schema),
                 Flag::AsTyped("schema", "FILE"),
             ),
             (

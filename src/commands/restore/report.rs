@@ -149,11 +149,12 @@ impl CollectionRestore<'_> {
 
         let is_part = request.subset.selects_objects() || !request.subset.properties.is_empty();
         notes.push(format!(
-            "missing, probably because another program has deleted them: {}, such as {}; to bring them back, run `{}`{}",
+            "missing, probably because another program has deleted them: {}, such as {}; to bring them back, run `{}`{}{}",
             counted(absent.count, "object"),
             absent.first.join(", "),
             self.merge_command_for_hint(&Tenant::NONE).with([Flag::on_conflict("skip")]),
-            if is_part { " with the same selection" } else { "" }
+            if is_part { " with the same selection" } else { "" },
+            if request.switch_alias.is_some() { ", and then switch the alias" } else { "" }
         ));
         Ok(Verdict::Incomplete)
     }

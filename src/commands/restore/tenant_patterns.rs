@@ -21,7 +21,6 @@ use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
-use crate::job::ConflictPolicy;
 use crate::model::{matches_glob, selected_by};
 use crate::pipe::{Budget, Source as _};
 use crate::printed::{self, Flag};
@@ -327,37 +326,9 @@ impl UnmatchedPatterns {
             word,
             message,
             restore,
-            flags: flags_for_suggested_restore(&self.request, &self.archive),
+            flags: self.request.flags_for_same_work(&self.archive),
         }
     }
-}
-
-/// The flags with which a restore from an older archive does what `request` was to do with `archive`.
-fn flags_for_suggested_restore(request: &RestoreOptions, archive: &Archive) -> Vec<Flag> {
-    let policy = Flag::on_conflict(request.on_conflict);
-    let has_policy = request.merge && request.on_conflict != ConflictPolicy::default();
-    let switches = [
-        (request.replace, Flag::Replace),
-        (
-            !request.replace && !request.needs_new_collection(),
-            Flag::Merge,
-        ),
-        (has_policy, policy),
-        (request.force_schema, Flag::ForceSchema),
-        (request.skip_data, Flag::SkipData),
-        (request.verify, Flag::Verify),
-        (request.is_append_only, Flag::AppendOnly),
-        (request.subset.ids.is_some(), Flag::Open("ids", "IDS")),
-    ];
-    let mut flags = Vec::from_iter(switches.into_iter().filter(|it| it.0).map(|it| it.1));
-    let (subset, for_all) = (&request.subset, &request.reading.tenant_for_all);
-    let backup_to = request.backup_to.as_ref();
-    flags.extend(subset.filter.clone().map(Flag::Where));
-    flags.extend(for_all.clone().map(Flag::TenantForAll));
-    flags.extend(backup_to.map(|it| Flag::BackupTo(printed::absolute(it.as_ref()))));
-    let recipients = request.encrypt_to.iter().flat_map(|it| &it.keys);
-    flags.extend(recipients.map(|it| Flag::Repeated("encrypt-to".to_owned(), it.clone())));
-    request.flags_to_repeat(archive, &flags)
 }
 
 fn unmatched_pattern_error(word: &str, misfits: &[UnmatchedPatterns]) -> Error {

@@ -83,6 +83,22 @@ fn a_deleted_collection_is_named_with_its_command_and_gets_no_alias() {
 }
 
 #[test]
+fn the_command_for_a_deleted_collection_gives_it_the_shape_of_the_others() {
+    let old = plain(&["A", "B", "Gone"]);
+    old.run(NIGHT).with(0);
+    old.run("col rm Gone --force").with(0);
+    old.run(NIGHT).with(0);
+    let new = new_machine(&old);
+    let restored = new
+        .run(&format!("{ALL} --name-suffix Test --shards 2"))
+        .with(0);
+    follow(&new, &restored.stderr, 0, "").with(0);
+    assert_eq!(counts(&new), "ATest=10 BTest=10 GoneTest=10");
+    let definition = new.store().definition("GoneTest").unwrap();
+    assert_eq!(definition["shardingConfig"]["desiredCount"], 2);
+}
+
+#[test]
 #[ignore = "thorough"]
 fn the_deletion_of_half_the_server_must_be_accepted() {
     let old = plain(&["Small"]);

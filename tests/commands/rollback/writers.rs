@@ -226,6 +226,7 @@ fn vanishes_during_a_restore(flags: &str) {
         .stderr
         .split_once("to bring them back, run `elysiactl ")
         .unwrap();
+    assert!(hint.contains("`, and then switch the alias"), "{hint}");
     let merge = hint.split('`').next().unwrap();
     world.run(&format!("{merge} --force")).with(0);
     world.assert_equal("Article", "Copy");
