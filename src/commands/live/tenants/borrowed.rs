@@ -65,10 +65,13 @@ pub(crate) fn still_active(jobs: &StateDir, job: &State) -> Result<Vec<Obligatio
 }
 
 /// True if the job records its activations at this server as borrowed tenants, as a restore or a copy does at its
-/// target unless it is a repair. All other activations are recorded as obligations.
+/// target unless it is a repair. All other activations are recorded as obligations. So are those of a finished job,
+/// because `status` and `jobs cancel` attend to such a job only while it has obligations.
 pub(super) fn job_records_borrowed_tenants(folder: &JobFolder, client: &Client) -> Result<bool> {
-    let job = &folder.cached_state()?.spec.identity;
+    let state = folder.cached_state()?;
+    let job = &state.spec.identity;
     Ok(client.role() == Role::Target
+        && !state.is_done
         && matches!(job.kind, JobKind::Restore | JobKind::Copy)
         && !job.is_repair())
 }

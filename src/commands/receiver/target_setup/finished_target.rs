@@ -3,12 +3,14 @@
 //!
 //! When a job ends, it records the schema, the tenants and the object counts of each target. A repeated command
 //! compares that record with the server. If the targets no longer exist, a new job runs; if they have changed or cannot
-//! be identified, the command is refused.
+//! be identified, the command is refused. If only inactive tenants can identify a target, a few are activated for a moment,
+//! and the finished job records that.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::commands::live::identity::{
-    FinishedContents, IdentityMarks, IsSameCollection, identify_collection, is_at_job_address,
+    FinishedContents, IdentityDoubt, IdentityMarks, IsSameCollection, identify_collection,
+    identify_collection_activating_tenants, is_at_job_address,
 };
 use crate::commands::live::obligations::definition::active_tenants_among;
 use crate::commands::receiver::aliases::switch::AliasSwitch;
@@ -88,7 +90,18 @@ impl TargetPlan {
             return Ok(Some(why.to_owned()));
         };
         marks.may_gain_properties |= may_grow;
-        match identify_collection(&session.context().policy, client, name, &marks).await? {
+        let policy = session.context().policy;
+        let mut same = identify_collection(&policy, client, name, &marks).await?;
+        // At a checkpoint, only the process that owns a job may add to its records.
+        let may_record = !session.is_dry_run && session.state.checkpoint().is_none();
+        if may_record && matches!(same, IsSameCollection::Unknown(IdentityDoubt::Inactive(_))) {
+            let folder = session.state.open_job(&state.job)?;
+            same = Box::pin(identify_collection_activating_tenants(
+                &policy, client, name, &marks, &folder,
+            ))
+            .await?;
+        }
+        match same {
             IsSameCollection::Yes(_) => {}
             IsSameCollection::No(why) => return Ok(Some(why)),
             IsSameCollection::Unknown(doubt) if session.is_moved => {
