@@ -16,6 +16,7 @@ use crate::weaviate::Role;
 
 /// An earlier restore job, with the options that it has recorded. `col restore --all` uses it to continue or skip the
 /// work of that job.
+#[derive(Clone)]
 pub(crate) struct EarlierRestore {
     pub job: State,
     pub options: Vec<RestoreOptions>,

@@ -122,11 +122,11 @@ impl CollectionRestore<'_> {
         })
     }
 
-    /// Notes in the state of an incomplete `--all` job whether the objects of this collection are complete. A repeated
-    /// command learns from that whether the collection lacks more than inactive tenants.
+    /// Notes in the state of an incomplete merge or `--all` job whether the objects of this collection are complete. A
+    /// later `--all` learns from that whether the collection lacks more than inactive tenants.
     fn record_object_completeness(&self, of_objects: Verdict, with_tenants: Verdict) -> Result<()> {
         let request = &self.request;
-        if request.everything.is_none()
+        if request.everything.is_none() && !request.merge
             || request.retry.is_some()
             || with_tenants == Verdict::Complete
         {

@@ -1,8 +1,13 @@
 //! `col restore --all` looks at each collection before its job starts, so that one which needs a decision does not hold
 //! up the others.
+//!
+//! An existing collection counts as restored if an earlier `--all` or a verified merge has restored the same archive into
+//! it, and it has lost nothing since. A merge leaves existing tenants of older archives alone, so it counts only if it or
+//! later merges have covered all of those.
 
 use std::collections::BTreeSet;
 
+use crate::commands::compare::verify::stage;
 use crate::commands::inventory::points::{
     GapCause, TenantSources, restore_command_for_archive, restore_command_for_points,
 };
@@ -22,7 +27,7 @@ use crate::commands::session::notes::HAS_ITS_ARCHIVE;
 use crate::count::counted;
 use crate::error::{Error, Kind, Remedy, Result};
 use crate::event::Event;
-use crate::job::Verdict;
+use crate::job::{JobKind, Verdict};
 use crate::journal::State;
 use crate::model::{Definition, ReferenceGraph, Tenant};
 use crate::printed::{Flag, PrintedCommand, Verb};
@@ -55,7 +60,7 @@ impl RestoreOperation<'_> {
         restarted: Option<&EarlierRestore>,
     ) -> Result<Triaged> {
         let (mut group, mut all) = (self.plan_targets().await?, Vec::new());
-        let finished = self.finished_restore_all_jobs()?;
+        let finished = self.finished_restores(&group)?;
         for planned in &group {
             all.push(
                 match Box::pin(self.triage_collection(planned, &group, restarted, &finished)).await
@@ -99,25 +104,37 @@ impl RestoreOperation<'_> {
         }
     }
 
-    /// The finished jobs of `col restore --all` from this source to this server, newest first.
-    fn finished_restore_all_jobs(&self) -> Result<Vec<State>> {
-        let (identity, address) = (&self.group.identity, self.client.address());
-        let jobs = self
-            .session
-            .state
-            .candidate_jobs_for_identity(identity)?
-            .into_iter()
-            .rev();
-        let is_own = |job: &State| {
-            let mut members = (0..).zip(job.spec.identity.targets());
+    /// The finished jobs on this server that may have restored an existing collection of the `group`, newest first: those
+    /// of `col restore --all` from this source, and verified merges.
+    fn finished_restores(&self, group: &[ArchivePlan]) -> Result<Vec<EarlierRestore>> {
+        let existing = group.iter().filter(|it| it.target.collection_exists());
+        let existing = BTreeSet::from_iter(existing.map(|it| it.target.name.as_str()));
+        if existing.is_empty() {
+            return Ok(Vec::new());
+        }
+        let is_relevant = |job: &State| {
+            let identity = &job.spec.identity;
+            let mut members = (0..).zip(identity.targets());
             // Jobs of earlier releases do not tell which of their collections are incomplete.
             let is_partly_done = job.exit_code == Some(Verdict::Incomplete.exit_code())
                 && members.any(|it| HAS_ITS_ARCHIVE.of_member(it.0).is_in(job));
+            let is_verified_merge =
+                identity.kind == JobKind::Restore && identity.merge && stage::WANTED.is_in(job);
             (job.exit_code == Some(0) || is_partly_done)
-                && job.address.as_deref() == Some(address)
-                && job.spec.identity.is_about_the_same(identity)
+                && job.address.as_deref() == Some(self.client.address())
+                && (is_verified_merge || identity.is_about_the_same(&self.group.identity))
+                && identity.targets().any(|it| existing.contains(it))
         };
-        Ok(jobs.flat_map(|it| it.state).filter(is_own).collect())
+        let jobs = self
+            .session
+            .state
+            .jobs()?
+            .into_iter()
+            .rev()
+            .flat_map(|it| it.state);
+        jobs.filter(is_relevant)
+            .filter_map(|job| EarlierRestore::load_for_job(self.session, job).transpose())
+            .collect()
     }
 
     async fn triage_collection(
@@ -125,7 +142,7 @@ impl RestoreOperation<'_> {
         planned: &ArchivePlan,
         group: &[ArchivePlan],
         restarted: Option<&EarlierRestore>,
-        finished: &[State],
+        finished: &[EarlierRestore],
     ) -> Result<Triage> {
         let (session, name) = (self.session, &planned.target.name);
         for alias in planned.request.aliases_to_create(&planned.archive) {
@@ -184,15 +201,19 @@ impl RestoreOperation<'_> {
             return Ok(Triage::Done(Box::new(earlier), verdict));
         }
         let archived = planned.archive.header().collection.to_string();
-        let without = format!(
-            "`{}`",
-            PrintedCommand::same().with([Flag::Exclude(archived)])
-        );
+        // Without its only collection, the command would have nothing to do.
+        let otherwise = match group {
+            [_] => String::new(),
+            _ => format!(
+                "; to leave it as it is, run `{}`",
+                PrintedCommand::same().with([Flag::Exclude(archived)])
+            ),
+        };
         let merge = verified_merge_command(planned, group)?;
         let removal = PrintedCommand::of(Verb::Remove, name);
         if let Some(holds) = holds {
             return Err(self
-                .nonempty_target_error(planned, holds, &merge, &without)
+                .nonempty_target_error(planned, holds, &merge, &otherwise)
                 .await);
         }
         match describe_schema_incompatibility(&planned.target.fitted.definition, found)? {
@@ -207,7 +228,7 @@ impl RestoreOperation<'_> {
             .with_kept(format!("`{name}` was not changed"))
             .with_hint(format!(
                 "to restore it as it was archived, delete it with `{removal}`, and run this \
-                 command again; to leave it as it is, run {without}"
+                 command again{otherwise}"
             ))),
         }
     }
@@ -217,41 +238,61 @@ impl RestoreOperation<'_> {
     async fn find_finished_restore(
         &self,
         planned: &ArchivePlan,
-        finished: &[State],
+        finished: &[EarlierRestore],
     ) -> Result<Option<(EarlierRestore, Option<Verdict>)>> {
-        let mut change = None;
-        for job in finished {
-            if let Some(earlier) = EarlierRestore::load_for_job(self.session, job.clone())?
-                && let Some(options) = earlier.options_if_same_archive(planned)
-                && has_same_selection_and_schema(options, &planned.request)
-            {
-                let target = &planned.target;
-                if let Some(why) = target
-                    .describe_change_since_job(self.session, job, true)
-                    .await?
+        let (session, target, request) = (self.session, &planned.target, &planned.request);
+        let own = finished
+            .iter()
+            .filter_map(|it| Some((it, it.options_if_same_archive(planned)?)));
+        let own = Vec::from_iter(own.filter(|it| has_same_objects_and_schema(it.1, request)));
+        let (mut change, mut unmerged) = (
+            None,
+            request.selected_tenants_archive_omits(&planned.stored),
+        );
+        for &(earlier, options) in &own {
+            let job = &earlier.job;
+            if job.spec.identity.merge {
+                let sources = TenantSources::read(&session.state, &job.job, target.name.as_str())?;
+                for tenant in sources
+                    .iter()
+                    .flat_map(|it| &it.holders)
+                    .flat_map(|it| &it.tenants)
                 {
-                    change.get_or_insert(format!("job {} has restored `{}`, but the collection may have changed since: {why}", job.job, target.name));
-                    continue;
+                    unmerged.remove(tenant);
                 }
-                let verdict =
-                    verify_skipped_collection(self.session, planned, job, options).await?;
-                return Ok((verdict != Some(Verdict::Different)).then_some((earlier, verdict)));
             }
+            if options.tenants != request.tenants || job.spec.identity.merge && !unmerged.is_empty()
+            {
+                continue;
+            }
+            if let Some(why) = target.describe_change_since_job(session, job, true).await? {
+                change.get_or_insert(format!(
+                    "job {} has restored `{}`, but the collection may have changed since: {why}",
+                    job.job, target.name
+                ));
+                continue;
+            }
+            let verdict = verify_skipped_collection(session, planned, job, options).await?;
+            let earlier = EarlierRestore {
+                has_access: own.iter().any(|it| it.0.has_access),
+                ..earlier.clone()
+            };
+            return Ok((verdict != Some(Verdict::Different)).then_some((earlier, verdict)));
         }
         if let Some(change) = change {
-            self.session.reporter.event(&Event::Note(&change));
+            session.reporter.event(&Event::Note(&change));
         }
         Ok(None)
     }
 
     /// The error that refuses a target which is not empty; `holds` says what the target has. The hint offers the
-    /// command `merge`, and the command that runs `without` this collection.
+    /// command `merge`, and ends with `otherwise`.
     async fn nonempty_target_error(
         &self,
         planned: &ArchivePlan,
         holds: &str,
         merge: &PrintedCommand,
-        without: &str,
+        otherwise: &str,
     ) -> Error {
         let (session, name) = (self.session, &planned.target.name);
         // Another job may be filling the collection, and then the hint says how to finish that job.
@@ -269,8 +310,8 @@ impl RestoreOperation<'_> {
             .with_hint(format!(
                 "to add the archived objects and keep those that were written since the \
                  backup, run `{merge}`; to make it equal to the archive, pass --replace in \
-                 the place of --merge and --on-conflict; afterwards, or to leave it as it \
-                 is, run {without}"
+                 the place of --merge and --on-conflict; afterwards, run this command \
+                 again{otherwise}"
             ))
     }
 
@@ -290,6 +331,10 @@ impl RestoreOperation<'_> {
                     let gaps = sources.into_iter().flat_map(|it| it.gaps);
                     // A later job may have added the tenants of an unusable holder.
                     let gaps = gaps.filter(|it| !matches!(it.cause, GapCause::UnusableHolder(_)));
+                    // A merge counts only once later ones have covered the tenants that it has left alone.
+                    let gaps = gaps.filter(|it| {
+                        !(earlier.job.spec.identity.merge && it.cause == GapCause::OnServer)
+                    });
                     recorded_gaps.extend(gaps.map(|it| format!("`{name}`: {}", it.to_sentence())));
                 }
                 Triage::Held(error) if error.kind() == Kind::TargetRefused => {}
@@ -437,12 +482,12 @@ pub(super) fn needs_user_decision(error: &Error) -> bool {
     kinds.contains(&error.kind()) && !error.is_transient()
 }
 
-/// True if the `earlier` options and the `wanted` ones select the same part of an archive, and change its schema in the
+/// True if the `earlier` options and the `wanted` ones select the same part of each tenant, and change the schema in the
 /// same way.
-fn has_same_selection_and_schema(earlier: &RestoreOptions, wanted: &RestoreOptions) -> bool {
+fn has_same_objects_and_schema(earlier: &RestoreOptions, wanted: &RestoreOptions) -> bool {
     let part = |it: &RestoreOptions| {
         let flags = [it.skip_data, it.skip_vectors, it.skip_references];
-        serde_json::json!([flags, it.tenants, it.subset, it.reshape])
+        serde_json::json!([flags, it.reading.tenant_for_all, it.subset, it.reshape])
     };
     part(earlier) == part(wanted)
 }

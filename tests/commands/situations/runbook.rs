@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use elysiactl::sandbox::{Fault, Object, Rule, Store, When, sample_definition};
+use elysiactl::sandbox::{Activity, Fault, Object, Rule, Store, When, sample_definition};
 use rustix::process::Signal;
 use serde_json::json;
-use support::program::World;
+use support::program::{Ended, Moment, World};
 
 use super::scene::{Scene, Verb, WRITE, assert_says, document};
 
@@ -112,6 +112,14 @@ fn a_rate_limit_does_not_bring_deleted_objects_back() {
     assert_eq!(world.store().count("Article"), 29);
 }
 
+/// Runs the first restore that a command has printed.
+#[track_caller]
+fn merge_as_printed(world: &World, ended: &Ended) -> Ended {
+    let mut commands = ended.stderr.split('`');
+    let merge = commands.find_map(|it| it.strip_prefix("elysiactl col restore "));
+    world.run(&format!("col restore {} --force", merge.unwrap()))
+}
+
 const UNVERIFIED: &str = "col restore --from all --all --resume";
 
 #[test]
@@ -158,6 +166,14 @@ fn a_later_verify_is_incomplete_for_tenants_that_nobody_has_compared() {
                 ended.stderr.contains("`Doc` is not wholly verified"),
                 code == 3
             );
+            if code == 3 {
+                let merged = merge_as_printed(world, &ended).with(if has_holder { 3 } else { 0 });
+                if has_holder {
+                    world.run(RUNBOOK).with(3);
+                    merge_as_printed(world, &merged).with(0);
+                }
+                world.run(RUNBOOK).with(0);
+            }
         }
     }
 }
@@ -181,4 +197,60 @@ fn after_a_signal_a_restore_finishes_its_request_and_creates_no_further_collecti
     assert_eq!(world.store().collections(), ["Article"]);
     let cancel = format!("jobs cancel {} --force", world.unfinished().unwrap());
     assert_says(&world.run(&cancel).with(0), "col check Article --url");
+}
+
+#[test]
+fn a_verified_merge_settles_the_only_collection() {
+    let world = World::with(3);
+    back_up_and_lose(&world);
+    world.store().fill("Article", 1, 4, 2);
+    let refused = world.run(RUNBOOK).with(7);
+    assert!(!refused.stderr.contains("--exclude"), "{refused:#?}");
+    world
+        .run("col restore --latest --from all --merge --force")
+        .with(0);
+    world.run(RUNBOOK).with(7);
+    merge_as_printed(&world, &refused).with(0);
+    assert_says(
+        &world.run(RUNBOOK).with(0),
+        "has already restored `Article`",
+    );
+    let store = world.store();
+    store.put("Article", "", store.dump("Article")[3].id, None);
+    world.run(RUNBOOK).with(7);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_collection_with_only_inactive_tenants_is_recognised_unless_it_is_another_one() {
+    let (world, mut definition) = (World::new(Default::default()), sample_definition("Doc"));
+    let store = world.store();
+    definition["multiTenancyConfig"] = json!({"enabled": true});
+    let create = |objects| {
+        store.create(&definition).unwrap();
+        store.add_tenant("Doc", "a", Activity::Hot);
+        store.fill("Doc", objects, 4, 1);
+        store.set_activity("Doc", "a", Activity::Cold);
+    };
+    create(3);
+    world
+        .run("col backup --all -o all --activate-tenants")
+        .with(0);
+    store.restore(&Store::new().snapshot());
+    world.run(UNVERIFIED).with(0);
+    merge_as_printed(&world, &world.run(RUNBOOK).with(3)).with(0);
+    world.run(RUNBOOK).with(0);
+    assert_eq!(store.tenants("Doc")["a"], Activity::Cold);
+
+    let activation = ("PUT", "/v1/schema/Doc/tenants");
+    world.run_killed(RUNBOOK, 1, activation, Moment::After);
+    let merge = world.jobs().into_iter().find(|it| it.spec.identity.merge);
+    world
+        .run(&format!("jobs cancel {}", merge.unwrap().job))
+        .with(0);
+    assert_eq!(store.tenants("Doc")["a"], Activity::Cold);
+
+    store.restore(&Store::new().snapshot());
+    create(0);
+    world.run(RUNBOOK).with(7);
 }
