@@ -204,12 +204,19 @@ impl<'a> Chooser<'a> {
         obstacle: Obstacle,
     ) -> Error {
         let (holdings, name) = (self.holdings, chosen.collection);
-        let same_with = |flag| format!("`{}`", PrintedCommand::same().with([flag]));
-        let without = same_with(Flag::Exclude(name.to_owned()));
+        // Without its only collection, the command would have nothing to do.
+        let has_others = choice.selected_collections(&self.selector).len() > 1;
+        let offer_exclusion = |words: &str| {
+            if !has_others {
+                return String::new();
+            }
+            let without = PrintedCommand::same().with([Flag::Exclude(name.to_owned())]);
+            format!("{words} run `{without}`")
+        };
         let mut otherwise = String::new();
         if !chosen.is_included_in_restore() {
-            otherwise = format!(
-                "; a later backup has not found it, so if it was deleted on purpose, run {without}"
+            otherwise = offer_exclusion(
+                "; a later backup has not found it, so if it was deleted on purpose,",
             );
         }
         let error = match obstacle {
@@ -258,16 +265,17 @@ impl<'a> Chooser<'a> {
                 {
                     Err(error) if error.kind() != Kind::Difference => error,
                     Err(error) => {
-                        error.with_hint(format!("bring its files back, or run {without}"))
+                        error.with_hint(format!("bring its files back{}", offer_exclusion(", or")))
                     }
                     Ok(()) => Error::new(
                         Kind::NotFound,
                         format!("there is no complete archive of `{name}`"),
                     )
                     .with_hint(format!(
-                        "{}`{}` lists what is left of it; to do without it, run {without}",
+                        "{}`{}` lists what is left of it{}",
                         self.advice_on_marked_archive(name),
-                        printed::backups_ls()
+                        printed::backups_ls(),
+                        offer_exclusion("; to do without it,")
                     )),
                 }
             }
