@@ -214,21 +214,23 @@ fn an_empty_collection_does_not_confirm_grpc_for_the_comparisons_of_a_merge() {
     assert!(first.store().dump("Article") == before);
 }
 
+/// A server whose `Article` has the inactive tenant `full` and the active tenant `empty`.
+fn with_tenants(seed: u64) -> World {
+    let world = World::new(Settings::default());
+    let mut definition = sample_definition("Article");
+    definition["multiTenancyConfig"] = json!({"enabled": true});
+    world.store().create(&definition).unwrap();
+    world.store().add_tenant("Article", "full", Activity::Hot);
+    world.store().fill("Article", 60, 4, seed);
+    world
+        .store()
+        .set_activity("Article", "full", Activity::Cold);
+    world.store().add_tenant("Article", "empty", Activity::Hot);
+    world
+}
+
 #[test]
 fn a_collection_confirms_grpc_at_its_first_objects_and_not_by_an_empty_tenant() {
-    let with_tenants = |seed| {
-        let world = World::new(Settings::default());
-        let mut definition = sample_definition("Article");
-        definition["multiTenancyConfig"] = json!({"enabled": true});
-        world.store().create(&definition).unwrap();
-        world.store().add_tenant("Article", "full", Activity::Hot);
-        world.store().fill("Article", 60, 4, seed);
-        world
-            .store()
-            .set_activity("Article", "full", Activity::Cold);
-        world.store().add_tenant("Article", "empty", Activity::Hot);
-        world
-    };
     let (first, second) = (with_tenants(1), with_tenants(2));
     first.store().set_activity("Article", "full", Activity::Hot);
     let words = "col backup Article --activate-tenants --batch-size 10 --workers 1";
@@ -243,6 +245,38 @@ fn a_collection_confirms_grpc_at_its_first_objects_and_not_by_an_empty_tenant() 
     // With the right address, the pages after the first one come over gRPC.
     second.run(&format!("{words} -o right")).with(0);
     assert!(second.sandbox.count_calls("Search") >= 5);
+}
+
+#[test]
+fn a_wrong_grpc_address_that_shows_only_after_the_first_page_is_reported() {
+    for (activity, reason) in [
+        (Activity::Hot, "belongs to another server"),
+        (Activity::Cold, "tenant not active"),
+    ] {
+        let (other, world) = (with_tenants(1), with_tenants(2));
+        other.store().set_activity("Article", "full", activity);
+        let words = format!(
+            "col backup Article --activate-tenants --batch-size 10 --workers 1 --grpc-url {}",
+            other.sandbox.grpc_url()
+        );
+        let warned = world.run(&format!("{words} -o warned")).with(0).stderr;
+        assert_has(&warned, reason);
+        assert_eq!(warned.matches("using REST for").count(), 1, "{warned}");
+        let refused = world.run(&format!("{words} -o refused --transport grpc"));
+        assert_has(&refused.with(6).stderr, reason);
+    }
+}
+
+#[test]
+fn a_collection_that_only_the_grpc_address_lacks_is_not_called_deleted() {
+    let (other, world) = (World::new(Settings::default()), World::with(20));
+    let wrong = other.sandbox.grpc_url();
+    let saved = world.run(&format!("col backup Article -o b --grpc-url {wrong}"));
+    let said = saved.with(0).stderr;
+    assert_has(&said, "belongs to another server");
+    assert_has(&said, "it has no collection `Article`; using REST");
+    assert_eq!(said.matches("using REST for").count(), 1, "{said}");
+    assert!(!said.contains("no longer exists"), "{said}");
 }
 
 #[test]

@@ -12,7 +12,7 @@ use crate::commands::live::identity::replicas;
 use crate::commands::live::tenants::presence::fetch_tenants_with_status;
 use crate::commands::session::Session;
 use crate::error::{Error, IoContext, Kind, Reaction, Result};
-use crate::event::Plan;
+use crate::event::{Event, Plan};
 use crate::journal::State;
 use crate::model::{CollectionName, Definition, PropertyType, Tenant, closest, selected_by};
 use crate::printed;
@@ -138,6 +138,10 @@ async fn connect_grpc_or_use_rest(session: &Session, client: &Client, meta: &Met
         ));
         return Ok(());
     }
+    let reporter = session.reporter.clone();
+    client.on_late_grpc_failure(move |error| {
+        reporter.event(&Event::Warning(&rest_fallback_warning(error)));
+    });
     let limit = meta.grpc_max_message_size;
     // gRPC is retried only if the user demands it; otherwise REST is good enough.
     let reached = match client.transport() {
@@ -253,8 +257,12 @@ fn fall_back_to_rest(session: &Session, client: &Client, error: Error) -> Result
     if client.transport() == Transport::Grpc {
         return Err(error);
     }
-    session.warn(&format!("{error}; using REST for objects"));
+    session.warn(&rest_fallback_warning(&error));
     Ok(())
+}
+
+fn rest_fallback_warning(error: &Error) -> String {
+    format!("{error}; using REST for objects")
 }
 
 /// Refuses a server whose version is unknown, too old to be read, or too old to be the target of a job. Warns if the

@@ -366,11 +366,7 @@ impl Client {
             .await?;
         match reply.status {
             StatusCode::OK => Ok(reply.body),
-            StatusCode::NOT_FOUND => Err(Error::new(
-                self.role().refused(),
-                format!("collection `{}` no longer exists", of.collection),
-            )
-            .with_hint("it was deleted while it was read")),
+            StatusCode::NOT_FOUND => Err(self.collection_is_gone(of.collection)),
             _ if reply.words().contains("query maximum results exceeded") => Err(self
                 .unexpected("list objects", &reply)
                 .with_reaction(Reaction::TooLarge)),

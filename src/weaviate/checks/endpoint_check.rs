@@ -63,14 +63,32 @@ impl Client {
         if let Some(seen) = known.other_server.get() {
             return Err(self.leads_elsewhere(grpc, seen));
         }
-        let Some(shown) = self.compare_first(grpc, name, tenant).await? else {
-            let seen = known
-                .other_server
-                .get_or_init(|| format!("it has other objects in `{name}`"));
-            return Err(self.leads_elsewhere(grpc, seen));
+        let seen = match self.compare_first(grpc, name, tenant).await {
+            Ok(Some(shown)) => {
+                known.add(name, shown);
+                return Ok(());
+            }
+            Ok(None) => format!("it has other objects in `{name}`"),
+            Err(error) => {
+                let is_missing = error.message() == self.collection_is_gone(name).message();
+                if !is_missing || !self.is_listed_over_rest(name, tenant).await {
+                    return Err(error);
+                }
+                format!("it has no collection `{name}`")
+            }
         };
-        known.add(name, shown);
-        Ok(())
+        Err(self.leads_elsewhere(grpc, known.other_server.get_or_init(|| seen)))
+    }
+
+    /// True if REST still lists the objects of `tenant`. A refusal before that was then no deletion or deactivation.
+    async fn is_listed_over_rest(&self, name: &CollectionName, tenant: &Tenant) -> bool {
+        let mut request = first(name, tenant);
+        erased(self.list_sample(&mut request)).await.is_ok()
+    }
+
+    /// Has `warn` called if a comparison in the middle of a job rules gRPC out, and the job continues over REST.
+    pub(crate) fn on_late_grpc_failure(&self, warn: impl Fn(&Error) + Send + Sync + 'static) {
+        self.confirmations.warn.get_or_init(|| Box::new(warn));
     }
 
     /// True if gRPC is connected, but the objects of this collection have not confirmed it.
@@ -78,37 +96,52 @@ impl Client {
         self.reaches_grpc() && self.grpc_for(name).is_none()
     }
 
-    /// Lets a `tenant` that has objects confirm gRPC, if the collection had shown none before. This is tried once;
-    /// after a failure the job continues over REST.
+    /// Lets a `tenant` that has objects confirm gRPC, if the collection had shown none before. This is tried once.
+    /// If gRPC shows other objects, or refuses those that REST lists, the job warns and continues over REST, or fails if
+    /// `--transport` demands gRPC. After any other failure it continues over REST.
     pub(in crate::weaviate) async fn confirm_grpc_late(
         &self,
         name: &CollectionName,
         tenant: &Tenant,
-    ) {
+    ) -> Result<()> {
         if !self.awaits_grpc_confirmation(name) {
-            return;
+            return Ok(());
         }
-        let mut compared = self.confirmations.compared_late.lock().await;
-        if compared.insert(name.clone()) {
-            let _ = erased(self.confirm_grpc(name, tenant)).await;
+        let known = &self.confirmations;
+        let mut compared = known.compared_late.lock().await;
+        let is_demanded = self.transport() == Transport::Grpc;
+        let has_warned = !is_demanded && known.other_server.get().is_some();
+        if !has_warned
+            && compared.insert(name.clone())
+            && let Err(error) = erased(self.confirm_grpc(name, tenant)).await
+            && error.reaction() == Reaction::Permanent
+            && self.is_listed_over_rest(name, tenant).await
+        {
+            if is_demanded {
+                return Err(error);
+            }
+            if let Some(warn) = known.warn.get() {
+                warn(&error);
+            }
         }
+        Ok(())
     }
 
     /// Called after `bytes` of objects were moved over REST. If gRPC was unreachable, tries it again from time to time.
-    /// It is used only once it shows the same objects as REST; after any failure the job continues over REST.
+    /// It is used only once it shows the same objects as REST. Fails only as [`Client::confirm_grpc_late`] does.
     pub(in crate::weaviate) async fn retry_grpc(
         &self,
         name: &CollectionName,
         tenant: &Tenant,
         bytes: usize,
-    ) {
-        self.confirm_grpc_late(name, tenant).await;
+    ) -> Result<()> {
+        self.confirm_grpc_late(name, tenant).await?;
         let due = self
             .next_grpc_attempt
             .lock()
             .take_if(|it| it.is_due_after(bytes));
         let (Some(attempt), Some(address)) = (due, &self.connection.grpc_url) else {
-            return;
+            return Ok(());
         };
         let began = Instant::now();
         let reach = erased(async {
@@ -120,6 +153,7 @@ impl Client {
             Ok(grpc) => drop(self.grpc.set(grpc.into())),
             Err(_) => *self.next_grpc_attempt.lock() = Some(attempt.after(began.elapsed())),
         }
+        Ok(())
     }
 
     /// Like [`Client::confirm_grpc`], but compares several positions, and every object must match. It is used if nothing

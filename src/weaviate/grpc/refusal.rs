@@ -1,5 +1,7 @@
 //! Converts a gRPC status to an error.
 
+use std::fmt::Display;
+
 use tonic::{Code, Status};
 
 use crate::error::{Error, Kind, Reaction};
@@ -35,9 +37,7 @@ impl Client {
             return refused("rejects the message as too large").with_reaction(Reaction::TooLarge);
         }
         if let Some(name) = missing_class(&said) {
-            let message = format!("collection `{name}` no longer exists");
-            return Error::new(self.role().refused(), message)
-                .with_hint("it was deleted while it was read");
+            return self.collection_is_gone(name);
         }
         match status.code() {
             Code::PermissionDenied => Error::new(
@@ -77,6 +77,12 @@ impl Client {
             },
             _ => refused("refused"),
         }
+    }
+
+    /// The error for a read of a collection that the server does not have.
+    pub(in crate::weaviate) fn collection_is_gone(&self, name: impl Display) -> Error {
+        let message = format!("collection `{name}` no longer exists");
+        Error::new(self.role().refused(), message).with_hint("it was deleted while it was read")
     }
 }
 

@@ -132,7 +132,8 @@ impl Client {
     /// The objects that a search finds, the nearest first. The reaction is [`Reaction::Forbidden`] if the server
     /// answers no searches for this client.
     pub(crate) async fn hits(&self, query: Query<'_>) -> Result<Vec<Hit>> {
-        self.confirm_grpc_late(query.collection, query.tenant).await;
+        self.confirm_grpc_late(query.collection, query.tenant)
+            .await?;
         if let Some(grpc) = self.grpc_for(query.collection) {
             let reply = self.call(grpc, GrpcMethod::Search, query.message());
             let page = FoundPage::parse(reply.await?, query.tenant)?;

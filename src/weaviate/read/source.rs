@@ -381,7 +381,7 @@ impl CollectionSource {
             if let (Some(_), Some(key)) = (self.later_plan, page.keys.last()) {
                 self.client
                     .retry_grpc(&self.name, &key.tenant, page.bytes)
-                    .await;
+                    .await?;
             }
             self.count_listed(page)?;
             read_ahead.saw(page);

@@ -540,7 +540,7 @@ impl Sink for CollectionSink {
             let bytes = batch.request.bytes_of(0..batch.request.len());
             self.client
                 .retry_grpc(&self.name, &batch.request.key(0).tenant, bytes)
-                .await;
+                .await?;
         }
         Ok(applied(batch, self.counts_tenants))
     }

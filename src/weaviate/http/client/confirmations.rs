@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
+use crate::error::Error;
 use crate::model::CollectionName;
 use crate::sync::Mutex;
 
@@ -15,6 +16,8 @@ pub(in crate::weaviate) enum Shown {
     Objects,
 }
 
+type Warn = Box<dyn Fn(&Error) + Send + Sync>;
+
 /// What each collection has shown about the server that gRPC reaches.
 #[derive(Default)]
 pub(in crate::weaviate) struct Confirmations {
@@ -24,6 +27,8 @@ pub(in crate::weaviate) struct Confirmations {
     pub other_server: OnceLock<String>,
     /// The collections that were compared after their first objects had come over REST. Locked during that comparison.
     pub compared_late: tokio::sync::Mutex<BTreeSet<CollectionName>>,
+    /// Tells the user that such a comparison has ruled gRPC out.
+    pub warn: OnceLock<Warn>,
 }
 
 impl Confirmations {
