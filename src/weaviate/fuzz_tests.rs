@@ -11,9 +11,9 @@ use crate::weaviate::api::features::{fit_to, version_numbers};
 use crate::weaviate::api::properties::PropertyRules;
 use crate::weaviate::api::quantization::declining_quantization;
 use crate::weaviate::api::schema::{
-    automation, creatable, definition_holds, definitions_match, dropped_vectors, unindexed_vectors,
-    with_automation,
+    automation, creatable, dropped_vectors, unindexed_vectors, with_automation,
 };
+use crate::weaviate::api::schema_comparison::{definition_holds, definitions_match};
 use crate::weaviate::api::tenant_states;
 use crate::weaviate::http::reply::{Reply, parse_retry_after};
 use crate::weaviate::read::list_page::ListedPage;

@@ -35,9 +35,10 @@ pub use api::quantization::declining_quantization;
 pub(crate) use api::restrictions::reserved_suffix;
 pub(crate) use api::schema::{Creatable, creatable_as_it_is};
 pub use api::schema::{
-    SettingDifference, automation, creatable, definition_holds, definitions_match, dropped_vectors,
-    unindexed_vectors, with_automation, without_default_vectorizer,
+    automation, creatable, dropped_vectors, unindexed_vectors, with_automation,
+    without_default_vectorizer,
 };
+pub use api::schema_comparison::{SettingDifference, definition_holds, definitions_match};
 pub use api::shards::{ShardState, ShardStatus, reports_refused_batches};
 pub(crate) use capabilities::{Capability, NEWEST_TESTED};
 pub(crate) use checks::mode::is_about_mode;

@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::error::{Error, Reaction, Result};
 use crate::model::{CollectionName, Definition, Key, ObjectId, Tenant};
 use crate::weaviate::api::restrictions::hint_for_refusal;
-use crate::weaviate::api::schema::SettingDifference;
+use crate::weaviate::api::schema_comparison::SettingDifference;
 use crate::weaviate::checks::replicas::Shard;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;

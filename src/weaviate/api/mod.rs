@@ -12,6 +12,7 @@ pub(super) mod properties;
 pub(super) mod quantization;
 pub(super) mod restrictions;
 pub(super) mod schema;
+pub(super) mod schema_comparison;
 mod settings;
 pub(super) mod shards;
 pub(super) mod tenant_lists;

@@ -1,0 +1,131 @@
+//! Reads the objects of a file of another program in order, from the lists that its survey has chosen, and hands them
+//! out as lines of our format. An object that cannot be converted is reported as unreadable, with its reason.
+
+use std::sync::Arc;
+
+use super::convert::{Converter, Row};
+use super::outline::ListLocation;
+use super::source::{Rows, Source};
+use super::text::{Text, next_object};
+use crate::archive::layout::lines::{has_room, push, taken};
+use crate::archive::layout::{Taken, UnitReader};
+use crate::error::{Error, Kind, Result};
+use crate::format::Lines;
+use crate::model::CollectionName;
+use crate::pipe::{Budget, Buffers, Reject};
+
+/// The objects of a foreign document, one after another.
+pub(in crate::archive) struct Objects {
+    input: Input,
+    converter: Arc<Converter>,
+    places: Arc<[ListLocation]>,
+    /// The list that is read, and how many of its objects were.
+    list: usize,
+    done: u64,
+    /// How many objects were read in all.
+    pub(super) ordinal: u64,
+    pub(super) row: Row,
+    pub(super) own: Option<CollectionName>,
+    pub(super) buffers: Buffers,
+}
+
+enum Input {
+    Json(Text),
+    Table(Box<Rows>),
+}
+
+impl Objects {
+    pub(super) fn open(
+        source: &Source,
+        places: &Arc<[ListLocation]>,
+        converter: &Arc<Converter>,
+    ) -> Result<Self> {
+        Ok(Objects {
+            input: match source.is_table() {
+                true => Input::Table(Box::new(source.rows())),
+                false => Input::Json(source.open()?),
+            },
+            converter: converter.clone(),
+            places: places.clone(),
+            list: 0,
+            done: 0,
+            ordinal: 0,
+            row: Row::default(),
+            own: None,
+            buffers: Buffers::default(),
+        })
+    }
+
+    /// Reads the next object; false once all were read.
+    pub(super) fn next(&mut self) -> Result<bool> {
+        while self.next_row()? {
+            if !self.converter.is_of_sibling(&self.row) {
+                self.ordinal += 1;
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    fn next_row(&mut self) -> Result<bool> {
+        let place = loop {
+            let Some(place) = self.places.get(self.list) else {
+                return Ok(false);
+            };
+            if self.done < place.count {
+                break place;
+            }
+            (self.list, self.done) = (self.list + 1, 0);
+        };
+        let is_there = match &mut self.input {
+            Input::Table(rows) => rows.next(&mut self.row)?,
+            Input::Json(text) => {
+                text.skip_to(place.start)?;
+                next_object(text, place.shape, self.done, &mut self.row)?
+            }
+        };
+        if !is_there {
+            return Err(Error::new(
+                Kind::Difference,
+                "the document has changed since it was opened",
+            ));
+        }
+        self.done += 1;
+        Ok(true)
+    }
+
+    /// Adds the object that was just read.
+    fn hand_out(&self, lines: &mut Lines, unreadable: &mut Vec<Reject>) -> Result<()> {
+        let converted = self.converter.convert(&self.row, None)?;
+        let Some(reason) = converted.refusal else {
+            return push(&converted.line, self.own.as_ref(), lines, unreadable);
+        };
+        let mut alone = Lines::default();
+        alone.push(&converted.line)?;
+        let keys = alone.keys().into_iter();
+        unreadable.extend(keys.map(|key| Reject {
+            key,
+            reason: reason.clone(),
+        }));
+        Ok(())
+    }
+}
+
+impl UnitReader for Objects {
+    fn take(&mut self, budget: Budget) -> Result<Taken> {
+        let mut lines = Lines::with_room(budget.bytes, &self.buffers);
+        let mut unreadable = Vec::new();
+        while has_room(&lines, &unreadable, budget) && self.next()? {
+            self.hand_out(&mut lines, &mut unreadable)
+                .map_err(|error| error.within(format_args!("object {}", self.ordinal - 1)))?;
+        }
+        Ok(taken(lines, unreadable))
+    }
+
+    fn skip(&mut self, count: u64) -> Result<()> {
+        for _ in 0..count {
+            self.next()?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,472 @@
+//! Reads a file of another program once, before anything is restored, and decides how it is understood.
+//!
+//! The [`FirstPass`] finds the lists of objects and the definitions in the file. The [`Survey`] then chooses the
+//! collection and its lists, and collects the notes and the doubts about everything that is left out.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use serde_json::Value;
+
+use super::choice::{self, Choice, Owner, owner};
+use super::columns::ColumnPlan;
+use super::convert::Converter;
+use super::export::Export;
+use super::files::Syntax;
+use super::findings::Findings;
+use super::mapping::Mapping;
+use super::objects::Objects;
+use super::outline::{ListLocation, Outline};
+use super::reading::{Reading, Told};
+use super::source::{Sort, Source};
+use crate::archive::header::{Contents, Header, mark};
+use crate::archive::layout::Location;
+use crate::archive::trailer::TenantState;
+use crate::archive::wrong_class::WrongClass;
+use crate::count::counted;
+use crate::error::{Error, Kind, Remedy, Result};
+use crate::format::Codec;
+use crate::format::values::json::{beginning, some_of};
+use crate::model::{CollectionName, Definition};
+
+/// A file whose objects all fail up to this number is refused.
+const FIRST_BATCH: u64 = 1_000;
+
+/// What an archive of another program says and lacks.
+#[derive(Clone, Debug, Default)]
+pub struct Foreign {
+    /// What a user should know of how it is understood, one sentence each.
+    pub notes: Vec<String>,
+    /// Objects without `properties`, whose other members are taken as properties.
+    pub flat: u64,
+    /// True if the file has no definition of its collection.
+    pub lacks_definition: bool,
+    /// The tenants that it lists.
+    pub tenants: Vec<TenantState>,
+    /// The aliases that it lists.
+    pub aliases: Vec<String>,
+}
+
+/// What the first pass found.
+pub(crate) struct Survey {
+    pub(crate) header: Header,
+    pub(crate) object_count: u64,
+    /// Why it may not be whole.
+    pub(super) doubt: Option<String>,
+    /// The part of that which concerns tenants and aliases.
+    pub(super) doubt_beside_objects: Option<String>,
+    /// The objects of the file that are not read, one sentence for each reason.
+    pub(in crate::archive) unread: Vec<String>,
+    /// Objects of other collections.
+    pub(in crate::archive) wrong_class: WrongClass,
+    /// True if it has a mark or a seal of ours.
+    pub(super) is_ours: bool,
+    /// Members that a table of contents has.
+    pub(crate) others: Value,
+    pub(super) foreign: Foreign,
+    pub(crate) codec: Codec,
+    source: Source,
+    places: Arc<[ListLocation]>,
+    converter: Arc<Converter>,
+    findings: Findings,
+    pub(super) columns: ColumnPlan,
+}
+
+/// What the first pass has read. It knows only the definition that the user gave.
+#[derive(Clone)]
+pub(super) struct FirstPass {
+    pub(super) source: Source,
+    pub(super) outline: Outline,
+    /// The files of a folder that hold rows and are not named like tables.
+    passed_over: Vec<String>,
+}
+
+impl FirstPass {
+    pub(super) fn of(at: &Location, told: &Told) -> Result<Self> {
+        let mut pass = FirstPass::over(Source::of(at, told)?, told)?;
+        if let Sort::Folder(others) = &pass.source.sort {
+            for name in others {
+                if holds_rows(&Location::new(&at.storage, at.within(name)), told)? {
+                    pass.passed_over.push(name.clone());
+                }
+            }
+        }
+        if pass.outline.may_have_columns()
+            && let Some(table) = pass.source.by_columns()?
+        {
+            return FirstPass::over(table, told);
+        }
+        Ok(pass)
+    }
+
+    fn over(source: Source, told: &Told) -> Result<Self> {
+        let converter = Converter::new(Mapping::new(&source.told(told), None)?);
+        let outline = Outline::of(&source, &converter)?;
+        Ok(FirstPass {
+            source,
+            outline,
+            passed_over: Vec::new(),
+        })
+    }
+}
+
+/// True if the file has objects when it is read by itself.
+fn holds_rows(at: &Location, told: &Told) -> Result<bool> {
+    match FirstPass::of(at, told) {
+        Ok(pass) => Ok(pass.source.is_table() || pass.outline.has_objects()),
+        Err(error) if matches!(error.kind(), Kind::Incompatible | Kind::Difference) => Ok(false),
+        Err(error) => Err(error),
+    }
+}
+
+/// Chooses the collection that is read from the file, and returns its definition with the notes about that choice.
+fn choose_definition(
+    source: &Source,
+    outline: &mut Outline,
+    told: &Told,
+) -> Result<(Definition, Foreign)> {
+    if let Sort::Export(export) = &source.sort {
+        outline.class = Some(export.collection.clone());
+    }
+    choice::take_file_names(source, outline, &told.reading)?;
+    let siblings = &told.columns.siblings;
+    let choice = Choice::of(outline, &told.reading, !siblings.is_empty())?;
+    let mut foreign = Foreign {
+        lacks_definition: choice.lacks_definition,
+        notes: choice.notes,
+        ..Foreign::default()
+    };
+    if siblings.is_empty() {
+        let own = choice.definition.name()?;
+        foreign
+            .notes
+            .extend(choice::drop_unchosen(outline, &told.reading, &own)?);
+    }
+    Ok((choice.definition, foreign))
+}
+
+/// What a user should know about the files that are read: which are left out, empty or joined.
+fn notes_about_files(source: &Source, passed_over: &[String], columns: &ColumnPlan) -> Vec<String> {
+    let mut notes = Vec::new();
+    match &source.sort {
+        Sort::Folder(others) if others.len() > passed_over.len() => {
+            let others: Vec<_> = others
+                .iter()
+                .filter(|it| !passed_over.contains(it))
+                .collect();
+            let others = some_of(others.into_iter());
+            notes.push(format!("files that are not tables are left out: {others}"));
+        }
+        Sort::File(Syntax::Csv) if columns.lines.is_empty() => {
+            notes.push("the file is empty".to_owned())
+        }
+        _ => {}
+    }
+    let paths = source
+        .files
+        .all
+        .iter()
+        .filter_map(|it| it.name().rsplit_once('/'));
+    let folders = BTreeSet::from_iter(paths.map(|(folder, _)| folder.to_owned()));
+    if folders.len() > 1 {
+        let folders = some_of(folders.iter());
+        notes.push(format!(
+            "the tables of these folders are read as one: {folders}"
+        ));
+    }
+    notes
+}
+
+/// The doubt about the files of a folder that hold rows, but are not read because of their names.
+fn unread_files_doubt(passed_over: &[String]) -> Option<String> {
+    (!passed_over.is_empty()).then(|| {
+        format!(
+            "not restored: the rows of {}; a table in a folder is not hidden, and its name \
+             ends in .csv, .tsv, .jsonl or .parquet; rename such a file, or restore it by \
+             itself with --merge",
+            some_of(passed_over.iter())
+        )
+    })
+}
+
+impl Survey {
+    /// Reads the whole document once, also one that was ours and was edited.
+    pub(crate) fn of(at: &Location, reading: &Reading) -> Result<Self> {
+        let told = Told::from(reading);
+        let mut survey = Survey::from_first_pass(FirstPass::of(at, &told)?, &told)?;
+        if let Some(converter) = Arc::get_mut(&mut survey.converter) {
+            converter.converts = false;
+        }
+        Ok(survey)
+    }
+
+    pub(super) fn from_first_pass(pass: FirstPass, told: &Told) -> Result<Self> {
+        let FirstPass {
+            source,
+            mut outline,
+            passed_over,
+        } = pass;
+        let told = &source.told(told);
+        let (definition, mut foreign) = choose_definition(&source, &mut outline, told)?;
+        let metadata = outline.metadata.as_deref().unwrap_or("{}");
+        let is_ours = outline.has_seal || mark(metadata).is_some();
+        let mapping = Mapping::new(told, Some(&definition))?;
+        let mut header = match is_ours {
+            true => Header::parse(metadata, definition)?,
+            false => Header::of_foreign(metadata, definition, &mut foreign.notes)?,
+        };
+        let mut doubts = Vec::new();
+        if let Sort::Export(export) = &source.sort {
+            doubts.clone_from(&export.doubts);
+            foreign.take_shards(export);
+        }
+        let (places, mut findings, total) = take_lists(
+            &mut outline,
+            &header.collection,
+            &told.columns.siblings,
+            &mut doubts,
+        )?;
+        if places.is_empty() && foreign.lacks_definition && outline.stated_count.is_none() {
+            let message = "this is not an archive: it has neither a schema nor a list of objects";
+            return Err(Error::new(Kind::Incompatible, message).with_nothing_written());
+        }
+        if findings.objects > 0 && findings.failure.is_none() {
+            let is_defined = !foreign.lacks_definition && findings.flat == 0;
+            findings.columns.check(&mapping, is_defined)?;
+        }
+        let mut columns = findings.columns.plan(
+            &mapping,
+            findings.has_derived_ids,
+            &mut foreign.notes,
+            &mut doubts,
+        );
+        findings.check(&columns.advice)?;
+        foreign.notes.extend(findings.invented_ids(&mapping));
+        if !foreign.lacks_definition && findings.flat == 0 && told.columns.is_plain() {
+            columns.lines.clear();
+        }
+        foreign
+            .notes
+            .extend(notes_about_files(&source, &passed_over, &columns));
+        foreign.notes.extend(findings.read_as_empty(&mapping));
+        doubts.extend(unread_files_doubt(&passed_over));
+        if findings.objects > 0 {
+            header.contents = Contents::Full;
+        }
+        // The cells of a table are properties; nobody has to be asked.
+        if findings.flat > 0 && !source.is_table() {
+            foreign.flat = findings.flat;
+            columns.first_flat.clone_from(&findings.first_flat);
+            // Without --flat, the restore asks or refuses.
+            foreign
+                .notes
+                .extend(findings.describe_flat().filter(|_| told.reading.flat));
+        }
+        let unread = doubts.iter().cloned().chain(findings.doubt()).collect();
+        doubts.extend(outline.next_page.iter().map(|member| {
+            format!("the file is one page of a longer reply: its `{member}` says that more objects follow")
+        }));
+        doubts.extend(miscount(&outline, &header, total));
+        doubts.extend(findings.doubt());
+        // An empty list in a document with a definition is an empty collection; an empty table may be a mistake.
+        let is_empty = places.is_empty() || findings.objects == 0 && foreign.lacks_definition;
+        if header.contents == Contents::Full && is_empty && total == 0 {
+            doubts.push("the document has no objects".to_owned());
+        }
+        let mut of_belongings = Vec::new();
+        if !is_ours {
+            foreign.take_belongings(&outline, &header.collection, &mut of_belongings);
+        }
+        doubts.extend_from_slice(&of_belongings);
+        let wrong_class = findings.classes.clone().wrong_class(&header.collection);
+        doubts.extend(wrong_class.doubt());
+        Ok(Survey {
+            doubt: (!doubts.is_empty()).then(|| doubts.join("; ")),
+            doubt_beside_objects: (!of_belongings.is_empty()).then(|| of_belongings.join("; ")),
+            unread,
+            wrong_class,
+            object_count: findings.objects,
+            header,
+            is_ours,
+            others: Value::Object(outline.others),
+            foreign,
+            codec: source.codec(),
+            source,
+            places: places.into(),
+            converter: Arc::new(Converter::new(mapping)),
+            findings,
+            columns,
+        })
+    }
+
+    /// Refuses a file whose first objects all fail: the mapping or the definition is wrong then.
+    pub(super) fn check_first_batch(&self) -> Result<()> {
+        if !self.foreign.lacks_definition || self.object_count == 0 {
+            return Ok(());
+        }
+        if let Some(row) = &self.findings.sample
+            && self.converter.convert(row, None)?.refusal.is_none()
+        {
+            return Ok(());
+        }
+        let (mut objects, mut first) = (self.objects()?, None);
+        while objects.ordinal < FIRST_BATCH && objects.next()? {
+            let Some(refusal) = self.converter.convert(&objects.row, None)?.refusal else {
+                return Ok(());
+            };
+            first.get_or_insert(refusal);
+        }
+        let which = format!("none of the first {}", counted(objects.ordinal, "object"));
+        Err(self
+            .findings
+            .none_fits(&which, &first.unwrap_or_default(), &self.columns.advice))
+    }
+
+    /// Its objects from the first on.
+    pub(in crate::archive) fn objects(&self) -> Result<Objects> {
+        Objects::open(&self.source, &self.places, &self.converter)
+    }
+}
+
+/// The lists that hold the objects of `own`, and their number together with those of its `siblings`. Refuses a file in
+/// which objects lie where nobody looks for them.
+fn take_lists(
+    outline: &mut Outline,
+    own: &CollectionName,
+    siblings: &BTreeSet<CollectionName>,
+    doubts: &mut Vec<String>,
+) -> Result<(Vec<ListLocation>, Findings, u64)> {
+    let (mut places, mut findings, mut elsewhere) = (Vec::new(), Findings::default(), Vec::new());
+    let is_proper = |list| owner(list, own, siblings) == Owner::Collection;
+    let has_proper_list = outline
+        .lists
+        .iter()
+        .any(|it| it.findings.objects > 0 && is_proper(it));
+    let mut total = 0;
+    for list in std::mem::take(&mut outline.lists) {
+        let (count, path) = (list.place.count, list.path.join("."));
+        match owner(&list, own, siblings) {
+            Owner::ByClass if has_proper_list => {
+                elsewhere.push(format!("`{path}` ({})", counted(count, "object")))
+            }
+            Owner::Sibling => total += count,
+            Owner::Collection | Owner::ByClass => {
+                total += count;
+                places.push(list.place);
+                findings.join(list.findings);
+            }
+            Owner::Other(name) if count > 0 => doubts.push(format!(
+                "not restored: {} of collection `{name}`",
+                counted(count, "object")
+            )),
+            Owner::Unknown if list.findings.recognised > 0 => {
+                elsewhere.push(format!("`{path}` ({})", counted(count, "object")));
+            }
+            Owner::Unknown if count > 0 && path == "errors" => {
+                doubts.push(
+                    "the file is a reply with `errors`, so objects may be missing".to_owned(),
+                );
+                outline.unknown.push(format!("`{path}`"));
+            }
+            Owner::Unknown if count > 0 => outline.unknown.push(format!("`{path}`")),
+            Owner::Other(_) | Owner::Unknown => {}
+        }
+    }
+    if let Some(key) = outline
+        .first_key
+        .as_ref()
+        .filter(|_| places.is_empty() && total == 0)
+    {
+        let message = format!(
+            "the file has no list of objects, but members under keys such as `{}`",
+            beginning(key)
+        );
+        let hint = "if each member is one object, restore the output of `jq '{objects: .}' FILE`; \
+                    the keys become the ids, with --derive-ids if they are no UUIDs";
+        let error = Error::new(Kind::Incompatible, message).with_nothing_written();
+        return Err(error.with_remedy(Remedy::DescribeFile, hint));
+    }
+    if total == 0 && !(elsewhere.is_empty() && outline.unknown.is_empty()) {
+        elsewhere.append(&mut outline.unknown);
+        return Err(Error::new(
+            Kind::Incompatible,
+            format!(
+                "no objects of `{own}` were found; the file has {}",
+                first_of(&elsewhere)
+            ),
+        )
+        .with_nothing_written()
+        .with_hint("the objects of a document are a list with the name `objects`; `jq '{objects: .NAME}' FILE` takes them from another member"));
+    }
+    elsewhere.append(&mut outline.skipped);
+    if !elsewhere.is_empty() {
+        doubts.push(format!("not restored: {}", first_of(&elsewhere)));
+    }
+    Ok((places, findings, total))
+}
+
+/// Joins the first few of these places for a message.
+fn first_of(places: &[String]) -> String {
+    match places.split_at_checked(10) {
+        Some((first, rest @ [_, ..])) => format!("{} and {} more", first.join(", "), rest.len()),
+        _ => places.join(", "),
+    }
+}
+
+/// A count is all the integrity that such a document may have.
+fn miscount(outline: &Outline, header: &Header, count: u64) -> Option<String> {
+    let of_metadata = (header.object_count > 0).then_some(header.object_count);
+    let stated = outline.stated_count.or(of_metadata);
+    stated
+        .filter(|stated| *stated != count && header.contents == Contents::Full)
+        .map(|stated| {
+            let count = counted(count, "object");
+            format!("the document holds {count}, but says that it has {stated}")
+        })
+}
+
+impl Foreign {
+    /// The shards of a collection with tenants are its tenants.
+    fn take_shards(&mut self, export: &Export) {
+        let tenant = |name: &String| TenantState {
+            name: name.clone(),
+            status: String::new(),
+        };
+        self.tenants.extend(export.shards.iter().map(tenant));
+        self.notes
+            .push("the server's export has neither schemas nor states of tenants".to_owned());
+    }
+
+    /// Takes tenants and aliases from the lists of the document.
+    fn take_belongings(
+        &mut self,
+        outline: &Outline,
+        own: &CollectionName,
+        doubts: &mut Vec<String>,
+    ) {
+        let list = |name: &str| outline.others.get(name).and_then(Value::as_array);
+        for tenant in list("tenants").into_iter().flatten() {
+            let read = match tenant.as_str() {
+                Some(name) => Ok(TenantState {
+                    name: name.to_owned(),
+                    status: String::new(),
+                }),
+                None => serde_json::from_value(tenant.clone()),
+            };
+            match read {
+                Ok(tenant) => self.tenants.push(tenant),
+                Err(_) => doubts.push(format!("a tenant is not restored: {tenant}")),
+            }
+        }
+        for alias in list("aliases").into_iter().flatten() {
+            let text = |name: &str| alias.get(name).and_then(Value::as_str);
+            let of = text("class").or(text("collection"));
+            let is_own = |name: &str| CollectionName::parse(name).is_ok_and(|name| name == *own);
+            match alias.as_str().or(text("alias")) {
+                Some(_) if !of.is_none_or(is_own) => {}
+                Some(name) => self.aliases.push(name.to_owned()),
+                None => doubts.push(format!("an alias is not restored: {alias}")),
+            }
+        }
+    }
+}

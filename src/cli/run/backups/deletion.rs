@@ -1,0 +1,256 @@
+//! `backups prune` and `backups rm`: show which archives would be deleted, ask, delete them and print the result.
+//! `commands/inventory` decides which archives may go.
+
+use jiff::Timestamp;
+use serde_json::Value;
+
+use super::rows::{HEADING, NUMBERS, cells, members};
+use super::scope;
+use crate::catalog::Policy;
+use crate::cli::flags::backups::{BackupsPruneArgs, BackupsRmArgs, destination};
+use crate::cli::flags::retention_time;
+use crate::cli::numbers;
+use crate::cli::render::render_table;
+use crate::cli::run::{Done, GRACE, Run};
+use crate::commands::{
+    self, Fate, PrunePlan, PruneRequest, PrunedArchives, Scope, Session, Verdict, format_to_minute,
+    run_on_blocking_thread,
+};
+use crate::count::{counted, grouped};
+use crate::error::{Error, Kind, Result};
+use crate::event::{Event, Plan, Reporter};
+use crate::journal::StateDir;
+
+/// The maximum number of archives that a question names.
+const MOST_NAMED: usize = 20;
+
+pub(super) async fn prune(run: &Run, args: &BackupsPruneArgs) -> Result<Done> {
+    if !args.accept_loss.is_empty() {
+        return accept_losses(run, args).await;
+    }
+    let times = run.line.given("keep_within").into_iter().flatten();
+    for warning in times.filter_map(|it| retention_time::warning(&it.to_string_lossy())) {
+        run.screen.warn_despite_quiet(&warning);
+    }
+    // The jobs are only read, and their disk may be the one that is full.
+    let session = run.plain_session(StateDir::look(&run.state_dir()?), Some(GRACE))?;
+    let mut scope = scope(&args.scope);
+    // The retention of a profile is that of its own server.
+    scope.cluster = scope.cluster.or(run.from_profile.server.clone());
+    let request = PruneRequest {
+        from: destination(&args.scope.from)?,
+        scope,
+        groups_of: Vec::new(),
+        policy: args.policy(),
+    };
+    let plan = planned(&session, &request, args.retire).await?;
+    if args.deletion.dry_run {
+        return show_fates(run, &plan);
+    }
+    delete(run, &session, request, plan, args.deletion.force)
+        .await
+        .map(|_| Done::default())
+}
+
+pub(super) async fn remove(run: &Run, args: &BackupsRmArgs) -> Result<Done> {
+    let session = run.plain_session(StateDir::look(&run.state_dir()?), Some(GRACE))?;
+    let request = PruneRequest {
+        from: destination(&args.from)?,
+        scope: Scope::default(),
+        groups_of: Vec::new(),
+        policy: Policy {
+            tags: args.keep_tags.clone(),
+            ..Policy::default()
+        },
+    };
+    let (own, asked, id) = (session.clone(), request.clone(), args.id.clone());
+    let plan = run_on_blocking_thread(move || {
+        commands::plan_single_archive_removal(&own, &asked, &id, Timestamp::now())
+    })
+    .await?;
+    if args.deletion.dry_run {
+        return show_fates(run, &plan);
+    }
+    let pruned = delete(run, &session, request, plan, args.deletion.force).await?;
+    if pruned.deleted.is_empty() && pruned.by_others == 0 {
+        return Err(Error::new(
+            Kind::Failed,
+            format!("archive `{}` was not deleted", args.id),
+        ));
+    }
+    Ok(Done::default())
+}
+
+/// Asks, deletes, and prints the result.
+async fn delete(
+    run: &Run,
+    session: &Session,
+    request: PruneRequest,
+    plan: PrunePlan,
+    force: bool,
+) -> Result<PrunedArchives> {
+    let count = plan.deleted().count();
+    if count > 0 && !force {
+        let question = question(&request, &plan);
+        let wanted = format!("{} will be deleted.", counted(count as u64, "archive"));
+        run.asker(session, false, &[])
+            .agree(&question, wanted, "--force")
+            .await?;
+    }
+    run.show_needed(&plan);
+    let judged = plan.verdicts.len();
+    let pruned = pruned(session, request, plan).await?;
+    run.show_pruned(&pruned, judged, true)?;
+    Ok(pruned)
+}
+
+async fn accept_losses(run: &Run, args: &BackupsPruneArgs) -> Result<Done> {
+    let mut session = run.looking_session()?;
+    session.is_dry_run = args.deletion.dry_run;
+    let (from, wanted) = (destination(&args.scope.from)?, args.accept_loss.clone());
+    let verb = if args.deletion.dry_run {
+        "could"
+    } else {
+        "may"
+    };
+    for file in
+        run_on_blocking_thread(move || commands::accept_losses(&session, &from, &wanted)).await?
+    {
+        run.screen.event(&Event::Note(&format!(
+            "later prunes {verb} delete `{file}`"
+        )));
+    }
+    Ok(Done::default())
+}
+
+async fn planned(session: &Session, request: &PruneRequest, retire: bool) -> Result<PrunePlan> {
+    let (session, request) = (session.clone(), request.clone());
+    let plan = if retire {
+        commands::plan_deleted_collections_prune
+    } else {
+        commands::plan_prune
+    };
+    run_on_blocking_thread(move || plan(&session, &request, Timestamp::now())).await
+}
+
+async fn pruned(
+    session: &Session,
+    request: PruneRequest,
+    plan: PrunePlan,
+) -> Result<PrunedArchives> {
+    let session = session.clone();
+    run_on_blocking_thread(move || commands::prune(&session, &request, &plan, Timestamp::now()))
+        .await
+}
+
+fn show_fates(run: &Run, plan: &PrunePlan) -> Result<Done> {
+    let deleted = plan.deleted().count();
+    if run.line.output.json {
+        for verdict in &plan.verdicts {
+            let (fate, reasons) = fate(verdict);
+            let mut members = members(&verdict.archived);
+            members["fate"] = fate.into();
+            members["reasons"] = reasons.into();
+            run.screen.data_of("pruned_backup", String::new, members)?;
+        }
+    } else {
+        let rows = plan.verdicts.iter().map(|verdict| {
+            let (fate, reasons) = fate(verdict);
+            let last = match reasons.is_empty() {
+                true => fate.to_owned(),
+                false => format!("{fate}: {}", reasons.join(", ")),
+            };
+            cells(&verdict.archived, &last)
+        });
+        let mut heading = HEADING;
+        heading[6] = "fate";
+        run.screen.table(&render_table(
+            &run.screen.with_zone(&heading),
+            rows,
+            &NUMBERS,
+        ))?;
+    }
+    run.screen.event(&Event::Note(&format!(
+        "{} would be deleted, {} kept",
+        counted(deleted as u64, "archive"),
+        grouped((plan.verdicts.len() - deleted) as u64)
+    )));
+    Ok(Done::default())
+}
+
+fn fate(verdict: &Verdict) -> (&'static str, Vec<String>) {
+    match &verdict.fate {
+        Fate::Deleted => ("delete", Vec::new()),
+        Fate::Needed(by) => ("keep", vec![by.clone()]),
+        Fate::Renamed => ("keep", vec!["renamed".to_owned()]),
+        Fate::Kept(reasons) => {
+            let names = reasons.iter().map(|reason| reason.name().to_owned());
+            ("keep", names.collect())
+        }
+    }
+}
+
+fn question(request: &PruneRequest, plan: &PrunePlan) -> Plan {
+    let mut question = Plan::new(format!("delete archives in `{}`", request.from.display()));
+    for archived in plan.deleted().take(MOST_NAMED) {
+        let entry = &archived.entry;
+        let what = format!(
+            "{} of {}, {}, {}",
+            entry.collection,
+            format_to_minute(entry.timestamp),
+            counted(entry.object_count, "object"),
+            numbers::bytes(entry.size)
+        );
+        question.words(&entry.id, what);
+    }
+    let more = plan.deleted().count().saturating_sub(MOST_NAMED);
+    if more > 0 {
+        question.words("…", format!("and {more} more; --dry-run lists all"));
+    }
+    question
+}
+
+impl Run {
+    /// Says which archives are kept only for now.
+    pub(in crate::cli::run) fn show_needed(&self, plan: &PrunePlan) {
+        for verdict in &plan.verdicts {
+            if let Fate::Needed(by) = &verdict.fate {
+                let file = &verdict.archived.entry.file;
+                let note = format!("`{file}` is kept for now, because it is needed: {by}");
+                self.screen.event(&Event::Note(&note));
+            }
+        }
+    }
+
+    /// Prints what was deleted. With `is_result`, the names are the output of the command.
+    pub(in crate::cli::run) fn show_pruned(
+        &self,
+        pruned: &PrunedArchives,
+        judged: usize,
+        is_result: bool,
+    ) -> Result<()> {
+        for archived in &pruned.deleted {
+            let mut members = members(archived);
+            members["fate"] = "delete".into();
+            members["reasons"] = Value::Array(Vec::new());
+            if is_result || self.line.output.json {
+                let name = || archived.entry.file.clone();
+                self.screen.data_of("pruned_backup", name, members)?;
+            }
+        }
+        let deleted = pruned.deleted.len();
+        let mut note = format!(
+            "{} deleted, {} kept",
+            counted(deleted as u64, "archive"),
+            grouped((judged - deleted - pruned.by_others) as u64)
+        );
+        if pruned.by_others > 0 {
+            note += &format!(", {} deleted by another process", pruned.by_others);
+        }
+        if pruned.later > 0 {
+            note += "; the files of folder archives stay on disk until a prune runs at least one hour from now";
+        }
+        self.screen.event(&Event::Note(&note));
+        Ok(())
+    }
+}

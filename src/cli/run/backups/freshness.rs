@@ -1,0 +1,128 @@
+//! `backups check`: prints the age of each collection's last complete archive, and fails if one is too old or missing.
+
+use jiff::Timestamp;
+use serde_json::Value;
+
+use super::scope;
+use crate::cli::flags::backups::{BackupsCheckArgs, destination};
+use crate::cli::flags::values::expand_list;
+use crate::cli::numbers;
+use crate::cli::render::render_table;
+use crate::cli::run::drill::RequiredDrills;
+use crate::cli::run::{Done, Run};
+use crate::commands::{self, CheckedCollection, CheckedScope, run_on_blocking_thread};
+use crate::error::{Error, Kind, Result};
+use crate::event::{Event, Reporter};
+use crate::printed::{Flag, PrintedCommand, Verb};
+
+pub(super) async fn check(run: &Run, args: &BackupsCheckArgs) -> Result<Done> {
+    let session = run.looking_session()?;
+    let (from, now) = (destination(&args.scope.from)?, Timestamp::now());
+    let (scope, age) = (scope(&args.scope), args.max_age);
+    let drills = RequiredDrills::read(args.max_drill_age, &session, &from).await?;
+    let exclude = expand_list(&args.exclude)?;
+    let scope = CheckedScope {
+        scope,
+        own_server: run.from_profile.server.clone(),
+        exclude,
+    };
+    let check = move || commands::check_freshness_of_collections(&session, &from, &scope, age, now);
+    let found = run_on_blocking_thread(check).await?;
+    let row = |it| [fresh_row(it, now), drills.values(it)].concat();
+    let rows = found.iter().map(row).collect();
+    let heading = [
+        "collection",
+        "cluster",
+        "archive",
+        "started",
+        "age_seconds",
+        "is_fresh",
+        "missed_by_run",
+    ];
+    if run.line.output.json {
+        run.print_rows("freshness", &[&heading, drills.heading()].concat(), rows)?;
+    } else {
+        let rows = found
+            .iter()
+            .map(|it| [fresh_cells(it, now), drills.cells(it)].concat());
+        let heading = [
+            "collection",
+            "last complete archive",
+            "age",
+            "status",
+            "cluster",
+        ];
+        let heading = [&heading, drills.heading()].concat();
+        run.screen.table(&render_table(&heading, rows, &[]))?;
+    }
+    if let Some(archive) = found.iter().find_map(|it| it.freshness.last.as_ref()) {
+        let verify = PrintedCommand::of(Verb::Verify, &archive.entry.id)
+            .with([Flag::From(args.scope.from.clone())]);
+        run.screen.event(&Event::Note(&format!(
+            "this check has read no objects; to read all of an archive, run `{verify}`"
+        )));
+    }
+    let stale: Vec<&CheckedCollection> = found.iter().filter(|it| !it.freshness.is_fresh).collect();
+    let Some(first) = stale.first() else {
+        if let Some(damage) = found.iter().find_map(|it| it.damage.clone()) {
+            return Err(
+                Error::new(Kind::Difference, damage).with_hint("back up again with --with-access")
+            );
+        }
+        return drills.check(&found, now).map(|()| Done::default());
+    };
+    let (name, age) = (
+        &first.freshness.collection,
+        humantime::format_duration(args.max_age),
+    );
+    let mut message = match &first.missed_by {
+        Some(id) => {
+            format!("run {id} was to save `{name}`, and has left no complete archive of it")
+        }
+        None => format!("`{name}` has no complete archive from the last {age}"),
+    };
+    if stale.len() > 1 {
+        message = format!("{} collections fail the check: {message}", stale.len());
+    }
+    Err(Error::new(Kind::Difference, message).with_hint(
+        "look at the last backup; if a collection was deleted on purpose, pass --exclude, or delete its archives with `backups prune --retire`",
+    ))
+}
+
+fn fresh_row(checked: &CheckedCollection, now: Timestamp) -> Vec<Value> {
+    let it = &checked.freshness;
+    let entry = it.last.as_ref().map(|last| &last.entry);
+    let age = entry.map(|entry| now.duration_since(entry.timestamp).as_secs());
+    vec![
+        it.collection.clone().into(),
+        it.cluster.clone().into(),
+        entry.map(|entry| entry.file.clone()).into(),
+        entry.map(|entry| entry.timestamp.to_string()).into(),
+        age.into(),
+        it.is_fresh.into(),
+        checked.missed_by.clone().into(),
+    ]
+}
+
+fn fresh_cells(checked: &CheckedCollection, now: Timestamp) -> Vec<String> {
+    let it = &checked.freshness;
+    let entry = it.last.as_ref().map(|last| &last.entry);
+    let dash = || "-".to_owned();
+    let age = entry.map(|entry| now.duration_since(entry.timestamp));
+    let status = match (it.is_fresh, age) {
+        (true, _) => "fresh",
+        (false, None) => "missing",
+        (false, Some(_)) if checked.missed_by.is_some() => "not saved",
+        (false, Some(age)) if age.is_negative() => "in the future",
+        (false, Some(_)) => "too old",
+    };
+    vec![
+        it.collection.clone(),
+        entry.map_or_else(dash, |entry| entry.file.clone()),
+        age.map_or_else(dash, |age| numbers::duration(age.unsigned_abs())),
+        status.to_owned(),
+        Some(it.cluster.clone())
+            .filter(|name| !name.is_empty())
+            .unwrap_or_else(dash),
+    ]
+}

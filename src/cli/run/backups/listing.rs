@@ -1,0 +1,202 @@
+//! `backups ls` and `backups show`: print the archives at a destination, or the details of one. Neither changes anything.
+
+use serde_json::Value;
+
+use super::rows::{HEADING, NUMBERS, cells, holds, members};
+use super::scope;
+use crate::archive::Outline;
+use crate::cli::flags::backups::{BackupsLsArgs, BackupsShowArgs, destination};
+use crate::cli::numbers;
+use crate::cli::render::render_table;
+use crate::cli::run::drill::{self, Drills};
+use crate::cli::run::{Done, Run};
+use crate::commands::{self, Archived, run_on_blocking_thread};
+use crate::count::grouped;
+use crate::error::{Error, Result};
+use crate::event::{Event, Plan, Reporter};
+use crate::printed::{self, Flag};
+
+pub(super) async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
+    let session = run.looking_session()?;
+    let from = destination(&args.scope.from)?;
+    let scope = scope(&args.scope);
+    let listing =
+        run_on_blocking_thread(move || commands::list_archives(&session, &from, &scope)).await;
+    let folder = args
+        .scope
+        .collections
+        .iter()
+        .find(|it| std::path::Path::new(it).is_dir());
+    let hint = folder.map(|it| {
+        let list = printed::backups_ls().with([Flag::From(it.clone())]);
+        format!("`{it}` is taken for a collection; for that folder, run `{list}`")
+    });
+    let listing = listing.map_err(|error| hint.iter().fold(error, Error::with_hint))?;
+    if let Some(hint) = hint.filter(|_| listing.archives.is_empty()) {
+        run.screen.event(&Event::Note(&hint));
+    }
+    let (mut archives, drills) = (listing.archives.clone(), Drills(listing.drills.clone()));
+    let is_tagged = |it: &Archived| it.entry.tags.iter().any(|tag| args.tags.contains(tag));
+    archives.retain(|archived| args.tags.is_empty() || is_tagged(archived));
+    archives.retain(|it| {
+        args.note
+            .as_ref()
+            .is_none_or(|text| it.entry.note.contains(text))
+    });
+    if run.line.output.json {
+        for archived in &archives {
+            let mut members =
+                with_outline(members(archived), &listing.outline_of_archive(archived));
+            members["drill"] = drill::members(drills.of_archive(archived));
+            if archived.entry.has_left_out_tenants() {
+                members["restore_point_objects"] =
+                    listing.objects_in_restore_point(archived).into();
+            }
+            run.screen.data_of("backup", String::new, members)?;
+        }
+        return Ok(Done::default());
+    }
+    let labels = |it: &Archived| [it.entry.tags.join(","), it.entry.note.clone()];
+    let has_labels = archives
+        .iter()
+        .flat_map(labels)
+        .any(|label| !label.is_empty());
+    let columns = if has_labels { 2 } else { 0 };
+    // A terminal has no room for a column of drills, so there the status names the drill.
+    let is_narrow = run.screen.folds_tables();
+    let drilled =
+        usize::from(!is_narrow && archives.iter().any(|it| drills.of_archive(it).is_some()));
+    let heading = [
+        &HEADING,
+        &["drill"][..drilled],
+        &["tags", "note"][..columns],
+    ]
+    .concat();
+    let rows = archives.iter().map(|it| {
+        let status = match drills
+            .of_archive(it)
+            .filter(|_| is_narrow && it.status().is_good())
+        {
+            Some(drill) if drill.is_passed() => "drilled",
+            Some(_) => "drill failed",
+            None => it.status().name(),
+        };
+        let mut cells = cells(it, status);
+        cells[3] = holds_with(it, &listing.outline_of_archive(it));
+        cells[4] = match listing.objects_in_restore_point(it) {
+            Some(objects) => grouped(objects),
+            None => format!("{} + unknown", cells[4]),
+        };
+        let drill = [drill::cell(drills.of_archive(it))];
+        [&cells, &drill[..drilled], &labels(it)[..columns]].concat()
+    });
+    run.screen.table(&render_table(
+        &run.screen.with_zone(&heading),
+        rows,
+        &NUMBERS,
+    ))?;
+    Ok(Done::default())
+}
+
+/// Like [`holds`], but describes the whole restore point, and adds the features of the archive.
+fn holds_with(
+    archived: &Archived,
+    Outline {
+        features, changes, ..
+    }: &Outline,
+) -> String {
+    let changes = changes.map(|it| format!("+{} -{}", grouped(it.stored), grouped(it.deleted)));
+    let entry = &archived.entry;
+    let is_point = entry.has_left_out_tenants() && entry.selection_by_user().is_empty();
+    let contents = if is_point {
+        "restore point"
+    } else {
+        holds(archived)
+    };
+    let words = [
+        Some(contents.to_owned()).filter(|it| changes.is_none() || it != "differential"),
+        changes.map(|changes| format!("differential {changes}")),
+        features.is_base().then(|| "base".to_owned()),
+        features.encryption.as_ref().map(|_| "encrypted".to_owned()),
+    ];
+    Vec::from_iter(words.into_iter().flatten()).join(", ")
+}
+
+/// Adds the members of an archive of version 2.0.
+fn with_outline(
+    mut members: Value,
+    Outline {
+        features, changes, ..
+    }: &Outline,
+) -> Value {
+    if let Some((base, changes)) = features.base.as_ref().zip(*changes) {
+        members["differential"] = base.members(&changes);
+    }
+    if features.is_base() {
+        members["is_base"] = true.into();
+    }
+    if let Some(encryption) = &features.encryption {
+        members["encrypted_for"] = encryption.recipients.names().into();
+    }
+    members
+}
+
+pub(super) async fn show(run: &Run, args: &BackupsShowArgs) -> Result<Done> {
+    let session = run.looking_session()?;
+    let (from, id) = (destination(&args.from)?, args.id.clone());
+    let found = run_on_blocking_thread(move || {
+        let (archived, path) = commands::show_archive(&session, &from, &id)?;
+        Ok((commands::read_archive_details(&path)?, archived, path))
+    });
+    let (details, archived, path) = found.await?;
+    let Outline {
+        features, changes, ..
+    } = &details.outline;
+    let entry = &archived.entry;
+    let mut plan = Plan::new(format!("archive {}", entry.id));
+    plan.field("id", &entry.id)
+        .field("archive", path.display())
+        .field("collection", &entry.collection)
+        .field("started", entry.timestamp)
+        .field("status", archived.status().name());
+    if let Some(verification) = &archived.verification {
+        plan.field("last verified", verification.time);
+    }
+    plan.field(
+        "type",
+        changes.map_or(entry.contents.as_str(), |_| "differential"),
+    );
+    for (name, value) in [
+        ("selection", &entry.selection),
+        ("cluster", &entry.cluster),
+        ("tags", &entry.tags.join(", ")),
+        ("note", &entry.note),
+    ] {
+        if !value.is_empty() {
+            plan.field(name, value);
+        }
+    }
+    plan.number("objects", entry.object_count)
+        .field("size", numbers::bytes(entry.size))
+        .field("format", &entry.format)
+        .field("compression", &entry.compression)
+        .field("weaviate version", &entry.weaviate_version);
+    if let Some((base, changes)) = features.base.as_ref().zip(*changes) {
+        plan.field("base", &base.name)
+            .number("stored objects", changes.stored)
+            .number("deleted objects", changes.deleted)
+            .field("saved", numbers::bytes(base.saved_bytes(&changes)));
+    }
+    if let Some(encryption) = &features.encryption {
+        plan.field("encrypted for", &encryption.recipients);
+    }
+    if let Value::Object(members) = with_outline(members(&archived), &details.outline) {
+        plan.members = members;
+        plan.member("archive", path.display().to_string());
+    }
+    if let Some(query) = &details.query {
+        plan.field("query", query);
+    }
+    run.print_plan("backup", &plan)?;
+    Ok(Done::default())
+}

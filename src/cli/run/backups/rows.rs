@@ -1,0 +1,67 @@
+//! Describes one archive as a row of a table and as the members of a JSON line. `backups ls` and `backups prune` both
+//! use these, so that their output agrees.
+
+use serde_json::{Value, json};
+
+use crate::catalog::is_differential_archive_name;
+use crate::cli::numbers;
+use crate::commands::Archived;
+use crate::count::grouped;
+
+pub(super) const HEADING: [&str; 7] = [
+    "id",
+    "collection",
+    "started",
+    "holds",
+    "objects",
+    "size",
+    "status",
+];
+
+/// The columns with numbers.
+pub(super) const NUMBERS: [usize; 2] = [4, 5];
+
+/// The row of an archive; the last column depends on the command.
+pub(super) fn cells(archived: &Archived, last: &str) -> Vec<String> {
+    let entry = &archived.entry;
+    vec![
+        entry.id.clone(),
+        entry.collection.clone(),
+        numbers::minute(entry.timestamp),
+        holds(archived).to_owned(),
+        grouped(entry.object_count),
+        numbers::bytes(entry.size),
+        last.to_owned(),
+    ]
+}
+
+pub(super) fn holds(archived: &Archived) -> &str {
+    match archived.entry.selection.is_empty() {
+        true if is_differential_archive_name(&archived.entry.file) => "differential",
+        true => &archived.entry.contents,
+        false => "a selection",
+    }
+}
+
+pub(super) fn members(archived: &Archived) -> Value {
+    let (entry, status) = (&archived.entry, archived.status());
+    let verified = archived.verification.as_ref().map(|it| it.time.to_string());
+    json!({
+        "id": entry.id,
+        "collection": entry.collection,
+        "started": entry.timestamp.to_string(),
+        "file": entry.file,
+        "contents": entry.contents,
+        "selection": entry.selection,
+        "objects": entry.object_count,
+        "bytes": entry.size,
+        "format": entry.format,
+        "compression": entry.compression,
+        "cluster": entry.cluster,
+        "weaviate_version": entry.weaviate_version,
+        "tags": entry.tags,
+        "note": entry.note,
+        "status": status.name(),
+        "verified": verified,
+    })
+}

@@ -1,0 +1,291 @@
+//! Sends a request over REST and reads its reply up to a maximum size.
+//!
+//! A request is repeated only if a limit has refused it, once after status 401 if there is a new key, and once to
+//! confirm a 404 that may be from a gateway.
+//! Replies have a maximum size, so that an endless one cannot exhaust the memory. Redirects are refused,
+//! because they could send the key to another host.
+
+use std::sync::atomic::Ordering;
+use std::time::Instant;
+
+use bytes::{Bytes, BytesMut};
+use reqwest::{Method, StatusCode, header};
+
+use super::far::FAR;
+use super::{Client, absence};
+use crate::error::{Error, Reaction, Result};
+use crate::sync::erased;
+use crate::weaviate::http::connection::Patience;
+use crate::weaviate::http::reply::{Reply, SMALL_REPLY, parse_http_date, parse_retry_after};
+use crate::weaviate::http::transfer::Transfer;
+
+/// The maximum size of replies with a single object, which may be very large, or with a list of all tenants. Larger
+/// replies are reported as too large.
+const LONGEST_REPLY: usize = 256 << 20;
+/// The maximum size of a page with several objects. If it is exceeded, a page of half the size is requested.
+const LONGEST_PAGE: usize = 64 << 20;
+/// The maximum size of all other replies: definitions, counts, names.
+const LONGEST_WORD: usize = 32 << 20;
+/// The maximum size of a sample of several objects.
+pub(in crate::weaviate) const LONGEST_PROBE: usize = 256 << 10;
+/// The maximum size of a refusal. Only its text matters, which is at the start.
+const REFUSAL_LIMIT: usize = 64 << 10;
+
+/// The maximum size of a reply, which depends on the request.
+fn longest_reply(path: &str) -> usize {
+    let is_of_several = path.starts_with("objects?") && !path.contains("&limit=1&");
+    let is_of_any_size = ["objects", "batch/objects"]
+        .iter()
+        .any(|of| path.starts_with(of));
+    match (is_of_several, is_of_any_size || path.ends_with("/tenants")) {
+        (true, _) => LONGEST_PAGE,
+        (false, true) => LONGEST_REPLY,
+        (false, false) => LONGEST_WORD,
+    }
+}
+
+impl Client {
+    pub(in crate::weaviate) async fn get(&self, path: &str) -> Result<Reply> {
+        self.send(Method::GET, path, None, Patience::Read).await
+    }
+
+    /// Sends a request and reads the whole reply. A missing reply is an error, and so are the statuses 401, 403, 3xx,
+    /// 413, 429 and 5xx. The caller evaluates all other statuses, which come from a server that is ready.
+    pub(in crate::weaviate) async fn send(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<Bytes>,
+        patience: Patience,
+    ) -> Result<Reply> {
+        erased(async move {
+            let is_of_schema = path.starts_with("schema") || path.starts_with("aliases");
+            // After a failure, the server may have been restarted.
+            if is_of_schema && !self.is_known_ready.load(Ordering::Relaxed) {
+                self.expect_ready().await?;
+            }
+            if patience == Patience::Write {
+                self.may_write(method == Method::PUT && path.starts_with("schema/"))?;
+                self.shared
+                    .schema_changes
+                    .fetch_add(is_of_schema.into(), Ordering::Relaxed);
+            }
+            let send = || self.send_at_once(method.clone(), path, body.clone(), patience);
+            let mut answer = send().await;
+            if let Ok(reply) = &answer
+                && reply.status.is_client_error()
+            {
+                // Each node has its own objects and shards, but asks the leader for the schema.
+                let is_of_node = ["objects", "batch", "graphql"]
+                    .iter()
+                    .any(|it| path.starts_with(it))
+                    || path.contains("/shards");
+                if is_of_node {
+                    self.expect_all_ready(&reply.words()).await?;
+                } else {
+                    self.expect_ready().await?;
+                }
+                if reply.is_unconfirmed_absence() {
+                    match absence::written_object(path, patience) {
+                        Some(object) => erased(self.expect_absent(&object)).await?,
+                        None => answer = erased(send()).await,
+                    }
+                }
+            }
+            let answer = match answer {
+                Ok(reply) if reply.status.is_success() => return Ok(reply),
+                Ok(reply) => Ok(reply),
+                Err(error) => Err(self.believe(error).await),
+            };
+            erased(self.explain_reply(path, answer)).await
+        })
+        .await
+    }
+
+    pub(super) async fn send_at_once(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<Bytes>,
+        patience: Patience,
+    ) -> Result<Reply> {
+        let key = self.key();
+        let reply = self.exchange(&method, path, body.clone(), patience).await?;
+        if reply.status == StatusCode::UNAUTHORIZED
+            && Box::pin(self.key.renew(key.as_deref())).await
+        {
+            return self.judge(self.exchange(&method, path, body, patience).await?);
+        }
+        self.judge(reply)
+    }
+
+    /// Sends a request at the pace that the server allows, and returns its reply with any status.
+    pub(in crate::weaviate) async fn exchange(
+        &self,
+        method: &Method,
+        path: &str,
+        body: Option<Bytes>,
+        patience: Patience,
+    ) -> Result<Reply> {
+        // On the heap, because every call of the server has this future within its own.
+        erased(async move {
+            let mut repeats = None;
+            loop {
+                let pass = self.shared.throttle.enter().await;
+                let reply = self.exchange_once(method, path, body.clone(), patience);
+                let reply = reply.await?;
+                let limit = reply.limit();
+                pass.end(limit);
+                let Some(limit) = limit else {
+                    return Ok(reply);
+                };
+                let repeats = repeats.get_or_insert_with(|| self.repeats(patience));
+                if !repeats.wait(limit, self.unavailable(&reply)).await {
+                    return Ok(reply);
+                }
+            }
+        })
+        .await
+    }
+
+    async fn exchange_once(
+        &self,
+        method: &Method,
+        path: &str,
+        body: Option<Bytes>,
+        patience: Patience,
+    ) -> Result<Reply> {
+        let silence = if patience == Patience::Write {
+            self.connection.write_timeout
+        } else {
+            self.connection.read_timeout
+        };
+        let url = format!("{}/v1/{path}", self.address());
+        let mut request = self.http.lock().request(method.clone(), url);
+        if let Some(key) = self.key() {
+            request = request.bearer_auth(key);
+        }
+        if body.is_some() {
+            request = request.header(header::CONTENT_TYPE, "application/json");
+        }
+        let longest = if patience == Patience::Probe {
+            LONGEST_PROBE
+        } else {
+            longest_reply(path)
+        };
+        let mut transfer = Transfer::new(silence);
+        let began = Instant::now();
+        let send = erased(async move { (transfer.send(request, body.as_slice()).await, transfer) });
+        let (response, transfer) = self.shared.abandoned.track(send).await;
+        let response = response.map_err(|why| self.lost(why))?;
+        self.is_near
+            .fetch_or(began.elapsed() < FAR, Ordering::Relaxed);
+        self.read(transfer, response, longest).await
+    }
+
+    async fn read(
+        &self,
+        mut transfer: Transfer,
+        mut response: http::Response<reqwest::Body>,
+        longest: usize,
+    ) -> Result<Reply> {
+        let text = |name| {
+            response
+                .headers()
+                .get(name)
+                .and_then(|value: &header::HeaderValue| value.to_str().ok())
+        };
+        let server_time = text(header::DATE).and_then(parse_http_date);
+        let retry_after =
+            text(header::RETRY_AFTER).and_then(|asked| parse_retry_after(asked, server_time));
+        *self.last_reply.lock() = server_time;
+        if let Some(time) = server_time {
+            self.first_reply.get_or_init(|| time);
+        }
+        let status = response.status();
+        let mut body = BytesMut::new();
+        while let Some(frame) = transfer
+            .receive(response.body_mut())
+            .await
+            .map_err(|why| self.lost(why))?
+        {
+            let chunk = frame.into_data().unwrap_or_default();
+            if !status.is_success() && body.len() >= REFUSAL_LIMIT {
+                break;
+            }
+            if body.len() + chunk.len() > longest {
+                let mebibytes = longest >> 20;
+                return Err(Error::new(
+                    self.role.refused(),
+                    format!(
+                        "the reply of {} is larger than {mebibytes} MiB",
+                        self.address()
+                    ),
+                )
+                .with_reaction(Reaction::TooLarge));
+            }
+            if body.len() <= SMALL_REPLY && body.len() + chunk.len() > SMALL_REPLY {
+                // Reserves the size of the last reply at once, because growing by doubling could use twice as much
+                // memory.
+                body.reserve(self.usual_reply.load(Ordering::Relaxed));
+            }
+            body.extend_from_slice(&chunk);
+        }
+        if body.len() > SMALL_REPLY {
+            let usual = (body.len() + body.len() / 8).min(16 << 20);
+            self.usual_reply.store(usual, Ordering::Relaxed);
+        }
+        Ok(Reply {
+            status,
+            body: body.freeze(),
+            server_time,
+            retry_after,
+        })
+    }
+
+    pub(in crate::weaviate) fn key(&self) -> Option<String> {
+        self.key.current()
+    }
+
+    /// Makes the refusal of a key transient while a new key may arrive. It stays final if it concerns only some requests.
+    pub(in crate::weaviate) async fn unless_key_expired(&self, refusal: Error) -> Error {
+        if !self.key.may_be_renewed() {
+            return refusal;
+        }
+        let meta = self
+            .exchange(&Method::GET, "meta", None, Patience::Read)
+            .await;
+        if !meta.is_ok_and(|reply| reply.status.is_success()) {
+            self.key.note_expired();
+        }
+        if !self.key.has_just_expired() {
+            return refusal;
+        }
+        Error::transient(format!("{refusal}; waiting for a new key")).with_cause(refusal)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_maximum_size_of_a_reply_depends_on_the_request() {
+        let limits = [
+            ("objects?class=A&limit=1&after=", LONGEST_REPLY),
+            (
+                "objects/A/00000000-0000-0000-0000-000000000000?include=vector",
+                LONGEST_REPLY,
+            ),
+            ("batch/objects", LONGEST_REPLY),
+            ("schema/A/tenants", LONGEST_REPLY),
+            ("objects?class=A&limit=100&after=", LONGEST_PAGE),
+            ("schema", LONGEST_WORD),
+            ("schema/A/shards", LONGEST_WORD),
+            ("graphql", LONGEST_WORD),
+        ];
+        for (path, limit) in limits {
+            assert_eq!(longest_reply(path), limit, "{path}");
+        }
+    }
+}
