@@ -414,11 +414,12 @@ pub(super) fn check_counts(header: &Header, is_sealed: bool, trailer: &Trailer) 
 }
 
 pub(super) fn broken_seal() -> Error {
-    Error::new(
-        Kind::Difference,
-        "the checksum is wrong: the archive is damaged or was edited",
-    )
-    .with_salvage_hint(format!(
+    damaged_or_edited("the checksum is wrong: the archive is damaged or was edited")
+}
+
+/// The error for an archive whose checksums cannot be trusted, with the ways to salvage or reseal it.
+pub(super) fn damaged_or_edited(message: &str) -> Error {
+    Error::new(Kind::Difference, message).with_salvage_hint(format!(
         "use an undamaged copy, or save what is intact with `{}`; if you edited it on \
              purpose, run `{}`",
         printed::verify_salvage(),

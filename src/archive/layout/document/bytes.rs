@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use std::io::{BufRead, BufReader};
 
 use crate::archive::header::{self, Header, mark};
-use crate::archive::trailer::{MAX_CONTENTS, Trailer, broken_seal, seal};
+use crate::archive::trailer::{MAX_CONTENTS, Trailer, broken_seal, damaged_or_edited, seal};
 use crate::error::{Error, Kind, Result};
 use crate::format::{Codec, Decoder, Scanner, decode_exact};
 use crate::model::Definition;
@@ -256,14 +256,7 @@ fn check_contiguity(trailer: &Trailer, start: u64, end: u64) -> Result<()> {
 }
 
 fn unsealed() -> Error {
-    Error::new(
-        Kind::Difference,
+    damaged_or_edited(
         "the archive has no checksum at its end: it is unfinished, truncated or was edited",
     )
-    .with_salvage_hint(format!(
-        "use an undamaged copy, or save what is intact with `{}`; if you edited it on \
-             purpose, run `{}`",
-        printed::verify_salvage(),
-        printed::verify_reseal()
-    ))
 }
