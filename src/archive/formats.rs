@@ -105,7 +105,9 @@ pub(super) fn open_ours(at: &Location) -> Result<Option<Found>> {
         return Ok(None);
     }
     match read_head(at) {
-        Ok(Some(head)) if head.features.is_some() => Ok(Some(envelope(at, head)?.whole()?.found())),
+        Ok(Some(head)) if head.features.is_some() => {
+            Ok(Some(envelope(at, head)?.whole()?.into_contents()))
+        }
         Ok(Some(head)) => folder_of(&head.header)?.open_with(at, head).map(Some),
         Ok(None) => Ok(None),
         Err(error) if error.kind() == Kind::NotFound => Ok(None),
@@ -153,7 +155,7 @@ fn open_version_2(at: &Location, head: Head) -> Result<Found> {
     };
     let base = own.outline.features.base.clone();
     let own = own.unlock()?;
-    Ok(own.found(base.as_ref().map(open_base).transpose()?))
+    Ok(own.into_contents(base.as_ref().map(open_base).transpose()?))
 }
 
 /// The envelope of the base of the differential at `at`.

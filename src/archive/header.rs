@@ -205,7 +205,7 @@ impl Header {
 
     fn metadata_of(&self, version: &str, is_sealed: bool) -> String {
         let finished = match &self.finished {
-            Some(time) => quoted(&spell(time)),
+            Some(time) => quoted(&format_time(time)),
             None => "null".to_owned(),
         };
         let count = match (self.is_streamed, self.contents) {
@@ -227,14 +227,14 @@ impl Header {
                 r#""batch_size":{},"options":{},"started":{},{}}}"#
             ),
             quoted(version),
-            quoted(&spell(&self.started)),
+            quoted(&format_time(&self.started)),
             quoted(self.collection.as_str()),
             quoted(&self.weaviate_version),
             self.contents.name(),
             count,
             self.batch_size,
             options,
-            quoted(&spell(&self.started)),
+            quoted(&format_time(&self.started)),
             end,
         )
     }
@@ -304,7 +304,7 @@ impl Header {
         {
             notes.push(format!(
                 "the version `{}` of the document is unknown",
-                bare(version)
+                unquoted(version)
             ));
         }
         let mut times = ["started", "timestamp"].into_iter().filter_map(text);
@@ -355,7 +355,7 @@ pub(crate) fn mark(metadata: &str) -> Option<bool> {
 /// Resets the fields that are overwritten at the end to their initial values, in the bytes of a header.
 ///
 /// The names cannot occur earlier: a quote inside a text has a backslash in front of it.
-pub(crate) fn unpatch(bytes: &mut [u8]) {
+pub(crate) fn reset_final_fields(bytes: &mut [u8]) {
     let count: &[u8] = br#""type":"full","object_count":"#;
     for (name, initial) in [
         (count, format!("{:<20}", 0)),
@@ -379,14 +379,14 @@ fn check_version(metadata: &Value, versions: &[&str]) -> Result<()> {
             Kind::Incompatible,
             format!(
                 "the archive has version `{}`; this program reads versions {VERSION} and {STREAMED}, and folders of version {VERSION_2}",
-                bare(version)
+                unquoted(version)
             ),
         )
         .with_hint("use the version of elysiactl that wrote it, or a newer one")),
     }
 }
 
-fn bare(value: &Value) -> String {
+fn unquoted(value: &Value) -> String {
     value
         .as_str()
         .map_or_else(|| value.to_string(), str::to_owned)
@@ -431,7 +431,7 @@ fn parse_time(text: &str) -> Result<Timestamp> {
         })
 }
 
-pub(super) fn spell(time: &Timestamp) -> String {
+pub(super) fn format_time(time: &Timestamp) -> String {
     time.strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
 }
 

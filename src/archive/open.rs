@@ -307,7 +307,7 @@ impl Archive {
         let envelope =
             envelope.map_err(|it| it.within(format_args!("`{}`", self.path().display())))?;
         let at = Location::new(&self.0.at.storage, base.name);
-        Archive::of(&at, envelope.whole().map(Envelope::found)).map(Some)
+        Archive::of(&at, envelope.whole().map(Envelope::into_contents)).map(Some)
     }
 
     /// Opens and checks an archive whose layout is known.

@@ -190,7 +190,7 @@ impl Damaged {
         }
         let unfinished = || {
             let found = find_unfinished(at)?.map(|(header, _)| header);
-            found.ok_or_else(beyond_help)
+            found.ok_or_else(damaged_header_error)
         };
         if is_folder {
             let mut header = unfinished()?;
@@ -297,7 +297,7 @@ impl Damaged {
                 };
                 *next += 1;
                 let block = match archive.0.units.read(index).and_then(all_of) {
-                    Ok(objects) => Block::sound(objects),
+                    Ok(objects) => Block::intact(objects),
                     // A part of a folder may be missing.
                     Err(error) if !matches!(error.kind(), Kind::Difference | Kind::NotFound) => {
                         return Err(error);
@@ -374,7 +374,7 @@ fn ending_of(trailer: Trailer) -> Ending {
     }
 }
 
-fn beyond_help() -> Error {
+fn damaged_header_error() -> Error {
     Error::new(
         Kind::Difference,
         "its header is damaged, so its contents are unknown",

@@ -73,7 +73,7 @@ impl UnfinishedArchive {
     }
 
     /// Like [`UnfinishedArchive::resume`], for an archive whose header cannot be read back.
-    pub(crate) fn found_as(self, name: &str) -> Result<Self> {
+    pub(crate) fn resume_as(self, name: &str) -> Result<Self> {
         UnfinishedArchive::resume(self.storage.clone(), name, &self.header_hash())?;
         Ok(self.replacing(name))
     }
@@ -100,7 +100,7 @@ impl UnfinishedArchive {
             false => name.to_owned(),
         };
         if !storage.exists(&key)? {
-            return Err(gone(&Location::new(&storage, staging.key())));
+            return Err(vanished_error(&Location::new(&storage, staging.key())));
         }
         let at = Location::new(&storage, key);
         match find_unfinished(&at)? {
@@ -207,7 +207,7 @@ impl UnfinishedArchive {
     pub fn create(&self, options: SinkOptions) -> Result<ArchiveSink> {
         let (staging, is_taken) = (self.staging(), self.is_taken()?);
         if is_taken && staging.is_published()? {
-            return Err(taken(&self.path()));
+            return Err(name_taken_error(&self.path()));
         }
         if is_taken && staging.is_unfinished()? {
             // It may come from an earlier try of this job, or from another job that started in the same second.
@@ -231,7 +231,7 @@ impl UnfinishedArchive {
     pub fn reopen(&self, receipts: &[&Receipt], options: SinkOptions) -> Result<ArchiveSink> {
         let place = self.place();
         if !self.is_unfinished()? {
-            return Err(gone(&place));
+            return Err(vanished_error(&place));
         }
         let writer = self.layout.reopen(&place, &self.header, receipts)?;
         ArchiveSink::new(writer, &self.header.definition, &options)
@@ -263,7 +263,7 @@ impl UnfinishedArchive {
     /// The seal of an archive that an earlier run published.
     fn sealed_before(&self) -> Result<Sealed> {
         if !self.storage.exists(&self.name)? {
-            return Err(gone(&self.place()));
+            return Err(vanished_error(&self.place()));
         }
         let archive = self.check_sealed(&self.name)?;
         Ok(Sealed {
@@ -276,7 +276,7 @@ impl UnfinishedArchive {
     fn check_sealed(&self, key: &str) -> Result<Archive> {
         let archive = Archive::open_as(&*self.layout, &Location::new(&self.storage, key))?;
         if archive.header().hash() != self.header_hash() {
-            return Err(taken(&self.path()));
+            return Err(name_taken_error(&self.path()));
         }
         Ok(archive)
     }
@@ -358,7 +358,7 @@ pub fn short_name(collection: &str) -> String {
     disk::fitting(collection, LONGEST_COLLECTION)
 }
 
-fn gone(place: &Location) -> Error {
+fn vanished_error(place: &Location) -> Error {
     let path = place.path();
     Error::new(
         Kind::Mismatch,
@@ -367,7 +367,7 @@ fn gone(place: &Location) -> Error {
     .with_restart_hint(Restart::start_over().preceded_by("restore it, or "))
 }
 
-fn taken(path: &std::path::Path) -> Error {
+fn name_taken_error(path: &std::path::Path) -> Error {
     Error::new(
         Kind::Mismatch,
         format!("`{}` already exists and is not replaced", path.display()),

@@ -248,9 +248,9 @@ pub(crate) mod testing {
 
     /// A clock that only moves when told to; it starts at 2026-02-01T10:30:00Z.
     #[derive(Clone, Default)]
-    pub(crate) struct Hands(Arc<AtomicU64>);
+    pub(crate) struct ManualClock(Arc<AtomicU64>);
 
-    impl Hands {
+    impl ManualClock {
         pub(crate) fn clock(&self) -> Clock {
             let millis = self.0.clone();
             Clock::new("2026-02-01T10:30:00Z".parse().unwrap(), move || {
@@ -310,7 +310,7 @@ mod tests {
 
     #[test]
     fn time_of_day_moves_with_the_monotonic_clock() {
-        let hands = Hands::default();
+        let hands = ManualClock::default();
         hands.forward(Duration::from_millis(1500));
         assert_eq!(hands.clock().time().to_string(), "2026-02-01T10:30:01.5Z");
     }

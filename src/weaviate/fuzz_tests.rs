@@ -17,12 +17,12 @@ use crate::weaviate::api::schema_comparison::{definition_holds, definitions_matc
 use crate::weaviate::api::tenant_states;
 use crate::weaviate::http::reply::{Reply, parse_retry_after};
 use crate::weaviate::read::list_page::ListedPage;
-use crate::weaviate::read::search_page::{FoundPage, Scratch};
+use crate::weaviate::read::search_page::{Scratch, SearchPage};
 use crate::weaviate::references::with_name;
 use crate::weaviate::wire::protobuf::Add;
 use crate::weaviate::write::outcomes::{of_grpc, of_rest};
 use crate::weaviate::write::reasons::reason_of;
-use crate::weaviate::write::request::{Language, Request, RequestWriter, Requirements};
+use crate::weaviate::write::request::{Protocol, Request, RequestWriter, Requirements};
 
 const LIST: &str = concat!(
     r#"{"objects":[{"class":"A","creationTimeUnix":1,"#,
@@ -47,8 +47,8 @@ fn write(objects: impl Fn(&mut dyn Visit) -> crate::error::Result<()>) -> bool {
     let rules = PropertyRules::of(&definition().properties().unwrap());
     let requirements = Requirements::default();
     let name = CollectionName::parse("A").unwrap();
-    let written = [Language::Rest, Language::Grpc].map(|language| {
-        let mut request = Request::new(language, &Buffers::default());
+    let written = [Protocol::Rest, Protocol::Grpc].map(|protocol| {
+        let mut request = Request::new(protocol, &Buffers::default());
         let mut writer = RequestWriter::new(&mut request, &name, (&rules, &requirements));
         objects(&mut writer).is_ok() && !request.whole().is_empty()
     });
@@ -151,8 +151,8 @@ fn messages() -> Vec<Vec<u8>> {
 fn read_message(input: &[u8]) -> bool {
     let other =
         read_count(input).is_ok() | of_grpc(input, 1).is_ok() | tenant_states::read(input).is_ok();
-    let _ = FoundPage::extent_of(input);
-    let Ok(page) = FoundPage::parse(Bytes::copy_from_slice(input), &Tenant::NONE) else {
+    let _ = SearchPage::extent_of(input);
+    let Ok(page) = SearchPage::parse(Bytes::copy_from_slice(input), &Tenant::NONE) else {
         return other;
     };
     let walked = write(|visit| {
@@ -266,7 +266,7 @@ fn read_error(input: &[u8]) -> bool {
         server_time: None,
         retry_after: None,
     };
-    let words = reply.words();
+    let words = reply.server_message();
     let text = String::from_utf8_lossy(input);
     let _ = (version_numbers(&text), reason_of(&text));
     let _ = parse_retry_after(&text, Some(std::time::UNIX_EPOCH));

@@ -43,7 +43,7 @@ const LONGEST_MESSAGE: u64 = 256 << 20;
 const SHORTEST_LIMIT: u64 = 4 << 20;
 
 /// The maximum size of a received message, for the limit that the server reported.
-fn believed(limit: Option<u64>) -> usize {
+fn max_reply_size(limit: Option<u64>) -> usize {
     let limit = limit.unwrap_or(MESSAGE_LIMIT);
     limit.clamp(SHORTEST_LIMIT, LONGEST_MESSAGE) as usize
 }
@@ -140,7 +140,7 @@ impl Grpc {
             address: address.trim_end_matches('/').to_owned(),
             reads: SharedConnection::new(connection, address, connection.read_timeout, socket)?,
             writes: SharedConnection::new(connection, address, connection.write_timeout, socket)?,
-            limit: believed(limit),
+            limit: max_reply_size(limit),
             buffers: Buffers::default(),
             link: Link::default(),
             throttle: Arc::default(),
@@ -152,7 +152,7 @@ impl Grpc {
     }
 
     /// ` through the proxy …` with the reason if it failed; empty without a proxy.
-    fn way(&self) -> String {
+    fn proxy_note(&self) -> String {
         let Some(proxy) = &self.proxy else {
             return String::new();
         };
@@ -173,7 +173,7 @@ impl Grpc {
     }
 
     fn begin(&self, method: Method, message: Bytes, key: Option<String>) -> Pending {
-        let over = self.line(method);
+        let over = self.connection_for(method);
         let (http, line) = over.take();
         let call = Call {
             http,
@@ -200,12 +200,12 @@ impl Grpc {
         let answer = pending.reply(self.network.thread(), next).await;
         answer.inspect_err(|status| {
             if status.code() == Code::DeadlineExceeded {
-                self.line(method).replace(line);
+                self.connection_for(method).replace(line);
             }
         })
     }
 
-    fn line(&self, method: Method) -> &SharedConnection {
+    fn connection_for(&self, method: Method) -> &SharedConnection {
         match method.patience() {
             Patience::Read | Patience::Probe => &self.reads,
             Patience::Write => &self.writes,
@@ -235,7 +235,7 @@ mod tests {
             (Some(4_800_000_000), 256 << 20),
             (Some(u64::MAX), 256 << 20),
         ] {
-            assert_eq!(believed(told), limit, "{told:?}");
+            assert_eq!(max_reply_size(told), limit, "{told:?}");
         }
     }
 

@@ -47,7 +47,7 @@ pub use delete::ids::IdSource;
 pub use grpc::Method as GrpcMethod;
 pub(crate) use hints::{CHECK_GRPC_FLAG, KEY_HINT, TOKEN_FLAG, WITH_GRPC_FLAG};
 pub(crate) use http::client::Gate;
-pub(crate) use http::client::learnt::SharedFacts;
+pub(crate) use http::client::server_facts::SharedFacts;
 pub use http::client::{Client, Role};
 pub use http::connection::{Connection, Transport};
 pub use http::secret::{usable_header_value, usable_key};

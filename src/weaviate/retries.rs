@@ -60,7 +60,7 @@ fn of_object(reason: &str) -> &'static str {
                 assert!(postponed(&outcomes).is_some_and(|error| error.is_transient()));
                 "later"
             }
-            Outcome::Accepted | Outcome::Spared => "accepted",
+            Outcome::Accepted | Outcome::Skipped => "accepted",
         },
     }
 }

@@ -49,13 +49,13 @@ impl UploadSize {
         bytes > SMALL_PART && bytes / 3 * 2 > self.most()
     }
 
-    pub fn carried(&mut self, bytes: usize, took: Duration) {
+    pub fn note_upload(&mut self, bytes: usize, took: Duration) {
         self.pace.carried(bytes, took);
         // A piece of half the maximum counts as a full one.
         self.portion.went_well(2 * bytes / KIB, took);
     }
 
-    pub fn lost(&mut self, bytes: usize, took: Duration, time_outs: &mut TimeOuts) {
+    pub fn note_failed_upload(&mut self, bytes: usize, took: Duration, time_outs: &mut TimeOuts) {
         self.pace.lost(bytes, took);
         if time_outs.count() {
             self.portion.halve(bytes / KIB, took);

@@ -218,13 +218,15 @@ impl ArchiveSink {
             _ => self.writer.place(batch.lane, batch.seq, stored),
         };
         if placed.as_ref().is_err_and(Error::is_time_out) {
-            self.upload_size
-                .lock()
-                .lost(bytes, began.elapsed(), &mut batch.time_outs);
+            self.upload_size.lock().note_failed_upload(
+                bytes,
+                began.elapsed(),
+                &mut batch.time_outs,
+            );
         }
         let placed = placed?;
         if bytes > 0 {
-            self.upload_size.lock().carried(bytes, began.elapsed());
+            self.upload_size.lock().note_upload(bytes, began.elapsed());
         }
         if !batch.index.is_empty() {
             self.writer.index(batch.lane, batch.seq, &batch.index)?;

@@ -43,7 +43,7 @@ impl Unit {
         let left = u32::try_from(self.count - self.ordinal).unwrap_or(u32::MAX);
         if left == 0 {
             // Any further object is one too many.
-            return self.reader.take(Budget::of(1, 1)).and_then(none_left);
+            return self.reader.take(Budget::of(1, 1)).and_then(require_empty);
         }
         let objects = budget.objects.clamp(1, left);
         let taken = self.reader.take(Budget { objects, ..budget })?;
@@ -56,7 +56,7 @@ impl Unit {
             ));
         }
         if self.is_over() {
-            self.reader.take(Budget::of(1, 1)).and_then(none_left)?;
+            self.reader.take(Budget::of(1, 1)).and_then(require_empty)?;
         }
         if let Some((first, last)) = taken.keys.first().zip(taken.keys.last()) {
             let first = self.span.take().map_or_else(|| first.clone(), |it| it.0);
@@ -88,7 +88,7 @@ impl Unit {
     }
 }
 
-fn none_left(taken: Taken) -> Result<Taken> {
+fn require_empty(taken: Taken) -> Result<Taken> {
     match taken.len() {
         0 => Ok(taken),
         _ => Err(Error::new(

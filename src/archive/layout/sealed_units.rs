@@ -42,7 +42,7 @@ impl SealedUnits {
     }
 
     /// The stored bytes of a frame, with a correct hash.
-    fn sound(&self, index: u64) -> Result<Buffer> {
+    fn checked_bytes(&self, index: u64) -> Result<Buffer> {
         let frame = self.frame(index)?;
         let stored = self.stored(frame)?;
         let hash = blake3::hash(stored.as_slice());
@@ -95,10 +95,10 @@ impl Units for SealedUnits {
     }
 
     fn check(&self, index: u64) -> Result<()> {
-        self.sound(index).map(drop)
+        self.checked_bytes(index).map(drop)
     }
 
     fn read(&self, index: u64) -> Result<Box<dyn UnitReader>> {
-        (self.decode)(index, self.sound(index)?, &self.buffers)
+        (self.decode)(index, self.checked_bytes(index)?, &self.buffers)
     }
 }

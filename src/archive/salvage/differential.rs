@@ -27,14 +27,14 @@ pub(super) fn open(at: &Location, head: Head, doubts: &Arc<Mutex<Doubts>>) -> Re
     let own = envelope(at, head)?;
     let (base, own) = (own.outline.features.base.clone(), own.unlock()?);
     let Some(base) = base else {
-        return Ok(own.found(None));
+        return Ok(own.into_contents(None));
     };
     let at_base = Location::new(&at.storage, &base.name);
     let base = envelope_of_base(at, &base)?.unlock()?;
     let of_base = rescue(at_base, &base, doubts.clone(), false);
     let of_changes = rescue(at.clone(), &own, doubts.clone(), true);
     let doubts = doubts.clone();
-    Ok(own.found_with(Some(base), |mut sources: Sources| {
+    Ok(own.into_contents_with(Some(base), |mut sources: Sources| {
         (sources.base.rescue, sources.changed.rescue) = (Some(of_base), Some(of_changes));
         let read_keys = sources.read_keys;
         sources.read_keys = Box::new(move |file| match read_keys(file) {

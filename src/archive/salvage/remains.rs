@@ -41,7 +41,7 @@ pub(super) struct Block {
 
 impl Block {
     /// A block with a correct checksum.
-    pub fn sound(objects: Vec<Taken>) -> Self {
+    pub fn intact(objects: Vec<Taken>) -> Self {
         Block {
             objects,
             unchecked: 0,
@@ -65,7 +65,7 @@ pub(super) struct Remains {
 }
 
 /// An object that was found.
-struct Found {
+struct RecoveredObject {
     line: String,
     key: Key,
     is_checked: bool,
@@ -106,7 +106,7 @@ impl Remains {
         block_of(&found)
     }
 
-    fn find(&mut self, stored: &[u8]) -> Result<Vec<Found>> {
+    fn find(&mut self, stored: &[u8]) -> Result<Vec<RecoveredObject>> {
         let mut found = Vec::new();
         match self.header.options.format == "parquet" {
             true => self.add_rows(stored, &mut found)?,
@@ -116,7 +116,7 @@ impl Remains {
     }
 
     /// Decodes frame after frame. After a damaged one, the next one is found by its first bytes.
-    fn add_frames(&mut self, stored: &[u8], found: &mut Vec<Found>) {
+    fn add_frames(&mut self, stored: &[u8], found: &mut Vec<RecoveredObject>) {
         if self.codec == Codec::None {
             return self.add_lines(stored, false, found);
         }
@@ -133,7 +133,7 @@ impl Remains {
     }
 
     /// Adds all lines that are objects. The others are damaged, or belong to the end of a document.
-    fn add_lines(&mut self, text: &[u8], is_checked: bool, found: &mut Vec<Found>) {
+    fn add_lines(&mut self, text: &[u8], is_checked: bool, found: &mut Vec<RecoveredObject>) {
         for line in text.split(|byte| *byte == b'\n') {
             if let Ok(line) = std::str::from_utf8(line) {
                 let line = line.trim().trim_matches(',');
@@ -144,7 +144,7 @@ impl Remains {
 
     /// The object in a line; `None` if the line is damaged. Damage in the name of a member would silently leave its value
     /// out.
-    fn object(&mut self, line: &str, is_checked: bool) -> Option<Found> {
+    fn object(&mut self, line: &str, is_checked: bool) -> Option<RecoveredObject> {
         if !line.starts_with("{\"") {
             return None;
         }
@@ -163,7 +163,7 @@ impl Remains {
         alone.push(line).ok()?;
         // Decodes the vectors, too.
         alone.walk(&mut self.digester).ok()?;
-        Some(Found {
+        Some(RecoveredObject {
             line: line.to_owned(),
             key: alone.keys().pop()?,
             is_checked,
@@ -172,7 +172,7 @@ impl Remains {
     }
 
     /// Adds the rows that can be decoded, one by one, because an error discards all rows of its call.
-    fn add_rows(&mut self, stored: &[u8], found: &mut Vec<Found>) -> Result<()> {
+    fn add_rows(&mut self, stored: &[u8], found: &mut Vec<RecoveredObject>) -> Result<()> {
         let format = folder_of(&self.header)?.0;
         let buffers = Buffers::default();
         let mut part = buffers.take(stored.len());
@@ -196,7 +196,7 @@ impl Remains {
 
 /// All objects that were found, without those whose property names are damaged. A property that was added during the
 /// backup may be missing in the definition, but it occurs more than once.
-fn block_of(found: &[Found]) -> Result<Block> {
+fn block_of(found: &[RecoveredObject]) -> Result<Block> {
     let mut uses: BTreeMap<&str, usize> = BTreeMap::new();
     for name in found.iter().flat_map(|object| &object.undefined) {
         *uses.entry(name).or_default() += 1;

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::memory::{Files, Memory};
 use super::*;
-use crate::archive::header::unpatch;
+use crate::archive::header::reset_final_fields;
 use crate::archive::layout::document::bytes as document;
 use crate::archive::reseal::reseal_in;
 use crate::archive::trailer::{hex, seal};
@@ -102,7 +102,7 @@ fn reader_of_contents() -> impl FnMut(&[u8]) -> bool {
     let last = archive.trailer().unwrap().integrity.frames.last().unwrap();
     let end = last.offset + last.length;
     move |input: &[u8]| {
-        unpatch(&mut input.to_vec());
+        reset_final_fields(&mut input.to_vec());
         let text = String::from_utf8_lossy(input);
         let header = Header::parse(&text, definition()).is_ok();
         let Ok(trailer) = Trailer::parse(&text) else {

@@ -120,7 +120,7 @@ impl BackupTable {
     }
 
     /// What is wrong with the table as a whole, and the remedy.
-    pub(super) fn mistake(&self) -> Option<(&'static str, &'static str)> {
+    pub(super) fn find_problem(&self) -> Option<(&'static str, &'static str)> {
         Some(if self.text("output").is_none() {
             (
                 "has no `output`",

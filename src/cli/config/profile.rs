@@ -206,7 +206,7 @@ impl File<'_> {
                 .0
                 .insert(key, words.into_iter().map(absolute).collect());
         }
-        match backup.mistake() {
+        match backup.find_problem() {
             Some((what, hint)) => {
                 Err(self.wrong(format!("`[profile.{name}.backup]` {what}"), hint))
             }

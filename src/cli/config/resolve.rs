@@ -4,7 +4,7 @@ use super::address::Address;
 use super::profile::{self, ProfileSettings};
 use super::request::{Chosen, Request};
 use super::sources::Sources;
-use super::weaviate_cli::{self, Fallback};
+use super::weaviate_cli::{self, WeaviateCliSettings};
 use super::{Origin, Purpose, Settings, Sourced, places};
 use crate::cli::flags::{Environment, env_file};
 use crate::error::{Error, Kind, Result};
@@ -25,7 +25,7 @@ pub fn resolve(request: Request<'_>) -> Result<Settings> {
     let fallback = match (&given, &chosen) {
         (None, None) => read_fallback(&request)?,
         (Some(url), None) if request.job.is_some_and(|job| job.uses_weaviate_cli) => {
-            let is_same = |found: &Fallback| found.url.is_same_server(&url.value);
+            let is_same = |found: &WeaviateCliSettings| found.url.is_same_server(&url.value);
             read_fallback(&request)?.filter(is_same)
         }
         _ => None,
@@ -186,7 +186,7 @@ fn given_url(request: &Request<'_>) -> Result<Option<Sourced<Address>>> {
         .transpose()
 }
 
-fn read_fallback(request: &Request<'_>) -> Result<Option<Fallback>> {
+fn read_fallback(request: &Request<'_>) -> Result<Option<WeaviateCliSettings>> {
     match places::weaviate_cli_file(request.environment) {
         Some(path) => weaviate_cli::read(&path),
         None => Ok(None),

@@ -40,7 +40,7 @@ pub fn settings_rows(
     }
     rows.push(row(
         "insecure-skip-verify",
-        yes(settings.insecure.value),
+        yes_or_no(settings.insecure.value),
         &settings.insecure.origin,
     ));
     rows.push(row(
@@ -50,7 +50,7 @@ pub fn settings_rows(
     ));
     let transport = format!("{:?}", settings.transport.value).to_lowercase();
     rows.push(row("transport", &transport, &settings.transport.origin));
-    rows.extend(caution(settings));
+    rows.extend(profile_rows(settings));
     rows.push(match state_dir {
         Some(found) => row(
             "state-dir",
@@ -74,7 +74,7 @@ fn row(name: &str, value: &str, origin: &Origin) -> [String; 3] {
     [name.to_owned(), value.to_owned(), origin.to_string()]
 }
 
-fn yes(value: bool) -> &'static str {
+fn yes_or_no(value: bool) -> &'static str {
     if value { "yes" } else { "no" }
 }
 
@@ -101,7 +101,7 @@ fn timeouts(settings: &Settings) -> String {
     )
 }
 
-fn caution(settings: &Settings) -> Vec<[String; 3]> {
+fn profile_rows(settings: &Settings) -> Vec<[String; 3]> {
     let Some(profile) = &settings.profile else {
         return vec![row("profile", "(none)", &Origin::Default)];
     };

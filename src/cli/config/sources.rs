@@ -9,7 +9,7 @@ use super::key_scope::KeyScope;
 use super::profile::ProfileSettings;
 use super::request::{Chosen, Request};
 use super::secrets::{Credential, Header};
-use super::weaviate_cli::Fallback;
+use super::weaviate_cli::WeaviateCliSettings;
 use super::{Origin, Settings, Sourced};
 use crate::cli::flags::env_file;
 use crate::error::{Error, Kind, Result};
@@ -20,7 +20,7 @@ pub(super) struct Sources<'a> {
     request: Request<'a>,
     url: Sourced<Address>,
     chosen: Option<Chosen>,
-    fallback: Option<Fallback>,
+    fallback: Option<WeaviateCliSettings>,
     // False if the profile belongs to a server other than the one in use.
     trusts_profile: bool,
     key_scope: KeyScope,
@@ -31,7 +31,7 @@ impl<'a> Sources<'a> {
         request: Request<'a>,
         given: Option<Sourced<Address>>,
         chosen: Option<Chosen>,
-        fallback: Option<Fallback>,
+        fallback: Option<WeaviateCliSettings>,
     ) -> Result<Self> {
         let of_profile = || {
             let chosen = chosen.as_ref()?;

@@ -13,7 +13,7 @@ use crate::error::{Error, IoContext, Kind, Result};
 use crate::storage::read_small_text;
 
 /// The settings that weaviate-cli would use.
-pub(super) struct Fallback {
+pub(super) struct WeaviateCliSettings {
     pub(super) url: Address,
     pub(super) grpc_url: Option<Address>,
     pub(super) api_key: Option<SecretString>,
@@ -22,7 +22,7 @@ pub(super) struct Fallback {
 }
 
 /// Reads the file; `None` if it does not exist or has no host.
-pub(super) fn read(path: &Path) -> Result<Option<Fallback>> {
+pub(super) fn read(path: &Path) -> Result<Option<WeaviateCliSettings>> {
     let text = match read_small_text(path) {
         Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
@@ -37,7 +37,7 @@ pub(super) fn read(path: &Path) -> Result<Option<Fallback>> {
         return Ok(None);
     };
     let (api_key, warning) = api_key(&file);
-    Ok(Some(Fallback {
+    Ok(Some(WeaviateCliSettings {
         grpc_url: grpc(&file, &url)?,
         url,
         api_key,
@@ -114,7 +114,7 @@ mod tests {
 
     use super::*;
 
-    fn read_text(text: &str) -> Result<Option<Fallback>> {
+    fn read_text(text: &str) -> Result<Option<WeaviateCliSettings>> {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), text).unwrap();
         read(file.path())

@@ -39,7 +39,7 @@ pub(super) fn about_command(group: &str, typed: &str) -> Option<String> {
 
 /// The hint for a flag that `command`, such as `elysiactl col backup`, does not have.
 pub(super) fn about_flag(command: &str, typed: &str) -> Option<String> {
-    let has = |flag| places(flag).iter().any(|it| it == command);
+    let has = |flag| commands_with_flag(flag).iter().any(|it| it == command);
     let advice = match typed {
         "-y" | "--yes" | "--assume-yes" if has("--force") => {
             "--force answers the questions of this command in advance"
@@ -82,12 +82,14 @@ pub(super) fn about_flag(command: &str, typed: &str) -> Option<String> {
         }
         _ if typed.starts_with("--keep")
             && has("--keep-last")
-            && !places(typed).iter().any(|it| it.ends_with(" prune")) =>
+            && !commands_with_flag(typed)
+                .iter()
+                .any(|it| it.ends_with(" prune")) =>
         {
             "--keep-last N deletes all but the last N archives; `elysiactl backups prune --help` has the rules by age"
         }
         _ => {
-            let places = places(typed);
+            let places = commands_with_flag(typed);
             let is_clear = is_harmless(typed) && (1..=MOST_PLACES).contains(&places.len());
             return is_clear.then(|| {
                 format!(
@@ -101,7 +103,7 @@ pub(super) fn about_flag(command: &str, typed: &str) -> Option<String> {
 }
 
 /// The commands that have this flag.
-fn places(flag: &str) -> Vec<String> {
+fn commands_with_flag(flag: &str) -> Vec<String> {
     let (program, mut found) = (super::command(), Vec::new());
     let mut open = vec![(program.get_name().to_owned(), &program)];
     while let Some((path, command)) = open.pop() {

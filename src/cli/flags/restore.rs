@@ -212,13 +212,13 @@ impl RestoreArgs {
     }
 
     /// True if collections go back together or not at all.
-    fn goes_back(&self) -> bool {
+    fn is_all_or_nothing(&self) -> bool {
         self.replace || !self.switch_alias.is_empty()
     }
 
     /// True if it may change what applications see of an existing collection.
     pub fn changes_existing(&self) -> bool {
-        self.write.merge || self.goes_back()
+        self.write.merge || self.is_all_or_nothing()
     }
 
     /// Refuses new names that do not fit the archives, and a comparison that must fail.

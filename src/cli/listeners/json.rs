@@ -363,10 +363,10 @@ mod tests {
     use super::*;
     use crate::cli::exit::ExitCode;
     use crate::cli::listeners::testing::*;
-    use crate::cli::output::testing::{Captured, Hands, failing};
+    use crate::cli::output::testing::{Captured, ManualClock, failing};
 
-    fn machine() -> (JsonLines, Captured, Hands) {
-        let (captured, hands) = (Captured::default(), Hands::default());
+    fn machine() -> (JsonLines, Captured, ManualClock) {
+        let (captured, hands) = (Captured::default(), ManualClock::default());
         (
             JsonLines::new(captured.out(), hands.clock()),
             captured,
@@ -425,7 +425,7 @@ mod tests {
     #[test]
     fn the_released_member_accepted_does_not_count_rejected_objects() {
         let body = json!({"jobs": [{"objects_done": 10, "objects_rejected": 3}]});
-        let text = line(&Hands::default().clock(), "summary", None, body).unwrap();
+        let text = line(&ManualClock::default().clock(), "summary", None, body).unwrap();
         let summary: Value = serde_json::from_str(&text).unwrap();
         assert_eq!(
             summary["jobs"],
@@ -539,7 +539,7 @@ mod tests {
     #[test]
     fn a_full_disk_is_a_failure_and_a_closed_pipe_is_not() {
         let ending = Ending::with_code(ExitCode::DONE, &[]);
-        let to = |kind| JsonLines::new(failing(kind), Hands::default().clock());
+        let to = |kind| JsonLines::new(failing(kind), ManualClock::default().clock());
         assert!(to(std::io::ErrorKind::BrokenPipe).end(&ending).is_ok());
         assert!(to(std::io::ErrorKind::StorageFull).end(&ending).is_err());
     }

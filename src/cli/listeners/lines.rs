@@ -174,7 +174,10 @@ impl Listener for Lines {
         let mut slots = self.state.lock();
         // The end of an outage may be noticed while another of several parallel jobs is the current one.
         if slots.all().len() == 1 || matches!(news, News::Done { .. }) {
-            slots.current_mut().run.hear(news, self.clock.elapsed());
+            slots
+                .current_mut()
+                .run
+                .apply_news(news, self.clock.elapsed());
         }
         self.print_dated(self.detail.news(news));
     }
@@ -196,11 +199,11 @@ impl Listener for Lines {
 mod tests {
     use super::*;
     use crate::cli::listeners::testing::*;
-    use crate::cli::output::testing::{Captured, Hands};
+    use crate::cli::output::testing::{Captured, ManualClock};
     use crate::error::{Error, Kind};
 
-    fn lines(verbosity: u8) -> (Lines, Captured, Hands) {
-        let (captured, hands) = (Captured::default(), Hands::default());
+    fn lines(verbosity: u8) -> (Lines, Captured, ManualClock) {
+        let (captured, hands) = (Captured::default(), ManualClock::default());
         (
             Lines::new(captured.out(), hands.clock(), verbosity, true),
             captured,
@@ -376,7 +379,7 @@ mod tests {
     #[test]
     fn without_progress_only_problems_are_printed() {
         let captured = Captured::default();
-        let lines = Lines::new(captured.out(), Hands::default().clock(), 0, false);
+        let lines = Lines::new(captured.out(), ManualClock::default().clock(), 0, false);
         start(&lines, Some(100), 0);
         lines.event(&Event::Stage {
             doing: "create the collection",

@@ -86,7 +86,7 @@ impl Log {
         let ours = Targets::new().with_target(env!("CARGO_CRATE_NAME"), level);
         let subscriber = tracing_subscriber::registry().with(layer.with_filter(ours));
         let dispatch = Dispatch::new(subscriber);
-        let story = Out::undated(Arc::new(Mutex::new(Story(dispatch.clone()))));
+        let story = Out::undated(Arc::new(Mutex::new(LogLineWriter(dispatch.clone()))));
         Log {
             story: Lines::new(story, clock.clone(), 0, true),
             dispatch,
@@ -121,9 +121,9 @@ impl<W: Write> Write for Shared<W> {
 }
 
 /// Turns text for people into entries of the log. Each write consists of whole lines.
-struct Story(Dispatch);
+struct LogLineWriter(Dispatch);
 
-impl Write for Story {
+impl Write for LogLineWriter {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
         tracing::dispatcher::with_default(&self.0, || {
             for line in String::from_utf8_lossy(bytes).lines() {
@@ -154,7 +154,7 @@ impl Reporter for Log {
         let job = run.job.as_ref().map_or("-", |job| job.as_str());
         self.within(|| {
             write_milestone(event, run, job);
-            write_trouble(event, run, job);
+            write_problem(event, run, job);
             write_batch(event, job);
         });
         // These have an entry with the same words already.
@@ -219,7 +219,7 @@ fn write_milestone(event: &Event<'_>, run: &RunState, job: &str) {
     }
 }
 
-fn write_trouble(event: &Event<'_>, run: &RunState, job: &str) {
+fn write_problem(event: &Event<'_>, run: &RunState, job: &str) {
     match event {
         Event::Retry {
             doing,
@@ -302,7 +302,7 @@ mod tests {
 
     use super::*;
     use crate::cli::listeners::testing::*;
-    use crate::cli::output::testing::Hands;
+    use crate::cli::output::testing::ManualClock;
     use crate::cli::render::is_harmless;
     use crate::error::{Error, Kind};
 
@@ -310,7 +310,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("run.log");
         for _ in 0..2 {
-            let log = Log::open(&path, format, verbosity, Hands::default().clock()).unwrap();
+            let log = Log::open(&path, format, verbosity, ManualClock::default().clock()).unwrap();
             start(&log, Some(100), 0);
             retry(&log);
             commit(&log, 100);
@@ -365,7 +365,7 @@ mod tests {
             captured.clone(),
             LogFormat::Text,
             2,
-            Hands::default().clock(),
+            ManualClock::default().clock(),
         );
         log.within(|| {
             tracing::warn!(target: "hyper", authorization = "Bearer secret", "request");
@@ -379,7 +379,7 @@ mod tests {
         let evil = "no\n2026-02-01T10:30:00.000Z ERROR forged\u{1b}[2J\u{9b}H\u{202e}\u{2028}\rend";
         for format in [LogFormat::Text, LogFormat::Json] {
             let captured = crate::cli::output::testing::Captured::default();
-            let log = Log::new(captured.clone(), format, 0, Hands::default().clock());
+            let log = Log::new(captured.clone(), format, 0, ManualClock::default().clock());
             let error = Error::new(Kind::Failed, evil)
                 .with_hint(evil)
                 .with_kept(evil);

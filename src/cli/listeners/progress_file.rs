@@ -98,13 +98,13 @@ impl Listener for ProgressFile {
 mod tests {
     use super::*;
     use crate::cli::listeners::testing::*;
-    use crate::cli::output::testing::Hands;
+    use crate::cli::output::testing::ManualClock;
 
     #[test]
     fn the_progress_is_written_until_the_job_ends_and_a_missing_folder_is_ignored() {
         let folder = tempfile::tempdir().unwrap();
         let jobs = StateDir::look(folder.path());
-        let listener = ProgressFile::start(jobs.clone(), Hands::default().clock());
+        let listener = ProgressFile::start(jobs.clone(), ManualClock::default().clock());
         start(&listener, Some(100), 0);
         assert!(jobs.progress(&job()).unwrap().is_none());
         std::fs::create_dir_all(jobs.folder(&job())).unwrap();

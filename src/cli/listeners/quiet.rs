@@ -70,7 +70,9 @@ impl Reporter for Quiet {
 impl Listener for Quiet {
     fn news(&self, news: &News) {
         let mut held = self.held.lock();
-        held.runs.current_mut().hear(news, self.clock.elapsed());
+        held.runs
+            .current_mut()
+            .apply_news(news, self.clock.elapsed());
         if let Some(line) = self.detail.news(news) {
             held.keep(self.out.dated(&line, &self.clock));
         }
@@ -100,13 +102,13 @@ impl Listener for Quiet {
 mod tests {
     use super::*;
     use crate::cli::listeners::testing::*;
-    use crate::cli::output::testing::{Captured, Hands};
+    use crate::cli::output::testing::{Captured, ManualClock};
     use crate::error::{Error, Kind};
 
     fn quiet() -> (Quiet, Captured) {
         let captured = Captured::default();
         (
-            Quiet::new(captured.out(), Hands::default().clock()),
+            Quiet::new(captured.out(), ManualClock::default().clock()),
             captured,
         )
     }

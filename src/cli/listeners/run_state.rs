@@ -230,7 +230,7 @@ impl RunState {
     }
 
     /// Updates the state with news from the history.
-    pub(super) fn hear(&mut self, news: &News, now: Duration) {
+    pub(super) fn apply_news(&mut self, news: &News, now: Duration) {
         match news {
             News::Outage { .. } => self.set_waiting(true, now),
             News::Recovery { .. } => self.set_waiting(false, now),

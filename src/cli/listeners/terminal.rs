@@ -203,7 +203,7 @@ impl Reporter for Terminal {
 
 impl Listener for Terminal {
     fn news(&self, news: &News) {
-        self.run_state().hear(news, self.clock.elapsed());
+        self.run_state().apply_news(news, self.clock.elapsed());
         self.print(self.detail.news(news).as_slice());
     }
 
@@ -228,7 +228,7 @@ mod tests {
     use crate::cli::exit::ExitCode;
     use crate::cli::listeners::testing::*;
     use crate::cli::output::Paint;
-    use crate::cli::output::testing::Hands;
+    use crate::cli::output::testing::ManualClock;
     use crate::error::{Error, Kind};
 
     /// Plain output to the same terminal.
@@ -246,8 +246,8 @@ mod tests {
         }
     }
 
-    fn terminal(width: u16) -> (Terminal, InMemoryTerm, Hands) {
-        let (screen, hands) = (InMemoryTerm::new(20, width), Hands::default());
+    fn terminal(width: u16) -> (Terminal, InMemoryTerm, ManualClock) {
+        let (screen, hands) = (InMemoryTerm::new(20, width), ManualClock::default());
         let target = ProgressDrawTarget::term_like(Box::new(screen.clone()));
         let out = Out::new(Arc::new(Mutex::new(Plain(screen.clone()))), Paint::OFF);
         (

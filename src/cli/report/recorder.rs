@@ -134,7 +134,7 @@ impl Slot {
     }
 
     /// Makes the attempt of this job the current one. What has happened before any job was known belongs to it.
-    fn take_up(&mut self, jobs: Option<&StateDir>, job: &JobId, now: i64) -> &mut Attempt {
+    fn switch_to_job(&mut self, jobs: Option<&StateDir>, job: &JobId, now: i64) -> &mut Attempt {
         let attempt = self.take(Some(job)).unwrap_or_else(|| {
             let mut attempt = self.take(None).unwrap_or_else(|| Attempt::starting(now));
             let mut earlier = jobs.map(|it| it.read_history(job)).unwrap_or_default();
@@ -187,7 +187,7 @@ impl Recorder {
             }
             Event::Started { job, kept, .. } => {
                 let plans = std::mem::take(&mut slot.plans);
-                let attempt = slot.take_up(jobs, job, now);
+                let attempt = slot.switch_to_job(jobs, job, now);
                 if !plans.is_empty() {
                     attempt.earlier.plans = plans;
                 }
@@ -242,7 +242,7 @@ impl Recorder {
         let attempt = slot.attempt(now);
         match notice {
             Notice::Resuming(job, attempts) => {
-                let attempt = slot.take_up(jobs, job, now);
+                let attempt = slot.switch_to_job(jobs, job, now);
                 if attempt.earlier.runs.is_empty() {
                     attempt.earlier.dropped_runs = attempts.into();
                 }
@@ -354,12 +354,12 @@ fn used_memory() -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::output::testing::Hands;
+    use crate::cli::output::testing::ManualClock;
 
     const SECOND: Duration = Duration::from_secs(1);
 
     /// A recorder after 20 seconds with a retry in each, of which the last has not failed.
-    fn after_a_cut(hands: &Hands) -> Recorder {
+    fn after_a_cut(hands: &ManualClock) -> Recorder {
         let mut recorder = Recorder::new(hands.clock());
         let (error, gives_up) = (&Error::transient("refused"), Some(recorder.now() + 60_000));
         for tries in 0..20 {
@@ -392,7 +392,7 @@ mod tests {
 
     #[test]
     fn an_outage_is_told_at_its_start_and_at_its_end() {
-        let hands = Hands::default();
+        let hands = ManualClock::default();
         let mut recorder = after_a_cut(&hands);
         hands.forward(2 * SECOND);
         recorder.tick();
@@ -409,7 +409,7 @@ mod tests {
 
     #[test]
     fn a_process_that_gives_up_tells_no_recovery() {
-        let mut recorder = after_a_cut(&Hands::default());
+        let mut recorder = after_a_cut(&ManualClock::default());
         recorder.end(Some(&Error::new(Kind::Exhausted, "gave up")));
         assert_eq!(recorder.take_news(), []);
     }

@@ -21,7 +21,7 @@ use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::event::{Event, Reporter as _};
 
 /// A flag replaces the profile's setting. A typed passphrase replaces its recipients, too.
-fn over(mut typed: KeySettings, profile: KeySettings) -> KeySettings {
+fn with_profile_defaults(mut typed: KeySettings, profile: KeySettings) -> KeySettings {
     if typed.encrypt_to.is_empty() && typed.passphrase_file.is_none() {
         typed.encrypt_to = profile.encrypt_to;
     }
@@ -36,7 +36,7 @@ fn over(mut typed: KeySettings, profile: KeySettings) -> KeySettings {
 impl Run {
     fn key_settings(&self) -> Result<KeySettings> {
         let typed = self.line.command.keys().unwrap_or_default();
-        Ok(over(typed, self.profile()?.keys))
+        Ok(with_profile_defaults(typed, self.profile()?.keys))
     }
 
     /// Fills the keyring, if the command may open archives.
@@ -45,7 +45,7 @@ impl Run {
             return Ok(());
         };
         // A mistake in the profile is reported by a command that connects.
-        let settings = over(typed, self.profile().unwrap_or_default().keys);
+        let settings = with_profile_defaults(typed, self.profile().unwrap_or_default().keys);
         load(&settings)?;
         self.place
             .use_key(&self.line, settings.index_key.as_deref())

@@ -34,7 +34,7 @@ pub(super) async fn choose(
 ) -> Result<ChosenCollections> {
     let typed = choice.names.iter().filter(|it| !is_pattern(it));
     let typed = Vec::from_iter(typed.flat_map(|it| CollectionName::parse(it)));
-    let mut idle = Vec::from_iter(choice.exclude.iter().filter(|it| !means_any(it, &typed)));
+    let mut idle = Vec::from_iter(choice.exclude.iter().filter(|it| !matches_any(it, &typed)));
     let needs_list = choice.all
         || choice.with_references
         || choice.names.iter().any(|it| is_pattern(it))
@@ -45,7 +45,7 @@ pub(super) async fn choose(
     };
     let there = definitions.iter().map(Definition::name);
     let there = there.collect::<Result<Vec<CollectionName>>>()?;
-    idle.retain(|it| !means_any(it, &there));
+    idle.retain(|it| !matches_any(it, &there));
     for pattern in idle {
         let warning = format!("--exclude `{pattern}` matches no collection");
         session.reporter.event(&Event::Warning(&warning));
@@ -54,7 +54,7 @@ pub(super) async fn choose(
     for wanted in choice.names {
         if !is_pattern(wanted) {
             names.push(CollectionName::parse(wanted)?);
-        } else if means_any(wanted, &there) {
+        } else if matches_any(wanted, &there) {
             let matching = there.iter().filter(|it| is_meant(wanted, it.as_str()));
             names.extend(matching.cloned());
         } else {
@@ -102,6 +102,6 @@ pub(super) async fn choose(
     })
 }
 
-fn means_any(pattern: &str, names: &[CollectionName]) -> bool {
+fn matches_any(pattern: &str, names: &[CollectionName]) -> bool {
     names.iter().any(|it| is_meant(pattern, it.as_str()))
 }

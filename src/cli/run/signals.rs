@@ -19,7 +19,7 @@ pub(super) fn stopping() -> Result<Vec<(Signal, ExitCode)>> {
     if !is_ignored(Number::HUP) {
         kinds.push((SignalKind::hangup(), ExitCode::SECOND_TERMINATE));
     }
-    let listen = |(kind, second)| Ok((hear(kind)?, second));
+    let listen = |(kind, second)| Ok((listen_for(kind)?, second));
     kinds.into_iter().map(listen).collect()
 }
 
@@ -42,10 +42,10 @@ pub(super) fn survive_large_files() -> Result<()> {
     let runtime = runtime.doing(|| "cannot listen for signals".to_owned())?;
     let _entered = runtime.enter();
     // Listening to a signal disables its default effect for the rest of the process.
-    hear(SignalKind::from_raw(Number::XFSZ.as_raw())).map(drop)
+    listen_for(SignalKind::from_raw(Number::XFSZ.as_raw())).map(drop)
 }
 
-fn hear(kind: SignalKind) -> Result<Signal> {
+fn listen_for(kind: SignalKind) -> Result<Signal> {
     signal(kind).doing(|| "cannot listen for signals".to_owned())
 }
 

@@ -135,7 +135,7 @@ fn job_to_resume(
             "a run that was interrupted between two jobs can only be continued by its id"
                 .to_owned(),
         ),
-        (Some(job), 1) => match objection(jobs, &job) {
+        (Some(job), 1) => match why_id_is_required(jobs, &job) {
             Some(why) => Err(format!(
                 "job {} is not continued, because it {why}",
                 job.job
@@ -249,7 +249,7 @@ pub(super) fn is_recent(job: &State) -> bool {
 }
 
 /// Why only its id continues a job.
-fn objection(jobs: &StateDir, job: &State) -> Option<&'static str> {
+fn why_id_is_required(jobs: &StateDir, job: &State) -> Option<&'static str> {
     if job.spec.identity.kind == JobKind::Clear {
         return Some("deletes objects");
     }

@@ -1,7 +1,7 @@
 //! Tests for what is printed on which stream.
 
 use super::*;
-use crate::cli::output::testing::{Captured, Hands, failing};
+use crate::cli::output::testing::{Captured, ManualClock, failing};
 use crate::error::Kind;
 use crate::job::{JobId, JobKind, Summary, Tally, Verdict};
 
@@ -18,7 +18,7 @@ fn run(settings: Settings) -> Run {
         stderr: stderr.out(),
         terminal: None,
         is_unicode: false,
-        clock: Hands::default().clock(),
+        clock: ManualClock::default().clock(),
     };
     Run {
         screen: Screen::open(settings, streams).unwrap(),
@@ -140,7 +140,7 @@ fn a_failure_before_the_start_is_reported_in_the_same_format() {
         stderr: stderr.out(),
         terminal: None,
         is_unicode: false,
-        clock: Hands::default().clock(),
+        clock: ManualClock::default().clock(),
     };
     let (stdout, stderr) = (Captured::default(), Captured::default());
     let settings = Settings {
@@ -172,7 +172,7 @@ fn a_path_that_cannot_be_written_is_not_a_success() {
         stderr: stderr.out(),
         terminal: None,
         is_unicode: false,
-        clock: Hands::default().clock(),
+        clock: ManualClock::default().clock(),
     };
     let screen = Screen::open(Settings::default(), streams).unwrap();
     let archives = ["x".to_owned()];

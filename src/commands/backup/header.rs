@@ -209,7 +209,7 @@ impl Backup<'_> {
             let opening = archive_workspace_of_job(&self.folder).require(OPENING)?;
             return self
                 .unfinished_archive_from_opening(opening)?
-                .found_as(&created.archive);
+                .resume_as(&created.archive);
         }
         UnfinishedArchive::resume(self.storage.clone(), &created.archive, &created.header)
     }

@@ -7,7 +7,7 @@ use crate::model::{CollectionName, ObjectId, Tenant};
 use crate::weaviate::wire::protobuf::{Add, Fields, Wire, malformed};
 
 /// The objects of one tenant to be counted.
-pub(in crate::weaviate) struct Counted<'a> {
+pub(in crate::weaviate) struct CountRequest<'a> {
     pub collection: &'a CollectionName,
     pub tenant: &'a Tenant,
     /// `None` counts all of them.
@@ -23,10 +23,10 @@ pub(in crate::weaviate) struct Ids {
     pub until: ObjectId,
 }
 
-impl<'a> Counted<'a> {
+impl<'a> CountRequest<'a> {
     /// All objects of the tenant.
     pub fn all(collection: &'a CollectionName, tenant: &'a Tenant) -> Self {
-        Counted {
+        CountRequest {
             collection,
             tenant,
             ids: None,

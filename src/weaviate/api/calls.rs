@@ -241,7 +241,7 @@ impl Client {
         let path = format!("schema/{name}/properties");
         let reply = self.post(&path, property).await?;
         let is_taken = reply.status == StatusCode::UNPROCESSABLE_ENTITY
-            && reply.words().contains("conflict for property");
+            && reply.server_message().contains("conflict for property");
         if is_taken {
             return Ok(false);
         }
@@ -336,7 +336,7 @@ impl Client {
     /// transient. It lists them as active all the same, and loads them at a later request (1.39).
     fn expect_tenants_changed(&self, doing: &str, reply: &Reply) -> Result<()> {
         self.expect_json(doing, reply).map_err(|error| {
-            if !reply.words().contains("memory pressure") {
+            if !reply.server_message().contains("memory pressure") {
                 return error;
             }
             self.shared.activations.note_refused();
@@ -367,9 +367,14 @@ impl Client {
         match reply.status {
             StatusCode::OK => Ok(reply.body),
             StatusCode::NOT_FOUND => Err(self.collection_is_gone(of.collection)),
-            _ if reply.words().contains("query maximum results exceeded") => Err(self
-                .unexpected("list objects", &reply)
-                .with_reaction(Reaction::TooLarge)),
+            _ if reply
+                .server_message()
+                .contains("query maximum results exceeded") =>
+            {
+                Err(self
+                    .unexpected("list objects", &reply)
+                    .with_reaction(Reaction::TooLarge))
+            }
             _ => Err(self.unexpected("list objects", &reply)),
         }
     }
@@ -414,7 +419,7 @@ impl Client {
             // A missing tenant has no objects.
             _ if NO_SUCH_PLACE
                 .iter()
-                .any(|words| reply.words().contains(words)) =>
+                .any(|words| reply.server_message().contains(words)) =>
             {
                 Ok(None)
             }

@@ -17,11 +17,11 @@ use serde_json::{Value, json};
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::model::{CollectionName, ObjectId, Tenant};
 use crate::sync::erased;
-use crate::weaviate::api::aggregate::{Counted, Ids, is_credible, read_count};
+use crate::weaviate::api::aggregate::{CountRequest, Ids, is_credible, read_count};
 use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::grpc::Method as GrpcMethod;
 use crate::weaviate::http::client::Client;
-use crate::weaviate::http::client::learnt::{LISTED, NOT_LISTED, REPORTED};
+use crate::weaviate::http::client::server_facts::{LISTED, NOT_LISTED, REPORTED};
 use crate::weaviate::http::connection::Patience;
 use crate::weaviate::http::reply::Reply;
 use crate::weaviate::read::list_page::not_a_page;
@@ -50,12 +50,12 @@ impl Client {
     }
 
     /// The server asks every replica for a count without a filter, and only one for a count with a filter (1.39).
-    fn all_objects<'a>(&self, name: &'a CollectionName, tenant: &'a Tenant) -> Counted<'a> {
+    fn all_objects<'a>(&self, name: &'a CollectionName, tenant: &'a Tenant) -> CountRequest<'a> {
         let avoids_node = self.missing.is_in_maintenance.load(Ordering::Relaxed);
         let (after, until) = (None, ObjectId::MAX);
-        Counted {
+        CountRequest {
             ids: avoids_node.then_some(Ids { after, until }),
-            ..Counted::all(name, tenant)
+            ..CountRequest::all(name, tenant)
         }
     }
 
@@ -68,7 +68,7 @@ impl Client {
         after: Option<ObjectId>,
         until: ObjectId,
     ) -> Result<u64> {
-        let range = Counted {
+        let range = CountRequest {
             collection: name,
             tenant,
             ids: Some(Ids { after, until }),
@@ -117,18 +117,18 @@ impl Client {
     async fn count_some(&self, name: &CollectionName, tenants: &[Tenant]) -> Result<Vec<u64>> {
         self.look_for_maintenance(name, &tenants[0]).await?;
         let some = tenants.iter().map(|tenant| self.all_objects(name, tenant));
-        let some: Vec<Counted<'_>> = some.collect();
+        let some: Vec<CountRequest<'_>> = some.collect();
         if let Some(counts) = self.query(&some).await? {
             return Ok(counts);
         }
-        let messages = some.iter().map(Counted::message).collect();
+        let messages = some.iter().map(CountRequest::message).collect();
         if let Some(counts) = self.aggregate_each(name, messages).await? {
             return Ok(counts);
         }
         Ok(vec![self.count_these(&some[0]).await?])
     }
 
-    async fn count_these(&self, of: &Counted<'_>) -> Result<u64> {
+    async fn count_these(&self, of: &CountRequest<'_>) -> Result<u64> {
         if let Some(count) = self.aggregate(of.collection, of.message()).await? {
             return Ok(count);
         }
@@ -181,7 +181,7 @@ impl Client {
 
     /// If GraphQL is disabled, connects to gRPC unless that was tried, and uses these objects to confirm that it
     /// reaches the same server.
-    async fn confirm_to_count(&self, of: &Counted<'_>) -> Result<bool> {
+    async fn confirm_to_count(&self, of: &CountRequest<'_>) -> Result<bool> {
         if self.is_grpc_untried() {
             let limit = self.meta().await?.grpc_max_message_size;
             // An error is ignored here, because REST can count too.
@@ -198,7 +198,7 @@ impl Client {
 /// Counting with GraphQL.
 impl Client {
     /// The count for each request; `None` if GraphQL is not available to this client.
-    async fn query(&self, each: &[Counted<'_>]) -> Result<Option<Vec<u64>>> {
+    async fn query(&self, each: &[CountRequest<'_>]) -> Result<Option<Vec<u64>>> {
         if self.count_methods.has_no_graphql.load(Ordering::Relaxed) {
             return Ok(None);
         }
@@ -221,7 +221,7 @@ impl Client {
         if let Some(message) = value.pointer("/errors/0/message").and_then(Value::as_str) {
             let name = each.first().map_or("", |of| of.collection.as_str());
             let refused = self.cannot_count(name, message);
-            return Err(self.believe(refused).await);
+            return Err(self.recheck_error(refused).await);
         }
         let count = |at: usize| {
             let count = value.pointer(&format!("/data/Aggregate/t{at}/0/meta/count"));
@@ -236,7 +236,7 @@ impl Client {
 }
 
 /// The query for one count, with the name `t` and its number.
-fn field((at, of): (usize, &Counted<'_>)) -> String {
+fn field((at, of): (usize, &CountRequest<'_>)) -> String {
     let tenant = of
         .tenant
         .name()
@@ -272,14 +272,16 @@ fn is_forbidden(error: &Error) -> bool {
 fn is_switched_off(reply: &Reply) -> bool {
     match reply.status {
         StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED | StatusCode::GONE => true,
-        StatusCode::UNPROCESSABLE_ENTITY => reply.words().contains("graphql api is disabled"),
+        StatusCode::UNPROCESSABLE_ENTITY => {
+            reply.server_message().contains("graphql api is disabled")
+        }
         _ => false,
     }
 }
 
 /// Counting by listing.
 impl Client {
-    async fn list_to_count(&self, of: &Counted<'_>) -> Result<u64> {
+    async fn list_to_count(&self, of: &CountRequest<'_>) -> Result<u64> {
         let (mut after, until) = match of.ids {
             Some(ids) => (ids.after, ids.until),
             None => (None, ObjectId::MAX),

@@ -119,7 +119,7 @@ const FEATURES: [Feature; 14] = [
         place: SettingLevel::Class,
         pointer: "/invertedIndexConfig/tokenizerUserDict",
         what: "a dictionary of the tokenizer",
-        means: Some(is_something),
+        means: Some(is_set),
         loss: Loss::Setting,
     },
     Feature {
@@ -127,7 +127,7 @@ const FEATURES: [Feature; 14] = [
         place: SettingLevel::Class,
         pointer: "/invertedIndexConfig/stopwordPresets",
         what: "stopword presets of its own",
-        means: Some(is_something),
+        means: Some(is_set),
         loss: Loss::Setting,
     },
     Feature {
@@ -135,7 +135,7 @@ const FEATURES: [Feature; 14] = [
         place: SettingLevel::Property,
         pointer: "/textAnalyzer",
         what: "a text analyzer",
-        means: Some(is_something),
+        means: Some(is_set),
         loss: Loss::Setting,
     },
     Feature {
@@ -151,7 +151,7 @@ const FEATURES: [Feature; 14] = [
         place: SettingLevel::Property,
         pointer: "/disableDuplicatedReferences",
         what: "dropping of duplicated references",
-        means: Some(is_something),
+        means: Some(is_set),
         loss: Loss::Setting,
     },
 ];
@@ -168,7 +168,7 @@ fn is_four_bits(value: &Value) -> bool {
     is_enabled(value) && value.get("bits") == Some(&Value::from(4))
 }
 
-fn is_something(value: &Value) -> bool {
+fn is_set(value: &Value) -> bool {
     match value {
         Value::Null | Value::Bool(false) => false,
         Value::Object(members) => !members.is_empty(),
@@ -314,8 +314,7 @@ fn parts_of_dynamic((owner, kind, config): Index<'_>) -> Vec<Index<'_>> {
 
 fn has_both_vectors(class: &Value) -> bool {
     let named = class.get("vectorConfig").and_then(Value::as_object);
-    named.is_some_and(|named| !named.is_empty())
-        && class.get("vectorIndexType").is_some_and(is_something)
+    named.is_some_and(|named| !named.is_empty()) && class.get("vectorIndexType").is_some_and(is_set)
 }
 
 #[cfg(test)]

@@ -36,7 +36,7 @@ pub(in crate::weaviate) enum Spelling {
     /// With this JSON text instead.
     Other(String),
     /// Not at all.
-    Leave,
+    Omit,
 }
 
 impl PropertyRules {
@@ -58,7 +58,7 @@ impl PropertyRules {
             return Ok(Spelling::AsRead);
         };
         match rule {
-            Rule::BlobHash | Rule::Reference => Ok(Spelling::Leave),
+            Rule::BlobHash | Rule::Reference => Ok(Spelling::Omit),
             Rule::Int if is_plain_int(json) => Ok(Spelling::AsRead),
             rule => {
                 let mut value: Value = serde_json::from_str(json).map_err(|cause| {
@@ -171,8 +171,8 @@ mod tests {
             spelled("p", r#"{"input":"1","defaultCountry":"DE","valid":true}"#),
             other(r#"{"defaultCountry":"DE","input":"1"}"#)
         );
-        assert_eq!(spelled("h", "\"abc\""), Spelling::Leave);
-        assert_eq!(spelled("r", "[]"), Spelling::Leave);
+        assert_eq!(spelled("h", "\"abc\""), Spelling::Omit);
+        assert_eq!(spelled("r", "[]"), Spelling::Omit);
     }
 
     #[test]

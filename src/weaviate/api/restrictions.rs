@@ -45,7 +45,7 @@ pub(super) fn hint_for_refusal(reply: &Reply, class: &Value) -> Option<(AdvisedO
         )),
         Err(_) => Some((
             AdvisedOption::ReplicationFactor,
-            hint_for_factor(&reply.words())?,
+            hint_for_factor(&reply.server_message())?,
         )),
     }
 }

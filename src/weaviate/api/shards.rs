@@ -272,7 +272,7 @@ impl Client {
         let path = format!("schema/{name}/shards/{shard}");
         let reply = self.send(Method::PUT, &path, Some(body), Patience::Write);
         let reply = reply.await?;
-        match reply.words().contains("shard not found") {
+        match reply.server_message().contains("shard not found") {
             true => Ok(()),
             false => self.expect_json("set the status of a shard", &reply),
         }

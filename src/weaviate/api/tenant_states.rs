@@ -38,7 +38,7 @@ fn read_tenant(tenant: &[u8]) -> Result<Option<TenantState>> {
     for field in Fields::of(tenant) {
         match field? {
             (1, value) => name = value.text()?,
-            (2, Wire::Varint(number)) => status = meaning(number),
+            (2, Wire::Varint(number)) => status = status_of_number(number),
             _ => {}
         }
     }
@@ -52,7 +52,7 @@ fn read_tenant(tenant: &[u8]) -> Result<Option<TenantState>> {
 }
 
 /// Converts TenantActivityStatus, which has current and older values.
-fn meaning(number: u64) -> Option<TenantStatus> {
+fn status_of_number(number: u64) -> Option<TenantStatus> {
     Some(match number {
         1 | 7 => TenantStatus::Hot,
         2 | 8 => TenantStatus::Cold,

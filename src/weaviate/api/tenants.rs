@@ -49,20 +49,20 @@ impl Client {
         tenants: &[String],
     ) -> Result<Vec<TenantState>> {
         self.shared.abandoned.wait().await;
-        let mut states = self.told_states(name, tenants).await?;
+        let mut states = self.states_over_grpc(name, tenants).await?;
         // A missing tenant may be deleted, or the key may not see it. REST distinguishes the two.
         let others: Vec<&String> = tenants
             .iter()
             .filter(|name| !states.contains_key(*name))
             .collect();
-        for state in self.asked_states(name, &others).await? {
+        for state in self.states_over_rest(name, &others).await? {
             states.insert(state.name.clone(), state);
         }
         Ok(states.into_values().collect())
     }
 
     /// The states that gRPC returns, if it is confirmed.
-    async fn told_states(
+    async fn states_over_grpc(
         &self,
         name: &CollectionName,
         tenants: &[String],
@@ -83,7 +83,7 @@ impl Client {
 
     /// Requests each tenant separately, several at a time. If the server does not support that (up to 1.27), lists all
     /// tenants.
-    pub(crate) async fn asked_states(
+    pub(crate) async fn states_over_rest(
         &self,
         name: &CollectionName,
         tenants: &[&String],
@@ -113,7 +113,7 @@ impl Client {
 fn is_unsupported(reply: &Reply) -> bool {
     match reply.status {
         StatusCode::METHOD_NOT_ALLOWED => true,
-        StatusCode::NOT_FOUND => reply.words().starts_with("path "),
+        StatusCode::NOT_FOUND => reply.server_message().starts_with("path "),
         _ => false,
     }
 }

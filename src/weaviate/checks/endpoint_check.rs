@@ -23,13 +23,13 @@ use crate::weaviate::http::client::Client;
 use crate::weaviate::http::client::confirmations::Shown;
 use crate::weaviate::http::connection::Transport;
 use crate::weaviate::read::list_page::ListedPage;
-use crate::weaviate::read::search_page::{FoundPage, Parts};
+use crate::weaviate::read::search_page::{Parts, SearchPage};
 
 /// The number of objects that are compared.
-const SOME: u32 = 16;
+const SAMPLE_SIZE: u32 = 16;
 
 /// Cursors that divide all ids evenly, from the start on.
-fn places() -> Vec<Option<ObjectId>> {
+fn spread_cursors() -> Vec<Option<ObjectId>> {
     const PLACES: u128 = 8;
     let cursor = |place: u128| (u128::MAX / PLACES * place).checked_sub(1);
     (0..PLACES)
@@ -61,7 +61,7 @@ impl Client {
     async fn confirm(&self, grpc: &Grpc, name: &CollectionName, tenant: &Tenant) -> Result<()> {
         let known = &self.confirmations;
         if let Some(seen) = known.other_server.get() {
-            return Err(self.leads_elsewhere(grpc, seen));
+            return Err(self.wrong_grpc_server_error(grpc, seen));
         }
         let seen = match self.compare_first(grpc, name, tenant).await {
             Ok(Some(shown)) => {
@@ -77,7 +77,7 @@ impl Client {
                 format!("it has no collection `{name}`")
             }
         };
-        Err(self.leads_elsewhere(grpc, known.other_server.get_or_init(|| seen)))
+        Err(self.wrong_grpc_server_error(grpc, known.other_server.get_or_init(|| seen)))
     }
 
     /// True if REST still lists the objects of `tenant`. A refusal before that was then no deletion or deactivation.
@@ -165,7 +165,7 @@ impl Client {
         tenant: &Tenant,
     ) -> Result<bool> {
         if let Some(grpc) = self.grpc.get().filter(|_| self.grpc_for(name).is_none())
-            && self.agrees_all_over(grpc, name, tenant).await?
+            && self.agrees_at_all_cursors(grpc, name, tenant).await?
         {
             self.confirmations.add(name, Shown::Objects);
         }
@@ -185,7 +185,7 @@ impl Client {
             shown => return shown,
         };
         // One of these objects may be unreadable, which the job reports when it gets there. Any other is sufficient.
-        for after in places() {
+        for after in spread_cursors() {
             let single = PageRequest {
                 after,
                 limit: 1,
@@ -201,14 +201,14 @@ impl Client {
     }
 
     /// True if there are objects, and both protocols return the same ones at several positions.
-    async fn agrees_all_over(
+    async fn agrees_at_all_cursors(
         &self,
         grpc: &Grpc,
         collection: &CollectionName,
         tenant: &Tenant,
     ) -> Result<bool> {
         let mut has_objects = false;
-        for after in places() {
+        for after in spread_cursors() {
             let request = PageRequest {
                 after,
                 ..first(collection, tenant)
@@ -250,7 +250,7 @@ impl Client {
                 }
                 shown => {
                     let (listed, found) = shown?;
-                    let (listed, mut found) = (times_listed(&listed), times_found(&found));
+                    let (listed, mut found) = (times_listed(&listed), times_searched(&found));
                     found.truncate(sample.limit as usize);
                     if is_alike(&listed, &found) {
                         return Ok(Some(match listed.is_empty() {
@@ -269,14 +269,14 @@ impl Client {
             return Ok(Some(Shown::Nothing));
         }
         let is_same = self.replication(request.collection).is_some()
-            && self.shows_true_object(grpc, &request).await?;
+            && self.shows_newest_object(grpc, &request).await?;
         Ok(is_same.then_some(Shown::Objects))
     }
 
     /// True if gRPC returns an object with the times that a quorum has. Behind a balancer the two listings may come from
     /// different replicas, of which one is stale.
-    async fn shows_true_object(&self, grpc: &Grpc, request: &PageRequest<'_>) -> Result<bool> {
-        for (key, times) in times_found(&self.find(grpc, request, Parts::Keys).await?) {
+    async fn shows_newest_object(&self, grpc: &Grpc, request: &PageRequest<'_>) -> Result<bool> {
+        for (key, times) in times_searched(&self.find(grpc, request, Parts::Keys).await?) {
             if self.times(request.collection, &key).await? == Some(times) {
                 return Ok(true);
             }
@@ -285,7 +285,7 @@ impl Client {
     }
 
     /// The error for gRPC that belongs to another server. `seen` tells how that was detected.
-    pub(in crate::weaviate) fn leads_elsewhere(&self, grpc: &Grpc, seen: &str) -> Error {
+    pub(in crate::weaviate) fn wrong_grpc_server_error(&self, grpc: &Grpc, seen: &str) -> Error {
         let message = format!(
             "gRPC at {} belongs to another server than {}: {seen}",
             grpc.address(),
@@ -306,7 +306,7 @@ impl Client {
         }
         let request = ObjectRequest::times(name, key);
         if self.replication(name).is_some() {
-            return match self.true_object(request).await {
+            return match self.newest_object(request).await {
                 Ok(Some(body)) => Ok(Some(ListedPage::of_one(body, &key.tenant)?.times(0))),
                 Err(error) if error.is_transient() || error.kind() == Kind::Unauthorised => {
                     Err(error)
@@ -353,7 +353,7 @@ fn first<'a>(collection: &'a CollectionName, tenant: &'a Tenant) -> PageRequest<
         collection,
         tenant,
         after: None,
-        limit: SOME,
+        limit: SAMPLE_SIZE,
     }
 }
 
@@ -362,7 +362,7 @@ fn times_listed(page: &ListedPage) -> Vec<Timed> {
     keys.map(|(index, key)| (key, page.times(index))).collect()
 }
 
-fn times_found(page: &FoundPage) -> Vec<Timed> {
+fn times_searched(page: &SearchPage) -> Vec<Timed> {
     let keys = page.keys().cloned().enumerate();
     keys.map(|(index, key)| (key, page.times(index))).collect()
 }
@@ -384,7 +384,7 @@ fn may_be_one_server(listed: &[Timed], found: &[Timed]) -> bool {
 /// True if both pages have the same objects with the same times, as far as both pages reach. A page that is not full
 /// reaches to the end.
 fn is_one_server(listed: &[Timed], found: &[Timed]) -> bool {
-    let is_full = |page: &&[Timed]| page.len() >= SOME as usize;
+    let is_full = |page: &&[Timed]| page.len() >= SAMPLE_SIZE as usize;
     let full = [listed, found].into_iter().filter(is_full);
     let end = full
         .filter_map(|page| page.last())

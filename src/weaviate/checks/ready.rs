@@ -126,7 +126,7 @@ impl Client {
 
     /// Evaluates an error. After a transient error the server may have been restarted. A refusal counts only if the
     /// server is ready.
-    pub(in crate::weaviate) async fn believe(&self, error: Error) -> Error {
+    pub(in crate::weaviate) async fn recheck_error(&self, error: Error) -> Error {
         erased(async move {
             if error.is_transient() {
                 self.is_known_ready.store(false, Ordering::Relaxed);

@@ -41,7 +41,7 @@ impl Shard {
             .map(|it| it.0)
     }
 
-    fn is_away(&self) -> bool {
+    fn is_down(&self) -> bool {
         let status = self.status.as_deref().unwrap_or_default();
         status.is_empty() || status == UNAVAILABLE && self.nodes().next().is_none()
     }
@@ -73,12 +73,12 @@ impl Client {
         shards: &[Shard],
         replicas: usize,
     ) -> Result<()> {
-        if let Some(away) = shards.iter().find(|shard| shard.is_away()) {
+        if let Some(away) = shards.iter().find(|shard| shard.is_down()) {
             let message = format!(
                 "shard `{}` of `{name}` is not on any node that {} can reach{}, so its objects are missing",
                 away.name,
                 self.address(),
-                self.who_is_away().await
+                self.describe_down_nodes().await
             );
             return Err(Error::transient(message).with_hint("start the node that holds it"));
         }
@@ -89,7 +89,7 @@ impl Client {
         match shards.iter().find_map(lacking) {
             None => Ok(()),
             Some((shard, nodes)) => {
-                let who = self.who_is_away().await;
+                let who = self.describe_down_nodes().await;
                 self.lacks(format!(
                     "shard `{shard}` of `{name}` is on {nodes} of {replicas} nodes{who}"
                 ))
@@ -113,7 +113,7 @@ impl Client {
         if !away.is_empty() {
             self.lacks(format!(
                 "each shard of `{name}` should be on {replicas} nodes; {}",
-                are_away(&away)
+                down_nodes_text(&away)
             ))?;
         }
         Ok(!members.statistics.is_empty())
@@ -153,22 +153,22 @@ impl Client {
         Err(Error::transient(what).with_remedy(Remedy::StartNode, START_THE_NODE))
     }
 
-    async fn who_is_away(&self) -> String {
-        match self.nodes_away().await.unwrap_or_default().as_slice() {
+    async fn describe_down_nodes(&self) -> String {
+        match self.down_nodes().await.unwrap_or_default().as_slice() {
             [] => String::new(),
-            away => format!(" ({})", are_away(away)),
+            away => format!(" ({})", down_nodes_text(away)),
         }
     }
 
     /// The members of the cluster that do not respond; empty if the key may not read this.
-    async fn nodes_away(&self) -> Result<Vec<String>> {
+    async fn down_nodes(&self) -> Result<Vec<String>> {
         Ok(self.members().await?.away())
     }
 
     /// Every node of the cluster with its status, sorted by name. The server stops listing a node some seconds after it
     /// has died; such a node gets the status `MISSING`, unless the key may not read the members of the cluster.
     pub(crate) async fn node_states(&self) -> Result<Vec<(String, String)>> {
-        let (listed, away) = tokio::try_join!(self.nodes(), self.nodes_away())?;
+        let (listed, away) = tokio::try_join!(self.nodes(), self.down_nodes())?;
         let missing = away.into_iter().map(|name| (name, "MISSING".to_owned()));
         let mut states = BTreeMap::from_iter(missing);
         states.extend(listed);
@@ -197,7 +197,7 @@ impl Client {
     }
 }
 
-fn are_away(nodes: &[String]) -> String {
+fn down_nodes_text(nodes: &[String]) -> String {
     let names: Vec<String> = nodes.iter().map(|node| format!("`{node}`")).collect();
     let verb = if names.len() == 1 { "is" } else { "are" };
     format!("{} {verb} down", names.join(", "))
@@ -221,7 +221,7 @@ struct RaftNodeStatistics {
 }
 
 impl RaftNodeStatistics {
-    fn is_there(&self) -> bool {
+    fn is_up(&self) -> bool {
         !matches!(self.status.as_deref(), Some("UNAVAILABLE" | "TIMEOUT"))
     }
 
@@ -253,13 +253,13 @@ impl Members {
 
     /// A node that answers and has not loaded its collections yet.
     pub fn starting(&self) -> Option<&str> {
-        let mut there = self.statistics.iter().filter(|it| it.is_there());
+        let mut there = self.statistics.iter().filter(|it| it.is_up());
         there.find(|it| !it.db_loaded && !it.ready)?.name.as_deref()
     }
 
     /// For each node that answers, the last change of the schema before its start, as a place in the cluster's log.
     pub fn starts(&self) -> Vec<(String, u64)> {
-        let there = self.statistics.iter().filter(|it| it.is_there());
+        let there = self.statistics.iter().filter(|it| it.is_up());
         there
             .filter_map(|it| Some((it.name.clone()?, it.initial_last_applied_index)))
             .collect()
@@ -290,15 +290,15 @@ impl Members {
         let member = self
             .statistics
             .iter()
-            .filter(|it| it.is_there())
+            .filter(|it| it.is_up())
             .find(is_behind)?;
         Some(member.name.as_deref().unwrap_or("a node"))
     }
 
     /// A node that is down for some time is not listed any more, but the other nodes still know that it should exist.
     fn away(&self) -> Vec<String> {
-        let there = || self.statistics.iter().filter(|member| member.is_there());
-        let is_there = |name: &str| there().any(|member| member.name.as_deref() == Some(name));
+        let there = || self.statistics.iter().filter(|member| member.is_up());
+        let is_up = |name: &str| there().any(|member| member.name.as_deref() == Some(name));
         let listed = self.statistics.iter().filter_map(|one| one.name.as_deref());
         let known = self
             .statistics
@@ -306,7 +306,7 @@ impl Members {
             .flat_map(|it| it.known("id"))
             .chain(listed);
         let mut away: Vec<String> = known
-            .filter(|name| !is_there(name))
+            .filter(|name| !is_up(name))
             .map(str::to_owned)
             .collect();
         away.sort();
@@ -343,15 +343,15 @@ mod tests {
         let told = shard(r#"{"name":"s","status":"READY","per_node_status":{"a":"READY"}}"#);
         assert_eq!((told.lacks(1), told.lacks(2)), (None, Some(1)));
         let older = shard(r#"{"name":"s","status":"READY"}"#);
-        assert_eq!((older.lacks(2), older.is_away()), (None, false));
-        assert!(shard(r#"{"name":"s","per_node_status":{}}"#).is_away());
+        assert_eq!((older.lacks(2), older.is_down()), (None, false));
+        assert!(shard(r#"{"name":"s","per_node_status":{}}"#).is_down());
         let silent = shard(
             r#"{"name":"s","status":"UNAVAILABLE","per_node_status":{"a":"READY","b":"UNAVAILABLE"}}"#,
         );
-        assert_eq!((silent.lacks(2), silent.is_away()), (Some(1), false));
+        assert_eq!((silent.lacks(2), silent.is_down()), (Some(1), false));
         assert!(
             shard(r#"{"name":"s","status":"UNAVAILABLE","per_node_status":{"b":"UNAVAILABLE"}}"#)
-                .is_away()
+                .is_down()
         );
     }
 }

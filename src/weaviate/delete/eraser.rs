@@ -110,7 +110,7 @@ impl CollectionEraser {
     }
 
     /// Removes objects from a repeated batch that were updated in the meantime.
-    async fn spare(&self, batch: &mut DeleteBatch) -> Result<()> {
+    async fn skip_updated(&self, batch: &mut DeleteBatch) -> Result<()> {
         let Some(until) = self.updated_until.filter(|_| batch.is_repeated) else {
             return Ok(());
         };
@@ -213,10 +213,10 @@ impl CollectionEraser {
                 Patience::Write,
             )
             .await?;
-        if reply.words().contains("tenant not found") {
+        if reply.server_message().contains("tenant not found") {
             // The tenant was deleted in the meantime, and its objects too, unless the server has not loaded it yet.
             let refused = self.client.unexpected("delete a batch", &reply);
-            let believed = self.client.believe(refused).await;
+            let believed = self.client.recheck_error(refused).await;
             return if believed.is_transient() {
                 Err(believed)
             } else {
@@ -235,13 +235,13 @@ impl CollectionEraser {
             let why = why.unwrap_or_else(|| {
                 format!("{} of {} were deleted", results.successful, results.matches)
             });
-            return Err(not_all(&why));
+            return Err(partial_deletion_error(&why));
         }
         Ok(results.matches as usize >= keys.len())
     }
 }
 
-fn not_all(why: &str) -> Error {
+fn partial_deletion_error(why: &str) -> Error {
     Error::transient(format!(
         "the server did not delete every object of a batch: {why}"
     ))
@@ -278,7 +278,7 @@ impl Sink for CollectionEraser {
         // The next try may come minutes after the listing.
         batch.is_repeated |= checked.is_err();
         checked?;
-        self.spare(batch).await?;
+        self.skip_updated(batch).await?;
         batch.is_repeated = true;
         let deleted = self.delete_all(batch).await;
         if deleted.is_err() {

@@ -61,7 +61,7 @@ impl IdSource {
     }
 
     /// The keys of a page that are returned.
-    fn handed_out(&self, page: &Page) -> Result<VecDeque<Key>> {
+    fn returned_keys(&self, page: &Page) -> Result<VecDeque<Key>> {
         let mut keys: VecDeque<Key> = page.keys.iter().cloned().collect();
         if let Some(until) = self.updated_until {
             let objects = page.times()?.into_iter();
@@ -80,7 +80,7 @@ impl IdSource {
     }
 
     /// A page from earlier listed keys, if they continue at the cursor.
-    fn kept(&self, lane: &Lane, cursor: &Cursor, objects: usize) -> Option<Page> {
+    fn page_from_listed_keys(&self, lane: &Lane, cursor: &Cursor, objects: usize) -> Option<Page> {
         let mut listed = self.listed();
         let kept = listed
             .remove(&lane.id)
@@ -137,7 +137,7 @@ impl Source for IdSource {
 
     async fn fetch(&self, lane: &Lane, cursor: &Cursor, budget: Budget) -> Result<Page> {
         let objects = budget.objects as usize;
-        if let Some(page) = self.kept(lane, cursor, objects) {
+        if let Some(page) = self.page_from_listed_keys(lane, cursor, objects) {
             return Ok(page);
         }
         let at_once = match budget.is_bounded {
@@ -154,7 +154,7 @@ impl Source for IdSource {
         let bytes = at_once.is_none().then_some(page.bytes);
         let listed = Listed {
             after: cursor.clone(),
-            keys: self.handed_out(&page)?,
+            keys: self.returned_keys(&page)?,
             end: page.end,
             is_last: page.is_last,
         };

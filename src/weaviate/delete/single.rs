@@ -14,7 +14,7 @@ impl Client {
         let request = ObjectRequest::times(name, key);
         let mut level = "";
         if self.replication(name).is_some() {
-            match self.true_object(request).await {
+            match self.newest_object(request).await {
                 Err(error) if error.reaction() == Reaction::Suspect => {
                     level = "consistency_level=ONE"
                 }

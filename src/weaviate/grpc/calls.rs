@@ -81,7 +81,7 @@ impl Client {
 
     /// The error for a call with this message that has ended with this status.
     async fn failure(&self, grpc: &Grpc, message: &[u8], status: &Status) -> Error {
-        let error = self.believe(self.refusal(grpc, status)).await;
+        let error = self.recheck_error(self.refusal(grpc, status)).await;
         self.explain_call(message, error).await
     }
 
@@ -169,7 +169,7 @@ impl Client {
                     .store(true, Ordering::Relaxed);
                 return Ok(());
             }
-            Err(status) => return Err(self.believe(self.refusal(grpc, &status)).await),
+            Err(status) => return Err(self.recheck_error(self.refusal(grpc, &status)).await),
         };
         let mut status = 0;
         for field in Fields::of(&reply) {

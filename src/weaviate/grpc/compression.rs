@@ -31,10 +31,10 @@ const LEVEL: Compression = Compression::new(3);
 
 /// What is known about the link. Clones share it.
 #[derive(Clone, Default)]
-pub(super) struct Link(Arc<Known>);
+pub(super) struct Link(Arc<LinkState>);
 
 #[derive(Default)]
-struct Known {
+struct LinkState {
     has_slow_replies: AtomicBool,
     has_slow_requests: AtomicBool,
     refuses_gzip: AtomicBool,
@@ -47,12 +47,12 @@ fn is_slow(bytes: usize, took: Duration) -> bool {
 }
 
 impl Link {
-    fn calls_for_gzip(&self, is_slow: &AtomicBool) -> bool {
+    fn is_gzip_useful(&self, is_slow: &AtomicBool) -> bool {
         is_slow.load(Ordering::Relaxed) && !self.0.refuses_gzip.load(Ordering::Relaxed)
     }
 
     pub fn wants_packed_replies(&self) -> bool {
-        self.calls_for_gzip(&self.0.has_slow_replies)
+        self.is_gzip_useful(&self.0.has_slow_replies)
     }
 
     /// Records the body of a reply.
@@ -82,7 +82,7 @@ impl Link {
 
     /// The compressed request, if that saves time.
     pub fn pack(&self, message: &[u8]) -> Option<Bytes> {
-        if message.len() < TELLING_BYTES / 4 || !self.calls_for_gzip(&self.0.has_slow_requests) {
+        if message.len() < TELLING_BYTES / 4 || !self.is_gzip_useful(&self.0.has_slow_requests) {
             return None;
         }
         let mut packed = Vec::new();
@@ -93,7 +93,7 @@ impl Link {
     }
 
     /// True if this status refuses compression, which is then not used any more.
-    pub fn learns_refusal(&self, status: &Status) -> bool {
+    pub fn note_gzip_refusal(&self, status: &Status) -> bool {
         let is_refusal = matches!(status.code(), Code::Unimplemented | Code::Internal)
             && status.message().contains("compress");
         self.0.refuses_gzip.fetch_or(is_refusal, Ordering::Relaxed);

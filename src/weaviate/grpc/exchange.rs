@@ -57,7 +57,7 @@ impl Call {
         if packed.is_some() || self.link.wants_packed_replies() {
             let body = packed.map_or_else(|| framed(message.clone(), false), |it| framed(it, true));
             match self.exchange(body, true).await {
-                Err(status) if self.link.learns_refusal(&status) => {}
+                Err(status) if self.link.note_gzip_refusal(&status) => {}
                 answer => return answer,
             }
         }

@@ -21,7 +21,7 @@ impl Client {
         let refused =
             |what: &str| Error::new(self.role().refused(), format!("{address} {what}: {said}"));
         let transient = |what: &str| {
-            let way = grpc.way();
+            let way = grpc.proxy_note();
             Error::transient(format!("{address} {what}{way}: {said}"))
         };
         let asked = status.metadata().get("retry-after");
@@ -63,7 +63,7 @@ impl Client {
                 transient("is not available").with_reaction(Reaction::Transient { after })
             }
             Code::Unknown | Code::Internal | Code::DataLoss if is_final(&said) => {
-                self.about_tenant(refused("refused"), &said)
+                self.with_tenant_hint(refused("refused"), &said)
             }
             Code::Unknown | Code::Internal | Code::DataLoss if is_read_only(&said) => {
                 transient("is read-only")

@@ -49,7 +49,11 @@ impl Tunnel {
                 if near.peer_cred().is_ok_and(|peer| peer.uid() == me) {
                     let (route, told) = (route.clone(), told.clone());
                     tokio::spawn(async move {
-                        let failed = route.carry(near).await.err().map(|error| error.to_string());
+                        let failed = route
+                            .forward(near)
+                            .await
+                            .err()
+                            .map(|error| error.to_string());
                         *told.lock() = failed;
                     });
                 }
@@ -89,7 +93,7 @@ struct ProxyRoute {
 impl ProxyRoute {
     /// Opens the tunnel and forwards the data. An error tells why the tunnel was not opened; how it ends later is
     /// visible to both sides.
-    async fn carry(&self, mut near: UnixStream) -> std::io::Result<()> {
+    async fn forward(&self, mut near: UnixStream) -> std::io::Result<()> {
         let mut far = TcpStream::connect(&self.proxy).await?;
         far.set_nodelay(true)?;
         far.write_all(self.request.as_bytes()).await?;

@@ -26,13 +26,13 @@ use crate::weaviate::tenant_memory::TenantLists;
 
 mod absence;
 pub(in crate::weaviate) mod confirmations;
-mod far;
-pub(in crate::weaviate) mod learnt;
 mod repeats;
 pub(in crate::weaviate) mod requests;
+mod round_trips;
+pub(in crate::weaviate) mod server_facts;
 
 use confirmations::{Confirmations, Shown};
-use learnt::{Answers, CountMethods, MissingReplicas, NextGrpcAttempt, SharedFacts};
+use server_facts::{CachedAnswers, CountMethods, MissingReplicas, NextGrpcAttempt, SharedFacts};
 
 /// The role of the server in a job. It determines the kind of error for a refusal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,7 +68,7 @@ pub struct Client {
     pub(in crate::weaviate) grpc: OnceLock<Arc<Grpc>>,
     /// The connection that an earlier client has used. This one must confirm it again.
     earlier_grpc: Option<Arc<Grpc>>,
-    pub(in crate::weaviate) answers: Arc<Answers>,
+    pub(in crate::weaviate) answers: Arc<CachedAnswers>,
     /// True if it has taken over from an earlier client.
     pub(in crate::weaviate) is_successor: bool,
     /// True after the first attempt to connect to gRPC, whatever its result.
@@ -76,7 +76,7 @@ pub struct Client {
     pub(in crate::weaviate) next_grpc_attempt: Mutex<Option<NextGrpcAttempt>>,
     pub(in crate::weaviate) confirmations: Confirmations,
     /// True after a successful call: this address belongs to a Weaviate server.
-    pub(super) is_met: AtomicBool,
+    pub(super) has_answered: AtomicBool,
     pub(in crate::weaviate) count_methods: CountMethods,
     pub(in crate::weaviate) missing: MissingReplicas,
     /// True once the server has kept a list of shards waiting for inactive tenants.
@@ -96,7 +96,7 @@ pub struct Client {
     created: Instant,
     /// True after an answer that only a near server gives so quickly.
     is_near: AtomicBool,
-    /// When [`Client::expect_checks`] has last opened connections.
+    /// When [`Client::reopen_connections_for_checks`] has last opened connections.
     connections_opened: Mutex<Instant>,
     pub(in crate::weaviate) shared: Arc<SharedFacts>,
     /// False at the start and after each transient failure.
@@ -159,7 +159,7 @@ impl Client {
             is_near: AtomicBool::new(earlier.is_some_and(|it| !it.is_far())),
             shared: Arc::default(),
             confirmations: Confirmations::default(),
-            is_met: AtomicBool::new(earlier.is_some()),
+            has_answered: AtomicBool::new(earlier.is_some()),
             is_known_ready: AtomicBool::new(earlier.is_some()),
             usual_reply: AtomicUsize::new(0),
             usual_object: AtomicUsize::new(0),
@@ -333,7 +333,7 @@ impl Client {
         self.is_grpc_tried.store(true, Ordering::Relaxed);
     }
 
-    pub(in crate::weaviate) fn saw_objects(&self, count: usize, bytes: usize) {
+    pub(in crate::weaviate) fn note_object_sizes(&self, count: usize, bytes: usize) {
         if let Some(each) = bytes.checked_div(count) {
             self.usual_object.store(each, Ordering::Relaxed);
         }

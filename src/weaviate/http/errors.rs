@@ -17,7 +17,7 @@ const LOST: &str = "lost the connection to";
 const TIMED_OUT: Reaction = Reaction::TimedOut { after: None };
 
 impl Client {
-    pub(in crate::weaviate) fn judge(&self, reply: Reply) -> Result<Reply> {
+    pub(in crate::weaviate) fn check_status(&self, reply: Reply) -> Result<Reply> {
         let status = reply.status;
         if status.is_success() && reply.is_foreign() {
             let what = describe_page(&reply.start()).unwrap_or_else(|| "a text".to_owned());
@@ -27,14 +27,19 @@ impl Client {
             )));
         }
         if status.is_success() {
-            self.is_met.store(true, Ordering::Relaxed);
+            self.has_answered.store(true, Ordering::Relaxed);
             self.shared.routes.has_rest.store(true, Ordering::Relaxed);
             self.key.note_accepted();
             return Ok(reply);
         }
-        let said = reply.words();
-        let message =
-            |what: &str| format!("{} {what}: {status}{}", self.address(), said_suffix(&said));
+        let said = reply.server_message();
+        let message = |what: &str| {
+            format!(
+                "{} {what}: {status}{}",
+                self.address(),
+                message_suffix(&said)
+            )
+        };
         Err(match status.as_u16() {
             404 if reply.is_foreign() => return Err(self.no_weaviate(&reply)),
             407 => match &self.proxy {
@@ -69,7 +74,7 @@ impl Client {
 
     /// The error for a status that asks to try again later.
     pub(super) fn unavailable(&self, reply: &Reply) -> Error {
-        let (what, said) = (reply.unavailable(), said_suffix(&reply.words()));
+        let (what, said) = (reply.unavailable(), message_suffix(&reply.server_message()));
         let after = reply.retry_after;
         Error::transient(format!("{} {what}: {}{said}", self.address(), reply.status))
             .with_reaction(Reaction::Transient { after })
@@ -77,7 +82,7 @@ impl Client {
 
     /// The error for a path that does not exist, although every Weaviate has it.
     pub(in crate::weaviate) fn no_weaviate(&self, reply: &Reply) -> Error {
-        let (status, said) = (reply.status, said_suffix(&reply.words()));
+        let (status, said) = (reply.status, message_suffix(&reply.server_message()));
         let message = format!(
             "{} has no Weaviate at this path: {status}{said}",
             self.address()
@@ -111,18 +116,18 @@ impl Client {
             ))
             .with_reaction(Reaction::Suspect);
         }
-        let said = reply.words();
+        let said = reply.server_message();
         let message = format!(
             "{} refused to {doing}: {}{}",
             self.address(),
             reply.status,
-            said_suffix(&said)
+            message_suffix(&said)
         );
-        self.about_tenant(Error::new(self.role().refused(), message), &said)
+        self.with_tenant_hint(Error::new(self.role().refused(), message), &said)
     }
 
     /// Adds a hint to the error if a tenant was deactivated or deleted while a job uses it.
-    pub(in crate::weaviate) fn about_tenant(&self, refused: Error, said: &str) -> Error {
+    pub(in crate::weaviate) fn with_tenant_hint(&self, refused: Error, said: &str) -> Error {
         let is_gone = said.contains("tenant not found");
         match (is_gone, self.role()) {
             (true, Role::Source) => {
@@ -138,7 +143,7 @@ impl Client {
         }
     }
 
-    pub(super) fn lost(&self, why: Lost) -> Error {
+    pub(super) fn lost_reply_error(&self, why: Lost) -> Error {
         match why {
             Lost::Silent => self.unreachable(LOST, "timed out").with_reaction(TIMED_OUT),
             Lost::Cut(cause) => self
@@ -169,7 +174,7 @@ impl Client {
             let message = format!("cannot connect to {}: {why}", self.address());
             return Error::new(self.role().refused(), message).with_hint("check --url");
         }
-        if why.contains("invalid HTTP version") && !self.is_met.load(Ordering::Relaxed) {
+        if why.contains("invalid HTTP version") && !self.has_answered.load(Ordering::Relaxed) {
             let message = format!(
                 "{} does not answer in HTTP/1; it may be the gRPC port",
                 self.address()
@@ -185,7 +190,7 @@ impl Client {
         };
         match (cause.is_timeout(), cause.is_connect()) {
             (true, true) => self.unreachable(what, "timed out"),
-            (true, false) => self.lost(Lost::Silent),
+            (true, false) => self.lost_reply_error(Lost::Silent),
             (false, _) => self.unreachable(what, &why),
         }
     }
@@ -216,7 +221,7 @@ impl Client {
             server_time: None,
             retry_after: None,
         };
-        match self.judge(reply) {
+        match self.check_status(reply) {
             Ok(reply) => self.unexpected("do this", &reply),
             Err(error) => error,
         }
@@ -238,7 +243,7 @@ fn was_cut(said: &str) -> bool {
         && SIGNS.iter().any(|sign| said.contains(sign))
 }
 
-fn said_suffix(said: &str) -> String {
+fn message_suffix(said: &str) -> String {
     if said.is_empty() {
         String::new()
     } else {

@@ -45,13 +45,13 @@ pub(in crate::weaviate) struct RenewableKey {
     source: Option<Source>,
     /// Held during a renewal, so that calls that are refused together cause only one.
     renewal: tokio::sync::Mutex<()>,
-    standing: Mutex<Standing>,
+    acceptance: Mutex<KeyAcceptance>,
     /// When the server last refused the key for a request that needs no permission.
     expired: Mutex<Option<Instant>>,
 }
 
 #[derive(Clone, Copy)]
-enum Standing {
+enum KeyAcceptance {
     NeverAccepted,
     Accepted,
     RefusedSince(Instant),
@@ -73,7 +73,7 @@ impl RenewableKey {
             current: Mutex::new(connection.api_key.clone()),
             source,
             renewal: tokio::sync::Mutex::default(),
-            standing: Mutex::new(Standing::NeverAccepted),
+            acceptance: Mutex::new(KeyAcceptance::NeverAccepted),
             expired: Mutex::new(None),
         })
     }
@@ -109,7 +109,7 @@ impl RenewableKey {
     }
 
     pub fn note_accepted(&self) {
-        *self.standing.lock() = Standing::Accepted;
+        *self.acceptance.lock() = KeyAcceptance::Accepted;
     }
 
     pub fn note_expired(&self) {
@@ -125,11 +125,11 @@ impl RenewableKey {
 
     /// Records a refusal. True if a new key is worth waiting for.
     pub fn may_be_renewed(&self) -> bool {
-        let mut standing = self.standing.lock();
-        if let Standing::Accepted = *standing {
-            *standing = Standing::RefusedSince(Instant::now());
+        let mut acceptance = self.acceptance.lock();
+        if let KeyAcceptance::Accepted = *acceptance {
+            *acceptance = KeyAcceptance::RefusedSince(Instant::now());
         }
         self.source.is_some()
-            && matches!(*standing, Standing::RefusedSince(time) if time.elapsed() < GRACE)
+            && matches!(*acceptance, KeyAcceptance::RefusedSince(time) if time.elapsed() < GRACE)
     }
 }

@@ -42,7 +42,7 @@ impl Reply {
     }
 
     /// The text of the server: the messages in its known error formats, or else the start of the body.
-    pub fn words(&self) -> String {
+    pub fn server_message(&self) -> String {
         // A long reply has none of the known formats, so only its start is parsed.
         let start = &self.body[..self.body.len().min(SMALL_REPLY)];
         let Ok(value) = serde_json::from_slice::<serde_json::Value>(start) else {
@@ -75,7 +75,7 @@ impl Reply {
     /// and so does a gateway that has lost its route for a moment. Neither has carried the request out.
     pub fn is_unconfirmed_absence(&self) -> bool {
         let is_of_server = |body: serde_json::Value| {
-            body["error"].is_array() || self.words().starts_with("path /v1/")
+            body["error"].is_array() || self.server_message().starts_with("path /v1/")
         };
         self.status == StatusCode::NOT_FOUND
             && !serde_json::from_slice(&self.body).is_ok_and(is_of_server)

@@ -48,7 +48,7 @@ pub(in crate::weaviate) struct Throttle {
 struct ThrottleState {
     in_flight: usize,
     /// The most requests at once; `None` without a limit.
-    width: Option<usize>,
+    max_in_flight: Option<usize>,
     /// The answers since the width has changed, and how many make it grow.
     answers: u32,
     answers_to_widen: u32,
@@ -69,7 +69,7 @@ impl Throttle {
     pub async fn enter(self: &Arc<Self>) -> Pass {
         {
             let mut state = self.state.lock();
-            if state.width.is_none() && state.gap.is_zero() {
+            if state.max_in_flight.is_none() && state.gap.is_zero() {
                 state.in_flight += 1;
                 return Pass(self.clone());
             }
@@ -102,7 +102,7 @@ impl Pass {
         let mut state = self.0.state.lock();
         match limit {
             Some(_) => state.slow_down(),
-            None => state.ease(),
+            None => state.speed_up(),
         }
     }
 }
@@ -116,7 +116,8 @@ impl Drop for Pass {
 
 impl ThrottleState {
     fn has_room(&self) -> bool {
-        self.width.is_none_or(|width| self.in_flight < width)
+        self.max_in_flight
+            .is_none_or(|max_in_flight| self.in_flight < max_in_flight)
     }
 
     /// The refused request is still counted as in flight.
@@ -130,18 +131,21 @@ impl ThrottleState {
             let factor = 1 + u32::from(std::mem::take(&mut self.is_widened));
             self.answers_to_widen =
                 (self.answers_to_widen * factor).clamp(FEWEST_ANSWERS, MOST_ANSWERS);
-            self.width = Some(self.width.map_or(others, |width| width.min(others)));
+            self.max_in_flight = Some(
+                self.max_in_flight
+                    .map_or(others, |max_in_flight| max_in_flight.min(others)),
+            );
             self.answers = 0;
         }
     }
 
-    fn ease(&mut self) {
+    fn speed_up(&mut self) {
         self.is_answered = true;
         self.gap -= self.gap / EASING;
         if self.gap < SHORTEST_GAP {
             self.gap = Duration::ZERO;
         }
-        let Some(width) = self.width else {
+        let Some(max_in_flight) = self.max_in_flight else {
             return;
         };
         self.answers += 1;
@@ -150,7 +154,7 @@ impl ThrottleState {
                 self.answers_to_widen = FEWEST_ANSWERS.max(self.answers_to_widen / 2);
             }
             (self.answers, self.is_widened) = (0, true);
-            self.width = Some(width + 1).filter(|it| *it < WIDEST);
+            self.max_in_flight = Some(max_in_flight + 1).filter(|it| *it < WIDEST);
         }
     }
 }
@@ -174,7 +178,7 @@ mod tests {
             let (mut state, allowed) = (alone(), Duration::from_secs(1) / per_second);
             let (mut time, mut refusals) = (Duration::ZERO, 0);
             for _ in 0..1_000 {
-                state.ease();
+                state.speed_up();
                 time += state.gap.max(allowed);
                 if state.gap < allowed {
                     refusals += 1;
@@ -189,26 +193,26 @@ mod tests {
     #[test]
     fn an_outage_slows_down_once_and_is_forgotten() {
         let mut state = ThrottleState::default();
-        state.ease();
+        state.speed_up();
         for in_flight in (1..=8).rev().chain([1; 100]) {
             state.in_flight = in_flight;
             state.slow_down();
         }
-        assert_eq!((state.width, state.gap), (Some(1), FIRST_GAP));
-        (0..WIDEST as u32 * FEWEST_ANSWERS).for_each(|_| state.ease());
-        assert_eq!((state.width, state.gap), (None, Duration::ZERO));
+        assert_eq!((state.max_in_flight, state.gap), (Some(1), FIRST_GAP));
+        (0..WIDEST as u32 * FEWEST_ANSWERS).for_each(|_| state.speed_up());
+        assert_eq!((state.max_in_flight, state.gap), (None, Duration::ZERO));
     }
 
     #[test]
     fn a_limit_on_connections_is_tried_ever_more_rarely() {
         let (mut state, mut refusals) = (ThrottleState::default(), 0);
         for _ in 0..1_000 {
-            if state.width != Some(3) {
+            if state.max_in_flight != Some(3) {
                 state.in_flight = 4;
                 state.slow_down();
                 refusals += 1;
             }
-            state.ease();
+            state.speed_up();
         }
         assert_eq!((refusals, state.gap), (8, Duration::ZERO));
     }

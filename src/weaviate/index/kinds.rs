@@ -57,14 +57,14 @@ pub(crate) struct VectorIndex {
     /// For HFresh: the number of objects among which a search chooses its results, in some versions whatever its limit.
     pub candidates: Option<usize>,
     pub(super) is_quantized: bool,
-    pub(super) learner: Option<Learner>,
+    pub(super) learner: Option<TrainableQuantizer>,
     /// True for a graph that keeps everything in its own log, except quantized vectors.
     has_own_log: bool,
 }
 
 /// A quantizer that learns from the vectors.
 #[derive(Clone, Debug)]
-pub(super) struct Learner {
+pub(super) struct TrainableQuantizer {
     pub name: &'static str,
     /// Its `trainingLimit`.
     pub limit: u64,
@@ -72,14 +72,14 @@ pub(super) struct Learner {
     pub least: u64,
 }
 
-impl Learner {
+impl TrainableQuantizer {
     fn of(settings: &Value) -> Option<Self> {
         let centroids = settings["pq"]["centroids"].as_u64().unwrap_or(CENTROIDS);
         let mut all = [("pq", "PQ", centroids), ("sq", "SQ", 1)].into_iter();
         let (key, name, least) = all.find(|it| settings[it.0]["enabled"] == true)?;
         let limit = settings[key]["trainingLimit"].as_u64();
         let limit = limit.unwrap_or(TRAINING_LIMIT);
-        Some(Learner { name, limit, least })
+        Some(TrainableQuantizer { name, limit, least })
     }
 }
 
@@ -105,7 +105,7 @@ impl VectorIndex {
             is_lossy: is_quantized || graph["maxConnections"].as_u64().is_some_and(|it| it < 16),
             has_own_log: kind == "hnsw" && !is_on(multi),
             candidates: (kind == "hfresh").then(|| rescored.unwrap_or(RESCORE_LIMIT) as usize),
-            learner: Learner::of(graph).filter(|_| kind == "hnsw"),
+            learner: TrainableQuantizer::of(graph).filter(|_| kind == "hnsw"),
             is_quantized,
         }
     }

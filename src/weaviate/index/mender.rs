@@ -23,7 +23,7 @@ use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
 use crate::weaviate::index::doubts::Doubts;
 use crate::weaviate::index::kinds::{Index, Indexes};
-use crate::weaviate::index::outages::Sighting;
+use crate::weaviate::index::outages::NodeObservation;
 use crate::weaviate::index::points::{Coordinates, Embedding, Nudge, Points, Replaced};
 use crate::weaviate::read::list_page::ListedPage;
 
@@ -207,7 +207,7 @@ impl Mender {
         if before.count.is_none() {
             doubts.outages.since = client.time_of_last_reply().unwrap_or(0);
         }
-        let count = doubts.outages.add(Sighting {
+        let count = doubts.outages.add(NodeObservation {
             starts: members.starts(),
             entries: members.entries().unwrap_or(0),
             own_changes: client.shared.schema_changes.load(Ordering::Relaxed),
@@ -353,7 +353,7 @@ impl Mender {
             reads += 1;
             let read = match client.checked(&self.name) {
                 Some(it) => client.decide(&it, request, client.highest_level()).await,
-                None => client.true_object(request).await,
+                None => client.newest_object(request).await,
             };
             match read {
                 Err(error) if error.is_transient() && reads < READS => {}

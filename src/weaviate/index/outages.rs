@@ -65,7 +65,7 @@ fn may_hide_restart(start: u64, entries: u64) -> bool {
 }
 
 /// What a look at the nodes has shown.
-pub(super) struct Sighting {
+pub(super) struct NodeObservation {
     /// Of the nodes that are up.
     pub starts: Vec<(String, u64)>,
     pub entries: u64,
@@ -76,7 +76,7 @@ pub(super) struct Sighting {
 
 impl Outages {
     /// Returns the new count.
-    pub fn add(&mut self, seen: Sighting) -> u64 {
+    pub fn add(&mut self, seen: NodeObservation) -> u64 {
         let own = seen.own_changes.saturating_sub(self.own_changes);
         let has_grown = self.count.is_some() && seen.entries > self.entries.saturating_add(own);
         let (mut is_certain, mut is_suspected) = (seen.is_replica_down, false);
@@ -141,7 +141,7 @@ mod tests {
             ("a restart in a busy cluster", (13, 100, 2), 7),
             ("its next change", (13, 101, 2), 7),
         ] {
-            let seen = Sighting {
+            let seen = NodeObservation {
                 starts: vec![("a".into(), start)],
                 entries,
                 own_changes,

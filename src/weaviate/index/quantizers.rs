@@ -7,14 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::error::Result;
 use crate::model::{Definition, Tenant};
-use crate::weaviate::index::kinds::{Indexes, Learner};
+use crate::weaviate::index::kinds::{Indexes, TrainableQuantizer};
 use crate::weaviate::index::state::ShardIndexes;
 
 /// Those of one collection.
 #[derive(Clone, Debug)]
 pub(crate) struct Quantizers {
     /// By the name of the vector.
-    learners: BTreeMap<String, Learner>,
+    learners: BTreeMap<String, TrainableQuantizer>,
     /// The number of vectors with a quantizer of any kind.
     quantized: usize,
     /// The number of shards that hold one tenant.
@@ -47,7 +47,7 @@ impl Quantizers {
     }
 
     /// True if both have the same kinds of quantizers.
-    pub fn are_like(&self, other: &Quantizers) -> bool {
+    pub fn has_same_kinds(&self, other: &Quantizers) -> bool {
         self.names() == other.names()
     }
 
@@ -61,7 +61,7 @@ impl Quantizers {
         self.for_each_shard(|it| it.least)
     }
 
-    fn for_each_shard(&self, number: fn(&Learner) -> u64) -> u64 {
+    fn for_each_shard(&self, number: fn(&TrainableQuantizer) -> u64) -> u64 {
         let most = self.learners.values().map(number).max();
         most.unwrap_or(0).max(1).saturating_mul(self.shards)
     }

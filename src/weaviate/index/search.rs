@@ -13,7 +13,7 @@ use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
 use crate::weaviate::index::kinds::Index;
 use crate::weaviate::index::points::Embedding;
-use crate::weaviate::read::search_page::{FoundPage, Parts, add_ids};
+use crate::weaviate::read::search_page::{Parts, SearchPage, add_ids};
 use crate::weaviate::wire::protobuf::Add;
 
 /// The radius of a search by coordinates, in metres.
@@ -136,7 +136,7 @@ impl Client {
             .await?;
         if let Some(grpc) = self.grpc_for(query.collection) {
             let reply = self.call(grpc, GrpcMethod::Search, query.message());
-            let page = FoundPage::parse(reply.await?, query.tenant)?;
+            let page = SearchPage::parse(reply.await?, query.tenant)?;
             let hit = |at| Hit {
                 id: page.key(at).id,
                 distance: page.distance(at),
@@ -157,7 +157,9 @@ impl Client {
             let (address, name) = (self.address(), query.collection);
             let message = format!("{address} cannot search `{name}`: {said}");
             let refused = Error::new(self.role().refused(), message);
-            return Err(self.believe(refused.with_reaction(reaction_to(said))).await);
+            return Err(self
+                .recheck_error(refused.with_reaction(reaction_to(said)))
+                .await);
         }
         let hit = |it: &Value| {
             let it = &it["_additional"];
@@ -195,7 +197,7 @@ impl Client {
         if std::ptr::eq(self, node) {
             return self.hits(query).await.map(Some);
         }
-        self.unless_away(|| node.hits(query)).await
+        self.unless_down(|| node.hits(query)).await
     }
 }
 

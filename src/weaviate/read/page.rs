@@ -19,8 +19,8 @@ use crate::weaviate::http::client::Client;
 use crate::weaviate::http::client::requests::LONGEST_PROBE;
 use crate::weaviate::http::connection::Patience;
 use crate::weaviate::read::list_page::ListedPage;
-use crate::weaviate::read::read_ahead::{Follow, ReadAhead};
-use crate::weaviate::read::search_page::{FoundPage, Parts, Scratch};
+use crate::weaviate::read::read_ahead::{NextPageRequest, ReadAhead};
+use crate::weaviate::read::search_page::{Parts, Scratch, SearchPage};
 
 /// The requested parts of each object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -120,19 +120,19 @@ impl Client {
     ) -> Result<ReadPage> {
         let page = match (plan, self.grpc_for(request.collection)) {
             (ReadPlan::Grpc, Some(grpc)) => {
-                let found = self.find_in_turn(grpc, request, Parts::All, read_ahead);
-                ReadPage::of_found(found.await?)
+                let searched = self.search_in_turn(grpc, request, Parts::All, read_ahead);
+                ReadPage::of_searched(searched.await?)
             }
             (ReadPlan::KeysOverGrpc, Some(grpc)) => {
-                let found = self.find_in_turn(grpc, request, Parts::Keys, read_ahead);
-                ReadPage::of_found(found.await?)
+                let searched = self.search_in_turn(grpc, request, Parts::Keys, read_ahead);
+                ReadPage::of_searched(searched.await?)
             }
             (ReadPlan::Joined, Some(grpc)) => {
-                let (listed, found) = tokio::join!(
+                let (listed, searched) = tokio::join!(
                     self.list_page(request, false),
                     self.find(grpc, request, Parts::Vectors)
                 );
-                ReadPage::joined(listed?, found?)
+                ReadPage::joined(listed?, searched?)
             }
             (ReadPlan::PropertiesOverRest, _) => {
                 ReadPage::of_listed(self.list_page(request, false).await?)
@@ -142,7 +142,7 @@ impl Client {
             }
             _ => ReadPage::of_listed(self.list_page(request, true).await?),
         };
-        self.mend(page, request)
+        self.reread_inexact(page, request)
             .await
             .map(ReadPage::without_too_deep)
     }
@@ -152,26 +152,26 @@ impl Client {
         grpc: &Grpc,
         request: &PageRequest<'_>,
         parts: Parts,
-    ) -> Result<FoundPage> {
+    ) -> Result<SearchPage> {
         let reply = self
             .call(grpc, Method::Search, request.search(parts))
             .await?;
-        FoundPage::parse(reply, request.tenant)
+        SearchPage::parse(reply, request.tenant)
     }
 
     /// Returns the page that was requested ahead if it matches, and requests the following one.
-    async fn find_in_turn(
+    async fn search_in_turn(
         &self,
         grpc: &Grpc,
         request: &PageRequest<'_>,
         parts: Parts,
         read_ahead: &mut ReadAhead,
-    ) -> Result<FoundPage> {
+    ) -> Result<SearchPage> {
         let (before, follow) = read_ahead.step(request, parts);
-        let next = follow.clone().map(Follow::next);
+        let next = follow.clone().map(NextPageRequest::next);
         let turn = self.call_in_turn(grpc, request.search(parts), (before, next));
         let (reply, behind) = turn.await?;
-        let page = FoundPage::parse(reply, request.tenant)?;
+        let page = SearchPage::parse(reply, request.tenant)?;
         read_ahead.keep(follow, &page, behind);
         Ok(page)
     }
@@ -183,7 +183,7 @@ impl Client {
     ) -> Result<ListedPage> {
         let body = self.list(request, with_vectors).await?;
         let page = ListedPage::parse(body, request.tenant)?;
-        self.saw_objects(page.len(), page.bytes());
+        self.note_object_sizes(page.len(), page.bytes());
         Ok(page)
     }
 
@@ -202,7 +202,7 @@ impl Client {
                 }
                 body => {
                     let page = ListedPage::parse(body?, request.tenant)?;
-                    self.saw_objects(page.len(), page.bytes());
+                    self.note_object_sizes(page.len(), page.bytes());
                     return Ok(page);
                 }
             }
@@ -212,7 +212,11 @@ impl Client {
 
     /// Reads objects again one by one if the page could not return them exactly. Objects that no longer exist are
     /// left out.
-    async fn mend(&self, mut page: ReadPage, request: &PageRequest<'_>) -> Result<ReadPage> {
+    async fn reread_inexact(
+        &self,
+        mut page: ReadPage,
+        request: &PageRequest<'_>,
+    ) -> Result<ReadPage> {
         for index in 0..page.objects.len() {
             if !matches!(page.objects[index].1, ObjectOrigin::Unknown) {
                 continue;
@@ -235,21 +239,21 @@ impl Client {
 pub(in crate::weaviate) struct ReadPage {
     objects: Vec<(Key, ObjectOrigin)>,
     listed: Option<ListedPage>,
-    found: Option<FoundPage>,
+    searched: Option<SearchPage>,
     /// The number of objects that the server returned, including those left out.
-    given: usize,
+    returned: usize,
     /// The last of these objects.
-    last_given: Option<Key>,
+    last_returned: Option<Key>,
 }
 
 /// The source of an object's parts.
 enum ObjectOrigin {
     Listed(usize),
-    Found(usize),
+    Searched(usize),
     /// Properties from REST, vectors from gRPC.
     Both {
         listed: usize,
-        found: usize,
+        searched: usize,
     },
     Alone(Box<ListedPage>),
     /// Must be read again separately.
@@ -264,9 +268,9 @@ impl ReadPage {
         ReadPage {
             objects: Vec::new(),
             listed: None,
-            found: None,
-            given: 0,
-            last_given: None,
+            searched: None,
+            returned: 0,
+            last_returned: None,
         }
     }
 
@@ -277,48 +281,48 @@ impl ReadPage {
                 .enumerate()
                 .map(|(index, key)| (key.clone(), ObjectOrigin::Listed(index)))
                 .collect(),
-            given: listed.len(),
-            last_given: listed.keys().last().cloned(),
+            returned: listed.len(),
+            last_returned: listed.keys().last().cloned(),
             listed: Some(listed),
-            found: None,
+            searched: None,
         }
     }
 
-    fn of_found(found: FoundPage) -> Self {
-        let place = |index| match found.is_doubtful(index) {
+    fn of_searched(searched: SearchPage) -> Self {
+        let place = |index| match searched.is_doubtful(index) {
             true => ObjectOrigin::Unknown,
-            false => ObjectOrigin::Found(index),
+            false => ObjectOrigin::Searched(index),
         };
         ReadPage {
-            objects: found
+            objects: searched
                 .keys()
                 .enumerate()
                 .map(|(index, key)| (key.clone(), place(index)))
                 .collect(),
-            given: found.len(),
-            last_given: found.keys().last().cloned(),
+            returned: searched.len(),
+            last_returned: searched.keys().last().cloned(),
             listed: None,
-            found: Some(found),
+            searched: Some(searched),
         }
     }
 
     /// The objects in the REST page, each with the vectors of the same version of the object.
-    fn joined(listed: ListedPage, found: FoundPage) -> Self {
-        let mut partners = (0..found.len()).peekable();
+    fn joined(listed: ListedPage, searched: SearchPage) -> Self {
+        let mut partners = (0..searched.len()).peekable();
         let mut objects = Vec::with_capacity(listed.len());
         for (index, key) in listed.keys().enumerate() {
             while partners
-                .next_if(|partner| found.key(*partner) < key)
+                .next_if(|partner| searched.key(*partner) < key)
                 .is_some()
             {}
             let is_same = |partner: &usize| {
-                found.key(*partner) == key
-                    && found.times(*partner).updated == listed.times(index).updated
+                searched.key(*partner) == key
+                    && searched.times(*partner).updated == listed.times(index).updated
             };
             let place = match partners.next_if(is_same) {
                 Some(partner) => ObjectOrigin::Both {
                     listed: index,
-                    found: partner,
+                    searched: partner,
                 },
                 None => ObjectOrigin::Unknown,
             };
@@ -326,10 +330,10 @@ impl ReadPage {
         }
         ReadPage {
             objects,
-            given: listed.len(),
-            last_given: listed.keys().last().cloned(),
+            returned: listed.len(),
+            last_returned: listed.keys().last().cloned(),
             listed: Some(listed),
-            found: Some(found),
+            searched: Some(searched),
         }
     }
 
@@ -378,14 +382,14 @@ impl ReadPage {
 
     /// The number of objects that the server returned. It is larger than [`ReadPage::len`] if some were deleted in
     /// the meantime.
-    pub fn given(&self) -> usize {
-        self.given
+    pub fn returned(&self) -> usize {
+        self.returned
     }
 
     /// The last object that the server returned, even if it was deleted in the meantime. The next page starts after
     /// it.
-    pub fn last_given(&self) -> Option<&Key> {
-        self.last_given.as_ref()
+    pub fn last_returned(&self) -> Option<&Key> {
+        self.last_returned.as_ref()
     }
 
     pub fn bytes(&self) -> usize {
@@ -394,7 +398,7 @@ impl ReadPage {
             _ => 0,
         };
         self.listed.as_ref().map_or(0, ListedPage::bytes)
-            + self.found.as_ref().map_or(0, FoundPage::bytes)
+            + self.searched.as_ref().map_or(0, SearchPage::bytes)
             + self
                 .objects
                 .iter()
@@ -413,26 +417,26 @@ impl ReadPage {
         scratch: &mut Scratch<'a>,
         visit: &mut dyn Visit,
     ) -> Result<()> {
-        match (place, &self.listed, &self.found) {
+        match (place, &self.listed, &self.searched) {
             (ObjectOrigin::Alone(page), ..) => page.walk(visit),
             (ObjectOrigin::Listed(index), Some(listed), _) => listed.walk_one(*index, visit),
-            (ObjectOrigin::Found(index), _, Some(found)) => {
-                visit.object(key, found.times(*index))?;
-                found.walk_properties(*index, scratch, visit)?;
-                found.walk_vectors(*index, visit)?;
+            (ObjectOrigin::Searched(index), _, Some(searched)) => {
+                visit.object(key, searched.times(*index))?;
+                searched.walk_properties(*index, scratch, visit)?;
+                searched.walk_vectors(*index, visit)?;
                 visit.end()
             }
             (
                 ObjectOrigin::Both {
                     listed: index,
-                    found: partner,
+                    searched: partner,
                 },
                 Some(listed),
-                Some(found),
+                Some(searched),
             ) => {
                 visit.object(key, listed.times(*index))?;
                 listed.walk_properties(*index, visit)?;
-                found.walk_vectors(*partner, visit)?;
+                searched.walk_vectors(*partner, visit)?;
                 visit.end()
             }
             _ => Ok(()),

@@ -7,20 +7,20 @@ use crate::model::{CollectionName, ObjectId, Tenant};
 use crate::pipe::Page;
 use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::grpc::{Next, Pending};
-use crate::weaviate::read::search_page::{Extent, FoundPage, Parts};
+use crate::weaviate::read::search_page::{Extent, Parts, SearchPage};
 
 /// The reading state of a lane.
 #[derive(Default)]
 pub(in crate::weaviate) struct ReadAhead {
     /// The average distance between the ids of the last page.
     spacing: Option<u128>,
-    ahead: Option<Ahead>,
+    ahead: Option<PrefetchedPage>,
     /// The limits for requesting the following page ahead; `None` if it must not be requested.
     next_limits: Option<NextPageLimits>,
 }
 
 /// A page that was requested ahead.
-struct Ahead {
+struct PrefetchedPage {
     tenant: Tenant,
     place: PagePosition,
     reply: Pending,
@@ -66,10 +66,10 @@ impl ReadAhead {
         &mut self,
         request: &PageRequest<'_>,
         parts: Parts,
-    ) -> (Option<Pending>, Option<Follow>) {
+    ) -> (Option<Pending>, Option<NextPageRequest>) {
         let ahead = self.ahead.take();
         let ahead = ahead.filter(|ahead| ahead.is_after(request.tenant, request.after));
-        let follow = self.next_limits.take().map(|next_limits| Follow {
+        let follow = self.next_limits.take().map(|next_limits| NextPageRequest {
             collection: request.collection.clone(),
             tenant: request.tenant.clone(),
             parts,
@@ -82,20 +82,27 @@ impl ReadAhead {
     }
 
     /// Stores the request that was sent after a page.
-    pub fn keep(&mut self, follow: Option<Follow>, page: &FoundPage, reply: Option<Pending>) {
+    pub fn keep(
+        &mut self,
+        follow: Option<NextPageRequest>,
+        page: &SearchPage,
+        reply: Option<Pending>,
+    ) {
         let place = follow
             .as_ref()
             .zip(page.extent())
             .and_then(|(follow, extent)| follow.place(&extent));
-        self.ahead = follow.zip(place.zip(reply)).map(|(follow, asked)| Ahead {
-            tenant: follow.tenant,
-            place: asked.0,
-            reply: asked.1,
-        });
+        self.ahead = follow
+            .zip(place.zip(reply))
+            .map(|(follow, asked)| PrefetchedPage {
+                tenant: follow.tenant,
+                place: asked.0,
+                reply: asked.1,
+            });
     }
 
     /// Learns the distance between ids from a page with a single tenant.
-    pub fn saw(&mut self, page: &Page) {
+    pub fn learn_id_spacing(&mut self, page: &Page) {
         let ends = page.keys.first().zip(page.keys.last());
         let ends = ends.filter(|(first, last)| first.tenant == last.tenant);
         let spacing = ends.and_then(|(first, last)| {
@@ -110,7 +117,7 @@ impl ReadAhead {
     }
 }
 
-impl Ahead {
+impl PrefetchedPage {
     fn is_after(&self, tenant: &Tenant, after: Option<ObjectId>) -> bool {
         self.tenant == *tenant && after == Some(self.place.after)
     }
@@ -118,7 +125,7 @@ impl Ahead {
 
 /// The parameters for requesting the page after another one.
 #[derive(Clone)]
-pub(in crate::weaviate) struct Follow {
+pub(in crate::weaviate) struct NextPageRequest {
     collection: CollectionName,
     tenant: Tenant,
     parts: Parts,
@@ -127,11 +134,11 @@ pub(in crate::weaviate) struct Follow {
     next_limits: NextPageLimits,
 }
 
-impl Follow {
+impl NextPageRequest {
     /// Creates the request as soon as the reply has arrived.
     pub fn next(self) -> Next {
         Box::new(move |reply| {
-            let place = self.place(&FoundPage::extent_of(reply)?)?;
+            let place = self.place(&SearchPage::extent_of(reply)?)?;
             Some(self.message(place))
         })
     }
@@ -197,7 +204,7 @@ mod tests {
 
     #[test]
     fn the_following_page_starts_after_the_last_id_and_ends_with_the_range() {
-        let follow = |until: Option<u128>| Follow {
+        let follow = |until: Option<u128>| NextPageRequest {
             collection: CollectionName::parse("Article").unwrap(),
             tenant: Tenant::NONE,
             parts: Parts::All,

@@ -96,12 +96,12 @@ pub(in crate::weaviate) struct Extent {
 }
 
 /// A reply with objects of one tenant.
-pub(in crate::weaviate) struct FoundPage {
+pub(in crate::weaviate) struct SearchPage {
     message: Bytes,
-    objects: Vec<FoundObject>,
+    objects: Vec<SearchObject>,
 }
 
-struct FoundObject {
+struct SearchObject {
     key: Key,
     times: Times,
     properties: Range<usize>,
@@ -109,16 +109,16 @@ struct FoundObject {
     is_doubtful: bool,
 }
 
-impl FoundPage {
+impl SearchPage {
     /// Parses a SearchReply.
     pub fn parse(message: Bytes, tenant: &Tenant) -> Result<Self> {
         let mut objects = Vec::new();
         for field in Fields::of(&message) {
             if let (2, Wire::Bytes(result)) = field? {
-                objects.push(FoundObject::parse(&message, result, tenant)?);
+                objects.push(SearchObject::parse(&message, result, tenant)?);
             }
         }
-        Ok(FoundPage { message, objects })
+        Ok(SearchPage { message, objects })
     }
 
     /// The range of the page; `None` if it has no objects.
@@ -159,7 +159,7 @@ impl FoundPage {
     }
 
     pub fn bytes(&self) -> usize {
-        self.message.len() + self.objects.len() * size_of::<FoundObject>()
+        self.message.len() + self.objects.len() * size_of::<SearchObject>()
     }
 
     pub fn key(&self, index: usize) -> &Key {
@@ -271,11 +271,11 @@ fn id_in(result: &[u8]) -> Result<ObjectId> {
     read_metadata(metadata).map(|(id, _)| id)
 }
 
-impl FoundObject {
+impl SearchObject {
     fn parse(message: &Bytes, result: &[u8], tenant: &Tenant) -> Result<Self> {
         let (properties, metadata) = parts_of(result)?;
         let (id, times) = read_metadata(metadata)?;
-        Ok(FoundObject {
+        Ok(SearchObject {
             key: Key {
                 tenant: tenant.clone(),
                 id,

@@ -191,7 +191,7 @@ impl CollectionSource {
         &self,
         tenant: &Tenant,
         asked: u32,
-        given: usize,
+        returned: usize,
         recent: &BTreeMap<Tenant, u64>,
     ) -> bool {
         let asked = asked.min(self.cap.load(Ordering::Relaxed));
@@ -200,7 +200,9 @@ impl CollectionSource {
         let is_credible = client.checked(&self.name).is_none_or(|collection| {
             client.counts_majority() && !client.lists_each_node() && !collection.is_blocked()
         });
-        is_credible && given < asked as usize && self.count_of(tenant, recent) == Some(given as u64)
+        is_credible
+            && returned < asked as usize
+            && self.count_of(tenant, recent) == Some(returned as u64)
     }
 
     async fn list(
@@ -335,7 +337,7 @@ impl CollectionSource {
             let tenant = tenant.clone();
             check_order(&page, after.map(|id| Key { tenant, id }).as_ref())?;
             listed += page.len() as u64;
-            match page.last_given() {
+            match page.last_returned() {
                 Some(last) => after = Some(last.id),
                 None => return Ok(Some(listed)),
             }
@@ -384,7 +386,7 @@ impl CollectionSource {
                     .await?;
             }
             self.count_listed(page)?;
-            read_ahead.saw(page);
+            read_ahead.learn_id_spacing(page);
         }
         self.read_aheads().insert(lane.id, read_ahead);
         Ok(self.shown(self.selection.of(page?)?))
@@ -439,14 +441,14 @@ impl CollectionSource {
                     }
                     Err(error) => return Err(error),
                 };
-                let read = page.given();
+                let read = page.returned();
                 check_order(&page, position.as_ref())?;
                 let within = page
                     .keys()
                     .take_while(|key| until.is_none_or(|until| *key <= until))
                     .count();
                 let is_whole = after.is_none() && self.is_whole(tenant, limit, read, counts);
-                let last = page.last_given().cloned();
+                let last = page.last_returned().cloned();
                 let is_beyond = last
                     .as_ref()
                     .zip(until)
@@ -522,7 +524,7 @@ fn check_order(page: &ReadPage, after: Option<&Key>) -> Result<()> {
         last = Some(key);
     }
     // The last returned object may have been deleted in the meantime and be missing in the page.
-    match page.last_given() {
+    match page.last_returned() {
         Some(key)
             if last.is_some_and(|last| key < last) || after.is_some_and(|after| key <= after) =>
         {

@@ -22,7 +22,7 @@ pub(crate) const SKEW: i64 = 60_000;
 
 /// Gets sorted keys with their update times, and moves back those times that the caller's own writes explain. The last
 /// argument is the time after which writes count.
-type Excuse<'a> = dyn Fn(&[Key], &mut [i64], i64) -> Result<()> + Sync + 'a;
+type DiscountOwnWrites<'a> = dyn Fn(&[Key], &mut [i64], i64) -> Result<()> + Sync + 'a;
 
 /// An active tenant that may have been written to.
 pub(crate) struct WatchedTenant {
@@ -57,7 +57,7 @@ impl Client {
         &self,
         name: &CollectionName,
         tenants: &[WatchedTenant],
-        excuse: &Excuse<'_>,
+        excuse: &DiscountOwnWrites<'_>,
     ) -> Vec<Result<bool>> {
         if tenants.is_empty() {
             return Vec::new();
@@ -88,7 +88,7 @@ impl Client {
         watched: &WatchedTenant,
         mut suspect: Result<Option<i64>>,
         limit: u32,
-        excuse: &Excuse<'_>,
+        excuse: &DiscountOwnWrites<'_>,
     ) -> Result<bool> {
         let since = watched.since;
         loop {
@@ -139,7 +139,7 @@ impl Client {
         watched: &WatchedTenant,
         until: i64,
         limit: u32,
-        excuse: &Excuse<'_>,
+        excuse: &DiscountOwnWrites<'_>,
     ) -> Result<Option<i64>> {
         let mut newest = None;
         let mut request = PageRequest {

@@ -28,7 +28,7 @@ pub(super) enum ReferenceWriteState {
 
 /// How far the server is with the centroids of an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Computation {
+pub(super) enum CentroidState {
     Due,
     /// It was requested, with an unknown outcome.
     InDoubt,
@@ -40,7 +40,7 @@ pub(super) enum Computation {
 pub(super) struct Object {
     pub links: Links,
     pub state: ReferenceWriteState,
-    pub centroids: Computation,
+    pub centroids: CentroidState,
     /// True if a write of its references had an unknown outcome.
     pub is_doubted: bool,
     /// The number of its lists that were emptied, so that they are indexed again.
@@ -58,7 +58,7 @@ impl Object {
                 false => ReferenceWriteState::New,
             },
             links,
-            centroids: Computation::Due,
+            centroids: CentroidState::Due,
             is_doubted: false,
             emptied: 0,
             suspicion: Suspicion::default(),
@@ -67,7 +67,7 @@ impl Object {
     }
 
     /// What an earlier run may have written is replaced; only an object without references can be appended to.
-    pub fn look(&mut self, shown: Option<&Links>) {
+    pub fn note_stored_links(&mut self, shown: Option<&Links>) {
         self.state = match shown {
             Some(shown) if shown.lists.is_empty() => ReferenceWriteState::New,
             _ => ReferenceWriteState::Replacing(0),
@@ -147,7 +147,7 @@ impl ReferenceBatch {
             ReferenceWriteState::Replacing(next) => next,
             ReferenceWriteState::Unproven => object.links.lists.len(),
             ReferenceWriteState::Settled => {
-                object.links.lists.len() + 1 + usize::from(object.centroids == Computation::Done)
+                object.links.lists.len() + 1 + usize::from(object.centroids == CentroidState::Done)
             }
         });
         // An emptied list counts for more than the steps that its object repeats.

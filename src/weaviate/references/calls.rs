@@ -12,7 +12,7 @@ use crate::weaviate::http::connection::Patience;
 use crate::weaviate::http::reply::Reply;
 use crate::weaviate::http::text::clean;
 use crate::weaviate::references::links::{Links, List};
-use crate::weaviate::write::outcomes::{Outcome, StoredResult, is_passing, of_result};
+use crate::weaviate::write::outcomes::{Outcome, StoredResult, is_temporary, of_result};
 
 /// The server's reaction to one property of an object.
 #[derive(Debug, PartialEq, Eq)]
@@ -87,7 +87,7 @@ impl Client {
         Ok(
             match self.answer("remove references", &reply, StatusCode::NO_CONTENT)? {
                 // This request names no other object, so the tenant of this one is deleted.
-                Answer::Dangling if is_deleted_tenant(&reply.words()) => Answer::Missing,
+                Answer::Dangling if is_deleted_tenant(&reply.server_message()) => Answer::Missing,
                 answer => answer,
             },
         )
@@ -112,14 +112,14 @@ impl Client {
     }
 
     fn answer(&self, doing: &str, reply: &Reply, done: StatusCode) -> Result<Answer> {
-        let words = reply.words();
+        let words = reply.server_message();
         match reply.status {
             status if status == done => Ok(Answer::Done),
             status if status.is_success() => Err(self.unexpected(doing, reply)),
             StatusCode::NOT_FOUND => Ok(Answer::Missing),
             _ if is_inactive_tenant(&words) => Err(self.unexpected(doing, reply)),
             _ if is_deleted_tenant(&words) => Ok(Answer::Dangling),
-            _ if is_passing(&words) => Err(Error::transient(format!(
+            _ if is_temporary(&words) => Err(Error::transient(format!(
                 "the server cannot {doing} now: {words}"
             ))),
             _ if words.contains("no object with id") => Ok(Answer::Dangling),
@@ -157,7 +157,7 @@ impl Client {
         }
         let outcomes = appended.iter().map(|appended| {
             Ok(match of_result(&appended.result)? {
-                Outcome::Accepted | Outcome::Spared => None,
+                Outcome::Accepted | Outcome::Skipped => None,
                 Outcome::Rejected(words) | Outcome::Postponed(words) => Some(clean(&words)),
             })
         });

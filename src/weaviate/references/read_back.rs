@@ -80,7 +80,7 @@ impl ReferenceSink {
             let found = shown.iter().find(|links| links.key == key);
             match self.keeps_others && found.is_some_and(|found| object.links.lack_some_of(found)) {
                 true => object.give_up(super::sink::CHANGED),
-                false => object.look(found),
+                false => object.note_stored_links(found),
             }
             return Ok(());
         }
@@ -122,7 +122,7 @@ impl ReferenceSink {
         };
         let body = self.client.list(&listing, false).await?;
         let page = ListedPage::parse(body, &key.tenant)?;
-        self.client.saw_objects(page.len(), page.bytes());
+        self.client.note_object_sizes(page.len(), page.bytes());
         self.gather(&page)
     }
 

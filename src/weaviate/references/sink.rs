@@ -24,7 +24,7 @@ use crate::weaviate::api::incarnation::Recognise;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::index::mender::Mender;
 use crate::weaviate::references::batch::{
-    Computation, Object, ReferenceBatch, ReferenceWriteState,
+    CentroidState, Object, ReferenceBatch, ReferenceWriteState,
 };
 use crate::weaviate::references::calls::Answer;
 use crate::weaviate::references::links::{Gatherer, Links, ReferenceProperties};
@@ -169,12 +169,12 @@ impl ReferenceSink {
         let mut lists = object.links.lists.iter();
         let has_some = lists
             .any(|it| !it.targets.is_empty() && self.centroids.properties.contains(&*it.property));
-        if !has_some || object.centroids == Computation::Done || !object.links.faults.is_empty() {
+        if !has_some || object.centroids == CentroidState::Done || !object.links.faults.is_empty() {
             return Ok(());
         }
-        let is_in_doubt = may_be_repeated || object.centroids == Computation::InDoubt;
+        let is_in_doubt = may_be_repeated || object.centroids == CentroidState::InDoubt;
         (object.state, object.centroids) =
-            (ReferenceWriteState::Replacing(0), Computation::InDoubt);
+            (ReferenceWriteState::Replacing(0), CentroidState::InDoubt);
         let computed =
             self.client
                 .compute_centroids(&self.name, &object.links, &self.centroids, is_in_doubt);
@@ -187,7 +187,7 @@ impl ReferenceSink {
         let why = match answer {
             Answer::Done => {
                 (object.state, object.centroids) =
-                    (ReferenceWriteState::Settled, Computation::Done);
+                    (ReferenceWriteState::Settled, CentroidState::Done);
                 return Ok(());
             }
             Answer::Missing => "it was deleted".to_owned(),
@@ -270,7 +270,7 @@ impl ReferenceSink {
     async fn replace_all(&self, batch: &mut ReferenceBatch) -> Result<()> {
         let mut at_once = 1;
         loop {
-            if spare(batch, at_once).await? {
+            if skip_changed(batch, at_once).await? {
                 continue;
             }
             let (mut keys, lookout) = (HashSet::new(), batch.lookout.as_deref());
@@ -294,7 +294,7 @@ impl ReferenceSink {
                 object.is_doubted = true;
                 if outcome.is_ok()
                     && object.suspicion.grows_certain(&error)
-                    && self.takes_others(batch, index).await
+                    && self.accepts_other_object(batch, index).await
                 {
                     batch.objects[index].give_up(error.message());
                 } else {
@@ -321,7 +321,7 @@ impl ReferenceSink {
         let mut later = None;
         while let Some(list) = object.links.lists.get(next) {
             object.state = ReferenceWriteState::Replacing(next);
-            if is_spared(std::mem::replace(&mut later, lookout), &object.links.key).await? {
+            if must_skip(std::mem::replace(&mut later, lookout), &object.links.key).await? {
                 object.give_up(REWRITTEN);
                 return Ok(());
             }
@@ -381,7 +381,7 @@ impl ReferenceSink {
         lookout: Option<&dyn Lookout>,
     ) -> Result<Option<Answer>> {
         let list = links.lists[at].clone();
-        if is_spared(lookout, &links.key).await? {
+        if must_skip(lookout, &links.key).await? {
             return Ok(None);
         }
         let removed = self
@@ -391,7 +391,7 @@ impl ReferenceSink {
             Answer::Done => {}
             answer => return Ok(Some(answer)),
         }
-        if is_spared(lookout, &links.key).await? {
+        if must_skip(lookout, &links.key).await? {
             return Ok(None);
         }
         let alone = Links {
@@ -420,7 +420,7 @@ impl ReferenceSink {
 
     /// True if the server accepts the references of another object, so that the failing object is the cause itself.
     /// If the batch has no other object, progress of other lanes between two failures is used instead.
-    async fn takes_others(&self, batch: &mut ReferenceBatch, failing: usize) -> bool {
+    async fn accepts_other_object(&self, batch: &mut ReferenceBatch, failing: usize) -> bool {
         let others = batch.objects.iter().enumerate();
         // An object with faults may have references that must be kept.
         let mut others =
@@ -428,7 +428,7 @@ impl ReferenceSink {
         let other =
             others.find_map(|(_, other)| Some((&other.links.key, other.links.lists.first()?)));
         if let Some((key, list)) = other {
-            if !matches!(is_spared(batch.lookout.as_deref(), key).await, Ok(false)) {
+            if !matches!(must_skip(batch.lookout.as_deref(), key).await, Ok(false)) {
                 return false;
             }
             let replaced = self.client.replace_references(&self.name, key, list);
@@ -447,7 +447,7 @@ fn is_unsent(object: &Object) -> bool {
     )
 }
 
-async fn is_spared(lookout: Option<&dyn Lookout>, key: &Key) -> Result<bool> {
+async fn must_skip(lookout: Option<&dyn Lookout>, key: &Key) -> Result<bool> {
     match lookout {
         Some(lookout) => Ok(!lookout.spared(vec![key.clone()]).await?.is_empty()),
         None => Ok(false),
@@ -455,7 +455,7 @@ async fn is_spared(lookout: Option<&dyn Lookout>, key: &Key) -> Result<bool> {
 }
 
 /// Gives up those of the next objects that must no longer be written. True if there are any.
-async fn spare(batch: &mut ReferenceBatch, count: usize) -> Result<bool> {
+async fn skip_changed(batch: &mut ReferenceBatch, count: usize) -> Result<bool> {
     let Some(lookout) = &batch.lookout else {
         return Ok(false);
     };

@@ -81,7 +81,7 @@ impl Client {
         if let Some(known) = self.shared.may_be_cluster.get() {
             return Ok(*known);
         }
-        let members: Members = self.if_told("cluster/statistics").await?;
+        let members: Members = self.get_or_default("cluster/statistics").await?;
         Ok(*self
             .shared
             .may_be_cluster
@@ -91,17 +91,17 @@ impl Client {
     /// Empty if the key has neither `read_replicate` nor `read_nodes`.
     async fn replica_counts(&self, name: &CollectionName) -> Result<ReplicaCounts> {
         let state = format!("replication/sharding-state?collection={name}");
-        let counts = self.if_told::<Placement>(&state).await?.counts();
+        let counts = self.get_or_default::<Placement>(&state).await?.counts();
         if !counts.is_empty() {
             return Ok(counts);
         }
         // The replicas stay when movement is turned off again, and with it that route.
         let nodes = format!("nodes/{name}?output=verbose");
-        self.if_told(&nodes).await.map(Placement::counts)
+        self.get_or_default(&nodes).await.map(Placement::counts)
     }
 
     /// The reply; the default if the server refuses the request, or if a gateway does not pass the route on.
-    async fn if_told<T: Default + DeserializeOwned>(&self, path: &str) -> Result<T> {
+    async fn get_or_default<T: Default + DeserializeOwned>(&self, path: &str) -> Result<T> {
         let ask = || self.exchange(&Method::GET, path, None, Patience::Read);
         let mut answer = ask().await;
         if answer.as_ref().is_ok_and(|it| it.is_unconfirmed_absence()) {
@@ -112,11 +112,11 @@ impl Client {
                 return self.expect_ready().await.map(|()| T::default());
             }
             Ok(reply) if reply.status == StatusCode::UNAUTHORIZED => self.get(path).await,
-            reply => reply.and_then(|reply| self.judge(reply)),
+            reply => reply.and_then(|reply| self.check_status(reply)),
         };
         match reply {
             Ok(reply) => Ok(serde_json::from_slice(&reply.body).unwrap_or_default()),
-            Err(error) if error.is_unavailable() => Err(self.believe(error).await),
+            Err(error) if error.is_unavailable() => Err(self.recheck_error(error).await),
             Err(_) => Ok(T::default()),
         }
     }

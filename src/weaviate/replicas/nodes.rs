@@ -125,7 +125,7 @@ impl Client {
                 let is_same = node.node_addresses().await? == members;
                 Ok(is_same && node.shard_names(name).await? == shards)
             };
-            if self.unless_away(look).await? == Some(false) {
+            if self.unless_down(look).await? == Some(false) {
                 let (node, address) = (node.address(), self.address());
                 let message = format!("{node} is not a node of the cluster at {address}");
                 return Err(
@@ -158,7 +158,7 @@ impl Client {
     }
 
     /// The answer of a node; `None` if it is down and that is allowed.
-    pub(in crate::weaviate) async fn unless_away<T, F>(
+    pub(in crate::weaviate) async fn unless_down<T, F>(
         &self,
         ask: impl Fn() -> F,
     ) -> Result<Option<T>>
@@ -238,7 +238,7 @@ impl Client {
             return Ok(true);
         }
         for node in &self.nodes {
-            self.unless_away(|| node.check_ready()).await?;
+            self.unless_down(|| node.check_ready()).await?;
         }
         Ok(self.nodes.len() >= factor)
     }

@@ -80,7 +80,7 @@ impl Poll {
 
 impl Client {
     /// One object, as the server returned it; `None` if it does not exist.
-    pub(in crate::weaviate) async fn true_object(
+    pub(in crate::weaviate) async fn newest_object(
         &self,
         request: ObjectRequest<'_>,
     ) -> Result<Option<Bytes>> {
@@ -110,7 +110,7 @@ impl Client {
         name: &CollectionName,
         key: &Key,
     ) -> Result<Option<Bytes>> {
-        self.true_object(ObjectRequest::whole(name, key)).await
+        self.newest_object(ObjectRequest::whole(name, key)).await
     }
 
     pub(in crate::weaviate) async fn show_at(

@@ -21,7 +21,7 @@ use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::grpc::Method as GrpcMethod;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Patience;
-use crate::weaviate::read::search_page::{FoundPage, Parts, with_ids};
+use crate::weaviate::read::search_page::{Parts, SearchPage, with_ids};
 use crate::weaviate::replicas::options::Level;
 use crate::weaviate::replicas::state::Replicated;
 
@@ -42,7 +42,7 @@ impl Client {
     }
 
     /// The collections whose replicas must be compared object by object, each with the reason. Returns each only once.
-    pub(crate) fn news_of_slow_comparisons(&self) -> Vec<(CollectionName, &'static str)> {
+    pub(crate) fn take_slow_comparisons(&self) -> Vec<(CollectionName, &'static str)> {
         let is_news = |it: &Arc<Replicated>| {
             self.checks_replicas(&it.name)
                 && !self.lists_each_node()
@@ -86,7 +86,7 @@ impl Client {
             search = with_ids(&search, keys);
         }
         let reply = self.call(grpc, GrpcMethod::Search, search).await?;
-        let found = FoundPage::parse(reply, request.tenant)?;
+        let found = SearchPage::parse(reply, request.tenant)?;
         let stamp = |at| (is_alone || found.is_consistent(at)).then(|| found.times(at).updated);
         let stamps = (0..found.len()).map(|at| (found.key(at).id, stamp(at)));
         Ok(Some(stamps.collect()))
@@ -129,7 +129,7 @@ impl Client {
         let pages = self
             .nodes
             .iter()
-            .map(|node| self.unless_away(|| node.list_page(request, false)));
+            .map(|node| self.unless_down(|| node.list_page(request, false)));
         let mut all = Vec::new();
         for page in join_all(pages).await {
             if let Some(page) = page? {

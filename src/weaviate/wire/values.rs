@@ -94,7 +94,7 @@ pub(in crate::weaviate) fn has_doubtful_int(value: &[u8]) -> Result<bool> {
 fn has_doubtful_list(value: &[u8]) -> Result<bool> {
     for kind in Fields::of(value) {
         if let (list::INTS, ints) = kind? {
-            return Ok(eights(inner(ints.bytes())?)?
+            return Ok(eight_byte_chunks(inner(ints.bytes())?)?
                 .any(|bytes| DOUBTFUL_INTS.contains(&i64::from_le_bytes(bytes))));
         }
     }
@@ -204,13 +204,13 @@ fn write_list(value: &[u8], json: &mut String, depth: usize) -> Result<()> {
 fn write_elements(kind: u64, values: &[u8], json: &mut String, depth: usize) -> Result<()> {
     match kind {
         list::NUMBERS => {
-            for bytes in eights(inner(values)?)? {
+            for bytes in eight_byte_chunks(inner(values)?)? {
                 element(json);
                 write_number(f64::from_le_bytes(bytes), json)?;
             }
         }
         list::INTS => {
-            for bytes in eights(inner(values)?)? {
+            for bytes in eight_byte_chunks(inner(values)?)? {
                 element(json);
                 write_int(i64::from_le_bytes(bytes), json);
             }
@@ -328,10 +328,10 @@ fn inner(values: &[u8]) -> Result<&[u8]> {
     }
 }
 
-fn eights(bytes: &[u8]) -> Result<impl Iterator<Item = [u8; 8]>> {
-    let (eights, rest) = bytes.as_chunks::<8>();
+fn eight_byte_chunks(bytes: &[u8]) -> Result<impl Iterator<Item = [u8; 8]>> {
+    let (eight_byte_chunks, rest) = bytes.as_chunks::<8>();
     match rest {
-        [] => Ok(eights.iter().copied()),
+        [] => Ok(eight_byte_chunks.iter().copied()),
         _ => Err(malformed("a list of numbers ends within a number")),
     }
 }

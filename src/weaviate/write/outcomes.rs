@@ -18,7 +18,7 @@ pub(in crate::weaviate) enum Outcome {
     /// Not stored for a transient reason. Other objects of the batch may be stored.
     Postponed(String),
     /// Not sent, or not sent again, because an application has changed it. Whoever asked for that reports it.
-    Spared,
+    Skipped,
 }
 
 #[derive(Deserialize)]
@@ -208,7 +208,7 @@ pub(in crate::weaviate) fn of_result(result: &StoredResult) -> Result<Outcome> {
 }
 
 /// True if the state of the server has caused a failure, and not the object.
-pub(in crate::weaviate) fn is_passing(reason: &str) -> bool {
+pub(in crate::weaviate) fn is_temporary(reason: &str) -> bool {
     PASSING.iter().any(|passing| reason.contains(passing)) || Sign::of(reason).is_some()
 }
 
@@ -224,7 +224,7 @@ fn rejected(reason: String) -> Result<Outcome> {
         // The server refuses a request as a whole only if all its objects have met the limit.
         return Err(Error::new(Kind::TargetRefused, reason).with_reaction(Reaction::Split));
     }
-    if !is_passing(&reason) {
+    if !is_temporary(&reason) {
         return Ok(Outcome::Rejected(reason));
     }
     let message = format!("the server cannot store objects now: {reason}");

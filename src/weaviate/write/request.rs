@@ -22,30 +22,30 @@ pub use requirements::Requirements;
 
 /// The format of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::weaviate) enum Language {
+pub(in crate::weaviate) enum Protocol {
     Rest,
     Grpc,
 }
 
-impl Language {
+impl Protocol {
     const fn opening(self) -> &'static [u8] {
         match self {
-            Language::Rest => b"{\"objects\":[",
-            Language::Grpc => b"",
+            Protocol::Rest => b"{\"objects\":[",
+            Protocol::Grpc => b"",
         }
     }
 
     const fn separator(self) -> &'static [u8] {
         match self {
-            Language::Rest => b",",
-            Language::Grpc => b"",
+            Protocol::Rest => b",",
+            Protocol::Grpc => b"",
         }
     }
 
     const fn closing(self) -> &'static [u8] {
         match self {
-            Language::Rest => b"]}",
-            Language::Grpc => b"",
+            Protocol::Rest => b"]}",
+            Protocol::Grpc => b"",
         }
     }
 }
@@ -55,7 +55,7 @@ const USUAL_BYTES: usize = 2 << 20;
 
 /// Consecutive encoded objects.
 pub(in crate::weaviate) struct Request {
-    language: Language,
+    protocol: Protocol,
     /// The start of the request and the objects written so far.
     text: Buffer,
     /// The complete request.
@@ -64,19 +64,19 @@ pub(in crate::weaviate) struct Request {
 }
 
 impl Request {
-    pub fn new(language: Language, buffers: &Buffers) -> Self {
+    pub fn new(protocol: Protocol, buffers: &Buffers) -> Self {
         let mut text = buffers.take(USUAL_BYTES);
-        text.extend_from_slice(language.opening());
+        text.extend_from_slice(protocol.opening());
         Request {
-            language,
+            protocol,
             text,
             whole: None,
             objects: Vec::new(),
         }
     }
 
-    pub fn language(&self) -> Language {
-        self.language
+    pub fn protocol(&self) -> Protocol {
+        self.protocol
     }
 
     pub fn len(&self) -> usize {
@@ -107,20 +107,20 @@ impl Request {
         }
         let objects = &self.objects[range.clone()];
         let mut part = Vec::with_capacity(self.bytes_of(range.clone()) + 16);
-        part.extend_from_slice(self.language.opening());
+        part.extend_from_slice(self.protocol.opening());
         for (index, (_, place)) in objects.iter().enumerate() {
             if index > 0 {
-                part.extend_from_slice(self.language.separator());
+                part.extend_from_slice(self.protocol.separator());
             }
             part.extend_from_slice(&whole[place.clone()]);
         }
-        part.extend_from_slice(self.language.closing());
+        part.extend_from_slice(self.protocol.closing());
         part.into()
     }
 
     /// Completes the request and returns it.
     pub fn whole(&mut self) -> Bytes {
-        let (text, closing) = (&mut self.text, self.language.closing());
+        let (text, closing) = (&mut self.text, self.protocol.closing());
         self.whole
             .get_or_insert_with(|| {
                 text.extend_from_slice(closing);
@@ -164,9 +164,9 @@ impl<'a> RequestWriter<'a> {
             collection,
             rules,
             vectors: Vec::new(),
-            object: match request.language {
-                Language::Rest => Box::new(RestObject::default()),
-                Language::Grpc => Box::new(GrpcObject::default()),
+            object: match request.protocol {
+                Protocol::Rest => Box::new(RestObject::default()),
+                Protocol::Grpc => Box::new(GrpcObject::default()),
             },
             request,
             key: None,
@@ -185,7 +185,7 @@ impl<'a> RequestWriter<'a> {
         match self.rules.0.spell(name, json)? {
             Spelling::AsRead => self.object.property(name, json),
             Spelling::Other(json) => self.object.property(name, &json),
-            Spelling::Leave => Ok(()),
+            Spelling::Omit => Ok(()),
         }
     }
 }
@@ -241,13 +241,13 @@ impl Visit for RequestWriter<'_> {
             .take()
             .ok_or_else(|| Error::new(Kind::Failed, "an object ended without a start"))?;
         let Request {
-            language,
+            protocol,
             text,
             objects,
             ..
         } = &mut *self.request;
         if !objects.is_empty() {
-            text.extend_from_slice(language.separator());
+            text.extend_from_slice(protocol.separator());
         }
         let begin = text.len();
         self.object.end(text);

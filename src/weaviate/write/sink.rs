@@ -33,9 +33,9 @@ use crate::weaviate::index::mender::Mender;
 use crate::weaviate::references::Renaming;
 use crate::weaviate::wire::protobuf::Add;
 use crate::weaviate::write::outcomes::{Outcome, common_failure, of_grpc, of_rest, postponed};
-use crate::weaviate::write::request::{Language, Request, RequestWriter, Requirements};
+use crate::weaviate::write::request::{Protocol, Request, RequestWriter, Requirements};
 use batch::{DISPLACEMENTS, Only, applied};
-use first::First;
+use first::FirstBatch;
 use grpc_probe::GrpcTarget;
 use repeat::Repeats;
 
@@ -57,17 +57,17 @@ pub struct CollectionSink {
     identity: Arc<dyn Recognise>,
     /// The number of objects that the server accepted so far.
     accepted: AtomicU64,
-    grpc_leads: tokio::sync::Mutex<GrpcTarget>,
+    grpc_target: tokio::sync::Mutex<GrpcTarget>,
     /// True once this sink has overwritten a witness in a request of its own.
     has_renewed_witness: tokio::sync::Mutex<bool>,
     buffers: Buffers,
     /// The maximum request size learned from time-outs, for all lanes.
     portion: Mutex<Portion>,
     pace: Mutex<Pace>,
-    /// The maximum bytes of a request in each [`Language`], learned from refusals.
+    /// The maximum bytes of a request in each [`Protocol`], learned from refusals.
     size_limits: [AtomicUsize; 2],
     /// The state of the first batch of the job.
-    first: First,
+    first: FirstBatch,
     /// True if objects expire. gRPC does not return expired ones.
     has_ttl: bool,
     /// `None` outside of a job, where nothing could record a nudge.
@@ -92,13 +92,13 @@ impl CollectionSink {
             client,
             identity,
             accepted: AtomicU64::new(0),
-            grpc_leads: tokio::sync::Mutex::new(GrpcTarget::Unknown),
+            grpc_target: tokio::sync::Mutex::new(GrpcTarget::Unknown),
             has_renewed_witness: tokio::sync::Mutex::default(),
             buffers: Buffers::default(),
             portion: Mutex::default(),
             pace: Mutex::default(),
             size_limits: [usize::MAX; 2].map(AtomicUsize::new),
-            first: First::over(),
+            first: FirstBatch::over(),
             repeats: None,
             renaming: None,
         })
@@ -108,7 +108,7 @@ impl CollectionSink {
     /// the definition, nothing more is sent.
     pub fn beginning_with(self, objects: u64) -> Self {
         CollectionSink {
-            first: First::of(objects),
+            first: FirstBatch::of(objects),
             ..self
         }
     }
@@ -158,14 +158,14 @@ impl CollectionSink {
         // A stack of ranges, so that finished objects stay finished if the attempt is interrupted.
         let mut ranges = batch.unsettled();
         while let Some(range) = ranges.pop() {
-            let range = self.affordable(batch, range, &mut ranges);
-            let limit = &self.size_limits[batch.request.language() as usize];
+            let range = self.take_fitting_range(batch, range, &mut ranges);
+            let limit = &self.size_limits[batch.request.protocol() as usize];
             let bytes = batch.request.bytes_of(range.clone());
             if range.len() > 1 && bytes > limit.load(Ordering::Relaxed) {
                 halve(range, &mut ranges);
                 continue;
             }
-            if batch.spare(range.clone()).await? {
+            if batch.skip_changed(range.clone()).await? {
                 ranges = batch.unsettled();
                 continue;
             }
@@ -221,7 +221,7 @@ impl CollectionSink {
     }
 
     /// The start of a range, as large as a request may be. The rest is pushed back to `ranges`.
-    fn affordable(
+    fn take_fitting_range(
         &self,
         batch: &Batch,
         range: Range<usize>,
@@ -258,7 +258,7 @@ impl CollectionSink {
             if !self.is_server_working(batch).await {
                 return Err(failure);
             }
-            if batch.spare(index..index + 1).await? {
+            if batch.skip_changed(index..index + 1).await? {
                 return Ok(false);
             }
             match self.send(batch, index..index + 1).await {
@@ -276,7 +276,7 @@ impl CollectionSink {
     async fn is_server_working(&self, batch: &mut Batch) -> bool {
         let taken = |outcome: &Option<Outcome>| *outcome == Some(Outcome::Accepted);
         if let Some(index) = batch.settled.iter().position(taken) {
-            return matches!(batch.spare(index..index + 1).await, Ok(false))
+            return matches!(batch.skip_changed(index..index + 1).await, Ok(false))
                 && self.send(batch, index..index + 1).await.is_ok();
         }
         let accepted = self.accepted.load(Ordering::Relaxed);
@@ -300,7 +300,7 @@ impl CollectionSink {
     async fn call(&self, request: &mut Request, range: &Range<usize>) -> Result<Vec<Outcome>> {
         let mut message = request.part(range);
         let level = self.client.level_of_all(&self.name);
-        let (Language::Grpc, Some(grpc)) = (request.language(), self.client.grpc.get()) else {
+        let (Protocol::Grpc, Some(grpc)) = (request.protocol(), self.client.grpc.get()) else {
             let reply = self.client.store_at(level, message).await?;
             return of_rest(&reply, range.clone().map(|at| request.key(at)));
         };
@@ -330,7 +330,7 @@ impl CollectionSink {
 
     async fn displace_and_store(&self, batch: &mut Batch, range: Range<usize>) -> Result<()> {
         let displaced = Box::pin(self.displace(batch, &range)).await?;
-        if !displaced.is_empty() && batch.spare(range.clone()).await? {
+        if !displaced.is_empty() && batch.skip_changed(range.clone()).await? {
             return Ok(());
         }
         let outcomes = self.store(&mut batch.request, &range).await;
@@ -374,16 +374,16 @@ impl CollectionSink {
         postponed.map_or(Ok(()), Err)
     }
 
-    fn request(&self, language: Language) -> Request {
-        Request::new(language, &self.buffers)
+    fn request(&self, protocol: Protocol) -> Request {
+        Request::new(protocol, &self.buffers)
     }
 
-    fn language(&self) -> Language {
+    fn protocol(&self) -> Protocol {
         // A collection that was empty on both ports is enough, because `prove_grpc` comes before the first write.
         let may_be_same = self.client.confirmations.shown_by(&self.name).is_some();
         match may_be_same && self.client.reaches_grpc() && self.renaming.is_none() {
-            true => Language::Grpc,
-            false => Language::Rest,
+            true => Protocol::Grpc,
+            false => Protocol::Rest,
         }
     }
 
@@ -409,8 +409,8 @@ impl CollectionSink {
 
     /// Sends objects over REST that gRPC refused. For example, an `int` of 2^63 cannot be encoded exactly in a gRPC
     /// message.
-    async fn offer_again(&self, batch: &mut Batch) -> Result<()> {
-        if batch.request.language() == Language::Rest {
+    async fn resend_over_rest(&self, batch: &mut Batch) -> Result<()> {
+        if batch.request.protocol() == Protocol::Rest {
             return Ok(());
         }
         let mut second = match batch.second.take() {
@@ -427,7 +427,7 @@ impl CollectionSink {
 
     /// The selected objects of a batch, encoded for REST.
     fn over_rest(&self, batch: &Batch, wanted: &BTreeSet<Key>) -> Result<Batch> {
-        let mut second = Batch::new(self.request(Language::Rest), batch.lane, batch.seq);
+        let mut second = Batch::new(self.request(Protocol::Rest), batch.lane, batch.seq);
         (second.pages, second.doubted) = (batch.pages.clone(), batch.doubted.clone());
         second.lookout.clone_from(&batch.lookout);
         if wanted.is_empty() {
@@ -482,7 +482,7 @@ impl Sink for CollectionSink {
     fn begin(&self, lane: &Lane) -> Batch {
         Batch {
             is_repeated: lane.intent.is_some(),
-            ..Batch::new(self.request(self.language()), lane.id, lane.seq)
+            ..Batch::new(self.request(self.protocol()), lane.id, lane.seq)
         }
     }
 
@@ -497,8 +497,8 @@ impl Sink for CollectionSink {
             batch.doubt_range(0..batch.request.len());
         }
         batch.unreadable.extend_from_slice(&page.unreadable);
-        if page.is_last && self.language() == Language::Grpc {
-            self.client.expect_checks();
+        if page.is_last && self.protocol() == Protocol::Grpc {
+            self.client.reopen_connections_for_checks();
         }
         // One page for each request, because larger requests only add latency.
         Ok(Appetite::Full)
@@ -527,7 +527,7 @@ impl Sink for CollectionSink {
             self.identity.distrust();
         }
         self.client.explain_read_only(&self.name, settled).await?;
-        self.offer_again(batch).await?;
+        self.resend_over_rest(batch).await?;
         alone.map_or(Ok(()), |alone| alone.judge(batch))?;
         self.read_back_rejects(batch).await?;
         if self.identity.wants_written() {
@@ -536,7 +536,7 @@ impl Sink for CollectionSink {
         Box::pin(self.mend_the_rest(batch)).await?;
         let flushed = Box::pin(self.flush_replicas(batch)).await;
         flushed.inspect_err(|_| self.identity.distrust())?;
-        if batch.request.language() == Language::Rest && batch.request.len() > 0 {
+        if batch.request.protocol() == Protocol::Rest && batch.request.len() > 0 {
             let bytes = batch.request.bytes_of(0..batch.request.len());
             self.client
                 .retry_grpc(&self.name, &batch.request.key(0).tenant, bytes)

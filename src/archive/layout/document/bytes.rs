@@ -121,14 +121,14 @@ pub(crate) fn recover_header(storage: &dyn Storage, key: &str) -> Result<Option<
         // A long header has several blocks. Resetting a field that lies in two of them would damage an intact header.
         let intact = read_head(codec, start.as_slice()).and_then(|(metadata, schema)| {
             let mut metadata = metadata.into_bytes();
-            header::unpatch(&mut metadata);
+            header::reset_final_fields(&mut metadata);
             let metadata = String::from_utf8(metadata).ok()?;
             mark(&metadata).map(|_| (metadata, schema))
         });
         if intact.is_some() {
             return Ok(intact);
         }
-        header::unpatch(&mut start);
+        header::reset_final_fields(&mut start);
         Ok(read_head(codec, start.as_slice()))
     };
     let mut heads = [USUAL_HEAD, MAX_TORN].into_iter().map(within);

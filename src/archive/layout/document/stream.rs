@@ -8,7 +8,7 @@ use std::sync::Arc;
 use super::appender::frame_encoder;
 use super::bytes::{head, tail};
 use super::contiguity::Contiguous;
-use crate::archive::header::{Header, spell};
+use crate::archive::header::{Header, format_time};
 use crate::archive::layout::{Encoder, Placed, UnitWriter};
 use crate::archive::trailer::{Ending, Frame, Trailer, hex};
 use crate::error::{Error, Kind, Result};
@@ -72,7 +72,7 @@ impl StreamedDocument {
             .iter()
             .map(|receipt| Frame::of(receipt, String::new()));
         let mut trailer = Trailer::new(receipts, frames.collect(), ending, true);
-        trailer.finished = Some(spell(&ending.finished));
+        trailer.finished = Some(format_time(&ending.finished));
         let (tail, seal) = tail(self.codec, &self.head, &trailer, state.end)?;
         state.append(&tail);
         Ok((trailer, hex(&seal)))

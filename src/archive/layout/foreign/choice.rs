@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::outline::{LISTS, List, Outline};
-use super::source::{Sort, Source};
+use super::source::{Source, SourceKind};
 use super::{Reading, file_names};
 use crate::error::{Error, Kind, Remedy, Result};
 use crate::format::values::json::{beginning, some_of};
@@ -69,13 +69,15 @@ pub(super) fn take_file_names(
     let given = given.collect::<Result<Vec<_>>>()?;
     let mut paths = source.files.all.iter().map(|it| it.name());
     let is_classed = |list: &List| list.findings.are_all_classed();
-    match source.sort {
-        Sort::Export(_) => {}
-        Sort::Folder(_) if outline.lists.iter().all(is_classed) => {}
-        Sort::Folder(_) => file_names::refuse_mixture(paths, &given)?,
+    match source.kind {
+        SourceKind::Export(_) => {}
+        SourceKind::Folder(_) if outline.lists.iter().all(is_classed) => {}
+        SourceKind::Folder(_) => file_names::refuse_mixture(paths, &given)?,
         _ if outline.class.is_some() || !named_collections(outline).is_empty() => {}
         _ => {
-            let name = paths.next().and_then(|it| file_names::namesake(it, &given));
+            let name = paths
+                .next()
+                .and_then(|it| file_names::collection_named_like(it, &given));
             outline.class = name.map(ToString::to_string);
         }
     }
@@ -138,12 +140,12 @@ fn choose(
     }
     let wanted = reading.chosen(&defined).or(only);
     match defined.len() > 1 && !wanted.is_some_and(|name| defined.contains(name)) {
-        true => Err(several(&defined)),
+        true => Err(several_collections_error(&defined)),
         false => Definition::choose(all, wanted),
     }
 }
 
-fn several(names: &BTreeSet<CollectionName>) -> Error {
+fn several_collections_error(names: &BTreeSet<CollectionName>) -> Error {
     let names: Vec<String> = names.iter().map(|name| format!("`{name}`")).collect();
     let message = format!("the file has several collections: {}", names.join(", "));
     Error::new(Kind::Incompatible, message).with_remedy(
@@ -170,10 +172,10 @@ fn without_definition(
         (_, _, Some(said)) => said,
         (_, 0, _) => match &given_names[..] {
             [name] => name.clone(),
-            _ => return Err(nameless()),
+            _ => return Err(no_name_error()),
         },
-        (_, 1, _) => named.first().cloned().ok_or_else(nameless)?,
-        _ => return Err(several(named)),
+        (_, 1, _) => named.first().cloned().ok_or_else(no_name_error)?,
+        _ => return Err(several_collections_error(named)),
     };
     let fitting = given_names.iter().position(|given| *given == name);
     let fitting = fitting.or_else(|| (given.len() == 1).then_some(0));
@@ -189,7 +191,7 @@ fn without_definition(
     })
 }
 
-fn nameless() -> Error {
+fn no_name_error() -> Error {
     Error::new(
         Kind::Incompatible,
         "the file does not say which collection its objects belong to",

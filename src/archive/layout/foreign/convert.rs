@@ -114,7 +114,7 @@ pub(super) struct Converter {
 
 /// The members of an object by their meaning.
 #[derive(Default)]
-struct Parts<'a> {
+struct MembersByMeaning<'a> {
     id: Option<&'a str>,
     class: Option<&'a str>,
     vector: Option<&'a str>,
@@ -246,19 +246,21 @@ impl Converter {
         let fault = inner
             .is_err()
             .then(|| format!("its `properties` are not an object: {}", beginning(&given)));
-        let mut parts = Parts::default();
+        let mut parts = MembersByMeaning::default();
         let (index, others) = members.split_at(usize::from(row.has_index).min(members.len()));
         let mut of_index = context;
         of_index.is_index = true;
-        self.sort(index, of_index, &mut parts, &mut seen)?;
-        self.sort(others, context, &mut parts, &mut seen)?;
+        self.assign_members(index, of_index, &mut parts, &mut seen)?;
+        self.assign_members(others, context, &mut parts, &mut seen)?;
         let mut within = context;
         within.is_inner = true;
-        self.sort(&inner.unwrap_or_default(), within, &mut parts, &mut seen)?;
+        self.assign_members(&inner.unwrap_or_default(), within, &mut parts, &mut seen)?;
         let extra = parts.extra.filter(|it| *it != "null").map(plain_text);
         for (name, value) in extra.as_deref().map_or(Ok(Vec::new()), members_of)? {
             match &*name {
-                "properties" => self.sort(&members_of(value)?, within, &mut parts, &mut seen)?,
+                "properties" => {
+                    self.assign_members(&members_of(value)?, within, &mut parts, &mut seen)?
+                }
                 "vectors" => parts.vectors.extend(named(value)?),
                 "vector" if matches!(parts.vector, None | Some("null")) => {
                     parts.vector = Some(value)
@@ -348,7 +350,7 @@ impl Converter {
     fn add_members(
         &self,
         row: &Row,
-        parts: &Parts<'_>,
+        parts: &MembersByMeaning<'_>,
         properties: Result<String, String>,
         conversion: ValueConversion,
         line: &mut Line,
@@ -386,11 +388,11 @@ impl Converter {
     }
 
     /// Puts each member where the mapping says.
-    fn sort<'a>(
+    fn assign_members<'a>(
         &self,
         members: &[RawJsonMember<'a>],
         context: Context,
-        parts: &mut Parts<'a>,
+        parts: &mut MembersByMeaning<'a>,
         seen: &mut Option<&mut Columns>,
     ) -> Result<()> {
         if members.len() > MAX_COLUMNS {
@@ -489,7 +491,7 @@ impl Converter {
     fn properties(
         &self,
         row: &Row,
-        parts: &Parts<'_>,
+        parts: &MembersByMeaning<'_>,
         conversion: ValueConversion,
     ) -> Result<String, String> {
         let is_trusted = self.is_trusted(row, conversion);
@@ -554,7 +556,7 @@ impl Converter {
     fn add_vectors(
         &self,
         row: &Row,
-        parts: &Parts<'_>,
+        parts: &MembersByMeaning<'_>,
         conversion: ValueConversion,
         line: &mut Line,
     ) -> Result<Option<String>> {
@@ -658,7 +660,7 @@ fn is_same_vector(one: &str, two: &str) -> bool {
     one == two || rows(one).is_some_and(|it| Some(it) == rows(two))
 }
 
-impl<'a> Parts<'a> {
+impl<'a> MembersByMeaning<'a> {
     fn words_for_missing(&self) -> Vec<(Option<String>, String)> {
         let properties = self
             .properties

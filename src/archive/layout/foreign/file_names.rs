@@ -10,7 +10,10 @@ use crate::format::values::json::some_of;
 use crate::model::CollectionName;
 
 /// The collection whose name the file has, apart from its extensions and the case of its letters.
-pub(super) fn namesake<'a>(file: &str, all: &'a [CollectionName]) -> Option<&'a CollectionName> {
+pub(super) fn collection_named_like<'a>(
+    file: &str,
+    all: &'a [CollectionName],
+) -> Option<&'a CollectionName> {
     let stem = file.split('.').next()?;
     let exact = all.iter().find(|it| it.as_str() == stem);
     let mut similar = all
@@ -33,7 +36,7 @@ fn mentioned<'a>(path: &str, all: &'a [CollectionName]) -> Option<&'a Collection
         .iter()
         .filter(is_word)
         .max_by_key(|it| it.as_str().len());
-    namesake(path, all).or(longest)
+    collection_named_like(path, all).or(longest)
 }
 
 /// Refuses the `paths` of one folder if they are named after several of these collections.
@@ -54,7 +57,9 @@ pub(super) fn refuse_mixture<'a>(
         "a folder is read as one collection, but its files are named after several collections of the schema: {}",
         some_of(first_files.values())
     );
-    let are_namesakes = first_files.values().all(|it| namesake(it, all).is_some());
+    let are_namesakes = first_files
+        .values()
+        .all(|it| collection_named_like(it, all).is_some());
     let hint = if are_namesakes {
         "pass each file in the place of the folder; it goes to the collection whose name it has"
     } else {

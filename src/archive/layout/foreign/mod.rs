@@ -50,7 +50,7 @@ use crate::pipe::Buffers;
 
 /// Opens a document that another program wrote. One that was ours and no longer has our layout is refused.
 pub(in crate::archive) fn open_document(at: &Location, told: &Told) -> Result<Found> {
-    found(FirstPass::of(at, told)?, told)
+    open_surveyed(FirstPass::of(at, told)?, told)
 }
 
 /// The collections of a document that has several, if they can be restored together; otherwise none.
@@ -61,7 +61,7 @@ pub(in crate::archive) fn collections_in(
     choice::all_collections(&FirstPass::of(at, told)?.outline, &told.reading)
 }
 
-fn found(pass: FirstPass, told: &Told) -> Result<Found> {
+fn open_surveyed(pass: FirstPass, told: &Told) -> Result<Found> {
     let survey = Survey::from_first_pass(pass.clone(), told).map_err(|error| {
         match choice::hint_for_tenant_lists(&pass.outline, &told.reading) {
             Some(hint)
@@ -126,7 +126,7 @@ impl Units for WholeDocument {
     }
 
     fn defined_by(&self, told: &Told) -> Option<Result<Found>> {
-        Some(found(self.pass.clone(), told))
+        Some(open_surveyed(self.pass.clone(), told))
     }
 
     fn read(&self, _: u64) -> Result<Box<dyn UnitReader>> {

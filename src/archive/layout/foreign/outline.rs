@@ -194,7 +194,7 @@ impl Outline {
             _ if !is_known && matches!(text.peek_token()?, Some(b'{' | b'[')) && name != "seal" => {
                 let is_twice = self.lists.iter().any(|list| list.path == [name]);
                 match is_twice {
-                    true => Err(twice(name)),
+                    true => Err(duplicate_member_error(name)),
                     false => self.descend(text, vec![name.to_owned()], converter),
                 }
             }
@@ -448,12 +448,12 @@ fn checked_text(text: &mut Text) -> Result<String> {
 
 fn once(slot: &mut Option<String>, text: &mut Text) -> Result<()> {
     match slot.replace(checked_text(text)?) {
-        Some(_) => Err(twice("metadata` or `schema")),
+        Some(_) => Err(duplicate_member_error("metadata` or `schema")),
         None => Ok(()),
     }
 }
 
-fn twice(name: &str) -> Error {
+fn duplicate_member_error(name: &str) -> Error {
     Error::new(
         Kind::Difference,
         format!("the document has `{}` twice", beginning(name)),

@@ -23,12 +23,12 @@ use crate::storage::Stream;
 /// Where the text of objects comes from.
 #[derive(Clone)]
 pub(super) struct Source {
-    pub sort: Sort,
+    pub kind: SourceKind,
     pub files: Arc<Files>,
 }
 
 #[derive(Clone)]
-pub(super) enum Sort {
+pub(super) enum SourceKind {
     File(Syntax),
     ByColumns(Arc<ByColumns>),
     /// The tables in a folder, in the order of their names. With the names of its other files.
@@ -39,15 +39,15 @@ pub(super) enum Sort {
 
 impl Source {
     pub fn of(at: &Location, told: &Told) -> Result<Self> {
-        let (keys, sort) = if let Some(export) = Export::find(at)? {
-            (export.files.clone(), Sort::Export(export))
+        let (keys, kind) = if let Some(export) = Export::find(at)? {
+            (export.files.clone(), SourceKind::Export(export))
         } else if at.storage.is_folder(&at.key)? {
             let (tables, others) = tables_in(at)?;
-            (tables, Sort::Folder(others))
+            (tables, SourceKind::Folder(others))
         } else {
             let file = File::of(at.clone(), told)?;
             return Ok(Source {
-                sort: Sort::File(file.syntax),
+                kind: SourceKind::File(file.syntax),
                 files: Files::new(vec![file]),
             });
         };
@@ -58,12 +58,12 @@ impl Source {
                 .map_err(|error| error.within(format_args!("`{name}`")))
         };
         let files = Files::new(keys.iter().map(file).collect::<Result<_>>()?);
-        Ok(Source { sort, files })
+        Ok(Source { kind, files })
     }
 
     /// The only file, unless it is a folder.
     fn file(&self) -> Option<&File> {
-        let is_folder = matches!(self.sort, Sort::Folder(_) | Sort::Export(_));
+        let is_folder = matches!(self.kind, SourceKind::Folder(_) | SourceKind::Export(_));
         self.files.all.first().filter(|_| !is_folder)
     }
 
@@ -80,7 +80,7 @@ impl Source {
             .read_to_string(&mut text);
         let table = read.ok().and_then(|_| ByColumns::parse(text));
         Ok(table.map(|table| Source {
-            sort: Sort::ByColumns(Arc::new(table)),
+            kind: SourceKind::ByColumns(Arc::new(table)),
             ..self.clone()
         }))
     }
@@ -93,24 +93,24 @@ impl Source {
 
     /// True if every line is an object.
     pub fn is_table(&self) -> bool {
-        !matches!(self.sort, Sort::File(Syntax::Json))
+        !matches!(self.kind, SourceKind::File(Syntax::Json))
     }
 
     /// How its objects are read: the cells of a table are the properties.
     pub fn told(&self, told: &Told) -> Told {
         let mut told = told.clone();
         let (reading, columns) = (&mut told.reading, &mut told.columns);
-        match &self.sort {
-            Sort::File(Syntax::Json) => {}
+        match &self.kind {
+            SourceKind::File(Syntax::Json) => {}
             // The path has chosen the collection of an export.
-            Sort::Export(_) => {
+            SourceKind::Export(_) => {
                 (
                     reading.collections,
                     reading.id_column,
                     reading.vector_column,
                 ) = (Vec::new(), None, None)
             }
-            Sort::ByColumns(table) if table.has("ids") => {
+            SourceKind::ByColumns(table) if table.has("ids") => {
                 // These are the names of Chroma.
                 let present = |name: &str| table.has(name).then(|| name.to_owned());
                 reading.id_column = reading.id_column.take().or(present("ids"));
@@ -247,7 +247,7 @@ impl Rows {
 
     fn open(&mut self, index: usize) -> Result<Reader> {
         let source = &self.source;
-        if let Sort::ByColumns(table) = &source.sort {
+        if let SourceKind::ByColumns(table) = &source.kind {
             return Ok(Reader::ByColumns(table.clone()));
         }
         Ok(match source.files.all[index].syntax {

@@ -18,7 +18,7 @@ use super::mapping::Mapping;
 use super::objects::Objects;
 use super::outline::{ListLocation, Outline};
 use super::reading::{Reading, Told};
-use super::source::{Sort, Source};
+use super::source::{Source, SourceKind};
 use crate::archive::header::{Contents, Header, mark};
 use crate::archive::layout::Location;
 use crate::archive::trailer::TenantState;
@@ -84,7 +84,7 @@ pub(super) struct FirstPass {
 impl FirstPass {
     pub(super) fn of(at: &Location, told: &Told) -> Result<Self> {
         let mut pass = FirstPass::over(Source::of(at, told)?, told)?;
-        if let Sort::Folder(others) = &pass.source.sort {
+        if let SourceKind::Folder(others) = &pass.source.kind {
             for name in others {
                 if holds_rows(&Location::new(&at.storage, at.within(name)), told)? {
                     pass.passed_over.push(name.clone());
@@ -125,7 +125,7 @@ fn choose_definition(
     outline: &mut Outline,
     told: &Told,
 ) -> Result<(Definition, Foreign)> {
-    if let Sort::Export(export) = &source.sort {
+    if let SourceKind::Export(export) = &source.kind {
         outline.class = Some(export.collection.clone());
     }
     choice::take_file_names(source, outline, &told.reading)?;
@@ -148,8 +148,8 @@ fn choose_definition(
 /// What a user should know about the files that are read: which are left out, empty or joined.
 fn notes_about_files(source: &Source, passed_over: &[String], columns: &ColumnPlan) -> Vec<String> {
     let mut notes = Vec::new();
-    match &source.sort {
-        Sort::Folder(others) if others.len() > passed_over.len() => {
+    match &source.kind {
+        SourceKind::Folder(others) if others.len() > passed_over.len() => {
             let others: Vec<_> = others
                 .iter()
                 .filter(|it| !passed_over.contains(it))
@@ -157,7 +157,7 @@ fn notes_about_files(source: &Source, passed_over: &[String], columns: &ColumnPl
             let others = some_of(others.into_iter());
             notes.push(format!("files that are not tables are left out: {others}"));
         }
-        Sort::File(Syntax::Csv) if columns.lines.is_empty() => {
+        SourceKind::File(Syntax::Csv) if columns.lines.is_empty() => {
             notes.push("the file is empty".to_owned())
         }
         _ => {}
@@ -216,7 +216,7 @@ impl Survey {
             false => Header::of_foreign(metadata, definition, &mut foreign.notes)?,
         };
         let mut doubts = Vec::new();
-        if let Sort::Export(export) = &source.sort {
+        if let SourceKind::Export(export) = &source.kind {
             doubts.clone_from(&export.doubts);
             foreign.take_shards(export);
         }
@@ -266,23 +266,28 @@ impl Survey {
         doubts.extend(outline.next_page.iter().map(|member| {
             format!("the file is one page of a longer reply: its `{member}` says that more objects follow")
         }));
-        doubts.extend(miscount(&outline, &header, total));
+        doubts.extend(count_mismatch(&outline, &header, total));
         doubts.extend(findings.doubt());
         // An empty list in a document with a definition is an empty collection; an empty table may be a mistake.
         let is_empty = places.is_empty() || findings.objects == 0 && foreign.lacks_definition;
         if header.contents == Contents::Full && is_empty && total == 0 {
             doubts.push("the document has no objects".to_owned());
         }
-        let mut of_belongings = Vec::new();
+        let mut doubts_beside_objects = Vec::new();
         if !is_ours {
-            foreign.take_belongings(&outline, &header.collection, &mut of_belongings);
+            foreign.take_tenants_and_aliases(
+                &outline,
+                &header.collection,
+                &mut doubts_beside_objects,
+            );
         }
-        doubts.extend_from_slice(&of_belongings);
+        doubts.extend_from_slice(&doubts_beside_objects);
         let wrong_class = findings.classes.clone().wrong_class(&header.collection);
         doubts.extend(wrong_class.doubt());
         Ok(Survey {
             doubt: (!doubts.is_empty()).then(|| doubts.join("; ")),
-            doubt_beside_objects: (!of_belongings.is_empty()).then(|| of_belongings.join("; ")),
+            doubt_beside_objects: (!doubts_beside_objects.is_empty())
+                .then(|| doubts_beside_objects.join("; ")),
             unread,
             wrong_class,
             object_count: findings.objects,
@@ -392,7 +397,7 @@ fn take_lists(
             Kind::Incompatible,
             format!(
                 "no objects of `{own}` were found; the file has {}",
-                first_of(&elsewhere)
+                join_first_few(&elsewhere)
             ),
         )
         .with_nothing_written()
@@ -400,13 +405,13 @@ fn take_lists(
     }
     elsewhere.append(&mut outline.skipped);
     if !elsewhere.is_empty() {
-        doubts.push(format!("not restored: {}", first_of(&elsewhere)));
+        doubts.push(format!("not restored: {}", join_first_few(&elsewhere)));
     }
     Ok((places, findings, total))
 }
 
 /// Joins the first few of these places for a message.
-fn first_of(places: &[String]) -> String {
+fn join_first_few(places: &[String]) -> String {
     match places.split_at_checked(10) {
         Some((first, rest @ [_, ..])) => format!("{} and {} more", first.join(", "), rest.len()),
         _ => places.join(", "),
@@ -414,7 +419,7 @@ fn first_of(places: &[String]) -> String {
 }
 
 /// A count is all the integrity that such a document may have.
-fn miscount(outline: &Outline, header: &Header, count: u64) -> Option<String> {
+fn count_mismatch(outline: &Outline, header: &Header, count: u64) -> Option<String> {
     let of_metadata = (header.object_count > 0).then_some(header.object_count);
     let stated = outline.stated_count.or(of_metadata);
     stated
@@ -438,7 +443,7 @@ impl Foreign {
     }
 
     /// Takes tenants and aliases from the lists of the document.
-    fn take_belongings(
+    fn take_tenants_and_aliases(
         &mut self,
         outline: &Outline,
         own: &CollectionName,

@@ -283,7 +283,7 @@ mod tests {
 
     use super::*;
     use crate::cli::listeners::testing::*;
-    use crate::cli::output::testing::Hands;
+    use crate::cli::output::testing::ManualClock;
     use crate::error::Kind;
 
     const SUCCESS: &str = "elysiactl_last_success_timestamp_seconds";
@@ -300,7 +300,7 @@ mod tests {
 
     #[test]
     fn a_resumed_job_continues_its_counters_and_late_events_never_reduce_them() {
-        let metrics = Metrics::open(None, None, Hands::default().clock()).unwrap();
+        let metrics = Metrics::open(None, None, ManualClock::default().clock()).unwrap();
         start(&metrics, Some(300), 100);
         commit(&metrics, 300);
         commit(&metrics, 200);
@@ -320,7 +320,7 @@ mod tests {
 
     #[test]
     fn the_objects_of_an_unfinished_file_are_counted_once() {
-        let metrics = Metrics::open(None, None, Hands::default().clock()).unwrap();
+        let metrics = Metrics::open(None, None, ManualClock::default().clock()).unwrap();
         let objects = || lines(&metrics.numbers.open_metrics(), "elysiactl_objects_total");
         start(&metrics, Some(300), 0);
         metrics.notice(Notice::Gathered(200));
@@ -333,7 +333,7 @@ mod tests {
     fn the_file_keeps_the_last_success_of_every_collection() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("elysiactl.prom");
-        let hands = Hands::default();
+        let hands = ManualClock::default();
         let run = || Metrics::open(None, Some(&path), hands.clock()).unwrap();
         let read = || std::fs::read_to_string(&path).unwrap();
 
@@ -372,7 +372,7 @@ mod tests {
     fn a_file_of_somebody_else_and_a_missing_folder_are_refused() {
         let folder = tempfile::tempdir().unwrap();
         let open = |path: &Path| {
-            let opened = Metrics::open(None, Some(path), Hands::default().clock());
+            let opened = Metrics::open(None, Some(path), ManualClock::default().clock());
             opened.map(drop).unwrap_err()
         };
         let path = folder.path().join("notes");

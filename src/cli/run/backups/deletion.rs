@@ -43,7 +43,7 @@ pub(super) async fn prune(run: &Run, args: &BackupsPruneArgs) -> Result<Done> {
         groups_of: Vec::new(),
         policy: args.policy(),
     };
-    let plan = planned(&session, &request, args.retire).await?;
+    let plan = plan_deletion(&session, &request, args.retire).await?;
     if args.deletion.dry_run {
         return show_fates(run, &plan);
     }
@@ -99,7 +99,7 @@ async fn delete(
     }
     run.show_needed(&plan);
     let judged = plan.verdicts.len();
-    let pruned = pruned(session, request, plan).await?;
+    let pruned = delete_planned(session, request, plan).await?;
     run.show_pruned(&pruned, judged, true)?;
     Ok(pruned)
 }
@@ -123,7 +123,11 @@ async fn accept_losses(run: &Run, args: &BackupsPruneArgs) -> Result<Done> {
     Ok(Done::default())
 }
 
-async fn planned(session: &Session, request: &PruneRequest, retire: bool) -> Result<PrunePlan> {
+async fn plan_deletion(
+    session: &Session,
+    request: &PruneRequest,
+    retire: bool,
+) -> Result<PrunePlan> {
     let (session, request) = (session.clone(), request.clone());
     let plan = if retire {
         commands::plan_deleted_collections_prune
@@ -133,7 +137,7 @@ async fn planned(session: &Session, request: &PruneRequest, retire: bool) -> Res
     run_on_blocking_thread(move || plan(&session, &request, Timestamp::now())).await
 }
 
-async fn pruned(
+async fn delete_planned(
     session: &Session,
     request: PruneRequest,
     plan: PrunePlan,

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::rows::{HEADING, NUMBERS, cells, holds, members};
+use super::rows::{HEADING, NUMBERS, cells, contents_label, members};
 use super::scope;
 use crate::archive::Outline;
 use crate::cli::flags::backups::{BackupsLsArgs, BackupsShowArgs, destination};
@@ -82,7 +82,7 @@ pub(super) async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
             None => it.status().name(),
         };
         let mut cells = cells(it, status);
-        cells[3] = holds_with(it, &listing.outline_of_archive(it));
+        cells[3] = contents_with_features(it, &listing.outline_of_archive(it));
         cells[4] = match listing.objects_in_restore_point(it) {
             Some(objects) => grouped(objects),
             None => format!("{} + unknown", cells[4]),
@@ -98,8 +98,8 @@ pub(super) async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
     Ok(Done::default())
 }
 
-/// Like [`holds`], but describes the whole restore point, and adds the features of the archive.
-fn holds_with(
+/// Like [`contents_label`], but describes the whole restore point, and adds the features of the archive.
+fn contents_with_features(
     archived: &Archived,
     Outline {
         features, changes, ..
@@ -111,7 +111,7 @@ fn holds_with(
     let contents = if is_point {
         "restore point"
     } else {
-        holds(archived)
+        contents_label(archived)
     };
     let words = [
         Some(contents.to_owned()).filter(|it| changes.is_none() || it != "differential"),

@@ -28,14 +28,14 @@ pub(super) fn cells(archived: &Archived, last: &str) -> Vec<String> {
         entry.id.clone(),
         entry.collection.clone(),
         numbers::minute(entry.timestamp),
-        holds(archived).to_owned(),
+        contents_label(archived).to_owned(),
         grouped(entry.object_count),
         numbers::bytes(entry.size),
         last.to_owned(),
     ]
 }
 
-pub(super) fn holds(archived: &Archived) -> &str {
+pub(super) fn contents_label(archived: &Archived) -> &str {
     match archived.entry.selection.is_empty() {
         true if is_differential_archive_name(&archived.entry.file) => "differential",
         true => &archived.entry.contents,

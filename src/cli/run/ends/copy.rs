@@ -5,7 +5,7 @@ use crate::cli::config::Purpose;
 use crate::cli::flags::copy::CopyArgs;
 use crate::cli::run::backup::inactive;
 use crate::cli::run::ends::names::{self, Names};
-use crate::cli::run::ends::{Second, Servers};
+use crate::cli::run::ends::{SecondEnd, Servers};
 use crate::cli::run::replicas::replace_nodes;
 use crate::cli::run::request::Connections;
 use crate::cli::run::restore::reshape;
@@ -32,7 +32,7 @@ pub(in crate::cli::run) async fn run(run: &Run, args: &CopyArgs) -> Result<Done>
         printed::set_server_address(&source.connection.url);
     }
     let (source_text, target_text) = (one.to_string(), two.to_string());
-    let second = Second {
+    let second = SecondEnd {
         headers: &args.target_headers,
         typed: &target_text,
         first: one.profile().map(|profile| (profile, source_text.as_str())),

@@ -13,7 +13,7 @@ use crate::cli::flags::restore::is_path;
 use crate::cli::flags::servers::TargetArgs;
 use crate::cli::render::{clean, render_fields};
 use crate::cli::run::archives::hint_for_latest;
-use crate::cli::run::ends::{Second, Servers, Written};
+use crate::cli::run::ends::{SecondEnd, Servers, TypedEnd};
 use crate::cli::run::replicas::replace_nodes;
 use crate::cli::run::{Done, Run};
 use crate::commands::run_on_blocking_thread;
@@ -96,8 +96,8 @@ pub(in crate::cli::run) async fn verify_live(
         Some(name) => name.to_owned(),
         None => Archive::open(path)?.header().collection.to_string(),
     };
-    let written = Written::parse(&name)?;
-    if let Written::Archive(_) = written {
+    let written = TypedEnd::parse(&name)?;
+    if let TypedEnd::Archive(_) = written {
         return Err(
             Error::new(Kind::Usage, format!("`{name}` is not a collection"))
                 .with_hint("use `elysiactl col diff` to compare two archives"),
@@ -137,7 +137,7 @@ async fn request(run: &Run, args: &DiffArgs) -> Result<DiffRequest> {
         side(run, args, &args.one).await?,
         side(run, args, &args.two).await?,
     );
-    if let (Some(flag), Written::Archive(_)) = (args.server.given(), &two) {
+    if let (Some(flag), TypedEnd::Archive(_)) = (args.server.given(), &two) {
         return Err(Error::new(
             Kind::Usage,
             format!("{flag} does not apply to the archive `{}`", args.two),
@@ -155,7 +155,7 @@ async fn request(run: &Run, args: &DiffArgs) -> Result<DiffRequest> {
         two: end(
             &servers,
             &two,
-            Some(Second {
+            Some(SecondEnd {
                 headers: &[],
                 typed: &args.two,
                 first,
@@ -168,24 +168,24 @@ async fn request(run: &Run, args: &DiffArgs) -> Result<DiffRequest> {
 }
 
 /// A side that may be the id of an archive.
-async fn side(run: &Run, args: &DiffArgs, word: &str) -> Result<Written> {
+async fn side(run: &Run, args: &DiffArgs, word: &str) -> Result<TypedEnd> {
     if let Some(from) = args.from.as_deref().filter(|_| !is_path(word)) {
         let session = run.looking_session()?;
         let (from, exactly) = (destination(from)?, word.to_owned());
         let found =
             run_on_blocking_thread(move || commands::find_exactly(&session, &from, &exactly));
         if let Some(path) = found.await? {
-            return Ok(Written::Archive(path));
+            return Ok(TypedEnd::Archive(path));
         }
     }
-    Written::parse(word)
+    TypedEnd::parse(word)
 }
 
-fn end(servers: &Servers<'_>, written: &Written, second: Option<Second<'_>>) -> Result<End> {
+fn end(servers: &Servers<'_>, written: &TypedEnd, second: Option<SecondEnd<'_>>) -> Result<End> {
     let name = match written {
-        Written::Archive(path) => return Ok(End::Archive(path.clone())),
-        Written::Collection { name, .. } => name.clone(),
-        Written::Server(_) => return Err(Error::new(Kind::Usage, "no collection was named")),
+        TypedEnd::Archive(path) => return Ok(End::Archive(path.clone())),
+        TypedEnd::Collection { name, .. } => name.clone(),
+        TypedEnd::Server(_) => return Err(Error::new(Kind::Usage, "no collection was named")),
     };
     let connected = servers.connect(written, second, Purpose::Read)?;
     Ok(End::Collection {

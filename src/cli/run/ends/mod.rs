@@ -19,7 +19,7 @@ use crate::model::CollectionName;
 use crate::storage::Destination;
 
 /// One end, as typed.
-pub(super) enum Written {
+pub(super) enum TypedEnd {
     Archive(PathBuf),
     /// The server of several collections, by its profile.
     Server(Option<String>),
@@ -29,13 +29,13 @@ pub(super) enum Written {
     },
 }
 
-impl Written {
+impl TypedEnd {
     pub fn parse(text: &str) -> Result<Self> {
         let is_path = text.starts_with("file:") || text.contains('/');
         // An address of an unsupported kind is refused, with or without a slash.
         if is_path || Destination::parse(text).is_err() {
             let parsed = Destination::parse(text)?;
-            return Ok(Written::Archive(parsed.path().to_owned()));
+            return Ok(TypedEnd::Archive(parsed.path().to_owned()));
         }
         let (profile, name) = match text.split_once(':') {
             Some((profile, name)) => (Some(profile.to_owned()), name),
@@ -46,33 +46,33 @@ impl Written {
                 "write a collection as [PROFILE:]NAME, and the path of an archive with a `/`: ./{text}"
             ))
         })?;
-        Ok(Written::Collection { profile, name })
+        Ok(TypedEnd::Collection { profile, name })
     }
 
     pub fn profile(&self) -> Option<&str> {
         match self {
-            Written::Archive(_) => None,
-            Written::Server(profile) | Written::Collection { profile, .. } => profile.as_deref(),
+            TypedEnd::Archive(_) => None,
+            TypedEnd::Server(profile) | TypedEnd::Collection { profile, .. } => profile.as_deref(),
         }
     }
 }
 
-impl fmt::Display for Written {
+impl fmt::Display for TypedEnd {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Written::Archive(path) => write!(f, "{}", path.display()),
-            Written::Collection {
+            TypedEnd::Archive(path) => write!(f, "{}", path.display()),
+            TypedEnd::Collection {
                 profile: Some(profile),
                 name,
             } => write!(f, "{profile}:{name}"),
-            Written::Server(profile) => write!(f, "{}:", profile.as_deref().unwrap_or_default()),
-            Written::Collection { name, .. } => write!(f, "{name}"),
+            TypedEnd::Server(profile) => write!(f, "{}:", profile.as_deref().unwrap_or_default()),
+            TypedEnd::Collection { name, .. } => write!(f, "{name}"),
         }
     }
 }
 
 /// What is only needed for the second end.
-pub(super) struct Second<'a> {
+pub(super) struct SecondEnd<'a> {
     pub typed: &'a str,
     /// The profile of the first end, and that end as typed.
     pub first: Option<(&'a str, &'a str)>,
@@ -89,11 +89,11 @@ pub(super) struct Servers<'a> {
 
 impl Servers<'_> {
     /// Refuses a connection flag that applies to neither end, because it would be ignored.
-    pub fn check_flags(&self, ends: &[&Written]) -> Result<()> {
-        let takes_flags = |(at, end): (usize, &&Written)| {
+    pub fn check_flags(&self, ends: &[&TypedEnd]) -> Result<()> {
+        let takes_flags = |(at, end): (usize, &&TypedEnd)| {
             matches!(
                 end,
-                Written::Collection { profile: None, .. } | Written::Server(None)
+                TypedEnd::Collection { profile: None, .. } | TypedEnd::Server(None)
             ) && (at == 0 || self.target.target_url.is_none())
         };
         if ends.iter().enumerate().any(takes_flags) {
@@ -113,8 +113,8 @@ impl Servers<'_> {
     /// Connects to the server of a collection.
     pub fn connect(
         &self,
-        written: &Written,
-        second: Option<Second<'_>>,
+        written: &TypedEnd,
+        second: Option<SecondEnd<'_>>,
         purpose: Purpose,
     ) -> Result<Connected> {
         let is_second = second.is_some();
@@ -141,7 +141,7 @@ impl Servers<'_> {
             .screen
             .names
             .set_hints(&connected.connection, &connected.hints);
-        if let Some(Second {
+        if let Some(SecondEnd {
             typed,
             first: Some((profile, first)),
             ..

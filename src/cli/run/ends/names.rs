@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::cli::flags::copy::CopyArgs;
-use crate::cli::run::ends::Written;
+use crate::cli::run::ends::TypedEnd;
 use crate::cli::run::several::{Choice, choose};
 use crate::commands::Session;
 use crate::error::{Error, Kind, Result};
@@ -18,7 +18,7 @@ pub(super) struct Names {
 }
 
 /// Both ends as typed. With `--to` they name only servers.
-pub(super) fn ends(args: &CopyArgs) -> Result<(Written, Written)> {
+pub(super) fn ends(args: &CopyArgs) -> Result<(TypedEnd, TypedEnd)> {
     if let (None, [source, target]) = (&args.to, &args.ends[..]) {
         if source.contains(['*', '?']) && !source.contains('/') {
             return Err(
@@ -26,7 +26,7 @@ pub(super) fn ends(args: &CopyArgs) -> Result<(Written, Written)> {
                     .with_hint("name the target server with --to, or one collection as the source"),
             );
         }
-        return Ok((Written::parse(source)?, Written::parse(target)?));
+        return Ok((TypedEnd::parse(source)?, TypedEnd::parse(target)?));
     }
     let mut profiles = args.ends.iter().map(|end| split(end).0);
     let source = profiles.next().flatten();
@@ -41,7 +41,7 @@ pub(super) fn ends(args: &CopyArgs) -> Result<(Written, Written)> {
         Some(profile) if args.server.target_url.is_none() => profile.strip_suffix(':'),
         _ => None,
     };
-    let server = |profile: Option<&str>| Written::Server(profile.map(str::to_owned));
+    let server = |profile: Option<&str>| TypedEnd::Server(profile.map(str::to_owned));
     Ok((server(source), server(target)))
 }
 
@@ -64,12 +64,12 @@ pub(super) async fn all(
     args: &CopyArgs,
 ) -> Result<Vec<Names>> {
     let mut all = match ends(args)? {
-        (Written::Archive(path), _) | (_, Written::Archive(path)) => {
+        (TypedEnd::Archive(path), _) | (_, TypedEnd::Archive(path)) => {
             let message = format!("`{}` is not a collection", path.display());
             return Err(Error::new(Kind::Usage, message)
                 .with_hint("use `elysiactl col backup` or `elysiactl col restore` for archives"));
         }
-        (Written::Collection { name: source, .. }, Written::Collection { name: target, .. }) => {
+        (TypedEnd::Collection { name: source, .. }, TypedEnd::Collection { name: target, .. }) => {
             vec![Names {
                 source,
                 target,

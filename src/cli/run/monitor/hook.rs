@@ -101,7 +101,7 @@ impl Hook {
             .map_err(|cause| format!("cannot be started: {cause}"))?;
         let group = child.id().and_then(|id| Pid::from_raw(id as i32));
         let ended = tokio::select! {
-            ended = talk(&mut child, input) => ended,
+            ended = run_to_end(&mut child, input) => ended,
             () = tokio::time::sleep(self.time_limit) => {
                 let limit = numbers::duration(self.time_limit);
                 Err(format!("did not end within {limit} and was killed"))
@@ -120,7 +120,7 @@ impl Hook {
 }
 
 /// Passes the input to a program, reads its output, and waits for its end. The end of the output completes the error.
-async fn talk(child: &mut Child, input: String) -> std::result::Result<(), String> {
+async fn run_to_end(child: &mut Child, input: String) -> std::result::Result<(), String> {
     let (stdin, stdout, stderr) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
     let feeding = async {
         if let Some(mut stdin) = stdin {
@@ -132,8 +132,8 @@ async fn talk(child: &mut Child, input: String) -> std::result::Result<(), Strin
     let mut talking = Box::pin(async {
         tokio::join!(
             feeding,
-            keep_end(stdout, &mut out),
-            keep_end(stderr, &mut err)
+            keep_tail(stdout, &mut out),
+            keep_tail(stderr, &mut err)
         );
     });
     let mut has_talked = false;
@@ -155,7 +155,7 @@ async fn talk(child: &mut Child, input: String) -> std::result::Result<(), Strin
     }
 }
 
-async fn keep_end(stream: Option<impl AsyncRead + Unpin>, end: &mut VecDeque<u8>) {
+async fn keep_tail(stream: Option<impl AsyncRead + Unpin>, end: &mut VecDeque<u8>) {
     let Some(mut stream) = stream else {
         return;
     };

@@ -53,7 +53,7 @@ impl Target<'_> {
         is_selection: bool,
     ) -> Result<QuantizerLikenessToSource> {
         let both = Quantizers::of(source)?.zip(Quantizers::of(&self.definition)?);
-        let is_alike = both.is_some_and(|(theirs, ours)| ours.are_like(&theirs));
+        let is_alike = both.is_some_and(|(theirs, ours)| ours.has_same_kinds(&theirs));
         Ok(match (is_alike, is_selection) {
             (true, false) => QuantizerLikenessToSource::Same,
             (true, true) => QuantizerLikenessToSource::Selection,

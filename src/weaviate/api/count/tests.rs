@@ -171,7 +171,7 @@ async fn grpc_is_not_used_to_count_if_it_lacks_objects() {
     let batch = json!({"objects": [last]});
     let rest = client(&here, Transport::Rest);
     let stored = rest.post("batch/objects", &batch);
-    assert!(stored.await.unwrap().words().contains("SUCCESS"));
+    assert!(stored.await.unwrap().server_message().contains("SUCCESS"));
     let connection = Connection {
         grpc_url: Some(there.grpc_url()),
         ..here.connection()

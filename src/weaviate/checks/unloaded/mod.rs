@@ -165,7 +165,7 @@ impl Client {
             Ok(reply) => reply,
             Err(error) => return Err(self.explain_error(&name, error).await),
         };
-        let mut evidence = Evidence::in_words(&reply.words());
+        let mut evidence = Evidence::from_message(&reply.server_message());
         if evidence.is_none() && reply.status == StatusCode::NOT_FOUND {
             let last_seen = self.loading.last_seen.lock().get(&name).copied();
             let is_stale = self.age() > last_seen.unwrap_or_default() + FRESH;
@@ -199,7 +199,7 @@ impl Client {
         if error.unloaded().is_some() {
             return error;
         }
-        let evidence = Evidence::in_words(error.message());
+        let evidence = Evidence::from_message(error.message());
         let explained = self.refuse_if_listed(name, evidence).await;
         explained.err().unwrap_or(error)
     }
@@ -247,9 +247,11 @@ impl Client {
         let Collection::Found(definition) = self.collection(name).await? else {
             return Ok(None);
         };
-        let reply = self.look(&format!("nodes/{name}?output=verbose")).await?;
+        let reply = self
+            .get_unchecked(&format!("nodes/{name}?output=verbose"))
+            .await?;
         // One node without the index makes the whole list fail.
-        if reply.status == StatusCode::NOT_FOUND && reply.words().starts_with("class \"") {
+        if reply.status == StatusCode::NOT_FOUND && reply.server_message().starts_with("class \"") {
             return Ok(Some(Evidence::NoIndex));
         }
         let (loaded, lazy) = shards_by_state(&nodes_in(&reply).unwrap_or_default(), name);
@@ -290,11 +292,11 @@ impl Client {
             let tenant = tenant.name().map(|it| format!("&tenant={it}"));
             let path = format!("objects?class={name}&limit=1{}", tenant.unwrap_or_default());
             erased(async move {
-                let reply = self.look(&path).await?;
+                let reply = self.get_unchecked(&path).await?;
                 let has_failed = !reply.status.is_success();
                 Ok::<_, Error>(
                     has_failed
-                        .then(|| Evidence::in_words(&reply.words()))
+                        .then(|| Evidence::from_message(&reply.server_message()))
                         .flatten(),
                 )
             })
@@ -349,21 +351,25 @@ impl Client {
     /// `None` if the key may not ask.
     async fn lacks_index(&self, name: &CollectionName) -> Result<Option<bool>> {
         // The name of a missing tenant keeps the server from loading any shard for this.
-        let reply = self.look(&format!("schema/{name}/shards?tenant=-")).await?;
+        let reply = self
+            .get_unchecked(&format!("schema/{name}/shards?tenant=-"))
+            .await?;
         let is_told = reply.status != StatusCode::FORBIDDEN;
         let is_missing =
-            !reply.status.is_success() && Sign::of(&reply.words()) == Some(Sign::NoIndex);
+            !reply.status.is_success() && Sign::of(&reply.server_message()) == Some(Sign::NoIndex);
         Ok(is_told.then_some(is_missing))
     }
 
     async fn verbose_nodes(&self, path: &str) -> Result<Option<Vec<Node>>> {
         Ok(nodes_in(
-            &self.look(&format!("{path}?output=verbose")).await?,
+            &self
+                .get_unchecked(&format!("{path}?output=verbose"))
+                .await?,
         ))
     }
 
     /// A request whose reply is not evaluated.
-    async fn look(&self, path: &str) -> Result<Reply> {
+    async fn get_unchecked(&self, path: &str) -> Result<Reply> {
         self.exchange(&Method::GET, path, None, Patience::Read)
             .await
     }
@@ -378,7 +384,7 @@ impl Client {
             let Some(evidence) = evidence else {
                 return Ok(());
             };
-            let reply = self.look(&format!("schema/{name}")).await?;
+            let reply = self.get_unchecked(&format!("schema/{name}")).await?;
             if reply.status.is_server_error() {
                 let address = self.address();
                 let message = format!(
@@ -470,7 +476,7 @@ impl Client {
 }
 
 impl Evidence {
-    fn in_words(said: &str) -> Option<Self> {
+    fn from_message(said: &str) -> Option<Self> {
         Some(match Sign::of(said)? {
             Sign::NoIndex => Evidence::NoIndex,
             Sign::Shard(name) => {

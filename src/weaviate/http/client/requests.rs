@@ -11,7 +11,7 @@ use std::time::Instant;
 use bytes::{Bytes, BytesMut};
 use reqwest::{Method, StatusCode, header};
 
-use super::far::FAR;
+use super::round_trips::FAR;
 use super::{Client, absence};
 use crate::error::{Error, Reaction, Result};
 use crate::sync::erased;
@@ -25,7 +25,7 @@ const LONGEST_REPLY: usize = 256 << 20;
 /// The maximum size of a page with several objects. If it is exceeded, a page of half the size is requested.
 const LONGEST_PAGE: usize = 64 << 20;
 /// The maximum size of all other replies: definitions, counts, names.
-const LONGEST_WORD: usize = 32 << 20;
+const LONGEST_OTHER_REPLY: usize = 32 << 20;
 /// The maximum size of a sample of several objects.
 pub(in crate::weaviate) const LONGEST_PROBE: usize = 256 << 10;
 /// The maximum size of a refusal. Only its text matters, which is at the start.
@@ -40,7 +40,7 @@ fn longest_reply(path: &str) -> usize {
     match (is_of_several, is_of_any_size || path.ends_with("/tenants")) {
         (true, _) => LONGEST_PAGE,
         (false, true) => LONGEST_REPLY,
-        (false, false) => LONGEST_WORD,
+        (false, false) => LONGEST_OTHER_REPLY,
     }
 }
 
@@ -81,7 +81,7 @@ impl Client {
                     .any(|it| path.starts_with(it))
                     || path.contains("/shards");
                 if is_of_node {
-                    self.expect_all_ready(&reply.words()).await?;
+                    self.expect_all_ready(&reply.server_message()).await?;
                 } else {
                     self.expect_ready().await?;
                 }
@@ -95,7 +95,7 @@ impl Client {
             let answer = match answer {
                 Ok(reply) if reply.status.is_success() => return Ok(reply),
                 Ok(reply) => Ok(reply),
-                Err(error) => Err(self.believe(error).await),
+                Err(error) => Err(self.recheck_error(error).await),
             };
             erased(self.explain_reply(path, answer)).await
         })
@@ -114,9 +114,9 @@ impl Client {
         if reply.status == StatusCode::UNAUTHORIZED
             && Box::pin(self.key.renew(key.as_deref())).await
         {
-            return self.judge(self.exchange(&method, path, body, patience).await?);
+            return self.check_status(self.exchange(&method, path, body, patience).await?);
         }
-        self.judge(reply)
+        self.check_status(reply)
     }
 
     /// Sends a request at the pace that the server allows, and returns its reply with any status.
@@ -177,7 +177,7 @@ impl Client {
         let began = Instant::now();
         let send = erased(async move { (transfer.send(request, body.as_slice()).await, transfer) });
         let (response, transfer) = self.shared.abandoned.track(send).await;
-        let response = response.map_err(|why| self.lost(why))?;
+        let response = response.map_err(|why| self.lost_reply_error(why))?;
         self.is_near
             .fetch_or(began.elapsed() < FAR, Ordering::Relaxed);
         self.read(transfer, response, longest).await
@@ -207,7 +207,7 @@ impl Client {
         while let Some(frame) = transfer
             .receive(response.body_mut())
             .await
-            .map_err(|why| self.lost(why))?
+            .map_err(|why| self.lost_reply_error(why))?
         {
             let chunk = frame.into_data().unwrap_or_default();
             if !status.is_success() && body.len() >= REFUSAL_LIMIT {
@@ -280,9 +280,9 @@ mod tests {
             ("batch/objects", LONGEST_REPLY),
             ("schema/A/tenants", LONGEST_REPLY),
             ("objects?class=A&limit=100&after=", LONGEST_PAGE),
-            ("schema", LONGEST_WORD),
-            ("schema/A/shards", LONGEST_WORD),
-            ("graphql", LONGEST_WORD),
+            ("schema", LONGEST_OTHER_REPLY),
+            ("schema/A/shards", LONGEST_OTHER_REPLY),
+            ("graphql", LONGEST_OTHER_REPLY),
         ];
         for (path, limit) in limits {
             assert_eq!(longest_reply(path), limit, "{path}");

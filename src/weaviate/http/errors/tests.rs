@@ -17,7 +17,7 @@ fn judged(status: u16, body: &str) -> Error {
         server_time: None,
         retry_after: Some(Duration::from_secs(7)),
     };
-    match client.judge(reply) {
+    match client.check_status(reply) {
         Ok(reply) => client.unexpected("list objects", &reply),
         Err(error) => error,
     }
@@ -98,15 +98,21 @@ fn an_html_page_is_a_permanent_error_until_weaviate_was_reached() {
     };
     let login = "<html><title>Sign in</title></html>";
     for status in [200, 404] {
-        let error = client.judge(page(status, login)).err().unwrap();
+        let error = client.check_status(page(status, login)).err().unwrap();
         assert_eq!(error.reaction(), Reaction::Permanent, "{status}");
         assert!(
             error.message().contains("a login page titled `Sign in`"),
             "{error}"
         );
     }
-    assert!(client.judge(page(200, "{}")).is_ok());
-    assert!(client.judge(page(200, login)).err().unwrap().is_transient());
+    assert!(client.check_status(page(200, "{}")).is_ok());
+    assert!(
+        client
+            .check_status(page(200, login))
+            .err()
+            .unwrap()
+            .is_transient()
+    );
 }
 
 #[test]

@@ -11,7 +11,7 @@ use crate::weaviate::grpc::{Grpc, Method};
 use crate::weaviate::http::client::Client;
 use crate::weaviate::read::list_page::ListedPage;
 use crate::weaviate::read::page::{ObjectOrigin, ReadPage, ReadPlan};
-use crate::weaviate::read::search_page::{FoundPage, Parts, with_ids};
+use crate::weaviate::read::search_page::{Parts, SearchPage, with_ids};
 
 /// The number of objects that are requested one by one at the same time.
 const AT_ONCE: usize = 8;
@@ -43,7 +43,9 @@ impl Client {
                     );
                 }
                 let found = self.find_these(grpc, &request, keys).await?;
-                let mut page = self.mend(ReadPage::of_found(found), &request).await?;
+                let mut page = self
+                    .reread_inexact(ReadPage::of_searched(found), &request)
+                    .await?;
                 self.keep_agreed(&mut page, &lists);
                 page
             }
@@ -73,9 +75,9 @@ impl Client {
         grpc: &Grpc,
         request: &PageRequest<'_>,
         keys: &[Key],
-    ) -> Result<FoundPage> {
+    ) -> Result<SearchPage> {
         let search = request.search(Parts::All);
         let reply = self.call(grpc, Method::Search, with_ids(&search, keys));
-        FoundPage::parse(reply.await?, request.tenant)
+        SearchPage::parse(reply.await?, request.tenant)
     }
 }

@@ -59,7 +59,10 @@ impl Client {
             .await?;
         let mut ids: BTreeSet<ObjectId> = page.keys().map(|key| key.id).collect();
         ids.extend(lists.iter().flat_map(Stamps::keys));
-        let longest = lists.iter().map(Stamps::len).fold(page.given, usize::max);
+        let longest = lists
+            .iter()
+            .map(Stamps::len)
+            .fold(page.returned, usize::max);
 
         let mut last = self
             .last_comparable_id(&lists, &page, request)
@@ -129,10 +132,10 @@ impl Client {
         } else {
             longest
         };
-        page.given = given
+        page.returned = given
             .max(page.objects.len())
             .max(usize::from(last.is_some()));
-        page.last_given = last.map(|id| Key {
+        page.last_returned = last.map(|id| Key {
             tenant: request.tenant.clone(),
             id,
         });
@@ -153,7 +156,8 @@ impl Client {
             .iter()
             .filter(limits)
             .filter_map(|list| list.keys().last().copied());
-        ends.chain(page.last_given.as_ref().map(|key| key.id)).min()
+        ends.chain(page.last_returned.as_ref().map(|key| key.id))
+            .min()
     }
 
     /// One list for each node, or one for all at the highest level, or none if the server must not or cannot be asked.
@@ -241,7 +245,7 @@ impl ReadPage {
             ObjectOrigin::Listed(at) | ObjectOrigin::Both { listed: at, .. } => {
                 self.listed.as_ref()?.times(*at)
             }
-            ObjectOrigin::Found(at) => self.found.as_ref()?.times(*at),
+            ObjectOrigin::Searched(at) => self.searched.as_ref()?.times(*at),
             ObjectOrigin::Alone(page) => page.times(0),
             ObjectOrigin::Unknown | ObjectOrigin::Gone | ObjectOrigin::TooDeep => return None,
         };

@@ -238,8 +238,12 @@ async fn objects_written_between_the_two_requests_of_a_page_are_read_again() {
                 ReadPage::joined(listed.expect("a page"), before_found)
             }
         };
-        let mended = scene.client.mend(page, &request).await.expect("a page");
-        assert_eq!(mended.given(), if is_listed_first { 5 } else { 6 });
+        let mended = scene
+            .client
+            .reread_inexact(page, &request)
+            .await
+            .expect("a page");
+        assert_eq!(mended.returned(), if is_listed_first { 5 } else { 6 });
         let now = scene.read(ReadPlan::Rest).await;
         for object in &shown(&mended).0 {
             assert!(now.0.contains(object), "{object:?}");

@@ -156,7 +156,7 @@ impl CollectionSource {
             super::check_order(&page, after.as_ref())?;
             let ids: Vec<u128> = page.keys().map(|key| key.id.to_u128()).collect();
             let asked = SAMPLE.min(self.cap.load(std::sync::atomic::Ordering::Relaxed));
-            Ok::<_, crate::error::Error>(Piece::of(&ids, page.given() >= asked as usize, until))
+            Ok::<_, crate::error::Error>(Piece::of(&ids, page.returned() >= asked as usize, until))
         };
         let mut pieces = Vec::from_iter(sample(None, u128::MAX).await?);
         // While applications write, the estimates may never agree with the count.

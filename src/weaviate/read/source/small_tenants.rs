@@ -78,10 +78,11 @@ impl CollectionSource {
     ) -> Vec<EarlyReply> {
         let first = self.request_early(tenant, None, limit).await;
         let is_open = |page: &&ReadPage| {
-            page.given() < limit as usize && !self.is_whole(tenant, limit, page.given(), counts)
+            page.returned() < limit as usize
+                && !self.is_whole(tenant, limit, page.returned(), counts)
         };
         let open = first.page.as_ref().ok().filter(is_open);
-        let Some(last) = open.and_then(ReadPage::last_given).map(|it| it.id) else {
+        let Some(last) = open.and_then(ReadPage::last_returned).map(|it| it.id) else {
             return vec![first];
         };
         vec![first, self.request_early(tenant, Some(last), 1).await]

@@ -29,9 +29,9 @@ async fn pages_have_fewer_keys_if_the_objects_are_large() {
     let (_sandbox, client, source) = sources().await;
     let keys = source(ReadPlan::KeysOverGrpc);
     assert_eq!(keys.keys_at_once(), Some(10_000));
-    client.saw_objects(3, 3 * (256 << 10));
+    client.note_object_sizes(3, 3 * (256 << 10));
     assert_eq!(keys.keys_at_once(), Some(256));
-    client.saw_objects(1, 1 << 30);
+    client.note_object_sizes(1, 1 << 30);
     assert_eq!(keys.keys_at_once(), Some(100));
     assert_eq!(source(ReadPlan::Rest).keys_at_once(), None);
 }

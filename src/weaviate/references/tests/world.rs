@@ -201,7 +201,11 @@ impl World {
         let objects: Value = numbers.map(object).collect();
         let body = json!({"objects": objects});
         let reply = self.client.post("batch/objects", &body).await.unwrap();
-        assert!(!reply.words().contains("FAILED"), "{}", reply.words());
+        assert!(
+            !reply.server_message().contains("FAILED"),
+            "{}",
+            reply.server_message()
+        );
     }
 
     /// A sink that appends if the objects are new.

@@ -80,7 +80,7 @@ impl Batch {
     }
 
     /// Settles the objects of a range that must no longer be written. True if there are any.
-    pub(super) async fn spare(&mut self, range: Range<usize>) -> Result<bool> {
+    pub(super) async fn skip_changed(&mut self, range: Range<usize>) -> Result<bool> {
         let Some(lookout) = &self.lookout else {
             return Ok(false);
         };
@@ -88,7 +88,7 @@ impl Batch {
         let spared = BTreeSet::from_iter(lookout.spared(keys).await?);
         for (key, outcome) in self.request.keys().zip(&mut self.settled) {
             if spared.contains(key) {
-                *outcome = Some(Outcome::Spared);
+                *outcome = Some(Outcome::Skipped);
             }
         }
         Ok(!spared.is_empty())
@@ -150,7 +150,7 @@ impl Batch {
     pub(super) fn take_over(&mut self, second: &Batch) {
         let outcomes = second.request.keys().zip(&second.settled);
         let ended: BTreeMap<&Key, &Option<Outcome>> = outcomes
-            .filter(|(_, outcome)| matches!(outcome, Some(Outcome::Accepted | Outcome::Spared)))
+            .filter(|(_, outcome)| matches!(outcome, Some(Outcome::Accepted | Outcome::Skipped)))
             .collect();
         for (key, outcome) in self.request.keys().zip(&mut self.settled) {
             if let Some(ended) = ended.get(key) {

@@ -14,7 +14,7 @@ use crate::weaviate::write::sink::Batch;
 const ENOUGH: u64 = 10;
 
 /// The state of the first batch.
-pub(super) struct First {
+pub(super) struct FirstBatch {
     /// True after an object was stored or was rejected for another reason.
     is_over: AtomicBool,
     /// The number of objects that the job will store.
@@ -34,8 +34,8 @@ struct FirstBatchRejections {
 }
 
 /// The exclusive right to send the first batch.
-pub(super) struct Alone<'a> {
-    first: &'a First,
+pub(super) struct FirstBatchPermit<'a> {
+    first: &'a FirstBatch,
     state: MutexGuard<'a, FirstBatchRejections>,
 }
 
@@ -55,10 +55,10 @@ impl Refused {
     }
 }
 
-impl First {
+impl FirstBatch {
     /// For a job that may have stored objects already.
     pub fn over() -> Self {
-        First {
+        FirstBatch {
             is_over: AtomicBool::new(true),
             objects: 0,
             state: Mutex::default(),
@@ -67,15 +67,15 @@ impl First {
 
     /// For a job that has sent nothing.
     pub fn of(objects: u64) -> Self {
-        First {
+        FirstBatch {
             is_over: AtomicBool::new(false),
             objects,
-            ..First::over()
+            ..FirstBatch::over()
         }
     }
 
     /// Waits for the first batch; `None` if it is finished. Fails if the job was refused.
-    pub async fn wait(&self) -> Result<Option<Alone<'_>>> {
+    pub async fn wait(&self) -> Result<Option<FirstBatchPermit<'_>>> {
         if self.is_over.load(Ordering::Acquire) {
             return Ok(None);
         }
@@ -84,11 +84,11 @@ impl First {
             return Err(refused.to_error());
         }
         let is_over = self.is_over.load(Ordering::Acquire);
-        Ok((!is_over).then_some(Alone { first: self, state }))
+        Ok((!is_over).then_some(FirstBatchPermit { first: self, state }))
     }
 }
 
-impl Alone<'_> {
+impl FirstBatchPermit<'_> {
     /// Lets the other lanes send, because the server has stored an object.
     pub fn end(self) {
         self.first.is_over.store(true, Ordering::Release);

@@ -8,7 +8,7 @@ use crate::error::{Reaction, Result};
 
 use crate::weaviate::grpc::Grpc;
 use crate::weaviate::http::client::confirmations::Shown;
-use crate::weaviate::write::request::Language;
+use crate::weaviate::write::request::Protocol;
 use crate::weaviate::write::sink::{Batch, CollectionSink};
 
 /// The maximum number of objects that are tried for this check.
@@ -34,23 +34,23 @@ impl CollectionSink {
         let Some(grpc) = self.client.grpc.get() else {
             return Ok(());
         };
-        if batch.request.language() == Language::Rest {
+        if batch.request.protocol() == Protocol::Rest {
             return Ok(());
         }
-        let mut lead = self.grpc_leads.lock().await;
+        let mut lead = self.grpc_target.lock().await;
         let is_empty = is_first && self.repeats.as_ref().is_some_and(|it| it.may_delete);
         let is_hidden = *lead == GrpcTarget::Hidden;
         for index in batch.unsettled().into_iter().rev().flatten().take(PROBES) {
             if is_hidden || matches!(*lead, GrpcTarget::Here | GrpcTarget::Elsewhere(_)) {
                 break;
             }
-            match self.follow_grpc(grpc, batch, index, is_empty).await? {
+            match self.probe_grpc_target(grpc, batch, index, is_empty).await? {
                 GrpcTarget::Unknown => {}
                 shown => *lead = shown,
             }
         }
         match &*lead {
-            GrpcTarget::Elsewhere(seen) => Err(self.client.leads_elsewhere(grpc, seen)),
+            GrpcTarget::Elsewhere(seen) => Err(self.client.wrong_grpc_server_error(grpc, seen)),
             GrpcTarget::Here => {
                 self.client.confirmations.add(&self.name, Shown::Objects);
                 Ok(())
@@ -71,7 +71,7 @@ impl CollectionSink {
 
     /// Stores an object over REST and reads it over gRPC. The result proves nothing if the object is refused, or if
     /// the same object existed before, because the server does not write it again then.
-    async fn follow_grpc(
+    async fn probe_grpc_target(
         &self,
         grpc: &Grpc,
         batch: &mut Batch,
@@ -92,7 +92,7 @@ impl CollectionSink {
         let Some(range) = alone.unsettled().pop() else {
             return Ok(GrpcTarget::Unknown);
         };
-        if batch.spare(index..index + 1).await? {
+        if batch.skip_changed(index..index + 1).await? {
             return Ok(GrpcTarget::Unknown);
         }
         let sent = unless_to_blame(self.send(&mut alone, range).await)?;

@@ -75,7 +75,7 @@ impl CollectionSink {
             }
         }
         let mut nudged = Batch::new(
-            self.request(batch.request.language()),
+            self.request(batch.request.protocol()),
             batch.lane,
             batch.seq,
         );

@@ -218,12 +218,12 @@ impl Envelope {
     }
 
     /// The archive as far as it is in the clear: its units are its files, which can be checked but not read.
-    pub(in crate::archive) fn found(self) -> Found {
+    pub(in crate::archive) fn into_contents(self) -> Found {
         let outline = Arc::new(self.manifest.outline.clone());
         let decode: Decode = Box::new(|_, _, _| Err(keyring::locked()));
         let units = SealedUnits::new(&self.at, &outline, decode);
         let header = self.header.clone();
-        Enveloped::found(Arc::new(self), (header, outline), Box::new(units), false)
+        Enveloped::into_contents(Arc::new(self), (header, outline), Box::new(units), false)
     }
 
     /// Decrypts the definition and the table of contents.
@@ -352,12 +352,12 @@ impl Unlocked {
     }
 
     /// The whole state. A differential needs its `base`.
-    pub fn found(self, base: Option<Unlocked>) -> Found {
-        self.found_with(base, |sources| sources)
+    pub fn into_contents(self, base: Option<Unlocked>) -> Found {
+        self.into_contents_with(base, |sources| sources)
     }
 
     /// The same; `change` may replace how the files of a differential are read.
-    pub fn found_with(
+    pub fn into_contents_with(
         self,
         base: Option<Unlocked>,
         change: impl FnOnce(Sources) -> Sources,
@@ -380,7 +380,7 @@ impl Unlocked {
                 Box::new(Differential::new(state.clone(), change(sources)))
             }
         };
-        Enveloped::found(self.envelope, (self.header, state), units, true)
+        Enveloped::into_contents(self.envelope, (self.header, state), units, true)
     }
 }
 
@@ -404,7 +404,7 @@ struct Enveloped {
 }
 
 impl Enveloped {
-    fn found(
+    fn into_contents(
         envelope: Arc<Envelope>,
         (header, trailer): (Header, Arc<Trailer>),
         units: Box<dyn Units>,

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::archive::encryption::{ENDING, Encryption};
 use crate::archive::features::{Base, Changes};
-use crate::archive::header::{Contents, Header, VERSION_2, spell};
+use crate::archive::header::{Contents, Header, VERSION_2, format_time};
 use crate::archive::index::{IndexWriter, Indexed};
 use crate::archive::layout::encrypted::Encrypted;
 use crate::archive::layout::folder::Folder;
@@ -212,7 +212,7 @@ impl Version2 {
         }
         let manifest = to_bytes(&Manifest {
             version: VERSION_2.to_owned(),
-            finished: spell(&end.ending.finished),
+            finished: format_time(&end.ending.finished),
             resumed: end.ending.resumed,
             contents: path,
             index,
@@ -304,7 +304,7 @@ impl Layout for Version2 {
             Error::new(Kind::Difference, what)
         })?;
         let envelope = Envelope::read(at, head, Folder(self.plain.clone()))?;
-        Ok(envelope.whole()?.found())
+        Ok(envelope.whole()?.into_contents())
     }
 }
 

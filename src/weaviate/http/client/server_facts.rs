@@ -58,7 +58,7 @@ impl Routes {
 
 /// What the next client need not ask again, unless a request has failed: the server may have been restarted.
 #[derive(Default)]
-pub(in crate::weaviate) struct Answers {
+pub(in crate::weaviate) struct CachedAnswers {
     /// The reply about its version and its limits.
     pub meta: OnceLock<Bytes>,
     pub has_no_roles: AtomicBool,

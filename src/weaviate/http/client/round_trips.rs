@@ -18,7 +18,7 @@ const QUESTIONS_AT_ONCE: usize = 4;
 impl Client {
     /// True if every answer so far has shown a long round trip.
     pub(crate) fn is_far(&self) -> bool {
-        self.is_met.load(Ordering::Relaxed) && !self.is_near.load(Ordering::Relaxed)
+        self.has_answered.load(Ordering::Relaxed) && !self.is_near.load(Ordering::Relaxed)
     }
 
     /// Two independent questions. A far server gets both at once; a near one gets the second only if the first succeeds.
@@ -51,7 +51,7 @@ impl Client {
     }
 
     /// Opens connections in the background for the checks at the end. Those of the start are closed by now.
-    pub(in crate::weaviate) fn expect_checks(self: &Arc<Self>) {
+    pub(in crate::weaviate) fn reopen_connections_for_checks(self: &Arc<Self>) {
         let mut opened = self.connections_opened.lock();
         if !self.is_far() || opened.elapsed() < IDLE / 2 {
             return;
