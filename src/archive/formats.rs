@@ -8,10 +8,10 @@ use super::layout::document::{self, Document};
 use super::layout::folder::Folder;
 use super::layout::folder::manifest::{Head, read_head};
 use super::layout::folder::version_2::{Envelope, Unlocked};
-use super::layout::foreign::{self, Told};
+use super::layout::foreign::{self, FileOptions};
 use super::layout::jsonl::JsonLines;
 use super::layout::parquet::Parquet;
-use super::layout::{Found, Layout, Location};
+use super::layout::{Layout, LayoutContents, Location};
 use crate::error::{Error, Kind, Result};
 use crate::format::Codec;
 use crate::storage::{Staging, Storage};
@@ -93,7 +93,7 @@ pub(super) fn is_export(at: &Location) -> Result<bool> {
 
 /// Opens a finished archive that this program wrote; `None` for anything else. Reads no objects, and of version
 /// 2.0 only the envelope.
-pub(super) fn open_ours(at: &Location) -> Result<Option<Found>> {
+pub(super) fn open_ours(at: &Location) -> Result<Option<LayoutContents>> {
     // One request tells all: a destination may have thousands of archives.
     let entries = at.storage.list(&at.key)?;
     if entries.is_empty() && !at.storage.is_folder(&at.key)? {
@@ -116,25 +116,25 @@ pub(super) fn open_ours(at: &Location) -> Result<Option<Found>> {
 }
 
 /// Opens an archive of any layout.
-pub(super) fn open(at: &Location, told: &Told) -> Result<Found> {
+pub(super) fn open(at: &Location, file_options: &FileOptions) -> Result<LayoutContents> {
     if is_export(at)? {
-        return foreign::open_document(at, told);
+        return foreign::open_document(at, file_options);
     }
     if !at.storage.is_folder(&at.key)? {
         return match document::find(at)? {
             Some(found) => Ok(found),
-            None => foreign::open_document(at, told),
+            None => foreign::open_document(at, file_options),
         };
     }
     match read_head(at) {
         Ok(Some(head)) if head.features.is_some() => open_version_2(at, head),
         Ok(Some(head)) => folder_of(&head.header)?.open_with(at, head),
-        Ok(None) if foreign::is_data_set(at)? => foreign::open_document(at, told),
+        Ok(None) if foreign::is_data_set(at)? => foreign::open_document(at, file_options),
         Ok(None) => Err(Error::new(
             Kind::Difference,
             "`metadata.json` does not describe an archive",
         )),
-        Err(error) if error.kind() == Kind::NotFound => foreign::open_document(at, told),
+        Err(error) if error.kind() == Kind::NotFound => foreign::open_document(at, file_options),
         Err(error) => Err(error),
     }
 }
@@ -145,7 +145,7 @@ pub(super) fn envelope(at: &Location, head: Head) -> Result<Envelope> {
 }
 
 /// Opens a folder of version 2.0 and its base.
-fn open_version_2(at: &Location, head: Head) -> Result<Found> {
+fn open_version_2(at: &Location, head: Head) -> Result<LayoutContents> {
     let own = envelope(at, head)?.whole()?;
     let open_base = |base: &Base| -> Result<Unlocked> {
         let opened = envelope_of_base(at, base)?

@@ -48,7 +48,7 @@ pub(crate) use index::{Entries, Hashing, Index, IndexWriter, Indexed};
 pub use layout::Sealed;
 pub use layout::document::stream::StreamedDocument;
 pub(crate) use layout::folder::version_2::{BaseIndex, Opening};
-pub(crate) use layout::foreign::{ColumnOptions, Told};
+pub(crate) use layout::foreign::{ColumnOptions, FileOptions};
 pub use layout::foreign::{Foreign, Reading};
 pub use open::Archive;
 pub(crate) use open::split_path;

@@ -14,8 +14,8 @@ use super::features::Outline;
 use super::formats;
 use super::header::Header;
 use super::layout::folder::version_2::{BaseIndex, Envelope};
-use super::layout::foreign::{ColumnPlan, Foreign, Reading, Told, collections_in};
-use super::layout::{Found, Layout, Location, Units};
+use super::layout::foreign::{ColumnPlan, FileOptions, Foreign, Reading, collections_in};
+use super::layout::{Layout, LayoutContents, Location, Units};
 use super::tenants;
 use super::trailer::{Frame, TenantState, Trailer};
 use super::view::{MovedTenant, View};
@@ -112,12 +112,16 @@ impl Archive {
     }
 
     /// The same, with everything that the user says.
-    pub(crate) fn open_with(path: &Path, policy: &Policy, told: &Told) -> Result<Self> {
+    pub(crate) fn open_with(
+        path: &Path,
+        policy: &Policy,
+        file_options: &FileOptions,
+    ) -> Result<Self> {
         let (storage, name) = split_path(path, policy)?;
-        let found = Archive::find(storage, name, told);
+        let found = Archive::find(storage, name, file_options);
         let archive = found.map_err(|error| with_its_folder(error, path, policy))?;
         // The reader of another program's file adds the tenant itself.
-        if let Some(name) = &told.reading.tenant_for_all
+        if let Some(name) = &file_options.reading.tenant_for_all
             && archive.is_ours()
             && !archive.definition().has_tenants()?
         {
@@ -161,8 +165,8 @@ impl Archive {
     }
 
     /// A file of another program with other definitions and names than it was opened with. It is not read again.
-    pub(crate) fn defined_by(&self, told: &Told) -> Result<Self> {
-        match self.0.units.defined_by(told) {
+    pub(crate) fn defined_by(&self, file_options: &FileOptions) -> Result<Self> {
+        match self.0.units.defined_by(file_options) {
             Some(found) => Archive::of(&self.0.at, found),
             None => Ok(self.clone()),
         }
@@ -200,15 +204,15 @@ impl Archive {
     pub(crate) fn collections_at(
         path: &Path,
         policy: &Policy,
-        told: &Told,
+        file_options: &FileOptions,
     ) -> Result<BTreeSet<CollectionName>> {
         let (storage, name) = split_path(path, policy)?;
-        collections_in(&Location::new(&storage, name), told)
+        collections_in(&Location::new(&storage, name), file_options)
     }
 
     /// Opens and checks the archive `key` of a storage.
     pub fn open_in(storage: Arc<dyn Storage>, key: &str) -> Result<Self> {
-        Archive::find(storage, key, &Told::default())
+        Archive::find(storage, key, &FileOptions::default())
     }
 
     /// Opens the archive `key` if this program wrote and finished it; `None` for any other file or folder, which is not
@@ -228,7 +232,11 @@ impl Archive {
         Some(header.options.cluster)
     }
 
-    pub(super) fn find(storage: Arc<dyn Storage>, key: &str, told: &Told) -> Result<Self> {
+    pub(super) fn find(
+        storage: Arc<dyn Storage>,
+        key: &str,
+        file_options: &FileOptions,
+    ) -> Result<Self> {
         let at = Location::new(&storage, key);
         if !exists(&at)? {
             return Err(Error::new(
@@ -250,7 +258,7 @@ impl Archive {
             );
             return Err(Error::new(Kind::Incompatible, message));
         }
-        Archive::of(&at, formats::open(&at, told))
+        Archive::of(&at, formats::open(&at, file_options))
     }
 
     /// Opens an archive for [`Archive::verify`]. If it is encrypted and no key was passed, that checks its stored bytes.
@@ -315,7 +323,7 @@ impl Archive {
         Archive::of(at, layout.open(at))
     }
 
-    pub(super) fn of(at: &Location, found: Result<Found>) -> Result<Self> {
+    pub(super) fn of(at: &Location, found: Result<LayoutContents>) -> Result<Self> {
         let opened = found.and_then(|mut found| {
             let options = &found.header.options;
             let selected_tenants = match &mut found.trailer {

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use super::assurance::Assurance;
 use super::layout::folder::version_2::Envelope;
-use super::layout::{Found, Location, UnitReader, Units};
+use super::layout::{LayoutContents, Location, UnitReader, Units};
 use super::open::Archive;
 use super::trailer::{Frame, KeyText, TenantEntry, TenantState, Trailer};
 use super::training::Training;
@@ -143,7 +143,7 @@ impl Archive {
         let places = describe_parts(&mut trailer, &mut parts);
         header.object_count = trailer.object_count;
         let (storage, name) = self.place();
-        let found = Found {
+        let found = LayoutContents {
             header,
             hash: self.hash().to_owned(),
             object_count: trailer.object_count,

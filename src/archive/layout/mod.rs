@@ -127,7 +127,7 @@ pub(crate) trait Layout: Send + Sync {
 
     /// Opens a complete archive of this layout and checks its header and table of contents. Units are checked when they
     /// are read.
-    fn open(&self, at: &Location) -> Result<Found>;
+    fn open(&self, at: &Location) -> Result<LayoutContents>;
 }
 
 /// The end of an archive.
@@ -220,7 +220,7 @@ pub(crate) trait Encoder: Visit + Send {
 }
 
 /// The result of [`Layout::open`].
-pub(crate) struct Found {
+pub(crate) struct LayoutContents {
     pub header: Header,
     /// `None` for documents of other programs.
     pub trailer: Option<Arc<Trailer>>,
@@ -248,7 +248,7 @@ pub(crate) trait Units: Send + Sync {
     fn check(&self, index: u64) -> Result<()>;
 
     /// A file of another program with the definitions and names of `reading`. It is not read again.
-    fn defined_by(&self, _: &foreign::Told) -> Option<Result<Found>> {
+    fn defined_by(&self, _: &foreign::FileOptions) -> Option<Result<LayoutContents>> {
         None
     }
 

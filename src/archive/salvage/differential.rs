@@ -7,7 +7,7 @@ use crate::archive::formats::{envelope, envelope_of_base};
 use crate::archive::layout::differential::{Rescue, Sources};
 use crate::archive::layout::folder::manifest::Head;
 use crate::archive::layout::folder::version_2::Unlocked;
-use crate::archive::layout::{Found, Location, Taken, UnitReader, taken};
+use crate::archive::layout::{LayoutContents, Location, Taken, UnitReader, taken};
 use crate::error::{Error, Kind, Result};
 use crate::format::Lines;
 use crate::pipe::Budget;
@@ -23,7 +23,11 @@ pub(super) struct Doubts {
 }
 
 /// Opens a folder of version 2.0, whatever files it lacks.
-pub(super) fn open(at: &Location, head: Head, doubts: &Arc<Mutex<Doubts>>) -> Result<Found> {
+pub(super) fn open(
+    at: &Location,
+    head: Head,
+    doubts: &Arc<Mutex<Doubts>>,
+) -> Result<LayoutContents> {
     let own = envelope(at, head)?;
     let (base, own) = (own.outline.features.base.clone(), own.unlock()?);
     let Some(base) = base else {

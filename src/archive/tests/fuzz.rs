@@ -52,8 +52,12 @@ fn documents() -> Vec<Vec<u8>> {
 }
 
 /// Opens an archive and reads all of it, as a verification and a restore do.
-pub(in crate::archive) fn read_whole(storage: &Arc<dyn Storage>, key: &str, told: &Told) -> bool {
-    let Ok(archive) = Archive::find(storage.clone(), key, told) else {
+pub(in crate::archive) fn read_whole(
+    storage: &Arc<dyn Storage>,
+    key: &str,
+    file_options: &FileOptions,
+) -> bool {
+    let Ok(archive) = Archive::find(storage.clone(), key, file_options) else {
         return false;
     };
     let _ = (archive.warnings(), archive.source().even_lanes(3));
@@ -67,7 +71,7 @@ pub(in crate::archive) fn read_whole(storage: &Arc<dyn Storage>, key: &str, told
 fn read_document(input: &[u8]) -> bool {
     let storage = holding("document", input);
     let _ = document::recover_header(&*storage, "document");
-    read_whole(&storage, "document", &Told::default())
+    read_whole(&storage, "document", &FileOptions::default())
 }
 
 fuzz!(documents_of_anybody, documents(), read_document);
@@ -110,7 +114,7 @@ fn reader_of_contents() -> impl FnMut(&[u8]) -> bool {
         };
         let (tail, _) = document::tail(Codec::None, &head, &trailer, end).unwrap();
         let storage = holding("document", &[&whole[..end as usize], &tail].concat());
-        read_whole(&storage, "document", &Told::default()) | header
+        read_whole(&storage, "document", &FileOptions::default()) | header
     }
 }
 
@@ -259,7 +263,7 @@ impl Folders {
                 let index = archive.index(&temp.path().join("no copy"));
                 let _ = index.map(|index| index.entries.after(None).count());
             }
-            let is_read = read_whole(&storage, name, &Told::default());
+            let is_read = read_whole(&storage, name, &FileOptions::default());
             let _ = now(reseal_in(storage, name));
             is_read
         }

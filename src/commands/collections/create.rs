@@ -8,7 +8,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::archive::{Archive, Told};
+use crate::archive::{Archive, FileOptions};
 use crate::commands::live::lookup;
 use crate::commands::live::obligations::definition;
 use crate::commands::receiver::{
@@ -137,7 +137,7 @@ async fn check_modules_and_nodes(
 fn hint_to_use_restore(file: &Path, flag: Flag) -> Option<String> {
     let is_readable = match Archive::open(file) {
         Ok(archive) => archive.foreign().is_none_or(|it| !it.lacks_definition),
-        Err(_) => Archive::collections_at(file, &hurried(), &Told::default())
+        Err(_) => Archive::collections_at(file, &hurried(), &FileOptions::default())
             .is_ok_and(|all| !all.is_empty()),
     };
     let restore = PrintedCommand::of(Verb::Restore, file.to_str()?).with([Flag::SkipData, flag]);

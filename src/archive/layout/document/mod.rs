@@ -14,7 +14,7 @@ use contiguity::Contiguous;
 
 use super::lines::LineReader;
 use super::sealed_units::{Decode, SealedUnits};
-use super::{End, Found, Layout, Location, Sealed, UnitWriter};
+use super::{End, Layout, LayoutContents, Location, Sealed, UnitWriter};
 use crate::archive::header::Header;
 use crate::archive::trailer::{Frame, Trailer, broken_seal, check_counts, complete_header, hex};
 use crate::error::{Error, Kind, Restart, Result};
@@ -107,13 +107,13 @@ impl Layout for Document {
         })
     }
 
-    fn open(&self, at: &Location) -> Result<Found> {
+    fn open(&self, at: &Location) -> Result<LayoutContents> {
         find(at)?.ok_or_else(broken_seal)
     }
 }
 
 /// Opens a document that starts like one of ours; otherwise `None`.
-pub(in crate::archive) fn find(at: &Location) -> Result<Option<Found>> {
+pub(in crate::archive) fn find(at: &Location) -> Result<Option<LayoutContents>> {
     let Some(mut opening) = read_opening(&*at.storage, &at.key)? else {
         return Ok(None);
     };
@@ -141,7 +141,7 @@ pub(in crate::archive) fn find(at: &Location) -> Result<Option<Found>> {
             )),
         }
     });
-    Ok(Some(Found {
+    Ok(Some(LayoutContents {
         units: Box::new(SealedUnits::new(at, &trailer, decode)),
         header: opening.header,
         object_count: trailer.object_count,

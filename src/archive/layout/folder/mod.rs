@@ -17,7 +17,7 @@ use part_format::PartFormat;
 use parts::{Parts, check_written, frames, listed, put_empty, remove_unlisted};
 
 use super::sealed_units::{Decode, SealedUnits};
-use super::{End, Found, Layout, Location, Sealed, UnitWriter};
+use super::{End, Layout, LayoutContents, Location, Sealed, UnitWriter};
 use crate::archive::header::{Contents, Header};
 use crate::archive::trailer::{Ending, Trailer, check_counts, hex};
 use crate::error::{Error, Kind, Result};
@@ -98,7 +98,7 @@ impl Layout for Folder {
         write_end(at, header, &trailer)
     }
 
-    fn open(&self, at: &Location) -> Result<Found> {
+    fn open(&self, at: &Location) -> Result<LayoutContents> {
         let head = read_head(at)?.ok_or_else(|| {
             let what = "`metadata.json` does not describe an archive";
             Error::new(Kind::Difference, what)
@@ -109,14 +109,14 @@ impl Layout for Folder {
 
 impl Folder {
     /// Like [`Layout::open`], with the header that was just read.
-    pub fn open_with(&self, at: &Location, head: Head) -> Result<Found> {
+    pub fn open_with(&self, at: &Location, head: Head) -> Result<LayoutContents> {
         let (trailer, seal) = read_end(at, &head, self.0.folder())?;
         check_counts(&head.header, head.is_sealed, &trailer)?;
         let (trailer, format) = (Arc::new(trailer), self.0.clone());
         let header = head.header.for_parts();
         let decode: Decode =
             Box::new(move |_, stored, buffers| format.reader(&header, stored, buffers));
-        Ok(Found {
+        Ok(LayoutContents {
             header: head.header,
             hash: hex(&seal),
             object_count: trailer.object_count,

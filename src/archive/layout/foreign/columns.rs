@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::guess::Guess;
 use super::mapping::{BY_FLAG, Context, Mapping, OF_DUMPS, Target};
-use super::reading::Told;
+use super::reading::FileOptions;
 use crate::error::{Error, Kind, Result};
 use crate::format::values::cells::Origin;
 use crate::format::values::json::{MAX_COLUMNS, beginning, is_uuid, some_of};
@@ -183,7 +183,7 @@ impl Columns {
             // Only a column that may become a new property is worth the time.
             guess: match mapping.target(name, value, context).0 {
                 Target::Property(name) if mapping.property(&name).is_none() => Guess::Any,
-                Target::Id if mapping.told.reading.derive_ids => Guess::Any,
+                Target::Id if mapping.file_options.reading.derive_ids => Guess::Any,
                 _ => Guess::Nothing,
             },
         };
@@ -205,12 +205,12 @@ impl Columns {
 
     /// Refuses a flag that names a column that no row has. A property that is `defined` by the file need not have values.
     pub fn check(&self, mapping: &Mapping, is_defined: bool) -> Result<()> {
-        let Told {
+        let FileOptions {
             reading,
             columns,
             selected,
             ..
-        } = &mapping.told;
+        } = &mapping.file_options;
         let missing = |flag: &str, name: &str| {
             Error::new(
                 Kind::Usage,
@@ -305,7 +305,7 @@ impl Columns {
         }
         let has_other_ids =
             ids.is_some_and(|it| !is_uuid(&it.sample) && matches!(it.kind, "text" | "number"));
-        if has_other_ids && !mapping.told.reading.derive_ids && !advice.flags.is_empty() {
+        if has_other_ids && !mapping.file_options.reading.derive_ids && !advice.flags.is_empty() {
             advice.flags.push("--derive-ids".to_owned());
         }
         strange.retain(|it| !(names_properties && OF_DUMPS.contains(&it.0.as_str())));
@@ -323,7 +323,7 @@ impl Columns {
 
     /// The column of the ids, unless a property keeps its values or the user has left it out.
     fn unstored_keys(&self, mapping: &Mapping) -> Option<&String> {
-        let renames = &mapping.told.columns.renames;
+        let renames = &mapping.file_options.columns.renames;
         let mut ids = self.0.iter().filter(|(name, it)| {
             mapping.target(name, &it.sample, it.context) == (Target::Id, None)
         });
@@ -348,7 +348,14 @@ impl Columns {
                 _ if !has_vectors && column.may_be_vector() && column.has_fractions() => continue,
                 Target::Property(property) => (property, column.guess),
                 Target::Id if keys == Some(name) => (
-                    stored_name(mapping.told.columns.renames.get(name).unwrap_or(name)),
+                    stored_name(
+                        mapping
+                            .file_options
+                            .columns
+                            .renames
+                            .get(name)
+                            .unwrap_or(name),
+                    ),
                     column.guess,
                 ),
                 _ => continue,
@@ -400,7 +407,10 @@ impl Columns {
             let (target, also) = mapping.target(name, &column.sample, column.context);
             let (shown, dimensions) = (shown_column(name), column.shown_dimensions());
             let is_vector = matches!(target, Target::Vector | Target::NamedVector(_));
-            if is_vector && column.kind == "bytes" && mapping.told.columns.vector_type.is_none() {
+            if is_vector
+                && column.kind == "bytes"
+                && mapping.file_options.columns.vector_type.is_none()
+            {
                 notes.push(format!(
                     "{shown}: bytes read as f32{dimensions}; pass --vector-type if they are of \
                      another type"

@@ -173,7 +173,7 @@ impl Converter {
 
     /// True if the object belongs to another collection that is restored from the same file.
     pub fn is_of_sibling(&self, row: &Row) -> bool {
-        let siblings = &self.mapping.told.columns.siblings;
+        let siblings = &self.mapping.file_options.columns.siblings;
         let class = || {
             let class = class_of(&self.convert(row, None).ok()?.line).ok()??;
             CollectionName::parse(&class).ok()
@@ -207,7 +207,10 @@ impl Converter {
     /// True if the object is spelled as ours are, apart from its properties.
     fn is_plain(&self, members: &[RawJsonMember<'_>]) -> bool {
         let has = |name: &str| members.iter().any(|(member, _)| member == name);
-        let (reading, columns) = (&self.mapping.told.reading, &self.mapping.told.columns);
+        let (reading, columns) = (
+            &self.mapping.file_options.reading,
+            &self.mapping.file_options.columns,
+        );
         let changes_all = reading.tenant_for_all.is_some() && !has("tenant")
             || reading.id_column.is_some()
             || reading.vector_column.is_some()
@@ -275,7 +278,7 @@ impl Converter {
             && row.name.is_empty()
             && matches!(parts.id, None | Some("null" | "\"\""));
         // A UUID that the file spells out is taken as it is.
-        let has_derived_id = self.mapping.told.reading.derive_ids
+        let has_derived_id = self.mapping.file_options.reading.derive_ids
             && id_fault.is_none()
             && !has_invented_id
             && parts
@@ -359,7 +362,7 @@ impl Converter {
         let tenant = parts
             .tenant
             .filter(|tenant| !matches!(*tenant, "null" | "\"\""));
-        match (tenant, &self.mapping.told.reading.tenant_for_all) {
+        match (tenant, &self.mapping.file_options.reading.tenant_for_all) {
             (None, Some(tenant)) => line.text("tenant", tenant),
             (Some(cell), _) if row.origin.is_table() || cell.parse::<i64>().is_ok() => {
                 line.text(
@@ -450,7 +453,7 @@ impl Converter {
         id: Option<&str>,
         conversion: ValueConversion,
     ) -> (ObjectId, Option<String>) {
-        let derives = self.mapping.told.reading.derive_ids;
+        let derives = self.mapping.file_options.reading.derive_ids;
         let id = id.filter(|id| !matches!(*id, "null" | "\"\""));
         let spelled = match id.map(|id| conversion.text(id)) {
             Some(Ok(spelled)) => spelled,
@@ -484,7 +487,7 @@ impl Converter {
         row.origin == Origin::Server
             || row.origin == Origin::Json
                 && conversion.is_of_server
-                && self.mapping.told.reading.definitions.is_empty()
+                && self.mapping.file_options.reading.definitions.is_empty()
     }
 
     /// All properties as one JSON object, or why the object cannot be restored.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use serde::Deserialize;
 
 use super::files::{File, Files};
-use super::reading::Told;
+use super::reading::FileOptions;
 use crate::archive::layout::Location;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
@@ -125,7 +125,7 @@ impl Export {
                 continue;
             }
             // `A_b_0000.parquet` may belong to collection `A` or `A_b`: the file itself tells.
-            let file = File::of(Location::new(storage, &key), &Told::default())
+            let file = File::of(Location::new(storage, &key), &FileOptions::default())
                 .and_then(|file| ForeignReader::open_table(Files::new(vec![file]).open(0)?))
                 .map_err(|error| {
                     error.within(format_args!("`{}`", storage.path(&key).display()))

@@ -4,7 +4,7 @@ use std::io::{self, BufReader, Read as _};
 use std::sync::{Arc, OnceLock};
 
 use super::hash::TreeHash;
-use super::reading::Told;
+use super::reading::FileOptions;
 use super::table;
 use crate::archive::layout::Location;
 use crate::archive::layout::document::bytes::recognise;
@@ -35,7 +35,7 @@ pub(super) struct File {
 
 impl File {
     /// Recognises a file by its first bytes. Refuses what is known not to be readable, by its name.
-    pub fn of(at: Location, told: &Told) -> Result<Self> {
+    pub fn of(at: Location, file_options: &FileOptions) -> Result<Self> {
         let (codec, handle) = (recognise(&*at.storage, &at.key)?, at.storage.read(&at.key)?);
         let (length, extension) = (handle.length()?, table::extension(&at.key));
         // Without the name of a table, its whole header is needed.
@@ -74,8 +74,8 @@ impl File {
             _ if is_server_backup(&at.key) && start.starts_with(b"{\"startedAt\":") => {
                 return Err(server_backup("the file belongs to"));
             }
-            _ if table::is_csv(&start, &at.key, &told.reading) => {
-                table::check_header(&start, told)?;
+            _ if table::is_csv(&start, &at.key, &file_options.reading) => {
+                table::check_header(&start, file_options)?;
                 Syntax::Csv
             }
             _ => Syntax::Json,

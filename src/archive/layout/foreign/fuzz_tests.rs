@@ -14,7 +14,7 @@ use parquet::arrow::ArrowWriter;
 use parquet::file::metadata::KeyValue;
 use serde_json::value::RawValue;
 
-use super::{ColumnOptions, EXPORT_METADATA, Reading, Told};
+use super::{ColumnOptions, EXPORT_METADATA, FileOptions, Reading};
 use crate::archive::tests::fuzz::{holding, read_whole};
 use crate::format::parquet::{ColumnNames, ForeignReader};
 use crate::format::values::cells::{Origin, ValueConversion};
@@ -42,7 +42,7 @@ fn reader(name: &'static str) -> impl FnMut(&[u8]) -> bool {
         };
         let has = |bit: u8| flags & (1 << bit) != 0;
         let name_if = |bit: u8, name: &str| has(bit).then(|| name.to_owned());
-        let told = Told {
+        let file_options = FileOptions {
             reading: Reading {
                 definitions: vec![definition.clone()],
                 collections: Vec::new(),
@@ -59,9 +59,9 @@ fn reader(name: &'static str) -> impl FnMut(&[u8]) -> bool {
                 properties_from: name_if(7, "o"),
                 vector_type: has(5).then_some(VectorType::F16),
             },
-            ..Told::default()
+            ..FileOptions::default()
         };
-        read_whole(&holding(name, file), name, &told)
+        read_whole(&holding(name, file), name, &file_options)
     }
 }
 
@@ -182,7 +182,7 @@ fn reader_of_exports() -> impl FnMut(&[u8]) -> bool {
     move |input: &[u8]| {
         let storage = holding(&key, input);
         storage.put("export/A_s_0000.parquet", &file).unwrap();
-        read_whole(&storage, "export", &Told::default())
+        read_whole(&storage, "export", &FileOptions::default())
     }
 }
 

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use super::reading::Told;
+use super::reading::FileOptions;
 use crate::error::Result;
 use crate::format::parquet::{OwnColumn, OwnNames};
 use crate::format::values::cells::{Origin, ValueConversion};
@@ -68,7 +68,7 @@ pub(super) struct Context {
 
 /// Finds the target of each column.
 pub(super) struct Mapping {
-    pub told: Told,
+    pub file_options: FileOptions,
     /// By the name that the server stores.
     properties: BTreeMap<String, PropertyType>,
     /// These names, by their spelling in lower case.
@@ -124,10 +124,10 @@ fn is_extra(value: &str) -> bool {
 
 impl Mapping {
     /// For objects of the collection with the definition `own`, if that is known yet.
-    pub fn new(told: &Told, own: Option<&Definition>) -> Result<Self> {
-        let reading = &told.reading;
+    pub fn new(file_options: &FileOptions, own: Option<&Definition>) -> Result<Self> {
+        let reading = &file_options.reading;
         let mut collections = BTreeSet::from_iter(reading.collections.iter().cloned());
-        collections.extend(told.columns.siblings.iter().cloned());
+        collections.extend(file_options.columns.siblings.iter().cloned());
         let name = own.map(Definition::name).transpose()?;
         let name = name.as_ref().or(reading.collections.first());
         let mut given = None;
@@ -138,11 +138,11 @@ impl Mapping {
             }
         }
         given.map(Definition::check_type_lists).transpose()?;
-        let declared = declared(given.or(own), told.patched.as_ref())?.into_iter();
+        let declared = declared(given.or(own), file_options.patched.as_ref())?.into_iter();
         let properties: BTreeMap<_, _> = declared.map(|it| (stored_name(&it.name), it)).collect();
         let vectors = own.or(given).map(Definition::vectors).transpose()?;
         Ok(Mapping {
-            told: told.clone(),
+            file_options: file_options.clone(),
             folded: properties
                 .keys()
                 .map(|name| (name.to_lowercase(), name.clone()))
@@ -168,7 +168,7 @@ impl Mapping {
 
     /// False for a property that `--property` leaves out.
     pub fn is_selected(&self, stored: &str) -> bool {
-        let selected = &self.told.selected;
+        let selected = &self.file_options.selected;
         selected.is_empty() || selected.iter().any(|name| stored_name(name) == stored)
     }
 
@@ -189,10 +189,10 @@ impl Mapping {
 
     /// True for the name of the member that holds the properties.
     pub fn holds_properties(&self, name: &str, origin: Origin) -> bool {
-        match &self.told.columns.properties_from {
+        match &self.file_options.columns.properties_from {
             Some(member) => name == member,
             None => {
-                let is_flat = self.told.reading.flat && origin != Origin::Server;
+                let is_flat = self.file_options.reading.flat && origin != Origin::Server;
                 name == "properties" && !(is_flat && self.properties.contains_key(name))
             }
         }
@@ -205,7 +205,7 @@ impl Mapping {
         origin: Origin,
         own_names: Option<OwnNames>,
     ) -> Context {
-        let renames = &self.told.columns.renames;
+        let renames = &self.file_options.columns.renames;
         let has = |wanted: &str| {
             let mut names = members.iter().map(|(name, _)| &**name);
             names.any(|name| renames.get(name).map_or(name, String::as_str) == wanted)
@@ -227,18 +227,19 @@ impl Mapping {
     pub fn conversion(&self, context: Context) -> ValueConversion {
         ValueConversion {
             origin: context.origin,
-            coerce_dates: self.told.reading.coerce_dates,
-            vector_type: self.told.columns.vector_type,
+            coerce_dates: self.file_options.reading.coerce_dates,
+            vector_type: self.file_options.columns.vector_type,
             depth: 0,
-            is_of_server: context.has_properties && self.told.columns.properties_from.is_none(),
+            is_of_server: context.has_properties
+                && self.file_options.columns.properties_from.is_none(),
         }
     }
 
     /// The target of a column, and the declared property that it fills as well.
     pub fn target(&self, column: &str, value: &str, context: Context) -> (Target, Option<String>) {
-        let Told {
+        let FileOptions {
             reading, columns, ..
-        } = &self.told;
+        } = &self.file_options;
         let is_beside = context.has_properties && !context.is_inner && !context.origin.is_table();
         // `--column id=…` means the `id` among the properties, if the object has both.
         // With `--id-column id`, it names the property that keeps the key of the object.
@@ -326,7 +327,7 @@ impl Mapping {
             let is_list = !vector.is_empty() && !is_table && value.starts_with('[');
             !context.has_properties && (is_list || self.named_vectors.contains(*vector))
         });
-        let is_dump = self.told.columns.properties_from.is_some();
+        let is_dump = self.file_options.columns.properties_from.is_some();
         match name {
             _ if context.is_index => Target::Index,
             "class" if !is_table => Target::Class,
@@ -346,7 +347,9 @@ impl Mapping {
             _ if is_dump && OF_DUMPS.contains(&name) => Target::LeftOut("it describes the dump"),
             _ => match vector {
                 Some(vector) => Target::NamedVector(vector.to_owned()),
-                None if context.has_properties && !self.told.reading.flat => Target::Unknown,
+                None if context.has_properties && !self.file_options.reading.flat => {
+                    Target::Unknown
+                }
                 None if is_dump && value == "null" => Target::Unknown,
                 None => Target::Property(stored_name(name)),
             },

@@ -37,35 +37,42 @@ pub(in crate::archive) use export::collections as exported;
 pub(in crate::archive) use folder::is_data_set;
 pub(in crate::archive) use objects::Objects;
 pub use reading::Reading;
-pub(crate) use reading::{ColumnOptions, Told};
+pub(crate) use reading::{ColumnOptions, FileOptions};
 use survey::FirstPass;
 pub use survey::Foreign;
 pub(crate) use survey::Survey;
 
-use super::{Found, Location, UnitReader, Units};
+use super::{LayoutContents, Location, UnitReader, Units};
 use crate::archive::trailer::broken_seal;
 use crate::error::{Kind, Remedy, Result};
 use crate::model::CollectionName;
 use crate::pipe::Buffers;
 
 /// Opens a document that another program wrote. One that was ours and no longer has our layout is refused.
-pub(in crate::archive) fn open_document(at: &Location, told: &Told) -> Result<Found> {
-    open_surveyed(FirstPass::of(at, told)?, told)
+pub(in crate::archive) fn open_document(
+    at: &Location,
+    file_options: &FileOptions,
+) -> Result<LayoutContents> {
+    open_surveyed(FirstPass::of(at, file_options)?, file_options)
 }
 
 /// The collections of a document that has several, if they can be restored together; otherwise none.
 pub(in crate::archive) fn collections_in(
     at: &Location,
-    told: &Told,
+    file_options: &FileOptions,
 ) -> Result<BTreeSet<CollectionName>> {
-    choice::all_collections(&FirstPass::of(at, told)?.outline, &told.reading)
+    choice::all_collections(
+        &FirstPass::of(at, file_options)?.outline,
+        &file_options.reading,
+    )
 }
 
-fn open_surveyed(pass: FirstPass, told: &Told) -> Result<Found> {
-    let survey = Survey::from_first_pass(pass.clone(), told).map_err(|error| {
-        match choice::hint_for_tenant_lists(&pass.outline, &told.reading) {
+fn open_surveyed(pass: FirstPass, file_options: &FileOptions) -> Result<LayoutContents> {
+    let survey = Survey::from_first_pass(pass.clone(), file_options).map_err(|error| {
+        match choice::hint_for_tenant_lists(&pass.outline, &file_options.reading) {
             Some(hint)
-                if error.kind() == Kind::Incompatible && told.reading.tenant_for_all.is_none() =>
+                if error.kind() == Kind::Incompatible
+                    && file_options.reading.tenant_for_all.is_none() =>
             {
                 error.with_remedy(Remedy::DescribeFile, hint)
             }
@@ -78,7 +85,7 @@ fn open_surveyed(pass: FirstPass, told: &Told) -> Result<Found> {
     survey.wrong_class.refuse_all_of(survey.object_count)?;
     survey.check_first_batch()?;
     let own = (survey.wrong_class.count > 0).then(|| survey.header.collection.clone());
-    Ok(Found {
+    Ok(LayoutContents {
         bytes: pass.source.files.length(),
         trailer: None,
         hash: pass.source.files.hash()?,
@@ -125,8 +132,8 @@ impl Units for WholeDocument {
         self.survey.doubt_beside_objects.as_deref()
     }
 
-    fn defined_by(&self, told: &Told) -> Option<Result<Found>> {
-        Some(open_surveyed(self.pass.clone(), told))
+    fn defined_by(&self, file_options: &FileOptions) -> Option<Result<LayoutContents>> {
+        Some(open_surveyed(self.pass.clone(), file_options))
     }
 
     fn read(&self, _: u64) -> Result<Box<dyn UnitReader>> {

@@ -75,7 +75,7 @@ impl ColumnOptions {
 
 /// Everything that the user says about a file.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Told {
+pub(crate) struct FileOptions {
     pub reading: Reading,
     pub columns: ColumnOptions,
     /// The properties that are restored; empty means all.
@@ -84,11 +84,11 @@ pub(crate) struct Told {
     pub patched: Option<serde_json::Value>,
 }
 
-impl From<&Reading> for Told {
+impl From<&Reading> for FileOptions {
     fn from(reading: &Reading) -> Self {
-        Told {
+        FileOptions {
             reading: reading.clone(),
-            ..Told::default()
+            ..FileOptions::default()
         }
     }
 }

@@ -9,7 +9,7 @@ use super::convert::Row;
 use super::export::Export;
 use super::files::{File, Files, Syntax};
 use super::folder::tables_in;
-use super::reading::Told;
+use super::reading::FileOptions;
 use super::table::{self, Table};
 use super::text::{Shape, Text, next_object};
 use crate::archive::layout::Location;
@@ -38,14 +38,14 @@ pub(super) enum SourceKind {
 }
 
 impl Source {
-    pub fn of(at: &Location, told: &Told) -> Result<Self> {
+    pub fn of(at: &Location, file_options: &FileOptions) -> Result<Self> {
         let (keys, kind) = if let Some(export) = Export::find(at)? {
             (export.files.clone(), SourceKind::Export(export))
         } else if at.storage.is_folder(&at.key)? {
             let (tables, others) = tables_in(at)?;
             (tables, SourceKind::Folder(others))
         } else {
-            let file = File::of(at.clone(), told)?;
+            let file = File::of(at.clone(), file_options)?;
             return Ok(Source {
                 kind: SourceKind::File(file.syntax),
                 files: Files::new(vec![file]),
@@ -53,7 +53,7 @@ impl Source {
         };
         let file = |key: &String| {
             let name = key.strip_prefix(&at.within("")).unwrap_or(key);
-            let file = File::of(Location::new(&at.storage, key), told);
+            let file = File::of(Location::new(&at.storage, key), file_options);
             file.map(|it| it.named(name))
                 .map_err(|error| error.within(format_args!("`{name}`")))
         };
@@ -97,9 +97,9 @@ impl Source {
     }
 
     /// How its objects are read: the cells of a table are the properties.
-    pub fn told(&self, told: &Told) -> Told {
-        let mut told = told.clone();
-        let (reading, columns) = (&mut told.reading, &mut told.columns);
+    pub fn file_options(&self, file_options: &FileOptions) -> FileOptions {
+        let mut file_options = file_options.clone();
+        let (reading, columns) = (&mut file_options.reading, &mut file_options.columns);
         match &self.kind {
             SourceKind::File(Syntax::Json) => {}
             // The path has chosen the collection of an export.
@@ -120,7 +120,7 @@ impl Source {
             }
             _ => reading.flat = true,
         }
-        told
+        file_options
     }
 
     /// The rows of a table.

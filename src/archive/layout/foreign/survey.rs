@@ -17,7 +17,7 @@ use super::findings::Findings;
 use super::mapping::Mapping;
 use super::objects::Objects;
 use super::outline::{ListLocation, Outline};
-use super::reading::{Reading, Told};
+use super::reading::{FileOptions, Reading};
 use super::source::{Source, SourceKind};
 use crate::archive::header::{Contents, Header, mark};
 use crate::archive::layout::Location;
@@ -82,11 +82,11 @@ pub(super) struct FirstPass {
 }
 
 impl FirstPass {
-    pub(super) fn of(at: &Location, told: &Told) -> Result<Self> {
-        let mut pass = FirstPass::over(Source::of(at, told)?, told)?;
+    pub(super) fn of(at: &Location, file_options: &FileOptions) -> Result<Self> {
+        let mut pass = FirstPass::over(Source::of(at, file_options)?, file_options)?;
         if let SourceKind::Folder(others) = &pass.source.kind {
             for name in others {
-                if holds_rows(&Location::new(&at.storage, at.within(name)), told)? {
+                if holds_rows(&Location::new(&at.storage, at.within(name)), file_options)? {
                     pass.passed_over.push(name.clone());
                 }
             }
@@ -94,13 +94,13 @@ impl FirstPass {
         if pass.outline.may_have_columns()
             && let Some(table) = pass.source.by_columns()?
         {
-            return FirstPass::over(table, told);
+            return FirstPass::over(table, file_options);
         }
         Ok(pass)
     }
 
-    fn over(source: Source, told: &Told) -> Result<Self> {
-        let converter = Converter::new(Mapping::new(&source.told(told), None)?);
+    fn over(source: Source, file_options: &FileOptions) -> Result<Self> {
+        let converter = Converter::new(Mapping::new(&source.file_options(file_options), None)?);
         let outline = Outline::of(&source, &converter)?;
         Ok(FirstPass {
             source,
@@ -111,8 +111,8 @@ impl FirstPass {
 }
 
 /// True if the file has objects when it is read by itself.
-fn holds_rows(at: &Location, told: &Told) -> Result<bool> {
-    match FirstPass::of(at, told) {
+fn holds_rows(at: &Location, file_options: &FileOptions) -> Result<bool> {
+    match FirstPass::of(at, file_options) {
         Ok(pass) => Ok(pass.source.is_table() || pass.outline.has_objects()),
         Err(error) if matches!(error.kind(), Kind::Incompatible | Kind::Difference) => Ok(false),
         Err(error) => Err(error),
@@ -123,14 +123,14 @@ fn holds_rows(at: &Location, told: &Told) -> Result<bool> {
 fn choose_definition(
     source: &Source,
     outline: &mut Outline,
-    told: &Told,
+    file_options: &FileOptions,
 ) -> Result<(Definition, Foreign)> {
     if let SourceKind::Export(export) = &source.kind {
         outline.class = Some(export.collection.clone());
     }
-    choice::take_file_names(source, outline, &told.reading)?;
-    let siblings = &told.columns.siblings;
-    let choice = Choice::of(outline, &told.reading, !siblings.is_empty())?;
+    choice::take_file_names(source, outline, &file_options.reading)?;
+    let siblings = &file_options.columns.siblings;
+    let choice = Choice::of(outline, &file_options.reading, !siblings.is_empty())?;
     let mut foreign = Foreign {
         lacks_definition: choice.lacks_definition,
         notes: choice.notes,
@@ -140,7 +140,7 @@ fn choose_definition(
         let own = choice.definition.name()?;
         foreign
             .notes
-            .extend(choice::drop_unchosen(outline, &told.reading, &own)?);
+            .extend(choice::drop_unchosen(outline, &file_options.reading, &own)?);
     }
     Ok((choice.definition, foreign))
 }
@@ -192,25 +192,25 @@ fn unread_files_doubt(passed_over: &[String]) -> Option<String> {
 impl Survey {
     /// Reads the whole document once, also one that was ours and was edited.
     pub(crate) fn of(at: &Location, reading: &Reading) -> Result<Self> {
-        let told = Told::from(reading);
-        let mut survey = Survey::from_first_pass(FirstPass::of(at, &told)?, &told)?;
+        let file_options = FileOptions::from(reading);
+        let mut survey = Survey::from_first_pass(FirstPass::of(at, &file_options)?, &file_options)?;
         if let Some(converter) = Arc::get_mut(&mut survey.converter) {
             converter.converts = false;
         }
         Ok(survey)
     }
 
-    pub(super) fn from_first_pass(pass: FirstPass, told: &Told) -> Result<Self> {
+    pub(super) fn from_first_pass(pass: FirstPass, file_options: &FileOptions) -> Result<Self> {
         let FirstPass {
             source,
             mut outline,
             passed_over,
         } = pass;
-        let told = &source.told(told);
-        let (definition, mut foreign) = choose_definition(&source, &mut outline, told)?;
+        let file_options = &source.file_options(file_options);
+        let (definition, mut foreign) = choose_definition(&source, &mut outline, file_options)?;
         let metadata = outline.metadata.as_deref().unwrap_or("{}");
         let is_ours = outline.has_seal || mark(metadata).is_some();
-        let mapping = Mapping::new(told, Some(&definition))?;
+        let mapping = Mapping::new(file_options, Some(&definition))?;
         let mut header = match is_ours {
             true => Header::parse(metadata, definition)?,
             false => Header::of_foreign(metadata, definition, &mut foreign.notes)?,
@@ -223,7 +223,7 @@ impl Survey {
         let (places, mut findings, total) = take_lists(
             &mut outline,
             &header.collection,
-            &told.columns.siblings,
+            &file_options.columns.siblings,
             &mut doubts,
         )?;
         if places.is_empty() && foreign.lacks_definition && outline.stated_count.is_none() {
@@ -242,7 +242,7 @@ impl Survey {
         );
         findings.check(&columns.advice)?;
         foreign.notes.extend(findings.invented_ids(&mapping));
-        if !foreign.lacks_definition && findings.flat == 0 && told.columns.is_plain() {
+        if !foreign.lacks_definition && findings.flat == 0 && file_options.columns.is_plain() {
             columns.lines.clear();
         }
         foreign
@@ -258,9 +258,11 @@ impl Survey {
             foreign.flat = findings.flat;
             columns.first_flat.clone_from(&findings.first_flat);
             // Without --flat, the restore asks or refuses.
-            foreign
-                .notes
-                .extend(findings.describe_flat().filter(|_| told.reading.flat));
+            foreign.notes.extend(
+                findings
+                    .describe_flat()
+                    .filter(|_| file_options.reading.flat),
+            );
         }
         let unread = doubts.iter().cloned().chain(findings.doubt()).collect();
         doubts.extend(outline.next_page.iter().map(|member| {

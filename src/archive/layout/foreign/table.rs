@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Read};
 
 use super::convert::Row;
-use super::reading::{Reading, Told};
+use super::reading::{FileOptions, Reading};
 use crate::error::{Error, Kind, Result};
 use crate::format::unreadable_text;
 use crate::format::values::cells::Origin;
@@ -48,8 +48,8 @@ fn is_header(start: &[u8], reading: &Reading) -> bool {
 
 /// Refuses a table with a title, comments or a second header above the names of its columns. These are recognised by
 /// the name of the ids, or by two properties if no ids are needed.
-pub(super) fn check_header(start: &[u8], told: &Told) -> Result<()> {
-    let (reading, renames) = (&told.reading, &told.columns.renames);
+pub(super) fn check_header(start: &[u8], file_options: &FileOptions) -> Result<()> {
+    let (reading, renames) = (&file_options.reading, &file_options.columns.renames);
     let mut declared = BTreeSet::from_iter(renames.keys().map(|name| name.to_lowercase()));
     for definition in &reading.definitions {
         declared.extend(

@@ -21,7 +21,7 @@ use crate::archive::layout::folder::manifest::{Head, parts_bytes, read_all, spli
 use crate::archive::layout::folder::part_format::PartFormat;
 use crate::archive::layout::folder::parts::listed;
 use crate::archive::layout::sealed_units::{Decode, SealedUnits};
-use crate::archive::layout::{Found, Location, UnitReader, Units};
+use crate::archive::layout::{LayoutContents, Location, UnitReader, Units};
 use crate::archive::trailer::{Frame, MAX_CONTENTS, Trailer, broken_seal, hex};
 use crate::error::{Error, Kind, Result};
 use crate::model::{Definition, Key, ObjectId, Tenant};
@@ -218,7 +218,7 @@ impl Envelope {
     }
 
     /// The archive as far as it is in the clear: its units are its files, which can be checked but not read.
-    pub(in crate::archive) fn into_contents(self) -> Found {
+    pub(in crate::archive) fn into_contents(self) -> LayoutContents {
         let outline = Arc::new(self.manifest.outline.clone());
         let decode: Decode = Box::new(|_, _, _| Err(keyring::locked()));
         let units = SealedUnits::new(&self.at, &outline, decode);
@@ -352,7 +352,7 @@ impl Unlocked {
     }
 
     /// The whole state. A differential needs its `base`.
-    pub fn into_contents(self, base: Option<Unlocked>) -> Found {
+    pub fn into_contents(self, base: Option<Unlocked>) -> LayoutContents {
         self.into_contents_with(base, |sources| sources)
     }
 
@@ -361,7 +361,7 @@ impl Unlocked {
         self,
         base: Option<Unlocked>,
         change: impl FnOnce(Sources) -> Sources,
-    ) -> Found {
+    ) -> LayoutContents {
         let state = Arc::new(self.contents.state.clone());
         let units = match base {
             None => self.units(&state),
@@ -409,8 +409,8 @@ impl Enveloped {
         (header, trailer): (Header, Arc<Trailer>),
         units: Box<dyn Units>,
         is_readable: bool,
-    ) -> Found {
-        Found {
+    ) -> LayoutContents {
+        LayoutContents {
             header,
             hash: envelope.seal.clone(),
             object_count: trailer.object_count,

@@ -17,7 +17,7 @@ use crate::archive::layout::folder::manifest::read_head;
 use crate::archive::layout::folder::part_format::PartFormat;
 use crate::archive::layout::folder::parts::{check_written, frames, remove_unlisted};
 use crate::archive::layout::{
-    Encoder, End, Found, Layout, Location, Placed, Sealed, UnitWriter, Uploads,
+    Encoder, End, Layout, LayoutContents, Location, Placed, Sealed, UnitWriter, Uploads,
 };
 use crate::archive::trailer::{Frame, Hex, KeyText, Trailer, hex};
 use crate::archive::workspace::{List, Workspace};
@@ -298,7 +298,7 @@ impl Layout for Version2 {
     }
 
     /// Opens only the envelope.
-    fn open(&self, at: &Location) -> Result<Found> {
+    fn open(&self, at: &Location) -> Result<LayoutContents> {
         let head = read_head(at)?.ok_or_else(|| {
             let what = "`metadata.json` does not describe an archive";
             Error::new(Kind::Difference, what)
