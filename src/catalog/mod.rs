@@ -84,9 +84,7 @@ pub(crate) use point::{
 };
 pub use readers::{Reading, reader_of, used};
 pub use removal::{Removal, remove, remove_rest};
-pub(crate) use removal::{
-    accepted_loss_file_name, archive_object_lock_expiry, mark_unfinished_archive_for_deletion,
-};
+pub(crate) use removal::{archive_object_lock_expiry, mark_unfinished_archive_for_deletion};
 pub(crate) use restore_mark::{RestoreMark, TenantsFromArchive};
 pub(crate) use restore_point::RestorePointRole;
 pub use retention::{Candidate, Policy, Reason};

@@ -193,11 +193,6 @@ fn false_if_disk_full(written: Result<()>) -> Result<bool> {
     }
 }
 
-/// The name of the hidden file which says that somebody has accepted the loss of what only `archive` still holds.
-pub(crate) fn accepted_loss_file_name(archive: &str) -> String {
-    ACCEPTED.name(archive)
-}
-
 /// Deletes all files of an archive and the hidden files beside it, except the result of a drill. The deletion mark goes
 /// last, so that after a crash the next prune finds what remains.
 fn remove_archive_and_side_files(storage: &dyn Storage, archive: &str) -> Result<()> {

@@ -535,11 +535,7 @@ fn error_requests_repeat_backup(folder: &JobFolder, error: &Error) -> Result<boo
 /// Marks a backup to a pipe as finished with `error`, and deletes its journal: the reader of the pipe is gone, so
 /// nobody can resume the job. Returns the error with a hint.
 fn close_failed_pipe_job(folder: &JobFolder, error: Error) -> Result<Error> {
-    folder.update_state(|state| {
-        state.is_done = true;
-        state.exit_code = Some(error.kind().exit_code());
-    })?;
-    folder.delete_journal()?;
+    folder.close_after_failure(error.kind())?;
     Ok(error
         .with_kept("nothing; the reader got at most a part of the archive")
         .with_hint("run the command again, or write to a folder with --output"))

@@ -8,8 +8,7 @@ use std::path::{Path, PathBuf};
 use jiff::Timestamp;
 
 use crate::catalog::{
-    self, Entry, Halving, Holdings, OpenLoss, accepted_loss_file_name,
-    split_collection_from_archive_name,
+    self, ACCEPTED, Entry, Halving, Holdings, OpenLoss, split_collection_from_archive_name,
 };
 use crate::commands::inventory::listing::Listing;
 use crate::commands::inventory::parent_folder;
@@ -258,10 +257,7 @@ pub(crate) fn accept_losses(
         others.remove(file);
         // The archive that the user has named is marked last, so that an interrupted command can be repeated.
         for file in others.into_iter().chain([file]) {
-            storage.put(
-                &accepted_loss_file_name(file),
-                format!("{now}\n").as_bytes(),
-            )?;
+            storage.put(&ACCEPTED.name(file), format!("{now}\n").as_bytes())?;
         }
     }
     Ok(files)

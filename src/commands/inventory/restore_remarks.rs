@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 
+use crate::catalog::counts_for_cluster;
 use crate::catalog::{Absence, Choice, CollectionChoice, MAX_FALLBACK_SECONDS, OpenLoss};
 use crate::commands::inventory::chooser::{Chooser, ChosenArchives};
 use crate::commands::inventory::format_to_minute;
 use crate::commands::inventory::loss::{Shrinkage, warn_of_unaccepted_losses};
+use crate::commands::inventory::newer_archives::skipped_newer_archive_warnings;
 use crate::commands::inventory::points::restore_command_for_points;
-use crate::commands::inventory::stock::skipped_newer_archive_warnings;
 use crate::count::{counted, grouped, some_of};
 use crate::printed::{self, Flag, PrintedCommand, Verb};
 
@@ -40,7 +41,7 @@ impl Chooser<'_> {
             let own = self
                 .choices
                 .iter()
-                .find(|it| ["", it.server].contains(&entry.cluster.as_str()));
+                .find(|it| counts_for_cluster(&entry.cluster, it.server));
             let Some((choice, chosen)) = own.and_then(|it| Some((it, it.collections.get(name)?)))
             else {
                 continue;

@@ -26,8 +26,6 @@ use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
 use crate::storage::Storage;
 
-pub(super) use super::newer_archives::skipped_newer_archive_warnings;
-
 /// Everything that was read from a destination. The archives of the listing have the same indexes in the holdings; the
 /// unreadable ones follow.
 pub(in crate::commands) struct DestinationContents {
