@@ -2,13 +2,14 @@
 //!
 //! With `--activate-every`, backups read the tenants that one accident has damaged on different days, and a short
 //! retention would delete the good copies of the first ones before the loss shows. So each backup names the holders of
-//! the tenants that it has found smaller. They stay until all tenants have been read again, or the interval has passed.
-//! A loss has shown by then, and keeps the archives of its onset itself.
+//! the tenants that it has found smaller. They stay, and so does the restore point before that backup, which the merge
+//! that repairs the loss may take. That ends when all tenants have been read again, or the interval has passed. A loss
+//! has shown by then, and keeps the archives of its onset itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::record::{PointRecord, ReadTenant};
-use crate::catalog::holdings::Holdings;
+use crate::catalog::holdings::{Condition, Holdings};
 use crate::catalog::tenant_hash::TenantHash;
 
 /// The longest time, in seconds, for which the earlier copy of a tenant stays.
@@ -33,8 +34,9 @@ impl PointRecord {
 }
 
 impl Holdings {
-    /// The archives that have a tenant before and after it shrank, while the newest archive of their history still takes
-    /// other tenants from before that time. Only histories whose newest archive is `kept` count.
+    /// The archives that have a tenant before and after it shrank, and the restore point before, while the newest archive
+    /// of their history still takes other tenants from before that time. Only histories whose newest archive is `kept`
+    /// count.
     pub fn archives_around_recent_shrinkage(&self, kept: &BTreeSet<usize>) -> BTreeSet<usize> {
         let mut found = BTreeSet::new();
         for newest in self.newest_of_histories() {
@@ -44,7 +46,7 @@ impl Holdings {
                 continue;
             };
             let history = self.history_until(newest);
-            for &later in &history {
+            for (nth, &later) in history.iter().enumerate() {
                 let archive = &self.archives[later];
                 let Some(backup) = archive.summary.as_ref().map(|it| &it.backup) else {
                     continue;
@@ -54,14 +56,28 @@ impl Holdings {
                 if age.unsigned_abs() >= wait || oldest.started >= archive.entry.timestamp {
                     continue;
                 }
-                for &earlier in &history {
-                    let holder = &self.archives[earlier];
-                    if !holder.is_accepted && backup.shrunk.contains(&holder.entry.id) {
-                        found.extend([earlier, later]);
-                    }
+                let earlier = history[nth + 1..].iter().copied();
+                let holders = Vec::from_iter(earlier.clone().filter(|at| {
+                    let holder = &self.archives[*at];
+                    !holder.is_accepted && backup.shrunk.contains(&holder.entry.id)
+                }));
+                if !holders.is_empty() {
+                    found.insert(later);
+                    found.extend(holders);
+                    found.extend(self.first_good_restore_point(earlier));
                 }
             }
         }
         found
+    }
+
+    /// The first good one of these `archives` together with its holders; nothing if its loss is accepted.
+    fn first_good_restore_point(&self, mut archives: impl Iterator<Item = usize>) -> Vec<usize> {
+        let good = archives.find(|at| self.archives[*at].condition == Condition::Good);
+        let good = good.filter(|at| !self.archives[*at].is_accepted);
+        let summary = good.and_then(|at| self.archives[at].summary.as_ref());
+        let named = summary.into_iter().flat_map(|it| it.named_archives());
+        let holders = named.filter_map(|it| self.find_named(it));
+        holders.chain(good).collect()
     }
 }

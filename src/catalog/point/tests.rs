@@ -314,9 +314,9 @@ fn tenants_that_shrank_shortly_before_a_loss_are_found_and_their_archives_stay()
 fn the_earlier_copy_of_a_shrunken_tenant_stays_until_a_loss_would_have_shown() {
     // The third backup reads `objects` in `a`, which had 20. The fourth reads the tenants in `read`.
     for (hours, is_encrypted, objects, read, expected) in [
-        (2, false, 19, "a", vec![1, 2]),
+        (2, false, 19, "a", vec![0, 1, 2]),
         (2, false, 20, "a", vec![]),
-        (2, true, 20, "a", vec![1, 2, 3]),
+        (2, true, 20, "a", vec![0, 1, 2, 3]),
         (1, false, 19, "a", vec![]),
         (2, false, 19, "ab", vec![]),
     ] {
