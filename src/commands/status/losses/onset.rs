@@ -41,7 +41,7 @@ impl StatusContext<'_> {
             length = length.max(onset.length);
             let wanted = tenants.keys().map(|it| TenantHash::from_name(it));
             match holdings
-                .tenants_shrunk_during(&onset, wanted, &|at| stock.read_archive_tenants(at))
+                .tenants_shrunk_during(&onset, wanted, &|at| stock.read_tenants_with_key(at))
             {
                 Ok(Some(found)) => {
                     for (at, tenants) in found {
