@@ -56,6 +56,8 @@ pub struct Loss {
     pub is_declared_uncounted: bool,
     /// True after the loss of the server, until somebody accepts a loss.
     pub is_awaited: bool,
+    /// False while every damaged tenant sleeps and backups skip it. A restore then repairs an earlier loss, not this one.
+    pub is_visible: bool,
     /// True once the program has had reason to bring the objects back: the server is lost, or a restore has run.
     pub must_return: bool,
     /// True if a damaged tenant had no copy before the accident.
@@ -102,6 +104,8 @@ impl Month {
             shows_until: self.site.now() + wait,
             is_declared_uncounted: false,
             is_awaited: is_of_server,
+            is_visible: self.site.setup.current_treatment() != Treatment::Skip
+                || !damaged.iter().all(|it| is_asleep(&it)),
             must_return: is_of_server,
             has_unsaved_tenants: damaged.iter().any(|it| unsaved.contains(&it.1)),
         });

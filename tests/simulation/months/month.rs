@@ -41,6 +41,8 @@ pub struct Month {
     pub has_hidden_loss: bool,
     /// False while nothing has happened that `status` may report.
     pub is_troubled: bool,
+    /// True if the last command on the server of the applications was a restore.
+    pub follows_restore: bool,
     /// When the next command is killed.
     pub kill: Option<[u32; 2]>,
     pub last: Option<Ended>,
@@ -102,6 +104,7 @@ impl Month {
             lost_archives: BTreeSet::new(),
             has_hidden_loss: false,
             is_troubled: false,
+            follows_restore: false,
             kill: None,
             last: None,
             moments: BTreeMap::new(),

@@ -10,7 +10,7 @@ use super::judge::{Finding, Judged, require};
 use super::ledger::{Attempt, Treatment};
 use super::month::Month;
 use super::printed;
-use super::server::COLLECTIONS;
+use super::server::{COLLECTIONS, Place};
 use super::site::Seat;
 use super::vault::Stored;
 
@@ -64,6 +64,9 @@ impl Month {
             }
         }
         self.is_troubled |= ended.code.is_none();
+        if is_at_home {
+            self.follows_restore = has(words, "restore");
+        }
         if let Some(before) = &before {
             let after = &self.site.home.activities();
             let (treatment, is_finished) = (self.treatment_in(words), ended.code == Some(0));
@@ -84,11 +87,22 @@ impl Month {
             self.sleeping.clear();
             self.is_troubled = true;
         }
+        let hides_counts = ended.stdout.contains("hide their counts");
+        require(
+            !hides_counts || self.site.setup.is_encrypted,
+            "`status` finds no counts in archives that are not encrypted",
+            "",
+        )?;
         if let Some(loss) = self.loss.as_mut().filter(|_| is_at_home) {
             loss.is_awaited &= !has(words, "--accept-loss");
-            loss.must_return |= has(words, "restore");
-            loss.is_declared_uncounted |= ended.stdout.contains("hide their counts")
-                || ended.stderr.contains("left alone and not counted");
+            loss.is_visible |= before.as_ref().is_some_and(|found| {
+                let is_awake = |it: &Place| found.get(it) == Some(&Activity::Hot);
+                words.iter().any(|it| it.starts_with("--activate"))
+                    || loss.asleep.iter().any(is_awake)
+            });
+            loss.must_return |= loss.is_visible && has(words, "restore");
+            loss.is_declared_uncounted |=
+                hides_counts || ended.stderr.contains("left alone and not counted");
         }
         self.check_deletions(&stored)?;
         Ok(ended)
@@ -137,7 +151,13 @@ impl Month {
     /// The scheduled backup, which must succeed unless it is killed, the server is empty, or a killed restore still
     /// fills the server.
     pub fn back_up(&mut self, flags: &str) -> Judged {
-        let ended = self.run_line(&format!("col backup {flags}"))?;
+        let follows_restore = self.follows_restore;
+        let mut ended = self.run_line(&format!("col backup {flags}"))?;
+        // The restore has rewritten all objects by which a stopped backup identifies its collection.
+        let is_unidentified = ended.stderr.contains("every object that the job remembers");
+        if follows_restore && ended.code == Some(8) && is_unidentified {
+            ended = self.run_line(&format!("col backup {flags} --restart"))?;
+        }
         let is_filling = || {
             self.site
                 .world
@@ -275,7 +295,9 @@ impl Month {
         let stored = self.site.vault.objects();
         let is_partly_unsaved =
             has_orphans(&stored) || self.loss.as_ref().is_some_and(|it| it.has_unsaved_tenants);
+        let mut lacks_holder = false;
         for round in 0..=FIX_ROUNDS {
+            lacks_holder |= round > 0 && self.has_met_pruned_holder();
             let status = self.run_line("status --json")?;
             if status.code == Some(0) {
                 self.check_no_tenant_awaited()?;
@@ -295,7 +317,8 @@ impl Month {
             // What was only in a lost archive cannot return, so the operator finally takes the other choice.
             // The same holds for what no backup had to save, but all that the archives have must be back by then.
             let has_lost_archive = !self.lost_archives.is_empty();
-            let gives_up = (has_lost_archive || is_partly_unsaved) && round + 1 >= FIX_ROUNDS;
+            let gives_up =
+                (has_lost_archive || is_partly_unsaved || lacks_holder) && round + 1 >= FIX_ROUNDS;
             self.loss.take_if(|_| gives_up && has_lost_archive);
             // The operator knows of the accident, and so also wants the tenants that had shrunk before the alarm.
             if round == 0 && self.loss.is_some() {
@@ -325,6 +348,18 @@ impl Month {
             "the fixes of `status` do not end its problems",
             "",
         ))
+    }
+
+    /// True if the last command has exited with 3 for a holder that a prune was free to delete. With `--skip-inactive`, a
+    /// loss can show at any later time, when the point before it is no longer whole.
+    fn has_met_pruned_holder(&self) -> bool {
+        let Some(last) = self.last.as_ref().filter(|it| it.code == Some(3)) else {
+            return false;
+        };
+        let names = self.site.vault.names();
+        let mut pruned = self.made.keys().filter(|it| !names.contains(*it));
+        self.site.setup.current_treatment() == Treatment::Skip
+            && pruned.any(|it| last.stderr.contains(&format!("`{it}` is missing")))
     }
 
     /// Runs a mistyped prune without the profile. It must delete nothing.
