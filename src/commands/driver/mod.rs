@@ -11,6 +11,7 @@ mod inheritance;
 mod new_job;
 mod operation;
 pub(super) mod partitioned;
+mod replacement;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -408,13 +409,14 @@ impl<'a> Driver<'a> {
 /// Adds to the `error` of an unfinished `job` how to end that job, unless it already names a way on. Otherwise the job
 /// would refuse the next command with the same source and target, and its temporary changes would stay.
 fn with_way_to_end(error: Error, job: &JobId) -> Error {
-    let is_passing = matches!(
+    // The hints of these kinds say how to repeat the attempt or the job.
+    let has_way_on = matches!(
         error.kind(),
-        Kind::Interrupted | Kind::Exhausted | Kind::Locked
+        Kind::Interrupted | Kind::Exhausted | Kind::Locked | Kind::Declined | Kind::JournalDamaged
     );
     let cancel = printed::jobs_cancel(job);
     match error.hint() {
-        Some(hint) if is_passing || hint.contains(&job.to_string()) => error,
+        Some(hint) if has_way_on || hint.contains(&job.to_string()) => error,
         Some(_) if matches!(error.remedy(), Some(Remedy::Restart(_))) => error,
         Some(_) => error.with_further_hint(&format!("to give the job up, run `{cancel}`")),
         None => error.with_hint(format!(

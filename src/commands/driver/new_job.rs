@@ -1,77 +1,17 @@
-//! Creates a job, and hands it what it inherits from the unfinished job that it replaces.
+//! Creates a job in the state directory, together with its request and what it inherits.
 
 use std::sync::Arc;
 
-use super::{Driver, Operation, inheritance, unwrap_job_folder_arc};
-use crate::commands::earlier::{Earlier, Fate};
+use super::Driver;
 use crate::commands::request::Work;
 use crate::commands::session::ClaimedJob;
 use crate::commands::session::notes::{LOCAL_START_TIME, REPLACED_JOB, REPLACES_A_JOB};
-use crate::commands::session::shares::{PLANNED, RUN_ID, SHARES};
+use crate::commands::session::shares::{RUN_ID, SHARES};
 use crate::error::Result;
-use crate::job::{Identity, JobKind, Spec};
+use crate::job::{Identity, Spec};
 use crate::journal::{InheritedFile, JobFolder, Obligation, State};
 
 impl Driver<'_> {
-    /// Creates a new job. An earlier, unfinished job is undone and deleted. The new job inherits its doubts, its record
-    /// of inactive tenants, and those of its obligations that the operation takes over. Fails if the earlier job is
-    /// partitioned and its shares are planned.
-    pub(super) async fn create_job_replacing_earlier<O: Operation>(
-        &self,
-        operation: &O,
-        plan: &mut O::Plan,
-        mut earlier: Option<Earlier>,
-    ) -> Result<ClaimedJob> {
-        if let Some(earlier) = earlier.as_ref().filter(|it| PLANNED.is_in(&it.state)) {
-            return Err(earlier.partitioned_restart_error());
-        }
-        if let Some(Fate::Replaced(Some(why))) = earlier.as_ref().map(|it| &it.fate) {
-            self.session.warn(why);
-        }
-        let taken_over = operation
-            .prepare_for_new_job(plan, earlier.as_ref())
-            .await?;
-        let inherited = earlier
-            .as_ref()
-            .map(inheritance::read_inherited_files)
-            .transpose()?;
-        let discard = |earlier: Earlier| {
-            for owed in earlier.folder.obligations()? {
-                if earlier.fate == Fate::Restarts || taken_over.contains(&owed) {
-                    earlier.folder.discharge(&owed)?;
-                }
-            }
-            operation.delete_earlier_job(unwrap_job_folder_arc(earlier.folder)?, &earlier.state)
-        };
-        // What the new job inherits must be recorded in one of the two jobs at all times, so a job with such records is
-        // deleted only after the new one exists. Any other job is deleted first, because its files may fill the disk.
-        let writes = matches!(
-            operation.unfinished_job_lookup_key().kind,
-            JobKind::Restore | JobKind::Copy
-        );
-        let is_undone = |it: &Earlier| {
-            it.fate == Fate::Restarts
-                || it
-                    .folder
-                    .obligations()
-                    .is_ok_and(|owed| owed.iter().all(Obligation::may_stay))
-        };
-        if let Some(earlier) =
-            earlier.take_if(|it| taken_over.is_empty() && !(writes && is_undone(it)))
-        {
-            discard(earlier)?;
-        }
-        let new = NewJob {
-            taken_over: &taken_over,
-            replaced: earlier.as_ref().map(|it| it.state.job.to_string()),
-            inherited,
-            ..self.new_job_spec(operation.options_to_record())
-        };
-        let claimed = operation.create_job(plan, new).await?;
-        earlier.map_or(Ok(()), discard)?;
-        Ok(claimed)
-    }
-
     /// Describes a job that is about to be created with the options `work`, and that inherits nothing from an earlier
     /// job.
     pub fn new_job_spec(&self, work: Work) -> NewJob<'_> {
@@ -89,13 +29,13 @@ impl Driver<'_> {
 pub(in crate::commands) struct NewJob<'a> {
     pub driver: &'a Driver<'a>,
     /// The options that the new job records in its request.
-    work: Work,
+    pub(super) work: Work,
     /// The obligations of the replaced job that the new job takes over.
-    taken_over: &'a [Obligation],
+    pub(super) taken_over: &'a [Obligation],
     /// The id of the unfinished job that the new job replaces, if that job is not deleted yet.
-    replaced: Option<String>,
+    pub(super) replaced: Option<String>,
     /// The records that the new job inherits from the replaced job; `None` if it replaces no job.
-    inherited: Option<Vec<InheritedFile>>,
+    pub(super) inherited: Option<Vec<InheritedFile>>,
 }
 
 impl NewJob<'_> {
