@@ -80,6 +80,34 @@ impl StatusContext<'_> {
         })
     }
 
+    /// An archive for each collection that the archive at index `place` refers to, that its merge leaves out, and whose
+    /// last backup has left tenants out. It is from the same run, or else the newest.
+    pub(super) fn referred_archives_with_unread_tenants(&self, place: usize) -> Vec<usize> {
+        let collection_at = |at: usize| self.catalog_entry_at(at).collection.as_str();
+        let merged = self.archives_to_merge_together(place);
+        let mut found = Vec::new();
+        for (other, chosen) in &self.choice.collections {
+            if let Some(newest) = chosen.newest
+                && self.catalog_entry_at(newest).has_left_out_tenants()
+                && self.collection_has_reference_to(collection_at(place), other)
+                && merged.iter().all(|at| collection_at(*at) != *other)
+            {
+                found.push(self.archive_of_same_run(other, place).unwrap_or(newest));
+            }
+        }
+        found
+    }
+
+    /// The index of the usable archive of the collection `name` from the run that made the archive at index `beside`.
+    fn archive_of_same_run(&self, name: &str, beside: usize) -> Option<usize> {
+        let (chosen, holdings) = (self.choice.collections.get(name)?, self.choice.holdings);
+        let run = holdings.timeline.run_that_made_archive(beside)?;
+        chosen.archives.iter().copied().rfind(|at| {
+            holdings.archives[*at].is_usable_for_restore()
+                && holdings.timeline.run_that_made_archive(*at) == Some(run)
+        })
+    }
+
     /// True if the collection `name` has a reference property for `target`, on the server or in its newest archive. An
     /// encrypted archive hides its references, so it is taken to have one if the server has lost the collection.
     fn collection_has_reference_to(&self, name: &str, target: &str) -> bool {
@@ -118,11 +146,7 @@ impl StatusContext<'_> {
             );
             return chosen.newest.filter(|_| is_lost);
         }
-        let run = holdings.timeline.run_that_made_archive(beside)?;
-        let same_run = chosen.archives.iter().copied().rfind(|at| {
-            holdings.archives[*at].is_usable_for_restore()
-                && holdings.timeline.run_that_made_archive(*at) == Some(run)
-        })?;
+        let same_run = self.archive_of_same_run(name, beside)?;
         // Encrypted archives can hide a loss, which then shows only in how much each backup has read.
         let read = |at: usize| holdings.entry_of_archive(at).object_count;
         let may_be_halved = chosen.newest.is_some_and(|newest| {

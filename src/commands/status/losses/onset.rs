@@ -3,6 +3,9 @@
 //! With `--activate-every`, backups read the tenants that one accident has damaged on different days. The merge that
 //! repairs the loss takes the last restore point with twice the objects, which has the first of them in their damaged
 //! state. Nothing tells their loss from a deliberate deletion, so the commands that undo it are optional.
+//!
+//! The accident may also have damaged a referred collection whose tenants are not due yet. The merge then cannot write
+//! its references, so an optional command takes that collection too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -29,6 +32,7 @@ impl StatusContext<'_> {
         let places = BTreeSet::from_iter(archived.chain(live.iter().map(|it| it.place)));
         let mut shrunk: BTreeMap<usize, BTreeSet<TenantHash>> = BTreeMap::new();
         let (mut hidden, mut length) = (BTreeSet::new(), Duration::ZERO);
+        let mut unread = BTreeSet::new();
         for place in places {
             let entry = self.catalog_entry_at(place);
             let tenants = server.tenants.get(&entry.collection);
@@ -39,6 +43,7 @@ impl StatusContext<'_> {
                 continue;
             };
             length = length.max(onset.length);
+            unread.extend(self.referred_archives_with_unread_tenants(place));
             let wanted = tenants.keys().map(|it| TenantHash::from_name(it));
             match holdings
                 .tenants_shrunk_during(&onset, wanted, &|at| stock.read_tenants_with_key(at))
@@ -61,7 +66,29 @@ impl StatusContext<'_> {
             is_always_shown: true,
             ..note
         };
-        notes.into_iter().flatten().map(shown).collect()
+        let unread = unread.into_iter().map(|at| self.unread_tenants_note(at));
+        notes
+            .into_iter()
+            .flatten()
+            .chain(unread)
+            .map(shown)
+            .collect()
+    }
+
+    /// The note that the loss may include the collection of the archive at index `place`.
+    fn unread_tenants_note(&self, place: usize) -> Finding {
+        let name = self.catalog_entry_at(place).collection.as_str();
+        let message = format!(
+            "the lost objects refer to `{name}`, whose inactive tenants the last backup has not read"
+        );
+        let note = Finding {
+            remedy: Some(format!(
+                "only if they have lost objects too, first run {}; this also undoes deliberate deletions in `{name}`",
+                self.merge_command_for_archive(place)
+            )),
+            ..Finding::neutral_note("shrunk", message)
+        };
+        note.with_collections(&[name])
     }
 
     /// The note that names the `shrunk` tenants, which are given by the archive that has each before it shrank. The
