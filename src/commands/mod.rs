@@ -95,7 +95,9 @@ pub(crate) use run::jobs::{
     partitioned_run_id, run_id_of_job, status_of_run,
 };
 pub use run::jobs::{Pruned, describe_job, find_job, list_jobs, prune_jobs, state_of_job, status};
-pub(crate) use run::missing_archives::{mention_job_without_archive, refuse_missing_archive};
+pub(crate) use run::missing_archives::{
+    mention_job_without_archive, mention_stopped_drill, refuse_missing_archive,
+};
 pub(crate) use run::missing_collections::FruitlessBackup;
 pub(crate) use run::recorded_request::{Endpoint, RecordedCommand, check_resumable};
 pub(crate) use run::released_runs::has_unfinished_unlabelled_backup;

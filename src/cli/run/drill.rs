@@ -14,7 +14,7 @@ use crate::cli::flags::backups::{DrillArgs, destination};
 use crate::cli::numbers;
 use crate::cli::render::render_table;
 use crate::cli::run::request::Connections;
-use crate::cli::run::{Done, Run, same_selection};
+use crate::cli::run::{Done, Run};
 use crate::commands::request::{DrillSettings, Work};
 use crate::commands::{
     self, ArchiveChoice, Archived, CheckedCollection, DrillResult, Scope, Session,
@@ -60,9 +60,13 @@ pub(super) async fn run(run: &Run, args: &DrillArgs) -> Result<Done> {
             latest(vec![name.to_string()], Vec::new())
         })
     });
-    let groups = groups.await;
-    let work =
-        Work::Drill(groups.map_err(|it| same_selection::mention_job_without_archive(run, it))?);
+    let work = Work::Drill(groups.await.map_err(|error| match run.jobs() {
+        Ok(jobs) => {
+            let error = commands::mention_job_without_archive(&jobs, error);
+            commands::mention_stopped_drill(&jobs, error)
+        }
+        Err(_) => error,
+    })?);
     let mut request = Request::new(work, run.tuned(&args.tuning, Limits::default()));
     request.selector = Some(selector);
     let ends = Connections::to(run.connect(Purpose::Write)?);

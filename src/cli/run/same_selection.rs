@@ -58,7 +58,7 @@ pub(super) async fn is_continued(
     Ok(true)
 }
 
-/// Adds to the `error` of a restore or a drill that has not found an archive the way on for the job that needs it.
+/// Adds to the `error` of a restore that has not found an archive the way on for the job that needs it.
 pub(super) fn mention_job_without_archive(run: &Run, error: Error) -> Error {
     match run.jobs() {
         Ok(jobs) => commands::mention_job_without_archive(&jobs, error),

@@ -58,10 +58,7 @@ pub(crate) fn mention_job_without_archive(jobs: &StateDir, error: Error) -> Erro
     if error.kind() != Kind::NotFound || error.remedy().is_some() {
         return error;
     }
-    let listed = jobs.jobs_with_work_left().into_iter().flatten();
-    let stopped = listed.filter(|it| !it.is_running).flat_map(|it| it.state);
-    let mut unfinished = stopped.filter(|job| !job.is_done);
-    match unfinished.find_map(|job| refuse_missing_archive(jobs, &job).err()) {
+    match stopped_jobs(jobs).find_map(|job| refuse_missing_archive(jobs, &job).err()) {
         Some(refusal) => {
             let hints = Vec::from_iter(refusal.hint().into_iter().chain(error.hint()));
             let hint = hints.join("; ");
@@ -69,4 +66,26 @@ pub(crate) fn mention_job_without_archive(jobs: &StateDir, error: Error) -> Erro
         }
         None => error,
     }
+}
+
+/// If a drill has not found an archive, adds to its `error` how to end a stopped drill of another collection, which the
+/// same command can no longer continue.
+pub(crate) fn mention_stopped_drill(jobs: &StateDir, error: Error) -> Error {
+    if error.kind() != Kind::NotFound || error.remedy().is_some() {
+        return error;
+    }
+    match stopped_jobs(jobs).find(|it| it.spec.identity.is_drill()) {
+        Some(State { job, .. }) => error.with_further_hint(&format!(
+            "job {job} is an unfinished drill; to end it, run `{}`",
+            printed::jobs_cancel(&job)
+        )),
+        None => error,
+    }
+}
+
+/// The unfinished jobs that no process runs; none if they cannot be listed, because they only add to a hint.
+fn stopped_jobs(jobs: &StateDir) -> impl Iterator<Item = State> {
+    let listed = jobs.jobs_with_work_left().into_iter().flatten();
+    let stopped = listed.filter(|it| !it.is_running).flat_map(|it| it.state);
+    stopped.filter(|job| !job.is_done)
 }
