@@ -118,6 +118,8 @@ impl Client {
             && self.is_listed_over_rest(name, tenant).await
         {
             if is_demanded {
+                // The caller may repeat its request, and must then fail again.
+                compared.remove(name);
                 return Err(error);
             }
             if let Some(warn) = known.warn.get() {
