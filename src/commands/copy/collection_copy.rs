@@ -97,6 +97,9 @@ pub(super) struct CollectionCopy<'a> {
     pub seen: InspectedSource,
     /// The source's tenants that earlier attempts may have read, and that this attempt has not read or compared since.
     pub unread: Mutex<BTreeSet<Tenant>>,
+    /// True if a tenant stays `unread` until it is compared. That holds before a switch if the references pass reads the
+    /// tenant a second time, because that pass may see a change and does not copy it.
+    pub compares_all_tenants: bool,
     pub selection: Selection,
     /// The conversion of the selected objects to the target's schema, as both schemas were at the start of this
     /// attempt; `None` if none is needed.

@@ -1,7 +1,8 @@
 //! Decides which inactive tenants the end of a copy compares with the source, and compares them.
 //!
 //! A tenant that this attempt has read needs no comparison. Of the others, a pending switch needs all, and a job without
-//! an alias only those that were active in the target. If `--verify` has seen the source change, all are compared.
+//! an alias only those that were active in the target. If `--verify` has seen the source change, all are compared,
+//! and so are all before the switch to a collection with references.
 
 use std::collections::BTreeSet;
 
@@ -20,6 +21,9 @@ use crate::model::{Key, Tenant};
 impl CollectionCopy<'_> {
     /// Notes the tenants that the objects pass of this attempt reads from their beginning to their end.
     pub(super) fn note_tenants_read_by_pass(&self, job: &Job) {
+        if self.compares_all_tenants {
+            return;
+        }
         let is_own = |it: &&Lane| it.member == self.number && it.pass == Pass::Objects;
         let lanes = Vec::from_iter(job.lanes.iter().filter(is_own));
         self.unread.lock().retain(|tenant| {

@@ -63,9 +63,12 @@ fn open_collection_copy<'a>(
         &planned.ends.found.definition,
         began,
     )?;
-    let unread = planned.seen.chosen.iter().filter(|_| target.is_resumed);
+    let compares_all = job_settings::switches_aliases(state) && target.has_references();
+    let unread = planned.seen.chosen.iter();
+    let unread = unread.filter(|_| target.is_resumed || compares_all);
     Ok(CollectionCopy {
         unread: Mutex::new(unread.cloned().collect()),
+        compares_all_tenants: compares_all,
         number: target.member,
         session: target.session,
         request: request.clone(),

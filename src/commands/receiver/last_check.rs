@@ -157,6 +157,8 @@ impl<M: Supplier> Receiver<'_, M> {
             if !is_in_use && self.has_passed_checks(job, member, facts)? {
                 self.record_deleted_tenants(member, facts).await?;
                 member.check_right_before_switch(job, facts).await?;
+                // That check may take long, and does not look at the inactive tenants.
+                self.record_deleted_tenants(member, facts).await?;
             }
             if !self.has_passed_checks(job, member, facts)? {
                 return Ok(Verdict::Incomplete);
