@@ -1,11 +1,12 @@
 //! The only changes that a job may miss. `docs/explanation/guarantees.md` lists them for users.
 //!
 //! 1. A change after this attempt's last check of that thing began. The requests show when that was. The last check
-//!    of a copy's source ends with its block, and that of an inactive tenant in its target may be the receipt of a batch.
+//!    of an inactive tenant in the target of a copy may be the receipt of a batch.
 //! 2. An edit behind a comparison that the attempt has continued.
-//! 3. A change after the job has handed its result over.
+//! 3. A change after the job has handed its result over, as a copy does when it ends its block of writes.
 //! 4. A change in an inactive tenant that an earlier attempt has checked, if no alias is switched.
-//! 5. A write into a collection that the job has created, and a tenant that the source of a copy has deleted.
+//! 5. A write into a collection that the job has created, and a tenant that the source of a copy has deleted. A new
+//!    collection with tenants that is re-created before the job knows any of its objects counts as such a write.
 
 use std::ops::Range;
 
@@ -39,6 +40,13 @@ impl History<'_> {
             it.concerns(place.collection, place.tenant)
                 && matches!(it.kind, Kind::Page { after } if after < id(place.rank))
         };
+        // A copy reads an inactive tenant again for its references. That is no check, unless it lists the target too.
+        let lists_target =
+            |it: &Request| it.begins_listing() && it.concerns("DocNext", place.tenant);
+        let is_earlier_read_enough = self.task.verb.is_copy()
+            && !self.task.verb.switches_alias()
+            && place.collection == "Doc"
+            && !self.has(self.gap..decision, lists_target);
         let is_inactive = |model: &Model| place.tenant(model).is_some_and(|it| !it.is_active);
         self.is_after_last_check(place, decision, begins_check)
             || is_earlier_enough && check == Check::Comparison && self.has(0..self.gap, is_behind)
@@ -48,7 +56,11 @@ impl History<'_> {
                     .iter()
                     .any(|it| is_inactive(&it.server))
                 && self.has_only_receipt(place, decision)
-            || self.is_after_block() && place.collection == "Doc"
+            || self.is_in_first_attempt(decision)
+                && is_earlier_read_enough
+                && is_inactive(&self.start.server)
+                && self.has(0..self.gap, begins_check)
+            || self.is_after_block(place.collection == "Doc" && is_inactive(&self.stop.server))
             || is_earlier_enough
                 && place.tenant(&self.changed.server).is_some()
                 && (is_inactive(&self.changed.server) || is_inactive(&self.end.server))
@@ -72,10 +84,22 @@ impl History<'_> {
             && !self.has(self.gap..decision, notices)
     }
 
-    /// True if the process had already ended its block of the source. Its last check of the source is that of the block.
-    fn is_after_block(&self) -> bool {
-        let unblocks = |it: &Request| it.unblocks() && it.concerns_collection("Doc");
-        self.is_held && self.exit_codes.len() == 1 && self.has(0..self.gap, unblocks)
+    /// True if the process had already ended its block of the source, so that applications may use either end. For an
+    /// inactive tenant of the source, which `cannot_be_blocked`, the start of the block counts.
+    fn is_after_block(&self, cannot_be_blocked: bool) -> bool {
+        let counts = |it: &Request| {
+            it.concerns_collection("Doc")
+                && (it.sets_shard("READY") || cannot_be_blocked && it.sets_shard("READONLY"))
+        };
+        self.is_held && self.exit_codes.len() == 1 && self.has(0..self.gap, counts)
+    }
+
+    /// True if the job could not yet tell its new collection from another one with the same name. Only objects identify a
+    /// collection with tenants, and the job reads the first ones back after a trial write and its first batch.
+    pub fn is_before_identity(&self) -> bool {
+        let earlier = &self.requests[..self.gap];
+        let writes = earlier.iter().filter(|it| it.kind == Kind::Write).count();
+        self.task.schema.has_tenants && writes <= 2
     }
 
     /// True if the job may exit with 0 or switch its alias, although a restart has taken this object out of an index.
@@ -109,6 +133,14 @@ impl History<'_> {
         self.is_held
             && self.exit_codes.len() == 1
             && self.harmed_archive().is_some_and(|it| it.is_finished)
+    }
+
+    /// True if only the process that had checked its safety archive before the change has deleted or overwritten objects.
+    pub fn has_destroyed_only_on_earlier_check(&self) -> bool {
+        let destroys = |it: &Request| matches!(it.kind, Kind::Write | Kind::Drop);
+        self.is_held
+            && self.harmed_archive().is_some_and(|it| it.is_finished)
+            && !self.has(self.first_attempt..self.requests.len(), destroys)
     }
 
     /// True if the job had switched its alias before the change, or had finished `Doc` or called it complete.
@@ -161,7 +193,14 @@ impl History<'_> {
             return false;
         }
         if place.tenant(&self.stop.server).is_some() {
-            return self.has(0..self.gap, &begins_check) && !self.has(self.gap..act, begins_check);
+            // A count beside a test of use may also have been a check.
+            let may_begin_check = |it: &Request| {
+                let mut count = it.clone();
+                count.kind = Kind::Count;
+                begins_check(it) || it.kind == Kind::CountBesideTestOfUse && begins_check(&count)
+            };
+            return self.has(0..self.gap, may_begin_check)
+                && !self.has(self.gap..act, &begins_check);
         }
         // A new tenant shows in the list of tenants with which a check of the collection begins.
         let last = |before: usize, is_wanted: fn(&Request) -> bool| {

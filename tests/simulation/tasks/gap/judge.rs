@@ -13,7 +13,7 @@ use super::archives::Archive;
 use super::draw::Event;
 use super::excuses::Check;
 use super::history::{History, Place};
-use crate::tasks::draw::Verb;
+use crate::tasks::draw::{Inactive, Verb};
 use crate::tasks::expected;
 use crate::tasks::model::Model;
 use crate::tasks::shell::Judged;
@@ -119,15 +119,16 @@ impl Judge<'_> {
                     let has_consent = if !self.targets().contains(name) {
                         false
                     } else if !start.collections.contains_key(name) {
-                        !history.is_replaced(name) && !history.is_handed_over()
+                        (!history.is_replaced(name) || history.is_before_identity())
+                            && !history.is_handed_over()
                     } else if is_written {
                         self.verb != Verb::Sync && !stays(&self.ideal)
                     } else {
                         is_job_s_own || !stays(&self.ideal) || !stays(&self.undisturbed)
                     };
                     let key = (place.tenant.to_owned(), place.rank);
-                    let is_excused =
-                        has_lost_copy && (!is_late || history.may_miss_harm_to_archive());
+                    let is_excused = has_lost_copy
+                        && (!is_late || history.has_destroyed_only_on_earlier_check());
                     let needs_copy = promises_copy && name == "Doc" && !is_job_s_own && !is_excused;
                     if !has_consent {
                         without_consent.insert(place);
@@ -303,10 +304,10 @@ impl Judge<'_> {
             return found.map(|it| &it.values) == place.values(&history.changed.server)
                 && self.may_keep_change(place);
         }
-        // A merge deletes nothing, not even what it has begun to write from a source that has since been replaced.
+        // A merge deletes nothing, not even an object that it has begun to write and that the source has lost since.
         let is_orphan = self.verb.is_copy()
             && self.verb.policy().is_some()
-            && history.is_replaced(in_source.collection)
+            && history.is_touched(in_source)
             && in_source.object(&history.changed.server).is_none();
         if is_orphan && found == place.object(&history.changed.server) {
             return true;
@@ -314,8 +315,12 @@ impl Judge<'_> {
         if found != place.object(&self.undisturbed) {
             return false;
         }
-        // Otherwise only the state of a tenant has changed, and the job may go by either state.
-        if !self.verb.is_copy() || !history.is_touched(in_source) {
+        // If the state of a tenant has changed, the job may go by either state.
+        let is_skipped = history.task.flags.inactive == Inactive::Skip
+            && in_source
+                .tenant(&history.start.server)
+                .is_some_and(|it| !it.is_active);
+        if !self.verb.is_copy() || !history.is_touched(in_source) || is_skipped {
             return true;
         }
         // A sync promises the writes from before its start, and a merge deletes nothing.

@@ -242,7 +242,7 @@ impl<'a> Operator<'a> {
             let ended = self.shell.run(&words);
             if words.starts_with("jobs cancel") {
                 // The operator vouches only for a collection that is gone.
-                let is_gone = ended.stderr.contains("there is no collection");
+                let is_gone = !self.has_same_collections();
                 let vouch = printed(&ended.stderr, "jobs cancel ")
                     .pop()
                     .filter(|_| is_gone);
@@ -291,12 +291,15 @@ impl<'a> Operator<'a> {
         }
     }
 
+    fn has_same_collections(&self) -> bool {
+        !["Doc", "DocNext"]
+            .iter()
+            .any(|it| self.gap.event.replaces(it))
+    }
+
     /// The ways to end this job that an attempt has named. `--force` stands for the operator's yes.
     fn hints(&self, attempt: &Ended, job: &str) -> Vec<String> {
         let says = |words: &str| attempt.stderr.contains(words);
-        let is_same_collection = !["Doc", "DocNext"]
-            .iter()
-            .any(|it| self.gap.event.replaces(it));
         let resume = format!("{} --resume", self.command);
         let mut hints = printed(&attempt.stderr, "jobs resume ");
         hints.retain(|it| it.contains(job) && !it.contains(" --moved"));
@@ -305,7 +308,10 @@ impl<'a> Operator<'a> {
                 matches!(attempt.code, Some(4 | 5 | 11)) || says("--resume"),
                 resume.clone(),
             ),
-            (says("--moved") && is_same_collection, resume + " --moved"),
+            (
+                says("--moved") && self.has_same_collections(),
+                resume + " --moved",
+            ),
             (says("--restart"), format!("{} --restart", self.command)),
             (says("jobs cancel"), format!("jobs cancel {job} --force")),
         ];

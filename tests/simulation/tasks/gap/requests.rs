@@ -30,9 +30,10 @@ pub enum Kind {
     },
     Count,
     ListTenants,
-    /// A listing or a count that only tells whether an application uses a tenant which the job wants to deactivate.
+    /// A listing that only tells whether an application uses a tenant which the job wants to deactivate.
     TestOfUse,
-
+    /// A count right before or after such a listing, which may belong to that test.
+    CountBesideTestOfUse,
     /// Any other read.
     Look,
     /// Writes or deletes objects.
@@ -94,11 +95,13 @@ pub fn with_tests_of_use(mut requests: Vec<Request>) -> Vec<Request> {
     for listing in listings {
         let is_read = |at: &usize| {
             let it = &requests[*at];
-            matches!(it.kind, Kind::Page { .. } | Kind::Count | Kind::TestOfUse)
-                && it
-                    .places
-                    .iter()
-                    .any(|it| requests[listing].places.contains(it))
+            matches!(
+                it.kind,
+                Kind::Page { .. } | Kind::Count | Kind::TestOfUse | Kind::CountBesideTestOfUse
+            ) && it
+                .places
+                .iter()
+                .any(|it| requests[listing].places.contains(it))
         };
         let neighbours = [
             (0..listing).rfind(is_read),
@@ -106,7 +109,7 @@ pub fn with_tests_of_use(mut requests: Vec<Request>) -> Vec<Request> {
         ];
         for at in neighbours.into_iter().flatten() {
             if requests[at].kind == Kind::Count {
-                requests[at].kind = Kind::TestOfUse;
+                requests[at].kind = Kind::CountBesideTestOfUse;
             }
         }
     }
@@ -224,8 +227,8 @@ impl Request {
         self.text.contains(&id.to_string())
     }
 
-    pub fn unblocks(&self) -> bool {
-        self.title.starts_with("PUT") && self.text.contains("\"READY\"")
+    pub fn sets_shard(&self, status: &str) -> bool {
+        self.title.starts_with("PUT") && self.text.contains(&format!("\"{status}\""))
     }
 
     pub fn begins_listing(&self) -> bool {
