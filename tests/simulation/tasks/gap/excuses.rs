@@ -3,7 +3,7 @@
 //! 1. A change after this attempt's last check of that thing began. The requests show when that was. The last check
 //!    of an inactive tenant in the target of a copy may be the receipt of a batch.
 //! 2. An edit behind a comparison that the attempt has continued.
-//! 3. A change after the job has handed its result over, as a copy does when it ends its block of writes.
+//! 3. A change after the job has handed its result over, as a copy does with its cut-over.
 //! 4. A change in an inactive tenant that an earlier attempt has checked, if no alias is switched.
 //! 5. A write into a collection that the job has created, and a tenant that the source of a copy has deleted. A new
 //!    collection with tenants that is re-created before the job knows any of its objects counts as such a write.
@@ -59,12 +59,12 @@ impl History<'_> {
             || self.is_in_first_attempt(decision)
                 && is_earlier_read_enough
                 && is_inactive(&self.start.server)
-                && self.has(0..self.gap, begins_check)
+                && self.may_have_begun(begins_check)
             || self.is_after_block(place.collection == "Doc" && is_inactive(&self.stop.server))
             || is_earlier_enough
                 && place.tenant(&self.changed.server).is_some()
                 && (is_inactive(&self.changed.server) || is_inactive(&self.end.server))
-                && self.has(0..self.gap, begins_check)
+                && self.may_have_begun(begins_check)
             || self.task.verb.is_copy()
                 && place.collection == "Doc"
                 && self.event == Some(Event::Application("Doc", Edit::DeleteTenant))
@@ -84,12 +84,13 @@ impl History<'_> {
             && !self.has(self.gap..decision, notices)
     }
 
-    /// True if the process had already ended its block of the source, so that applications may use either end. For an
-    /// inactive tenant of the source, which `cannot_be_blocked`, the start of the block counts.
+    /// True if the process had begun its cut-over, after which applications may use either end. Before a switch, that holds
+    /// only once the block has ended, or for a place that `cannot_be_blocked`, as in an inactive tenant of the source.
     fn is_after_block(&self, cannot_be_blocked: bool) -> bool {
+        let start_counts = cannot_be_blocked || !self.task.verb.switches_alias();
         let counts = |it: &Request| {
             it.concerns_collection("Doc")
-                && (it.sets_shard("READY") || cannot_be_blocked && it.sets_shard("READONLY"))
+                && (it.sets_shard("READY") || start_counts && it.sets_shard("READONLY"))
         };
         self.is_held && self.exit_codes.len() == 1 && self.has(0..self.gap, counts)
     }
@@ -177,6 +178,15 @@ impl History<'_> {
             .is_some_and(|it| it.iter().any(is_wanted))
     }
 
+    /// True if a check has begun before the change. A count beside a test of use may have been one.
+    fn may_have_begun(&self, begins_check: impl Fn(&Request) -> bool) -> bool {
+        self.has(0..self.gap, |it| {
+            let mut count = it.clone();
+            count.kind = Kind::Count;
+            begins_check(it) || it.kind == Kind::CountBesideTestOfUse && begins_check(&count)
+        })
+    }
+
     /// True if the request `at`, or the end of the job, belongs to the process that was running during the change.
     fn is_in_first_attempt(&self, at: usize) -> bool {
         self.is_held && (at < self.first_attempt || self.exit_codes.len() == 1)
@@ -193,14 +203,7 @@ impl History<'_> {
             return false;
         }
         if place.tenant(&self.stop.server).is_some() {
-            // A count beside a test of use may also have been a check.
-            let may_begin_check = |it: &Request| {
-                let mut count = it.clone();
-                count.kind = Kind::Count;
-                begins_check(it) || it.kind == Kind::CountBesideTestOfUse && begins_check(&count)
-            };
-            return self.has(0..self.gap, may_begin_check)
-                && !self.has(self.gap..act, &begins_check);
+            return self.may_have_begun(&begins_check) && !self.has(self.gap..act, &begins_check);
         }
         // A new tenant shows in the list of tenants with which a check of the collection begins.
         let last = |before: usize, is_wanted: fn(&Request) -> bool| {

@@ -312,7 +312,10 @@ impl Judge<'_> {
         if is_orphan && found == place.object(&history.changed.server) {
             return true;
         }
-        if found != place.object(&self.undisturbed) {
+        // The references of an object cannot be copied once the source has lost it.
+        let is_lost = self.verb.is_copy() && in_source.object(&history.changed.server).is_none();
+        let has_values = found.map(|it| &it.values) == place.values(&self.undisturbed);
+        if found != place.object(&self.undisturbed) && !(is_lost && has_values) {
             return false;
         }
         // If the state of a tenant has changed, the job may go by either state.

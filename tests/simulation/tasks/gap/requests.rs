@@ -28,6 +28,8 @@ pub enum Kind {
     Page {
         after: Uuid,
     },
+    /// A first page of 50 objects that no second page follows. It only shows the length of the vectors.
+    Sample,
     Count,
     ListTenants,
     /// A listing that only tells whether an application uses a tenant which the job wants to deactivate.
@@ -79,13 +81,30 @@ struct Aggregate {
 /// compares nothing. Pages of two objects come from `--batch-size`.
 fn page(after: &str, limit: u32) -> Kind {
     let after: Uuid = after.parse().unwrap_or_default();
-    if after.is_nil() && matches!(limit, 0 | 1 | 3..=16 | 50) {
+    if after.is_nil() && matches!(limit, 0 | 1 | 3..=16) {
         return Kind::Look;
+    }
+    if after.is_nil() && limit == 50 {
+        return Kind::Sample;
     }
     if limit == PAGE_OF_TEST_OF_USE {
         return Kind::TestOfUse;
     }
     Kind::Page { after }
+}
+
+/// Takes each sample for the start of a listing if the next request for its tenant reads a further page.
+pub fn with_continued_samples(mut requests: Vec<Request>) -> Vec<Request> {
+    for at in 0..requests.len() {
+        let mut later = requests[at + 1..].iter();
+        if requests[at].kind == Kind::Sample
+            && let Some(next) = later.find(|it| it.places == requests[at].places)
+            && matches!(next.kind, Kind::Page { after } if !after.is_nil())
+        {
+            requests[at].kind = Kind::Page { after: Uuid::nil() };
+        }
+    }
+    requests
 }
 
 /// Marks the counts of a tenant that come right before and after the listing of a test of its use.

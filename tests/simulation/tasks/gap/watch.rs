@@ -12,7 +12,7 @@ use rustix::process::Signal;
 use support::program::{Ended, Running};
 
 use super::draw::Stop;
-use super::requests::{BYSTANDER, Request, with_tests_of_use};
+use super::requests::{BYSTANDER, Request, with_continued_samples, with_tests_of_use};
 use crate::tasks::relay::Gate;
 
 /// The bytes with which an HTTP/2 client begins, and the length of the head of a frame.
@@ -73,7 +73,7 @@ impl Watch {
     }
 
     pub fn requests(&self) -> Vec<Request> {
-        with_tests_of_use(self.state().requests.clone())
+        with_tests_of_use(with_continued_samples(self.state().requests.clone()))
     }
 
     /// Runs a job and stops it after `count` requests. Calls `while_held` if the job is only held there.
