@@ -5,6 +5,9 @@ use std::path::Path;
 use crate::commands::backup::safety_backup::SafetyBackup;
 use crate::commands::clear::archived_copy::{ArchivedCopy, changed_since_backup_error};
 use crate::commands::clear::plan::ClearPlan;
+use crate::commands::clear::unfinished_job::{
+    replan_within_confirmed_limits, were_tenants_deactivated_since_plan,
+};
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions};
 use crate::commands::driver::Driver;
 use crate::commands::live::obligations;
@@ -20,12 +23,12 @@ use crate::journal::State;
 use crate::printed::{Flag, PrintedCommand, Verb};
 
 /// Backs up and verifies what the clear will delete, and returns the archive. Fails if objects have changed since the
-/// backup and the clear could not spare them.
+/// backup and the clear could not spare them. Renews the `plan` if a resumed backup has deactivated tenants.
 pub(super) async fn back_up_before_clear(
     driver: &Driver<'_>,
     server: &Server,
     request: &ClearOptions,
-    plan: &ClearPlan,
+    plan: &mut ClearPlan,
     destination: &Path,
 ) -> Result<ArchivedCopy> {
     let (session, wanted) = (
@@ -34,6 +37,9 @@ pub(super) async fn back_up_before_clear(
     );
     let mut saved =
         SafetyBackup::create_and_verify(driver, server, &plan.client, wanted, "clear").await?;
+    if were_tenants_deactivated_since_plan(session, request, plan).await? {
+        *plan = replan_within_confirmed_limits(session, request, plan).await?;
+    }
     if saved.unarchived > 0 {
         // Tenants that were activated for the backup are inactive again, and cannot be compared.
         if plan.method != ClearMethod::ById || request.delete_schema || !plan.to_activate.is_empty()

@@ -398,10 +398,6 @@ impl ClearOperation<'_> {
                 destination,
             );
             let archived = saved.await?;
-            if unfinished_job::were_tenants_deactivated_since_plan(session, request, plan).await? {
-                *plan =
-                    unfinished_job::replan_within_confirmed_limits(session, request, plan).await?;
-            }
             plan.archived = Some(archived);
         }
         if !self.is_unloaded {
