@@ -59,9 +59,7 @@ async fn a_finished_restore_is_not_done_for_another_collection() {
         let world = archived(kind).await;
         let (here, there) = (rest(&world.here), rest(&world.there));
         assert_eq!(restore(&world, &here).await, 0, "{kind:?}");
-        // Nothing identifies a collection whose tenants are all inactive.
-        let again = if kind == Kind::AllInactive { 8 } else { 0 };
-        assert_eq!(restore(&world, &here).await, again, "{kind:?}");
+        assert_eq!(restore(&world, &here).await, 0, "{kind:?}");
         let [restored, empty] = [&world.here, &world.there].map(|it| it.store().snapshot());
         let refused = async |server: &Connection, what: &str| {
             let before = held(&world);
