@@ -189,6 +189,7 @@ fn a_new_tenant_of_the_source_makes_a_copy_incomplete_unless_it_is_empty() {
         }
         let ended = world.run(words).with(code);
         assert_says(&ended, "1 tenant created in the source");
+        assert_says(&world.run(words).with(8), "lacks the tenant `y`");
     }
 }
 

@@ -1,6 +1,8 @@
 //! Decides whether a repeated copy can skip its work, because a finished job has done it and neither collection has
 //! changed since.
 
+use std::collections::BTreeSet;
+
 use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::job_settings::recorded_skipped_vectors;
@@ -110,6 +112,15 @@ async fn count_differences(
     let is_active = |tenant: &&Tenant| !planned.seen.to_activate.contains(*tenant);
     let active = planned.seen.chosen.iter().filter(is_active);
     let active: Vec<Tenant> = active.cloned().collect();
+    if made.has_tenants()? {
+        let there = session.server_handle(&ends.target).tenants(&request.name);
+        let there = BTreeSet::from_iter(there.await?.into_iter().map(|it| it.name));
+        let wanted = request.tenants_in_target(&active);
+        if let Some(tenant) = wanted.iter().find(|it| !there.contains(it.as_str())) {
+            let why = format!("the target lacks the tenant `{tenant}`");
+            return Err(changed_target_error(planned, state, &why));
+        }
+    }
     let comparison = Comparison::new(
         session,
         request,
