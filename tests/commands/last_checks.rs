@@ -412,17 +412,17 @@ fn a_job_whose_source_is_gone_names_the_way_to_end_it() {
 
 #[test]
 fn a_job_that_the_server_refuses_halfway_names_the_ways_to_end_it() {
-    let (world, second) = (plain(), When::Nth(2..=u64::MAX));
-    let unsupported = Fault::Status {
-        status: 405,
+    let (world, later) = (plain(), When::Nth(3..=u64::MAX));
+    let forbidden = Fault::Status {
+        status: 403,
         retry_after: None,
         body: "{}".to_owned(),
     };
-    let refusal = Rule::new(WRITE.0, WRITE.1, second, unsupported);
+    let refusal = Rule::new(WRITE.0, WRITE.1, later, forbidden);
     world.sandbox.faults().add(refusal);
     let ended = world.run("col copy Article Copy --batch-size 10 --workers 1");
     let job = world.unfinished().unwrap();
-    assert_says(&ended, &format!("jobs cancel {job}"));
+    assert_says(&ended.with(12), &format!("jobs cancel {job}"));
     world.run(&format!("jobs cancel {job}")).with(0);
     assert_eq!(world.unfinished(), None);
 }
