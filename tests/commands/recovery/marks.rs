@@ -62,12 +62,8 @@ fn a_destination_that_refuses_the_mark_causes_a_warning_and_the_other_one_gets_i
         "cannot record that tenants of `Doc` were restored",
     );
     assert_says(&replaced, WHICH_BACKUP);
-    assert!(
-        world
-            .hidden("out")
-            .iter()
-            .any(|it| it.ends_with(".restored"))
-    );
+    let mut files = std::fs::read_dir(world.at("out")).unwrap();
+    assert!(files.any(|it| it.unwrap().path().to_string_lossy().ends_with(".restored")));
 }
 
 #[test]

@@ -52,10 +52,7 @@ impl KilledJob {
     /// Requires that nothing is left to finish or to undo.
     pub fn assert_nothing_is_left(&self) {
         assert_eq!(self.world.unfinished(), None);
-        // A backup cannot know who has deactivated a tenant that it had activated before the kill, so it marks it as due.
-        let mut hidden = self.world.hidden("out");
-        hidden.retain(|it| !(self.folder.ends_with("backup.verify") && it.ends_with(".restored")));
-        assert_eq!(hidden, [""; 0]);
+        assert_eq!(self.world.hidden("out"), [""; 0]);
         for name in self.world.store().collections() {
             assert_eq!(self.world.store().read_only_shards(&name), [""; 0]);
         }

@@ -41,6 +41,8 @@ pub fn is_lasting(name: &str) -> bool {
         ".report.json",
         ".report.html",
         ".verified.json",
+        // A backup that is killed in its verification cannot know who has deactivated a tenant, and marks it as due.
+        ".restored",
         ".backup_catalog.json",
     ];
     let name = name.trim_end_matches(".age");
