@@ -3,46 +3,26 @@
 //! Nothing is dropped silently: a member that has no meaning is reported by name, and an object that cannot be restored
 //! keeps its key and says why.
 
+mod members;
+
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use serde_json::value::RawValue;
 
 use super::columns::Columns;
-use super::mapping::{Context, Mapping, Target};
+use super::mapping::Mapping;
 use crate::archive::wrong_class::class_of;
 use crate::error::{Error, Kind, Result};
 use crate::format::parquet::OwnNames;
-use crate::format::values::cells::{Origin, ValueConversion, word_for_missing};
+use crate::format::values::cells::{Origin, ValueConversion};
 use crate::format::values::json::{
-    Line, MAX_COLUMNS, RawJsonMember, beginning, is_map_of_vectors, is_uuid, key_alone, members_of,
-    named, number, plain_text, replace_bare_numbers, too_many_columns, vector_refusal,
+    Line, RawJsonMember, beginning, is_map_of_vectors, is_uuid, key_alone, members_of, named,
+    number, plain_text, replace_bare_numbers, vector_refusal,
 };
 use crate::format::values::{dates, references};
 use crate::model::{CollectionName, DataType, ObjectId};
-
-/// The maximum length of the name of a column, in bytes.
-const MAX_NAME: usize = 1_000;
-
-/// What a search says of an object beside its data.
-const OF_SEARCHES: [&str; 16] = [
-    "distance",
-    "certainty",
-    "score",
-    "explainScore",
-    "isConsistent",
-    "rerank",
-    "group",
-    "generate",
-    "answer",
-    "summary",
-    "tokens",
-    "classification",
-    "featureProjection",
-    "nearestNeighbors",
-    "interpretation",
-    "semanticPath",
-];
+use members::MembersByMeaning;
 
 /// An object of a file.
 #[derive(Clone, Default)]
@@ -110,34 +90,6 @@ pub(super) struct Converter {
     pub mapping: Mapping,
     /// False to leave all values as they are, as in a document that was ours.
     pub converts: bool,
-}
-
-/// The members of an object by their meaning.
-#[derive(Default)]
-struct MembersByMeaning<'a> {
-    id: Option<&'a str>,
-    class: Option<&'a str>,
-    vector: Option<&'a str>,
-    /// The column that the vector comes from.
-    vector_column: Cow<'a, str>,
-    vectors: Vec<RawJsonMember<'a>>,
-    /// Cells whose text has vectors by name.
-    vector_cells: Vec<RawJsonMember<'a>>,
-    tenant: Option<&'a str>,
-    created: Option<&'a str>,
-    updated: Option<&'a str>,
-    /// The member that holds the properties; a second one is reported.
-    holder: Option<&'a str>,
-    /// Each with the name of its property.
-    properties: Vec<(RawJsonMember<'a>, String)>,
-    /// Cells with the JSON of a value, each with the name of its property.
-    exact: Vec<(RawJsonMember<'a>, String)>,
-    /// The cell with the properties and vectors for which an archive had no column.
-    extra: Option<&'a str>,
-    /// The first property that is not within `properties`.
-    flat: Option<String>,
-    /// Members without a meaning, which are no properties either.
-    unknown: Vec<RawJsonMember<'a>>,
 }
 
 /// The line of an object with these `members`, whose properties are replaced by the JSON text `properties`.
@@ -253,16 +205,16 @@ impl Converter {
         let (index, others) = members.split_at(usize::from(row.has_index).min(members.len()));
         let mut of_index = context;
         of_index.is_index = true;
-        self.assign_members(index, of_index, &mut parts, &mut seen)?;
-        self.assign_members(others, context, &mut parts, &mut seen)?;
+        parts.assign(&self.mapping, index, of_index, &mut seen)?;
+        parts.assign(&self.mapping, others, context, &mut seen)?;
         let mut within = context;
         within.is_inner = true;
-        self.assign_members(&inner.unwrap_or_default(), within, &mut parts, &mut seen)?;
+        parts.assign(&self.mapping, &inner.unwrap_or_default(), within, &mut seen)?;
         let extra = parts.extra.filter(|it| *it != "null").map(plain_text);
         for (name, value) in extra.as_deref().map_or(Ok(Vec::new()), members_of)? {
             match &*name {
                 "properties" => {
-                    self.assign_members(&members_of(value)?, within, &mut parts, &mut seen)?
+                    parts.assign(&self.mapping, &members_of(value)?, within, &mut seen)?
                 }
                 "vectors" => parts.vectors.extend(named(value)?),
                 "vector" if matches!(parts.vector, None | Some("null")) => {
@@ -388,62 +340,6 @@ impl Converter {
             );
         }
         Ok(refusal)
-    }
-
-    /// Puts each member where the mapping says.
-    fn assign_members<'a>(
-        &self,
-        members: &[RawJsonMember<'a>],
-        context: Context,
-        parts: &mut MembersByMeaning<'a>,
-        seen: &mut Option<&mut Columns>,
-    ) -> Result<()> {
-        if members.len() > MAX_COLUMNS {
-            return Err(too_many_columns());
-        }
-        for (name, value) in members.iter().cloned() {
-            if name.len() > MAX_NAME {
-                let message = format!(
-                    "the name of column `{}` is longer than {MAX_NAME} bytes",
-                    beginning(&name)
-                );
-                return Err(Error::new(Kind::Incompatible, message));
-            }
-            if let Some(seen) = seen {
-                seen.see(&self.mapping, &name, value, context);
-            }
-            let (target, also) = self.mapping.target(&name, value, context);
-            parts
-                .properties
-                .extend(also.map(|property| ((name.clone(), value), property)));
-            match target {
-                Target::Id => parts.put(|parts| &mut parts.id, &name, value),
-                Target::Class => parts.put(|parts| &mut parts.class, &name, value),
-                Target::Tenant => parts.put(|parts| &mut parts.tenant, &name, value),
-                Target::Created => parts.put(|parts| &mut parts.created, &name, value),
-                Target::Updated => parts.put(|parts| &mut parts.updated, &name, value),
-                Target::Vector => {
-                    parts.put(|parts| &mut parts.vector, &name, value);
-                    parts.vector_column = name;
-                }
-                Target::NamedVector(vector) => parts.vectors.push((vector.into(), value)),
-                Target::Vectors if context.origin.is_table() => {
-                    parts.vector_cells.push((name, value))
-                }
-                Target::Vectors => parts.vectors.extend(named(value)?),
-                Target::Additional => parts.take_additional(value)?,
-                Target::Property(property) => {
-                    parts.flat.get_or_insert_with(|| name.to_string());
-                    parts.properties.push(((name, value), property));
-                }
-                Target::Exact(property) => parts.exact.push(((name, value), property)),
-                Target::Extra => parts.put(|parts| &mut parts.extra, &name, value),
-                Target::Unknown => parts.unknown.push((name, value)),
-                Target::Properties => parts.put(|parts| &mut parts.holder, &name, value),
-                Target::LeftOut(_) | Target::Index => {}
-            }
-        }
-        Ok(())
     }
 
     /// The id, or one to name the object by and the reason why it has none.
@@ -661,49 +557,4 @@ fn is_same_vector(one: &str, two: &str) -> bool {
     };
     let rows = |text| flat(text).or_else(|| serde_json::from_str(text).ok());
     one == two || rows(one).is_some_and(|it| Some(it) == rows(two))
-}
-
-impl<'a> MembersByMeaning<'a> {
-    fn words_for_missing(&self) -> Vec<(Option<String>, String)> {
-        let properties = self
-            .properties
-            .iter()
-            .map(|((_, value), name)| (Some(name), *value));
-        let vectors = self
-            .vectors
-            .iter()
-            .map(|(_, value)| *value)
-            .chain(self.vector);
-        let all = properties.chain(vectors.map(|value| (None, value)));
-        all.filter_map(|(name, value)| word_for_missing(value).map(|word| (name.cloned(), word)))
-            .collect()
-    }
-
-    /// Keeps a member. Another value for the same thing has no place, and is reported.
-    fn put(&mut self, place: fn(&mut Self) -> &mut Option<&'a str>, name: &str, value: &'a str) {
-        match place(self).replace(value) {
-            Some(old) if old != value => self.unknown.push((name.to_owned().into(), old)),
-            _ => {}
-        }
-    }
-
-    /// GraphQL replies keep what is not a property in this member.
-    fn take_additional(&mut self, value: &'a str) -> Result<()> {
-        if !value.starts_with('{') {
-            self.unknown.push(("_additional".into(), value));
-            return Ok(());
-        }
-        for (name, value) in members_of(value)? {
-            match &*name {
-                "id" => self.put(|parts| &mut parts.id, &name, value),
-                "vector" => self.put(|parts| &mut parts.vector, &name, value),
-                "vectors" => self.vectors.extend(named(value)?),
-                "creationTimeUnix" => self.put(|parts| &mut parts.created, &name, value),
-                "lastUpdateTimeUnix" => self.put(|parts| &mut parts.updated, &name, value),
-                name if OF_SEARCHES.contains(&name) => {}
-                _ => self.unknown.push((name, value)),
-            }
-        }
-        Ok(())
-    }
 }

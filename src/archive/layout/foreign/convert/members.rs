@@ -1,0 +1,162 @@
+//! Sorts the members of a foreign object by their meaning, as the mapping says. Their values stay as they are.
+
+use std::borrow::Cow;
+
+use crate::archive::layout::foreign::columns::Columns;
+use crate::archive::layout::foreign::mapping::{Context, Mapping, Target};
+use crate::error::{Error, Kind, Result};
+use crate::format::values::cells::word_for_missing;
+use crate::format::values::json::{
+    MAX_COLUMNS, RawJsonMember, beginning, members_of, named, too_many_columns,
+};
+
+/// The maximum length of the name of a column, in bytes.
+const MAX_NAME: usize = 1_000;
+
+/// What a search says of an object beside its data.
+const OF_SEARCHES: [&str; 16] = [
+    "distance",
+    "certainty",
+    "score",
+    "explainScore",
+    "isConsistent",
+    "rerank",
+    "group",
+    "generate",
+    "answer",
+    "summary",
+    "tokens",
+    "classification",
+    "featureProjection",
+    "nearestNeighbors",
+    "interpretation",
+    "semanticPath",
+];
+
+/// The members of an object by their meaning.
+#[derive(Default)]
+pub(super) struct MembersByMeaning<'a> {
+    pub id: Option<&'a str>,
+    pub class: Option<&'a str>,
+    pub vector: Option<&'a str>,
+    /// The column that the vector comes from.
+    pub vector_column: Cow<'a, str>,
+    pub vectors: Vec<RawJsonMember<'a>>,
+    /// Cells whose text has vectors by name.
+    pub vector_cells: Vec<RawJsonMember<'a>>,
+    pub tenant: Option<&'a str>,
+    pub created: Option<&'a str>,
+    pub updated: Option<&'a str>,
+    /// The member that holds the properties; a second one is reported.
+    holder: Option<&'a str>,
+    /// Each with the name of its property.
+    pub properties: Vec<(RawJsonMember<'a>, String)>,
+    /// Cells with the JSON of a value, each with the name of its property.
+    pub exact: Vec<(RawJsonMember<'a>, String)>,
+    /// The cell with the properties and vectors for which an archive had no column.
+    pub extra: Option<&'a str>,
+    /// The first property that is not within `properties`.
+    pub flat: Option<String>,
+    /// Members without a meaning, which are no properties either.
+    pub unknown: Vec<RawJsonMember<'a>>,
+}
+
+impl<'a> MembersByMeaning<'a> {
+    /// Puts each member where the mapping says.
+    pub fn assign(
+        &mut self,
+        mapping: &Mapping,
+        members: &[RawJsonMember<'a>],
+        context: Context,
+        seen: &mut Option<&mut Columns>,
+    ) -> Result<()> {
+        if members.len() > MAX_COLUMNS {
+            return Err(too_many_columns());
+        }
+        for (name, value) in members.iter().cloned() {
+            if name.len() > MAX_NAME {
+                let message = format!(
+                    "the name of column `{}` is longer than {MAX_NAME} bytes",
+                    beginning(&name)
+                );
+                return Err(Error::new(Kind::Incompatible, message));
+            }
+            if let Some(seen) = seen {
+                seen.see(mapping, &name, value, context);
+            }
+            let (target, also) = mapping.target(&name, value, context);
+            self.properties
+                .extend(also.map(|property| ((name.clone(), value), property)));
+            match target {
+                Target::Id => self.put(|parts| &mut parts.id, &name, value),
+                Target::Class => self.put(|parts| &mut parts.class, &name, value),
+                Target::Tenant => self.put(|parts| &mut parts.tenant, &name, value),
+                Target::Created => self.put(|parts| &mut parts.created, &name, value),
+                Target::Updated => self.put(|parts| &mut parts.updated, &name, value),
+                Target::Vector => {
+                    self.put(|parts| &mut parts.vector, &name, value);
+                    self.vector_column = name;
+                }
+                Target::NamedVector(vector) => self.vectors.push((vector.into(), value)),
+                Target::Vectors if context.origin.is_table() => {
+                    self.vector_cells.push((name, value))
+                }
+                Target::Vectors => self.vectors.extend(named(value)?),
+                Target::Additional => self.take_additional(value)?,
+                Target::Property(property) => {
+                    self.flat.get_or_insert_with(|| name.to_string());
+                    self.properties.push(((name, value), property));
+                }
+                Target::Exact(property) => self.exact.push(((name, value), property)),
+                Target::Extra => self.put(|parts| &mut parts.extra, &name, value),
+                Target::Unknown => self.unknown.push((name, value)),
+                Target::Properties => self.put(|parts| &mut parts.holder, &name, value),
+                Target::LeftOut(_) | Target::Index => {}
+            }
+        }
+        Ok(())
+    }
+
+    pub fn words_for_missing(&self) -> Vec<(Option<String>, String)> {
+        let properties = self
+            .properties
+            .iter()
+            .map(|((_, value), name)| (Some(name), *value));
+        let vectors = self
+            .vectors
+            .iter()
+            .map(|(_, value)| *value)
+            .chain(self.vector);
+        let all = properties.chain(vectors.map(|value| (None, value)));
+        all.filter_map(|(name, value)| word_for_missing(value).map(|word| (name.cloned(), word)))
+            .collect()
+    }
+
+    /// Keeps a member. Another value for the same thing has no place, and is reported.
+    fn put(&mut self, place: fn(&mut Self) -> &mut Option<&'a str>, name: &str, value: &'a str) {
+        match place(self).replace(value) {
+            Some(old) if old != value => self.unknown.push((name.to_owned().into(), old)),
+            _ => {}
+        }
+    }
+
+    /// GraphQL replies keep what is not a property in this member.
+    fn take_additional(&mut self, value: &'a str) -> Result<()> {
+        if !value.starts_with('{') {
+            self.unknown.push(("_additional".into(), value));
+            return Ok(());
+        }
+        for (name, value) in members_of(value)? {
+            match &*name {
+                "id" => self.put(|parts| &mut parts.id, &name, value),
+                "vector" => self.put(|parts| &mut parts.vector, &name, value),
+                "vectors" => self.vectors.extend(named(value)?),
+                "creationTimeUnix" => self.put(|parts| &mut parts.created, &name, value),
+                "lastUpdateTimeUnix" => self.put(|parts| &mut parts.updated, &name, value),
+                name if OF_SEARCHES.contains(&name) => {}
+                _ => self.unknown.push((name, value)),
+            }
+        }
+        Ok(())
+    }
+}
