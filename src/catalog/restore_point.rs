@@ -15,14 +15,11 @@ use super::holdings::histories::{
 };
 use super::holdings::{CatalogArchive, Condition, Holdings};
 use super::point::is_half_or_more_lost;
-use super::point::{ArchiveRef, LastCopy};
+use super::point::{ArchiveRef, LONGEST_LOSS_ONSET, LastCopy};
 use super::sources::ArchivesBySource;
 use super::tenant_hash::TenantHash;
 use super::tenants::{TenantLists, TenantSearch};
 use crate::error::Result;
-
-/// The longest time before a loss in which tenants that have shrunk are reported with it.
-const LONGEST_LOSS_ONSET: Duration = Duration::from_hours(30 * 24);
 
 /// The time before a loss in which backups with `--activate-every` may have read the first tenants that the same
 /// accident has damaged.

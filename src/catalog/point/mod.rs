@@ -20,5 +20,6 @@ mod tests;
 
 pub(crate) use record::{ArchiveRef, LastCopy, Outdated, PointRecord, ReadTenant, RecordedTenant};
 pub(crate) use schema_shape::SchemaShape;
+pub(super) use shrinkage::LONGEST_LOSS_ONSET;
 pub(crate) use size::{Halving, PointSize, is_half_or_more_lost};
 pub(crate) use summary::{BackupContext, PointSummary};

@@ -7,13 +7,14 @@
 //! has shown by then, and keeps the archives of its onset itself.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use super::record::{PointRecord, ReadTenant};
 use crate::catalog::holdings::{Condition, Holdings};
 use crate::catalog::tenant_hash::TenantHash;
 
-/// The longest time, in seconds, for which the earlier copy of a tenant stays.
-const LONGEST_WAIT: u64 = 30 * 24 * 3_600;
+/// The longest time before a loss in which tenants that have shrunk are reported with it, and keep their earlier copies.
+pub(in crate::catalog) const LONGEST_LOSS_ONSET: Duration = Duration::from_hours(30 * 24);
 
 impl PointRecord {
     /// The ids of the holders of the tenants that a backup has `read`, and that may have had more objects before. That
@@ -51,7 +52,10 @@ impl Holdings {
                 let Some(backup) = archive.summary.as_ref().map(|it| &it.backup) else {
                     continue;
                 };
-                let wait = backup.activate_every.unwrap_or(0).min(LONGEST_WAIT);
+                let wait = backup
+                    .activate_every
+                    .unwrap_or(0)
+                    .min(LONGEST_LOSS_ONSET.as_secs());
                 let age = self.timeline.seconds_between_archive_starts(later, newest);
                 if age.unsigned_abs() >= wait || oldest.started >= archive.entry.timestamp {
                     continue;
