@@ -49,6 +49,9 @@ use crate::job::{ConflictPolicy, Member};
 use crate::journal::JobFolder;
 use crate::model::{CollectionName, Definition, Renames, Tenant};
 use crate::weaviate::{Client, Collection, Fitted};
+pub(super) use aliases::create::{
+    SkippedAliases, refuse_collection_named_like_alias, version_supports_aliases,
+};
 pub(super) use aliases::in_use::{alias_in_use_error, visible_aliases};
 pub(super) use aliases::switch::COPY_SWITCH_ALIAS;
 pub(super) use conflicts::content_hashes::{ContentHasher, Contents, HashedContent};
@@ -98,9 +101,6 @@ pub(super) use target_setup::life_cycle::{
     check_targets_new_or_mergeable, delete_created_targets_on_restart, job_state_initializer,
     refuse_targets_used_through_alias, restart_confirmation_questions,
     undo_earlier_nudges_and_activations,
-};
-pub(super) use target_setup::tenants::{
-    SkippedAliases, refuse_collection_named_like_alias, version_supports_aliases,
 };
 pub(super) use writing::dangling_references::{DanglingReferenceFinder, dangling_references_note};
 pub(super) use writing::direct_batch::{IncompleteObjects, write_page_with_retries};

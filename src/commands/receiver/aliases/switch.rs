@@ -7,8 +7,8 @@
 use crate::commands::live::permissions::{self, StepNeedingPermission};
 use crate::commands::live::server::ServerHandle;
 use crate::commands::proof::ReadyForSwitch;
+use crate::commands::receiver::aliases::create::version_supports_aliases;
 use crate::commands::receiver::aliases::locked_out_roles::locked_out_roles_warning;
-use crate::commands::receiver::target_setup::tenants::version_supports_aliases;
 use crate::commands::receiver::{Caution, Target, TargetPlan};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};

@@ -16,6 +16,7 @@ use crate::commands::live::tenants::inactive::InactiveTenants;
 use crate::commands::live::tenants::undo;
 use crate::commands::live::tenants::writes::OwnWritesFile;
 use crate::commands::live::{indexes, lookup, obligations};
+use crate::commands::receiver::aliases::create::version_supports_aliases;
 use crate::commands::receiver::aliases::in_use::{
     EXPECTED_ALIASES, JobAction, refuse_if_used_through_alias, visible_aliases,
 };
@@ -25,7 +26,6 @@ use crate::commands::receiver::target_setup::created_collection::{
     CreatedCollection, Ownership, delete_created_collections,
 };
 use crate::commands::receiver::target_setup::interrupted_writes::complete_interrupted_writes;
-use crate::commands::receiver::target_setup::tenants::version_supports_aliases;
 use crate::commands::receiver::{Target, TargetPlan};
 use crate::commands::session::cancel::{delete_job_and_notify, drop_obligations_and_delete_job};
 use crate::commands::session::notes::RECORDS_WRITES;

@@ -1,87 +1,20 @@
-//! Creates the tenants and aliases of a target collection, counts its objects, and hands it over to the user.
+//! Creates the tenants of a target collection, counts its objects, and hands it over to the user.
 //!
 //! Tenants are active while the job writes to them, and get the states that they have in the source at the end. A
-//! tenant that was active before the job stays active, because applications may be using it. An alias that leads to
-//! another collection is reported and not changed; moving an alias is the task of the `switch` module.
+//! tenant that was active before the job stays active, because applications may be using it.
 
 use std::collections::BTreeSet;
-
-use serde::{Deserialize, Serialize};
 
 use crate::commands::live::obligations::definition::active_tenants_among;
 use crate::commands::live::tenants::inactive::TENANTS_CREATED_AT_ONCE;
 use crate::commands::live::tenants::{change, presence};
 use crate::commands::live::{lookup, obligations};
-use crate::commands::receiver::{PreparedCollection, RestoreOrCopyWording, Target};
-use crate::commands::session::{self, Session};
+use crate::commands::receiver::{PreparedCollection, Target};
+use crate::commands::session;
 use crate::count::some_of;
-use crate::error::{Error, Kind, Result};
-use crate::model::{CollectionName, Definition, Tenant};
-use crate::printed::{PrintedCommand, Verb};
-use crate::weaviate::{
-    Capability, Client, Collection, Incarnation, TenantState, TenantStatus, version_numbers,
-};
-
-/// True if Weaviate servers of this version support aliases.
-pub(in crate::commands) fn version_supports_aliases(version: &str) -> bool {
-    Capability::Aliases.is_in(version_numbers(version))
-}
-
-/// Fails if a collection has the name `alias`, which is meant to become an alias of the collection `name`. On an empty
-/// server, an application that uses the alias creates such a collection. `other_server` is the address of the
-/// server, if the connection flags of the running command lead to another one.
-pub(in crate::commands) async fn refuse_collection_named_like_alias(
-    session: &Session,
-    client: &Client,
-    alias: &str,
-    name: &CollectionName,
-    other_server: Option<&str>,
-) -> Result<()> {
-    let alias = CollectionName::parse(alias)?;
-    let Collection::Found(_) = session.server_handle(client).collection(&alias).await? else {
-        return Ok(());
-    };
-    let message = format!("a collection has the name of alias `{alias}` of `{name}`");
-    let removal = PrintedCommand::of(Verb::Remove, &alias);
-    let removal = other_server
-        .into_iter()
-        .fold(removal, PrintedCommand::on_server);
-    let hint = format!(
-        "if an application has created it and it holds nothing that you need, delete it with \
-         `{removal}`, and run this command again"
-    );
-    Err(Error::new(Kind::TargetRefused, message).with_hint(hint))
-}
-
-/// The aliases of the source that a job could not create for its target, grouped by the reason.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(in crate::commands) struct SkippedAliases {
-    /// The aliases that were not created because they already lead to another collection.
-    pub taken: Vec<String>,
-    /// The aliases that were not created because the server does not support aliases.
-    pub unknown: Vec<String>,
-}
-
-impl SkippedAliases {
-    /// Sentences for the report that name the aliases which were not created, one sentence for each reason.
-    pub fn describe_for_report(&self) -> Vec<String> {
-        let SkippedAliases { taken, unknown } = self;
-        let mut sentences = Vec::new();
-        if !taken.is_empty() {
-            sentences.push(format!(
-                "these aliases belong to other collections and were not changed: {}",
-                taken.join(", ")
-            ));
-        }
-        if !unknown.is_empty() {
-            sentences.push(format!(
-                "this server does not support aliases; these were not created: {}",
-                unknown.join(", ")
-            ));
-        }
-        sentences
-    }
-}
+use crate::error::{Error, Result};
+use crate::model::{Definition, Tenant};
+use crate::weaviate::{Collection, Incarnation, TenantState, TenantStatus};
 
 impl Target<'_> {
     /// Creates the target's tenants before the objects are written. If many of them are to end up inactive, those are
@@ -140,30 +73,6 @@ impl Target<'_> {
         Ok(error)
     }
 
-    /// Creates those of these aliases for the target that do not exist yet. Returns the aliases that cannot be created.
-    pub async fn create_missing_aliases(&self, aliases: &[String]) -> Result<SkippedAliases> {
-        let mut left = SkippedAliases::default();
-        if !version_supports_aliases(&self.version) {
-            left.unknown = aliases.to_vec();
-            return Ok(left);
-        }
-        for alias in aliases {
-            self.record_expected_alias(alias)?;
-            if !self.client.make_alias(alias, &self.name).await? {
-                refuse_collection_named_like_alias(
-                    self.session,
-                    &self.client,
-                    alias,
-                    &self.name,
-                    self.server_address_if_copy(),
-                )
-                .await?;
-                left.taken.push(alias.clone());
-            }
-        }
-        Ok(left)
-    }
-
     /// Deactivates those of these tenants that the job has created and that are inactive in the source, and creates the
     /// inactive ones that are still missing. Warns of such tenants that stay active because they were active before the
     /// job. Also restores the settings for automatic tenant handling that a job of an earlier release has turned off.
@@ -206,13 +115,6 @@ impl Target<'_> {
         self.record_final_schema_and_tenants().await?;
         self.inactive.clear_created_tenants_record()?;
         self.forget_obligations_for_collection()
-    }
-
-    /// The address of the target's server if the job is a copy; `None` for a restore. A command that a copy prints
-    /// needs this address, because the copy's connection flags lead to its source.
-    fn server_address_if_copy(&self) -> Option<&str> {
-        let is_copy = self.rules.words.verb == RestoreOrCopyWording::COPY.verb;
-        is_copy.then(|| self.client.address())
     }
 
     /// True if the target may have existing inactive tenants that the job must activate, as in a merge or a resumed
