@@ -60,7 +60,7 @@ impl Format {
 }
 
 /// The layout of a folder, according to its header.
-pub(super) fn folder_of(header: &Header) -> Result<Folder> {
+pub(super) fn folder_layout_of(header: &Header) -> Result<Folder> {
     let options = &header.options;
     let codec = Codec::parse(&options.compression);
     let codec = codec.map_err(|error| error.with_kind(Kind::Incompatible))?;
@@ -108,7 +108,9 @@ pub(super) fn open_ours(at: &Location) -> Result<Option<LayoutContents>> {
         Ok(Some(head)) if head.features.is_some() => {
             Ok(Some(envelope(at, head)?.whole()?.into_contents()))
         }
-        Ok(Some(head)) => folder_of(&head.header)?.open_with(at, head).map(Some),
+        Ok(Some(head)) => folder_layout_of(&head.header)?
+            .open_with(at, head)
+            .map(Some),
         Ok(None) => Ok(None),
         Err(error) if error.kind() == Kind::NotFound => Ok(None),
         Err(error) => Err(error),
@@ -128,7 +130,7 @@ pub(super) fn open(at: &Location, file_options: &FileOptions) -> Result<LayoutCo
     }
     match read_head(at) {
         Ok(Some(head)) if head.features.is_some() => open_version_2(at, head),
-        Ok(Some(head)) => folder_of(&head.header)?.open_with(at, head),
+        Ok(Some(head)) => folder_layout_of(&head.header)?.open_with(at, head),
         Ok(None) if foreign::is_data_set(at)? => foreign::open_document(at, file_options),
         Ok(None) => Err(Error::new(
             Kind::Difference,
@@ -140,7 +142,7 @@ pub(super) fn open(at: &Location, file_options: &FileOptions) -> Result<LayoutCo
 }
 
 pub(super) fn envelope(at: &Location, head: Head) -> Result<Envelope> {
-    let format = folder_of(&head.header)?;
+    let format = folder_layout_of(&head.header)?;
     Envelope::read(at, head, format)
 }
 
@@ -192,7 +194,7 @@ pub(super) fn find_unfinished(at: &Location) -> Result<Option<(Header, Arc<dyn L
         let Some(head) = read_head(at)? else {
             return Ok(None);
         };
-        let layout: Arc<dyn Layout> = Arc::new(folder_of(&head.header)?);
+        let layout: Arc<dyn Layout> = Arc::new(folder_layout_of(&head.header)?);
         return Ok(Some((head.header, layout)));
     }
     let header = document::bytes::recover_header(&*at.storage, &at.key)?;

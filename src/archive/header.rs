@@ -168,7 +168,7 @@ impl Header {
     }
 
     /// The header as it was before the archive was complete.
-    pub(crate) fn initial(&self) -> Header {
+    pub(crate) fn before_completion(&self) -> Header {
         let object_count = match self.contents {
             Contents::Full => 0,
             Contents::SchemaOnly => self.object_count,
@@ -184,7 +184,7 @@ impl Header {
 
     /// The hash that identifies this archive from the start: blake3 of the initial metadata and definition.
     pub fn hash(&self) -> String {
-        blake3::hash(self.initial().text(false).as_bytes())
+        blake3::hash(self.before_completion().text(false).as_bytes())
             .to_hex()
             .to_string()
     }

@@ -327,7 +327,7 @@ impl Archive {
         let opened = found.and_then(|mut found| {
             let options = &found.header.options;
             let selected_tenants = match &mut found.trailer {
-                Some(trailer) => tenants::resolve(options, trailer)?,
+                Some(trailer) => tenants::narrow_to_selected_tenants(options, trailer)?,
                 None => tenants::of_foreign(options),
             };
             Ok(Opened {

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::ends::sink::{ArchiveSink, SinkOptions};
-use super::formats::{Format, folder_of};
+use super::formats::{Format, folder_layout_of};
 use super::header::{Header, mark};
 use super::layout::folder::manifest::read_all;
 use super::layout::foreign::{Objects, Reading, Survey};
@@ -73,7 +73,7 @@ async fn reseal_document(at: &Location) -> Result<Sealed> {
             .with_kept("the file was not changed")
             .with_hint("correct or remove these objects first"));
     }
-    let ending = ending(&survey.header, &survey.others)?;
+    let ending = read_current_ending(&survey.header, &survey.others)?;
     let mut header = survey.header.clone();
     if !header.options.tenants_hash.is_empty() {
         header.options.tenants_hash = hash_of(&ending.tenants);
@@ -178,7 +178,7 @@ fn only_lane(seq: u64) -> Lane {
 }
 
 /// The information at the end of the archive, as it is now.
-fn ending(header: &Header, members: &Value) -> Result<Ending> {
+fn read_current_ending(header: &Header, members: &Value) -> Result<Ending> {
     fn read<T: serde::de::DeserializeOwned + Default>(members: &Value, name: &str) -> Result<T> {
         match members.get(name) {
             None | Some(Value::Null) => Ok(T::default()),
@@ -245,6 +245,6 @@ fn reseal_folder(at: &Location) -> Result<Sealed> {
         ));
     }
     let header = Header::parse(&metadata, Definition::parse(text("schema.json")?)?)?;
-    let ending = ending(&header, &json("manifest.json")?)?;
-    folder_of(&header)?.reseal(at, &header, &ending)
+    let ending = read_current_ending(&header, &json("manifest.json")?)?;
+    folder_layout_of(&header)?.reseal(at, &header, &ending)
 }

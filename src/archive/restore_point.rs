@@ -50,7 +50,8 @@ impl HeldTenants {
         let trailer = archive.trailer();
         let frames = trailer.into_iter().flat_map(|it| &it.integrity.frames);
         let units = (0..).zip(frames);
-        let units = units.filter_map(|(at, frame)| Some((at, narrowed(frame, &tenants)?)));
+        let units =
+            units.filter_map(|(at, frame)| Some((at, frame_narrowed_to_tenants(frame, &tenants)?)));
         let entries = trailer.into_iter().flat_map(|it| &it.integrity.tenants);
         let entries = entries.filter(|it| tenants.contains(&it.tenant));
         let notes = trailer.map_or(&[][..], |it| &it.notes);
@@ -99,7 +100,7 @@ impl HeldTenants {
 }
 
 /// The entry of a unit with its keys cut down to these tenants; `None` if it cannot have any of them.
-fn narrowed(frame: &Frame, tenants: &BTreeSet<Tenant>) -> Option<Frame> {
+fn frame_narrowed_to_tenants(frame: &Frame, tenants: &BTreeSet<Tenant>) -> Option<Frame> {
     let mut frame = frame.clone();
     if let (Some(KeyText(first)), Some(KeyText(last))) = (&mut frame.first, &mut frame.last)
         && first <= last
@@ -230,7 +231,7 @@ struct PointUnits {
 }
 
 impl PointUnits {
-    fn holder(&self, part: usize) -> Result<Archive> {
+    fn archive_holding_part(&self, part: usize) -> Result<Archive> {
         let known = self.open.lock().iter().find(|it| it.0 == part).cloned();
         let archive = match known {
             Some((_, archive)) => archive,
@@ -256,7 +257,7 @@ impl PointUnits {
         if stored.part == 0 {
             return work(&*self.newest.0.units, stored.index);
         }
-        let holder = self.holder(stored.part)?;
+        let holder = self.archive_holding_part(stored.part)?;
         let done = work(&*holder.0.units, stored.index);
         done.map_err(|error| {
             let error = holder.0.blame(error, stored.index);

@@ -15,12 +15,12 @@ use std::sync::Arc;
 
 use blocks::Blocks;
 use differential::Doubts;
-use remains::{Block, Remains, read_range, stored};
+use remains::{Block, Remains, read_range, read_remaining_bytes};
 use secret::Secret;
 
 use super::encryption::ENDING;
 use super::ends::sink::SinkOptions;
-use super::formats::{Format, find_unfinished, folder_of};
+use super::formats::{Format, find_unfinished, folder_layout_of};
 use super::header::Header;
 use super::layout::document::bytes::read_opening;
 use super::layout::folder::manifest::read_head;
@@ -64,7 +64,7 @@ pub async fn salvage(from: &Path, into: &Path) -> Result<Salvaged> {
         Damaged::open(&at).map_err(|error| error.within(format_args!("`{}`", from.display())))?;
     let target = storage::open(into, &policy)?;
     target.make_folder("")?;
-    let (copy, sink) = begin(damaged.draft(target)?)?;
+    let (copy, sink) = begin_new_archive(damaged.draft(target)?)?;
     let written = write(damaged, &copy, Copy::new(sink)).await;
     if written.is_err() {
         // Nobody resumes the copy. The first error is the one to report.
@@ -74,7 +74,7 @@ pub async fn salvage(from: &Path, into: &Path) -> Result<Salvaged> {
 }
 
 /// A new archive whose name is free.
-fn begin(draft: UnfinishedArchive) -> Result<(UnfinishedArchive, super::ArchiveSink)> {
+fn begin_new_archive(draft: UnfinishedArchive) -> Result<(UnfinishedArchive, super::ArchiveSink)> {
     let mut number = 1;
     loop {
         let copy = draft.clone().numbered(number);
@@ -99,7 +99,7 @@ async fn write(
         }
     }
     let saved = objects.count();
-    let lost = damaged.lost(saved);
+    let lost = damaged.count_lost_objects(saved);
     let mut ending = damaged.ending(objects.tenants());
     ending.lost = lost.unwrap_or(0);
     ending.doubts.extend(match lost {
@@ -197,7 +197,7 @@ impl Damaged {
             if let Some(secret) = &secret {
                 header.definition = secret.definition(at)?;
             }
-            let format = folder_of(&header)?.0;
+            let format = folder_layout_of(&header)?.0;
             let folder = at.within(format.folder());
             let mut parts = Vec::new();
             for (name, _) in at.storage.list(&folder)? {
@@ -296,7 +296,7 @@ impl Damaged {
                     return Ok(None);
                 };
                 *next += 1;
-                let block = match archive.0.units.read(index).and_then(all_of) {
+                let block = match archive.0.units.read(index).and_then(read_all_objects) {
                     Ok(objects) => Block::intact(objects),
                     // A part of a folder may be missing.
                     Err(error) if !matches!(error.kind(), Kind::Difference | Kind::NotFound) => {
@@ -306,7 +306,7 @@ impl Damaged {
                     Err(_) if archive.outline().features.base.is_some() => Block::default(),
                     Err(_) => {
                         let (storage, key) = archive.place();
-                        let stored = stored(&Location::new(storage, key), frame)?;
+                        let stored = read_remaining_bytes(&Location::new(storage, key), frame)?;
                         self.remains.read(&plain(stored))?
                     }
                 };
@@ -328,7 +328,7 @@ impl Damaged {
     }
 
     /// How many objects are missing if `saved` were read.
-    fn lost(&self, saved: u64) -> Option<u64> {
+    fn count_lost_objects(&self, saved: u64) -> Option<u64> {
         let count = self.header.object_count;
         match &self.blocks {
             Source::Listed { archive, lost, .. } => {
@@ -383,7 +383,7 @@ fn damaged_header_error() -> Error {
 }
 
 /// All objects of a block, or an error if one is damaged.
-fn all_of(mut unit: Box<dyn UnitReader>) -> Result<Vec<Taken>> {
+fn read_all_objects(mut unit: Box<dyn UnitReader>) -> Result<Vec<Taken>> {
     let mut all = Vec::new();
     loop {
         let taken = unit.take(BUDGET)?;
@@ -415,7 +415,10 @@ mod tests {
         while let Ok(Some(block)) = damaged.next() {
             saved += block.count();
         }
-        let _ = (damaged.lost(saved), damaged.ending(BTreeSet::new()));
+        let _ = (
+            damaged.count_lost_objects(saved),
+            damaged.ending(BTreeSet::new()),
+        );
         saved > 0
     }
 

@@ -33,7 +33,7 @@ pub(super) fn hash_of(tenants: &[TenantState]) -> String {
 
 /// Removes unselected tenants from the table of contents and returns the names of the others; `None` if the backup
 /// selected all. Refuses a table of contents whose tenants differ from the header's.
-pub(super) fn resolve(
+pub(super) fn narrow_to_selected_tenants(
     options: &Options,
     trailer: &mut Arc<Trailer>,
 ) -> Result<Option<BTreeSet<String>>> {
@@ -112,7 +112,7 @@ mod tests {
             (&["acme"], &["acme"]),
         ] {
             let mut trailer = trailer(&["acme", "acorn", "b?x", "box"]);
-            let found = resolve(&options(patterns, ""), &mut trailer).unwrap();
+            let found = narrow_to_selected_tenants(&options(patterns, ""), &mut trailer).unwrap();
             assert_eq!(found.unwrap().into_iter().collect::<Vec<_>>(), selected);
             assert_eq!(trailer.tenants.len(), selected.len());
             assert_eq!(trailer.other_tenants, 4 - selected.len() as u64);
@@ -122,17 +122,22 @@ mod tests {
     #[test]
     fn without_patterns_all_tenants_are_selected() {
         let mut all = trailer(&["a", "b"]);
-        assert_eq!(resolve(&options(&[], ""), &mut all).unwrap(), None);
+        assert_eq!(
+            narrow_to_selected_tenants(&options(&[], ""), &mut all).unwrap(),
+            None
+        );
         assert_eq!((all.tenants.len(), all.other_tenants), (2, 0));
     }
 
     #[test]
     fn tenants_that_do_not_match_the_header_are_refused() {
         let hash = tenants_hash(["b", "a"]);
-        let found = resolve(&options(&["*"], &hash), &mut trailer(&["a", "b"])).unwrap();
+        let found =
+            narrow_to_selected_tenants(&options(&["*"], &hash), &mut trailer(&["a", "b"])).unwrap();
         assert_eq!(found.unwrap().len(), 2);
         for other in [&["a"][..], &["a", "b", "c"], &["ab"], &["a", "c"]] {
-            let error = resolve(&options(&["*"], &hash), &mut trailer(other)).unwrap_err();
+            let error = narrow_to_selected_tenants(&options(&["*"], &hash), &mut trailer(other))
+                .unwrap_err();
             assert_eq!(error.kind(), Kind::Difference, "{other:?}");
         }
     }

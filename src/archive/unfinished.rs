@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::archive::ends::sink::{ArchiveSink, SinkOptions};
-use crate::archive::formats::{Format, find_unfinished, folder_of};
+use crate::archive::formats::{Format, find_unfinished, folder_layout_of};
 use crate::archive::header::{Contents, Header};
 use crate::archive::layout::folder::manifest::read_head;
 use crate::archive::layout::folder::version_2::{Opening, Version2};
@@ -45,7 +45,7 @@ impl UnfinishedArchive {
         header: Header,
         layout: Arc<dyn Layout>,
     ) -> Self {
-        let mut header = header.initial();
+        let mut header = header.before_completion();
         header.options.format = layout.name().to_owned();
         header.options.compression = layout.codec().name().to_owned();
         UnfinishedArchive {
@@ -64,7 +64,7 @@ impl UnfinishedArchive {
         workspace: Option<Workspace>,
     ) -> Result<Self> {
         let header = opening.header()?;
-        let layout = Version2::new(folder_of(&header)?, opening, workspace)?;
+        let layout = Version2::new(folder_layout_of(&header)?, opening, workspace)?;
         Ok(UnfinishedArchive::of_layout(
             storage,
             header,
@@ -106,7 +106,7 @@ impl UnfinishedArchive {
         match find_unfinished(&at)? {
             Some((header, layout)) if header.hash() == header_hash => Ok(UnfinishedArchive {
                 storage,
-                header: header.initial(),
+                header: header.before_completion(),
                 layout,
                 name: name.to_owned(),
                 is_held: false,

@@ -275,7 +275,7 @@ fn check_tallies(trailer: &Trailer, tenants: &[TenantTally]) -> Result<()> {
                 .is_some_and(|digest| digest != Hex(found.digest))
     });
     if let Some((found, _)) = differing {
-        return Err(differs(match found.tenant.name() {
+        return Err(mismatch_error(match found.tenant.name() {
             Some(tenant) => {
                 format!("the objects of tenant `{tenant}` differ from the archive's own digest")
             }
@@ -288,12 +288,12 @@ fn check_tallies(trailer: &Trailer, tenants: &[TenantTally]) -> Result<()> {
     let total = trailer.integrity.digest.is_none_or(|digest| digest == sum);
     match total && tenants.len() == said.len() && count == trailer.object_count {
         true => Ok(()),
-        false => Err(differs(
+        false => Err(mismatch_error(
             "the objects differ from the archive's own counts".to_owned(),
         )),
     }
 }
 
-fn differs(message: String) -> Error {
+fn mismatch_error(message: String) -> Error {
     Error::new(Kind::Difference, message)
 }

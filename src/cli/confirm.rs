@@ -86,9 +86,11 @@ impl Confirmer {
         self.ask(plan, &question, "--force")?;
         match self.input.line() {
             Some(answer) if answer == collection => Ok(()),
-            Some(_) => Err(declined(&format!("the answer was not `{collection}`"))
-                .with_hint("type the full name of the collection, or pass --force")),
-            None => Err(declined("the input ended without an answer")
+            Some(_) => Err(
+                declined_error(&format!("the answer was not `{collection}`"))
+                    .with_hint("type the full name of the collection, or pass --force"),
+            ),
+            None => Err(declined_error("the input ended without an answer")
                 .with_hint("pass --force to confirm in advance")),
         }
     }
@@ -98,7 +100,7 @@ impl Confirmer {
         self.ask(plan, &format!("{question} To continue, type yes"), flag)?;
         match self.input.line() {
             Some(answer) if answer.eq_ignore_ascii_case("yes") => Ok(()),
-            _ => Err(declined("the answer was not yes")
+            _ => Err(declined_error("the answer was not yes")
                 .with_hint(format!("pass {flag} to confirm in advance"))),
         }
     }
@@ -115,11 +117,11 @@ impl Confirmer {
             return Ok(());
         };
         self.out.line(&format!("no terminal to ask: {question}"));
-        Err(declined(why).with_hint(format!("pass {flag} to confirm in advance")))
+        Err(declined_error(why).with_hint(format!("pass {flag} to confirm in advance")))
     }
 }
 
-fn declined(why: &str) -> Error {
+fn declined_error(why: &str) -> Error {
     Error::new(Kind::Declined, format!("not confirmed: {why}")).with_kept("nothing was changed")
 }
 

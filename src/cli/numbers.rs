@@ -38,7 +38,7 @@ pub(super) fn time(time: Timestamp) -> String {
 }
 
 /// A time in a table: `2026-02-01 10:30`.
-pub(super) fn minute(time: Timestamp) -> String {
+pub(super) fn format_to_minute(time: Timestamp) -> String {
     time.strftime("%Y-%m-%d %H:%M").to_string()
 }
 

@@ -143,7 +143,7 @@ impl Out {
     }
 
     /// The text with the time in front of it, unless somebody sees it on a terminal as it is written.
-    pub(super) fn dated(&self, text: &str, clock: &Clock) -> String {
+    pub(super) fn with_time_prefix(&self, text: &str, clock: &Clock) -> String {
         match self.width {
             Some(_) => text.to_owned(),
             None => format!("{:.0} {text}", clock.time()),

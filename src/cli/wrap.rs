@@ -16,9 +16,9 @@ pub(super) fn wrapped(text: &str, width: usize) -> String {
 }
 
 /// The first words of a text that fit into `width` columns, and at least one.
-pub(super) fn abridged(text: &str, width: usize) -> String {
+pub(super) fn first_words_that_fit(text: &str, width: usize) -> String {
     let mut kept = text;
-    while columns(kept) + usize::from(kept != text) > width
+    while visible_width(kept) + usize::from(kept != text) > width
         && let Some((start, _)) = kept.rsplit_once(' ')
     {
         kept = start;
@@ -31,7 +31,7 @@ pub(super) fn abridged(text: &str, width: usize) -> String {
 }
 
 /// A table in lines of at most `width` columns. The cells that do not fit continue below their row, still aligned.
-pub(super) fn folded(table: &str, width: usize) -> String {
+pub(super) fn fold_table_to_width(table: &str, width: usize) -> String {
     const INDENT: &str = "    ";
     let rows = Vec::from_iter(table.lines().map(|it| Vec::from_iter(it.chars())));
     let longest = rows.iter().map(Vec::len).max().unwrap_or(0);
@@ -70,23 +70,23 @@ pub(super) fn folded(table: &str, width: usize) -> String {
 }
 
 fn wrap_line(line: &str, width: usize) -> String {
-    if columns(line) <= width {
+    if visible_width(line) <= width {
         return line.to_owned();
     }
-    let indent = " ".repeat(indent_of(line, width));
+    let indent = " ".repeat(continuation_indent(line, width));
     let (mut text, mut used) = (String::new(), 0);
     let mut separator = "";
-    for word in words(line, '`') {
+    for word in split_outside_quotes(line, '`') {
         let is_long_command =
-            word.starts_with("`elysiactl ") && indent.len() + columns(word) > width;
+            word.starts_with("`elysiactl ") && indent.len() + visible_width(word) > width;
         let parts = match is_long_command {
-            true => words(word, '\''),
+            true => split_outside_quotes(word, '\''),
             false => vec![word],
         };
         for (at, part) in parts.iter().enumerate() {
             let reserved = if at + 1 < parts.len() { " \\".len() } else { 0 };
             let is_start = is_long_command && at == 0;
-            let fits = used + separator.len() + columns(part) + reserved <= width;
+            let fits = used + separator.len() + visible_width(part) + reserved <= width;
             if used > indent.len() && !part.is_empty() && (is_start || !fits) {
                 text.truncate(text.trim_end_matches(' ').len());
                 text += if at > 0 { " \\\n" } else { "\n" };
@@ -95,7 +95,7 @@ fn wrap_line(line: &str, width: usize) -> String {
             }
             text += separator;
             text += part;
-            used += separator.len() + columns(part);
+            used += separator.len() + visible_width(part);
             separator = " ";
         }
     }
@@ -103,7 +103,7 @@ fn wrap_line(line: &str, width: usize) -> String {
 }
 
 /// Splits at the spaces that are not between two `quote`s.
-fn words(text: &str, quote: char) -> Vec<&str> {
+fn split_outside_quotes(text: &str, quote: char) -> Vec<&str> {
     let mut is_quoted = false;
     let is_gap = |letter| {
         is_quoted ^= letter == quote;
@@ -113,12 +113,12 @@ fn words(text: &str, quote: char) -> Vec<&str> {
 }
 
 /// The column of the last value in the left half of a line with columns, and otherwise a little more than the line's own indentation.
-fn indent_of(line: &str, width: usize) -> usize {
+fn continuation_indent(line: &str, width: usize) -> usize {
     let text = line.trim_start_matches(' ');
     let values = text
         .match_indices("  ")
         .map(|(at, _)| text[at..].trim_start());
-    let starts = values.map(|value| columns(line) - columns(value));
+    let starts = values.map(|value| visible_width(line) - visible_width(value));
     let plain = (line.len() - text.len() + 2).min(width / 2);
     starts
         .take_while(|it| *it <= width / 2)
@@ -127,7 +127,7 @@ fn indent_of(line: &str, width: usize) -> usize {
 }
 
 /// The number of characters, without the codes of colours.
-fn columns(text: &str) -> usize {
+fn visible_width(text: &str) -> usize {
     let mut is_code = false;
     let is_shown = |letter: &char| {
         let was_code = is_code || *letter == '\u{1b}';
@@ -164,7 +164,7 @@ mod tests {
     fn a_long_command_can_be_pasted_into_a_shell() {
         let command = "elysiactl col clear Article --where 'title = \"a b c d e f\"' --backup-to backups --force";
         let text = wrapped(&format!("  hint: run `{command}` again"), 40);
-        assert!(text.lines().all(|it| columns(it) <= 40), "{text}");
+        assert!(text.lines().all(|it| visible_width(it) <= 40), "{text}");
         assert!(text.starts_with("  hint: run\n    `elysiactl "), "{text}");
         // A shell removes a backslash together with the end of its line.
         let shown = text.split('`').nth(1).unwrap().replace("\\\n", "");
@@ -174,16 +174,16 @@ mod tests {
     #[test]
     fn a_wide_table_is_folded_between_its_columns() {
         let table = "id        collection      started           size\n7f3c9a1b  SupportTickets  2026-02-01 10:30  1 MB";
-        assert_eq!(folded(table, 48), table);
+        assert_eq!(fold_table_to_width(table, 48), table);
         assert_eq!(
-            folded(table, 41),
+            fold_table_to_width(table, 41),
             "id        collection\n    started           size\n7f3c9a1b  SupportTickets\n    2026-02-01 10:30  1 MB"
         );
     }
 
     #[test]
     fn a_heading_loses_whole_words() {
-        let all = [13, 12, 0].map(|width| abridged("one two three", width));
+        let all = [13, 12, 0].map(|width| first_words_that_fit("one two three", width));
         assert_eq!(all, ["one two three", "one two…", "one…"]);
     }
 }

@@ -124,7 +124,7 @@ impl Capability {
     }
 
     /// The earlier versions that have it from some patch release on.
-    const fn patches(self) -> &'static [(Version, u32)] {
+    const fn backported_in(self) -> &'static [(Version, u32)] {
         match self {
             Self::SkipDefaultQuantization => &[((1, 32), 5)],
             Self::TokenizerDictionary => &[((1, 34), 1)],
@@ -144,7 +144,7 @@ impl Capability {
         let is_patched = |&(version, first): &(Version, u32)| {
             release.version == Some(version) && (release.patch, release.is_final) >= (first, true)
         };
-        release.version >= Some(self.since()) || self.patches().iter().any(is_patched)
+        release.version >= Some(self.since()) || self.backported_in().iter().any(is_patched)
     }
 
     /// The first version that has it, such as `1.32`.

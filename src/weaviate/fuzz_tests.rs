@@ -20,7 +20,7 @@ use crate::weaviate::read::list_page::ListedPage;
 use crate::weaviate::read::search_page::{Scratch, SearchPage};
 use crate::weaviate::references::with_name;
 use crate::weaviate::wire::protobuf::Add;
-use crate::weaviate::write::outcomes::{of_grpc, of_rest};
+use crate::weaviate::write::outcomes::{outcomes_from_grpc_reply, outcomes_from_rest_reply};
 use crate::weaviate::write::reasons::reason_of;
 use crate::weaviate::write::request::{Protocol, Request, RequestWriter, Requirements};
 
@@ -72,7 +72,7 @@ fn read_list(input: &[u8]) -> bool {
         tenant: Tenant::NONE,
         id: ObjectId::from_u128(7),
     }];
-    let _ = of_rest(input, keys.iter());
+    let _ = outcomes_from_rest_reply(input, keys.iter());
     let Ok(page) = ListedPage::parse(body, &Tenant::named("t")).or(alone) else {
         return false;
     };
@@ -149,8 +149,9 @@ fn messages() -> Vec<Vec<u8>> {
 }
 
 fn read_message(input: &[u8]) -> bool {
-    let other =
-        read_count(input).is_ok() | of_grpc(input, 1).is_ok() | tenant_states::read(input).is_ok();
+    let other = read_count(input).is_ok()
+        | outcomes_from_grpc_reply(input, 1).is_ok()
+        | tenant_states::read(input).is_ok();
     let _ = SearchPage::extent_of(input);
     let Ok(page) = SearchPage::parse(Bytes::copy_from_slice(input), &Tenant::NONE) else {
         return other;

@@ -6,7 +6,7 @@ use crate::weaviate::Role;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Connection;
 use crate::weaviate::wire::protobuf::Add;
-use crate::weaviate::write::outcomes::{Outcome, of_grpc, postponed};
+use crate::weaviate::write::outcomes::{Outcome, error_if_postponed, outcomes_from_grpc_reply};
 
 const TABLE: &str = include_str!("retries.md");
 
@@ -52,12 +52,12 @@ fn code(name: &str) -> tonic::Code {
 fn of_object(reason: &str) -> &'static str {
     let mut reply = Vec::new();
     reply.add_message(2, |failure| failure.add_bytes(2, reason.as_bytes()));
-    match of_grpc(&reply, 2) {
+    match outcomes_from_grpc_reply(&reply, 2) {
         Err(error) => becomes(&error),
         Ok(outcomes) => match &outcomes[0] {
             Outcome::Rejected(_) => "rejected",
             Outcome::Postponed(_) => {
-                assert!(postponed(&outcomes).is_some_and(|error| error.is_transient()));
+                assert!(error_if_postponed(&outcomes).is_some_and(|error| error.is_transient()));
                 "later"
             }
             Outcome::Accepted | Outcome::Skipped => "accepted",

@@ -88,7 +88,7 @@ impl TenantLists {
     }
 
     /// The tenants in the focus of a collection and those last seen active; `None` if it has no focus.
-    pub fn watched(&self, name: &CollectionName) -> Option<BTreeSet<String>> {
+    pub fn focused_and_active_tenants(&self, name: &CollectionName) -> Option<BTreeSet<String>> {
         let lists = self.0.lock();
         let focus = lists.get(name)?.focus.as_ref()?;
         let active = (focus.states.iter()).filter(|it| it.status == TenantStatus::Hot);

@@ -34,7 +34,7 @@ static KEYRING: Mutex<Keyring> = Mutex::new(Keyring {
 /// Adds the private keys in a file, or the passphrase that is its only line.
 pub(crate) fn add_keys(path: &Path) -> Result<()> {
     let text = read(path)?;
-    match keys_in(&text, path)? {
+    match parse_private_keys(&text, path)? {
         keys if keys.is_empty() => {
             let passphrase = passphrase_in(&text, path)?;
             KEYRING.lock().passphrases.push(passphrase);
@@ -47,9 +47,11 @@ pub(crate) fn add_keys(path: &Path) -> Result<()> {
 /// Adds a passphrase for reading and for new archives.
 pub(crate) fn add_passphrase(path: &Path) -> Result<()> {
     let text = read(path)?;
-    if !keys_in(&text, path)?.is_empty() {
-        return Err(unusable(path, "has a private key, not a passphrase")
-            .with_hint("pass a key with --decrypt-with, or its public half with --encrypt-to"));
+    if !parse_private_keys(&text, path)?.is_empty() {
+        return Err(
+            unusable_file_error(path, "has a private key, not a passphrase")
+                .with_hint("pass a key with --decrypt-with, or its public half with --encrypt-to"),
+        );
     }
     let (passphrase, mut keyring) = (passphrase_in(&text, path)?, KEYRING.lock());
     keyring.passphrases.push(passphrase.clone());
@@ -59,9 +61,11 @@ pub(crate) fn add_passphrase(path: &Path) -> Result<()> {
 
 /// Adds a key that opens indexes, and returns its public half.
 pub(crate) fn add_index_key(path: &Path) -> Result<String> {
-    let Ok([key]) = <[PrivateKey; 1]>::try_from(keys_in(&read(path)?, path)?) else {
-        return Err(unusable(path, "does not have exactly one private key")
-            .with_hint("make an index key with `elysiactl key new FILE`"));
+    let Ok([key]) = <[PrivateKey; 1]>::try_from(parse_private_keys(&read(path)?, path)?) else {
+        return Err(
+            unusable_file_error(path, "does not have exactly one private key")
+                .with_hint("make an index key with `elysiactl key new FILE`"),
+        );
     };
     let public = key.public();
     KEYRING.lock().others.push(key);
@@ -91,10 +95,10 @@ pub(crate) fn known(public: &str) -> Option<PrivateKey> {
 /// The content of an age file for the user or for an archive that was opened; `None` if no secret opens it.
 pub(crate) fn open(stored: &[u8]) -> Option<Vec<u8>> {
     let others = KEYRING.lock().others.clone();
-    open_with(stored, &others)
+    decrypt_with_extra_keys(stored, &others)
 }
 
-fn open_with(stored: &[u8], others: &[PrivateKey]) -> Option<Vec<u8>> {
+fn decrypt_with_extra_keys(stored: &[u8], others: &[PrivateKey]) -> Option<Vec<u8>> {
     let (keys, passphrases) = {
         let keyring = KEYRING.lock();
         (
@@ -125,7 +129,7 @@ pub(in crate::archive) fn unlock(
         return Ok(key);
     }
     for (_, file) in key_files()? {
-        let plain = open_with(&file, &[]).unwrap_or_default();
+        let plain = decrypt_with_extra_keys(&file, &[]).unwrap_or_default();
         let found = String::from_utf8_lossy(&plain)
             .lines()
             .find_map(PrivateKey::parse);
@@ -159,14 +163,15 @@ fn read(path: &Path) -> Result<String> {
         )
         .with_hint("pass the name of the file that has the key"));
     }
-    read_small_text(path).map_err(|cause| unusable(path, "cannot be read").with_cause(cause))
+    read_small_text(path)
+        .map_err(|cause| unusable_file_error(path, "cannot be read").with_cause(cause))
 }
 
 /// No message quotes the file.
-fn keys_in(text: &str, path: &Path) -> Result<Vec<PrivateKey>> {
+fn parse_private_keys(text: &str, path: &Path) -> Result<Vec<PrivateKey>> {
     if text.starts_with("age-encryption.org/") || text.starts_with("-----BEGIN") {
         return Err(
-            unusable(path, "is encrypted itself, or a key of another kind")
+            unusable_file_error(path, "is encrypted itself, or a key of another kind")
                 .with_hint("pass a file that `elysiactl key new` or `age-keygen` has written"),
         );
     }
@@ -174,7 +179,7 @@ fn keys_in(text: &str, path: &Path) -> Result<Vec<PrivateKey>> {
     let keys = lines.filter(|line| line.to_uppercase().starts_with("AGE-"));
     keys.map(|line| {
         PrivateKey::parse(line).ok_or_else(|| {
-            unusable(
+            unusable_file_error(
                 path,
                 "has a private key that is damaged or not of the type X25519",
             )
@@ -186,15 +191,23 @@ fn keys_in(text: &str, path: &Path) -> Result<Vec<PrivateKey>> {
 fn passphrase_in(text: &str, path: &Path) -> Result<SecretString> {
     let lines: Vec<&str> = text.lines().filter(|it| !it.trim().is_empty()).collect();
     match lines[..] {
-        [line] if super::public_key(line).is_ok() => Err(unusable(path, "has a public key")
-            .with_hint("decrypt with the file that has the private key, or encrypt with --encrypt-to @FILE")),
+        [line] if super::public_key(line).is_ok() => Err(unusable_file_error(
+            path,
+            "has a public key",
+        )
+        .with_hint(
+            "decrypt with the file that has the private key, or encrypt with --encrypt-to @FILE",
+        )),
         [line] => Ok(line.into()),
-        [] => Err(unusable(path, "is empty")),
-        _ => Err(unusable(path, "has no private key, and more lines than a passphrase")),
+        [] => Err(unusable_file_error(path, "is empty")),
+        _ => Err(unusable_file_error(
+            path,
+            "has no private key, and more lines than a passphrase",
+        )),
     }
 }
 
-fn unusable(path: &Path, why: &str) -> Error {
+fn unusable_file_error(path: &Path, why: &str) -> Error {
     Error::new(Kind::Usage, format!("`{}` {why}", path.display()))
 }
 
@@ -210,7 +223,7 @@ mod tests {
 
     fn read_key_file(text: &str) -> bool {
         let path = Path::new("file");
-        keys_in(text, path).is_ok_and(|keys| !keys.is_empty())
+        parse_private_keys(text, path).is_ok_and(|keys| !keys.is_empty())
             | passphrase_in(text, path).is_ok()
             | super::super::public_key(text).is_ok()
     }

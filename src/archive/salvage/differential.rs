@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::remains::{Remains, stored};
+use super::remains::{Remains, read_remaining_bytes};
 use crate::archive::formats::{envelope, envelope_of_base};
 use crate::archive::layout::differential::{Rescue, Sources};
 use crate::archive::layout::folder::manifest::Head;
@@ -60,7 +60,7 @@ fn rescue(
 ) -> Rescue {
     let (header, key) = (archive.header().clone(), archive.key().cloned());
     Box::new(move |frame| {
-        let mut bytes = stored(&at, frame)?;
+        let mut bytes = read_remaining_bytes(&at, frame)?;
         if let Some(key) = &key {
             // What follows the damage is counted as missing.
             let _ = key.decrypt(&std::mem::take(&mut bytes), &mut bytes);

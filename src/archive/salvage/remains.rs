@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use serde_json::value::RawValue;
 
-use crate::archive::formats::folder_of;
+use crate::archive::formats::folder_layout_of;
 use crate::archive::header::Header;
 use crate::archive::layout::{Location, Taken, taken};
 use crate::archive::trailer::Frame;
@@ -173,7 +173,7 @@ impl Remains {
 
     /// Adds the rows that can be decoded, one by one, because an error discards all rows of its call.
     fn add_rows(&mut self, stored: &[u8], found: &mut Vec<RecoveredObject>) -> Result<()> {
-        let format = folder_of(&self.header)?.0;
+        let format = folder_layout_of(&self.header)?.0;
         let buffers = Buffers::default();
         let mut part = buffers.take(stored.len());
         part.extend_from_slice(stored);
@@ -224,7 +224,7 @@ fn members_of(object: &str) -> Option<BTreeMap<String, &RawValue>> {
 }
 
 /// The stored bytes of a block, as many as there are.
-pub(super) fn stored(at: &Location, frame: &Frame) -> Result<Vec<u8>> {
+pub(super) fn read_remaining_bytes(at: &Location, frame: &Frame) -> Result<Vec<u8>> {
     match frame.path.as_str() {
         "" => {
             let end = frame.offset.saturating_add(frame.length);

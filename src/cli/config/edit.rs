@@ -31,14 +31,15 @@ impl ProfileEdit {
             text => text.doing(|| format!("cannot read `{}`", path.display()))?,
         };
         // The parser's own message may quote a secret.
-        let mut document: DocumentMut = text.parse().map_err(|_| invalid(&path))?;
+        let mut document: DocumentMut = text.parse().map_err(|_| invalid_config_error(&path))?;
         // Comments at the end belong to what stands before them, and not to a new table.
         let last = document.trailing().as_str().unwrap_or_default().to_owned();
         let is_new = document
             .get("profile")
             .and_then(|it| it.get(name))
             .is_none();
-        table(&mut document, &["profile", name]).ok_or_else(|| invalid(&path))?;
+        get_or_create_table(&mut document, &["profile", name])
+            .ok_or_else(|| invalid_config_error(&path))?;
         if is_new
             && !last.is_empty()
             && let Some(new) = document["profile"][name].as_table_mut()
@@ -56,7 +57,8 @@ impl ProfileEdit {
     /// Sets a key of the profile, or of its table `below`.
     pub fn set(&mut self, below: Option<&str>, key: &str, value: impl Into<Value>) -> Result<()> {
         let path = Vec::from_iter(["profile", self.name.as_str()].into_iter().chain(below));
-        let table = table(&mut self.document, &path).ok_or_else(|| invalid(&self.path))?;
+        let table = get_or_create_table(&mut self.document, &path)
+            .ok_or_else(|| invalid_config_error(&self.path))?;
         let mut value: Value = value.into();
         if let Some(old) = table.get_mut(key).and_then(Item::as_value_mut) {
             value.decor_mut().clone_from(old.decor());
@@ -68,7 +70,7 @@ impl ProfileEdit {
     }
 
     pub fn remove(&mut self, key: &str) {
-        if let Some(profile) = table(&mut self.document, &["profile", &self.name]) {
+        if let Some(profile) = get_or_create_table(&mut self.document, &["profile", &self.name]) {
             profile.remove(key);
         }
     }
@@ -105,7 +107,10 @@ impl ProfileEdit {
 }
 
 /// Creates the tables that are missing.
-fn table<'a>(document: &'a mut DocumentMut, path: &[&str]) -> Option<&'a mut dyn TableLike> {
+fn get_or_create_table<'a>(
+    document: &'a mut DocumentMut,
+    path: &[&str],
+) -> Option<&'a mut dyn TableLike> {
     let mut item = document.as_item_mut();
     for (depth, key) in path.iter().enumerate() {
         let mut new = Table::new();
@@ -120,7 +125,7 @@ fn table<'a>(document: &'a mut DocumentMut, path: &[&str]) -> Option<&'a mut dyn
     item.as_table_like_mut()
 }
 
-fn invalid(path: &Path) -> Error {
+fn invalid_config_error(path: &Path) -> Error {
     Error::new(Kind::Usage, format!("`{}` is not valid", path.display()))
         .with_hint("run `elysiactl config show` for the reason")
 }

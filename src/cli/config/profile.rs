@@ -120,7 +120,7 @@ impl File<'_> {
         // The parser's own message quotes the line, which may contain a secret.
         let table: Table = self.text.parse().map_err(|error: toml::de::Error| {
             let line = error.span().map_or(1, |span| self.line_at(span.start));
-            self.wrong(
+            self.invalid_file_error(
                 format!("line {line} is not valid TOML"),
                 "write strings in quotes and tables in brackets",
             )
@@ -148,11 +148,14 @@ impl File<'_> {
         let absolute = |path: String| self.absolute(&path);
         let keys = KeySettings {
             encrypt_to: self
-                .texts(table, "encrypt_to")?
+                .string_or_list(table, "encrypt_to")?
                 .map(with_absolute_file)
                 .collect(),
             passphrase_file: self.file(table, "passphrase_file")?,
-            decrypt_with: self.texts(table, "decrypt_with")?.map(absolute).collect(),
+            decrypt_with: self
+                .string_or_list(table, "decrypt_with")?
+                .map(absolute)
+                .collect(),
             index_key: self.file(table, "index_key")?,
         };
         Ok(ProfileSettings {
@@ -166,7 +169,7 @@ impl File<'_> {
             client_cert: self.file(table, "client_cert")?,
             client_key: self.file(table, "client_key")?,
             access: self.access(table)?,
-            protect: self.protect(table)?,
+            protect: self.protected_patterns(table)?,
             hooks: self.hooks(name, table)?,
             backup: table
                 .get("backup")
@@ -195,7 +198,7 @@ impl File<'_> {
                     shape.expected(),
                     self.line_of(&path, key)
                 );
-                self.wrong(what, "correct the value, or leave the key out")
+                self.invalid_file_error(what, "correct the value, or leave the key out")
             })?;
             let absolute = |word: String| match shape {
                 Shape::Place if !word.contains(":/") => self.absolute(&word).display().to_string(),
@@ -208,7 +211,7 @@ impl File<'_> {
         }
         match backup.find_problem() {
             Some((what, hint)) => {
-                Err(self.wrong(format!("`[profile.{name}.backup]` {what}"), hint))
+                Err(self.invalid_file_error(format!("`[profile.{name}.backup]` {what}"), hint))
             }
             None => Ok(backup),
         }
@@ -233,7 +236,7 @@ impl File<'_> {
             [_, name] => format!(" in profile `{name}`"),
             [.., last] => format!(" in `{last}`"),
         };
-        Err(self.wrong(
+        Err(self.invalid_file_error(
             format!("unknown key `{key}`{place}{}", self.line_of(path, key)),
             hint,
         ))
@@ -260,7 +263,7 @@ impl File<'_> {
     }
 
     /// A string or a list of them.
-    fn texts(&self, table: &Table, key: &str) -> Result<std::vec::IntoIter<String>> {
+    fn string_or_list(&self, table: &Table, key: &str) -> Result<std::vec::IntoIter<String>> {
         let values = match table.get(key) {
             None => &[],
             Some(Value::Array(values)) => &values[..],
@@ -336,14 +339,14 @@ impl File<'_> {
         match self.text(table, "access")?.as_deref() {
             None | Some("write") => Ok(Access::Write),
             Some("read") => Ok(Access::Read),
-            Some(other) => Err(self.wrong(
+            Some(other) => Err(self.invalid_file_error(
                 format!("`access` has the invalid value `{other}`"),
                 "write \"read\" or \"write\"",
             )),
         }
     }
 
-    fn protect(&self, table: &Table) -> Result<Vec<String>> {
+    fn protected_patterns(&self, table: &Table) -> Result<Vec<String>> {
         let Some(value) = table.get("protect") else {
             return Ok(Vec::new());
         };
@@ -356,13 +359,13 @@ impl File<'_> {
     }
 
     fn wrong_type(&self, key: &str, expected: &str) -> Error {
-        self.wrong(
+        self.invalid_file_error(
             format!("`{key}` must be {expected}"),
             "see `elysiactl config show --help`",
         )
     }
 
-    fn wrong(&self, what: impl std::fmt::Display, hint: impl Into<String>) -> Error {
+    fn invalid_file_error(&self, what: impl std::fmt::Display, hint: impl Into<String>) -> Error {
         Error::new(Kind::Usage, format!("`{}`: {what}", self.path.display())).with_hint(hint)
     }
 }

@@ -112,7 +112,7 @@ pub(crate) fn named_profile(
     name: Option<&str>,
     environment: &Environment,
 ) -> Result<Option<ProfileSettings>> {
-    Ok(find(name.unwrap_or(DEFAULT_PROFILE), environment)?.0)
+    Ok(find_profile(name.unwrap_or(DEFAULT_PROFILE), environment)?.0)
 }
 
 /// Like [`named_profile`], but a name without a profile is an error.
@@ -120,14 +120,20 @@ pub(crate) fn existing_profile(
     name: Option<&str>,
     environment: &Environment,
 ) -> Result<ProfileSettings> {
-    match (find(name.unwrap_or(DEFAULT_PROFILE), environment)?, name) {
+    match (
+        find_profile(name.unwrap_or(DEFAULT_PROFILE), environment)?,
+        name,
+    ) {
         ((None, names), Some(name)) => Err(no_profile(name, &names, environment)),
         ((found, _), _) => Ok(found.unwrap_or_default()),
     }
 }
 
 /// The profile with this name, and the names of all.
-fn find(name: &str, environment: &Environment) -> Result<(Option<ProfileSettings>, Vec<String>)> {
+fn find_profile(
+    name: &str,
+    environment: &Environment,
+) -> Result<(Option<ProfileSettings>, Vec<String>)> {
     match places::config_file(environment) {
         Some(path) => profile::find(&path, name, environment),
         None => Ok((None, Vec::new())),
@@ -141,7 +147,7 @@ fn choose_profile(request: &Request<'_>) -> Result<Option<Chosen>> {
         None if request.job.is_some_and(|job| job.is_kept) => return Ok(None),
         None => (DEFAULT_PROFILE, Origin::Default),
     };
-    match find(name, request.environment)? {
+    match find_profile(name, request.environment)? {
         (Some(profile), _) => {
             let address = profile.url.as_deref().map(Address::parse).transpose()?;
             Ok(Some(Chosen {

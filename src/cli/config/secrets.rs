@@ -28,7 +28,7 @@ impl Credential {
         match self {
             Credential::KeyFile(path) => read_key(path, "API key"),
             Credential::TokenFile(path) => read_key(path, "token"),
-            Credential::Command(command) => run(command.expose_secret()),
+            Credential::Command(command) => secret_from_command(command.expose_secret()),
             Credential::Key(key) => usable_key(key.expose_secret().as_bytes(), "the API key"),
         }
     }
@@ -135,7 +135,7 @@ fn read_file(path: &Path, what: &str) -> Result<Vec<u8>> {
         .map_err(|error| error.with_kind(Kind::Usage))
 }
 
-fn run(command: &str) -> Result<SecretString> {
+fn secret_from_command(command: &str) -> Result<SecretString> {
     // The command uses the terminal of this program, because it may ask for a passphrase.
     let output = Command::new("sh")
         .args(["-c", command])

@@ -19,7 +19,7 @@ pub fn settings_rows(
             Some(url) => row("grpc-url", &url, &settings.grpc_url.origin),
             None => row("grpc-url", "(not set)", &Origin::Default),
         },
-        credential(settings),
+        credential_row(settings),
     ];
     for header in &settings.headers {
         rows.push(row(
@@ -78,7 +78,7 @@ fn yes_or_no(value: bool) -> &'static str {
     if value { "yes" } else { "no" }
 }
 
-fn credential(settings: &Settings) -> [String; 3] {
+fn credential_row(settings: &Settings) -> [String; 3] {
     let Some(credential) = &settings.credential else {
         return row("api-key", "(not set)", &Origin::Default);
     };

@@ -116,7 +116,7 @@ impl<'a> Sources<'a> {
         }
     }
 
-    fn trusted(&self) -> Option<&Chosen> {
+    fn trusted_profile(&self) -> Option<&Chosen> {
         self.chosen.as_ref().filter(|_| self.trusts_profile)
     }
 
@@ -132,7 +132,7 @@ impl<'a> Sources<'a> {
                 origin: self.request.flag(flag),
             });
         }
-        let chosen = self.trusted()?;
+        let chosen = self.trusted_profile()?;
         let value = of_profile(&chosen.profile).clone()?;
         Some(Sourced {
             value,
@@ -151,7 +151,7 @@ impl<'a> Sources<'a> {
                 })
         };
         let of_profile = || {
-            let chosen = self.trusted()?;
+            let chosen = self.trusted_profile()?;
             Some(Sourced {
                 value: chosen.profile.grpc_url.as_deref()?,
                 origin: chosen.origin(),
@@ -272,7 +272,7 @@ impl<'a> Sources<'a> {
                 origin: key.origin,
             }));
         }
-        if let Some(chosen) = self.trusted() {
+        if let Some(chosen) = self.trusted_profile() {
             let value = credential_of(chosen)?;
             return Ok(value.map(|value| Sourced {
                 value,
@@ -301,7 +301,7 @@ impl<'a> Sources<'a> {
             });
         }
         let of_profile = self
-            .trusted()
+            .trusted_profile()
             .map(|chosen| (&chosen.profile.headers, chosen.origin()));
         let of_fallback = self
             .fallback
@@ -331,7 +331,7 @@ impl<'a> Sources<'a> {
     }
 
     /// A warning about variables that belong to another server.
-    fn unused(&self) -> Option<String> {
+    fn unused_variables_warning(&self) -> Option<String> {
         let request = &self.request;
         let mut names: Vec<&str> = ["api-key-file", "token-file", "header", "grpc-url"]
             .into_iter()
@@ -378,7 +378,7 @@ impl<'a> Sources<'a> {
         if self.request.args.insecure_skip_verify {
             warnings.push("the server's certificate is not verified; others on the network may read the key and the data".to_owned());
         }
-        warnings.extend(self.unused());
+        warnings.extend(self.unused_variables_warning());
         if let Some(path) = self.request.environment.get(env_file::OVERRIDDEN) {
             warnings.push(format!("the address and the key in `{path}` are not used, because the environment names another server"));
         }

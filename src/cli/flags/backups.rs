@@ -196,7 +196,7 @@ pub(crate) struct DrillArgs {
     #[arg(long, value_name = "COLLECTION")]
     pub exclude: Vec<String>,
     /// Exit with 13 if the recall@10 of a vector index is below this share, such as 0.9
-    #[arg(long, value_name = "SHARE", value_parser = share)]
+    #[arg(long, value_name = "SHARE", value_parser = parse_share)]
     pub min_recall: Option<f64>,
     /// Allow the cluster that the archives come from; it needs the memory of the collections a second time
     #[arg(long)]
@@ -221,7 +221,7 @@ pub(crate) struct DrillArgs {
     pub tuning: TuningArgs,
 }
 
-fn share(text: &str) -> Result<f64, String> {
+fn parse_share(text: &str) -> Result<f64, String> {
     let share = text.parse().ok().filter(|it| (0.0..=1.0).contains(it));
     share.ok_or_else(|| "expected a number from 0 to 1".to_owned())
 }

@@ -6,7 +6,7 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 
 use super::Environment;
-use super::environment::{conflict, ignores_variable, is_true, leaf, variable_of};
+use super::environment::{conflict, ignores_variable, innermost_subcommand, is_true, variable_of};
 
 /// Flags are named without their hyphens.
 pub(crate) struct Draft<'a> {
@@ -27,7 +27,7 @@ impl<'a> Draft<'a> {
         program.build();
         let matches = program.try_get_matches_from_mut(words).ok()?;
         let below = std::iter::successors(matches.subcommand(), |(_, below)| below.subcommand());
-        let (command, typed) = leaf(&program, &matches);
+        let (command, typed) = innermost_subcommand(&program, &matches);
         let end = words.iter().position(|word| word == "--");
         let (flags, rest) = words.split_at(end.unwrap_or(words.len()));
         Some(Draft {

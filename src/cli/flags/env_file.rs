@@ -181,13 +181,13 @@ fn parse(text: &str) -> std::result::Result<Vec<(String, String)>, usize> {
         if name.is_empty() || !name.chars().all(is_part) || value.contains('\0') {
             return Err(number + 1);
         }
-        variables.push((name.to_owned(), value_in(value).to_owned()));
+        variables.push((name.to_owned(), unquoted_value(value).to_owned()));
     }
     Ok(variables)
 }
 
 /// The value without its quotes and without a comment, which starts with a `#` after a blank or a closing quote.
-fn value_in(text: &str) -> &str {
+fn unquoted_value(text: &str) -> &str {
     let value = text.trim();
     let inner = |quote: char| {
         let rest = value.strip_prefix(quote)?;

@@ -111,7 +111,7 @@ impl Environment {
                 Err(_) => {}
             }
         }
-        elysia::translate(&mut environment.variables);
+        elysia::translate_elysia_variables(&mut environment.variables);
         environment
     }
 
@@ -148,7 +148,7 @@ impl Environment {
     pub fn of<'a>(variables: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
         let owned = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
         let mut variables = variables.into_iter().map(owned).collect();
-        elysia::translate(&mut variables);
+        elysia::translate_elysia_variables(&mut variables);
         Environment {
             variables,
             ..Environment::default()
@@ -235,7 +235,7 @@ pub(super) fn parse(
         .try_get_matches_from_mut(&words)
         .map_err(|error| refusal(&negative_value_error(command, &words).unwrap_or(error)))?;
     environment.check().map_err(Refusal::Usage)?;
-    let mut added = additions(&built, &typed, environment).map_err(Refusal::Usage)?;
+    let mut added = flags_from_variables(&built, &typed, environment).map_err(Refusal::Usage)?;
     if added.is_empty() {
         return Ok(Layered {
             matches: typed,
@@ -315,19 +315,19 @@ fn with_variables(error: &clap::Error, variables: &BTreeMap<String, String>) -> 
 type Additions = BTreeMap<String, Vec<OsString>>;
 
 /// `command` must have parsed `typed`, because only then does the chosen command have the global flags.
-fn additions(
+fn flags_from_variables(
     command: &Command,
     typed: &ArgMatches,
     environment: &Environment,
 ) -> Result<Additions, Error> {
-    let (leaf, matches) = leaf(command, typed);
+    let (leaf, matches) = innermost_subcommand(command, typed);
     let below = std::iter::successors(typed.subcommand(), |(_, below)| below.subcommand());
     let path: Vec<&str> = below.map(|(name, _)| name).collect();
     let is_typed =
         |arg: &Arg| matches.value_source(arg.get_id().as_str()) == Some(ValueSource::CommandLine);
     let mut all = Additions::new();
     for arg in leaf.get_arguments() {
-        let Some((flag, variable, value)) = lookup(arg, environment) else {
+        let Some((flag, variable, value)) = find_variable_for_flag(arg, environment) else {
             continue;
         };
         if is_typed(arg)
@@ -357,7 +357,7 @@ pub(super) fn conflict(command: &Command, one: &Arg, other: &Arg) -> bool {
     names(one, other.get_id()) || names(other, one.get_id())
 }
 
-pub(super) fn leaf<'a>(
+pub(super) fn innermost_subcommand<'a>(
     command: &'a Command,
     matches: &'a ArgMatches,
 ) -> (&'a Command, &'a ArgMatches) {
@@ -371,7 +371,10 @@ pub(super) fn leaf<'a>(
     at
 }
 
-fn lookup<'a>(arg: &'a Arg, environment: &'a Environment) -> Option<(&'a str, String, &'a str)> {
+fn find_variable_for_flag<'a>(
+    arg: &'a Arg,
+    environment: &'a Environment,
+) -> Option<(&'a str, String, &'a str)> {
     let flag = arg
         .get_long()
         .filter(|it| !COMMAND_LINE_ONLY.contains(it))?;

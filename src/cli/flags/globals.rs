@@ -29,7 +29,7 @@ const SHOWN: [&str; 7] = [
 const HEADING: &str = "Global options (`elysiactl --help` lists all)";
 
 /// Gives every subcommand one short section of global options.
-pub(super) fn shorten(command: Command) -> Command {
+pub(super) fn shorten_global_options(command: Command) -> Command {
     let globals: Vec<Arg> = command
         .get_arguments()
         .filter(|arg| arg.is_global_set())

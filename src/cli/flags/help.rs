@@ -16,8 +16,8 @@ const COMMON: &str = "dry-run force verify resume from latest run at all tenant 
 const RARE_IN_RESTORE: [&str; 4] = ["backup-to", "run", "at", "activate-tenants"];
 
 /// Applies the layout to a command and to all commands below it.
-pub(super) fn arrange(command: Command) -> Command {
-    let command = with_unbroken_examples(command).mut_subcommands(arrange);
+pub(super) fn apply_help_layout(command: Command) -> Command {
+    let command = with_unbroken_examples(command).mut_subcommands(apply_help_layout);
     if !LONG.contains(&command.get_name()) {
         return command;
     }

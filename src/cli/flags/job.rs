@@ -79,12 +79,12 @@ pub struct MonitoringArgs {
     #[arg(long, value_name = "TIME", value_parser = values::positive_duration)]
     pub hook_timeout: Option<Duration>,
     /// Call URL/start, then URL after exit code 0 or URL/fail after any other, as healthchecks.io expects
-    #[arg(long, value_name = "URL", value_parser = secret)]
+    #[arg(long, value_name = "URL", value_parser = parse_secret)]
     pub ping_url: Option<SecretString>,
 }
 
 // Checked later, where the error can omit the value.
-fn secret(text: &str) -> Result<SecretString, Infallible> {
+fn parse_secret(text: &str) -> Result<SecretString, Infallible> {
     Ok(SecretString::from(text))
 }
 

@@ -27,7 +27,7 @@ pub(crate) struct CheckpointFlags {
 #[command(next_help_heading = "Many machines")]
 pub(crate) struct PartitionFlags {
     /// Do share I of N of one job, with I from 0; the task that finds all shares done finishes the job
-    #[arg(long, value_name = "I/N", value_parser = partition, requires_all = ["run_id", "checkpoint"], conflicts_with = "restart")]
+    #[arg(long, value_name = "I/N", value_parser = parse_partition, requires_all = ["run_id", "checkpoint"], conflicts_with = "restart")]
     pub partition: Option<(u32, u32)>,
     /// The name of that job: the same for all its tasks, and new for each job
     #[arg(long, value_name = "ID", value_parser = run_id, requires = "partition")]
@@ -45,7 +45,7 @@ impl PartitionFlags {
     }
 }
 
-fn partition(text: &str) -> Result<(u32, u32), String> {
+fn parse_partition(text: &str) -> Result<(u32, u32), String> {
     let numbers = text.split_once('/');
     match numbers.and_then(|(index, count)| index.parse().ok().zip(count.parse().ok())) {
         None => Err("expected the number of the share and the number of all, such as 0/8".into()),

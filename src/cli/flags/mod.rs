@@ -68,7 +68,7 @@ pub enum Refusal {
 
 /// The complete command.
 pub fn command() -> clap::Command {
-    help::arrange(globals::shorten(Cli::command()))
+    help::apply_help_layout(globals::shorten_global_options(Cli::command()))
 }
 
 /// A valid command line.
@@ -158,7 +158,7 @@ fn usage(error: &clap::Error) -> Error {
         ErrorKind::MissingRequiredArgument => missing_argument(error),
         ErrorKind::InvalidSubcommand => unknown_command(error),
         ErrorKind::UnknownArgument => unknown_argument(error),
-        _ => words_of(error),
+        _ => message_and_hint(error),
     };
     let hint = hint.unwrap_or_else(|| format!("run `{} --help`", asked_command(error)));
     // clap puts names between the quotes that a pattern needs for the shell.
@@ -167,7 +167,7 @@ fn usage(error: &clap::Error) -> Error {
 }
 
 /// clap's own message, and the hint of a value's parser.
-fn words_of(error: &clap::Error) -> (String, Option<String>) {
+fn message_and_hint(error: &clap::Error) -> (String, Option<String>) {
     let text = error.to_string();
     let first = text.split("\n\n").next().unwrap_or(&text).trim();
     let lines = first.trim_start_matches("error: ").lines();

@@ -40,7 +40,7 @@ pub fn manual(path: &[String]) -> Result<Vec<u8>> {
         let full = format!("{}-{}", command.get_name(), below.get_name());
         command = named(below, &full);
     }
-    page(command)
+    render_manual_page(command)
 }
 
 /// Writes the manual pages of all commands into `folder`, which is created. Returns their number.
@@ -56,7 +56,8 @@ fn write_below(command: clap::Command, folder: &Path) -> Result<usize> {
         let full = format!("{}-{}", command.get_name(), below.get_name());
         written += write_below(named(below.clone(), &full), folder)?;
     }
-    std::fs::write(&path, page(command)?).doing(|| format!("cannot write `{}`", path.display()))?;
+    std::fs::write(&path, render_manual_page(command)?)
+        .doing(|| format!("cannot write `{}`", path.display()))?;
     Ok(written)
 }
 
@@ -66,7 +67,7 @@ fn named(command: clap::Command, name: &str) -> clap::Command {
     command.name(name).disable_help_subcommand(true)
 }
 
-fn page(command: clap::Command) -> Result<Vec<u8>> {
+fn render_manual_page(command: clap::Command) -> Result<Vec<u8>> {
     let mut page = Vec::new();
     clap_mangen::Man::new(command)
         .render(&mut page)

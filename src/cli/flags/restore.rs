@@ -307,7 +307,7 @@ pub(crate) fn check_renames(names: &[String], archives: usize) -> Result<()> {
 pub(super) fn expand_archives(typed: &[String], from: Option<&str>) -> Result<Vec<String>> {
     let Some(from) = from else {
         let files = values::expand_files(typed)?;
-        return files.iter().map(|file| archive(file)).collect();
+        return files.iter().map(|file| parse_archive_path(file)).collect();
     };
     destination(from)?;
     let mut files = Vec::new();
@@ -345,7 +345,7 @@ pub fn is_path(word: &str) -> bool {
 }
 
 /// The path of an archive.
-fn archive(typed: &str) -> Result<String> {
+fn parse_archive_path(typed: &str) -> Result<String> {
     let parsed = Destination::parse(typed)?;
     Ok(parsed.path().display().to_string())
 }

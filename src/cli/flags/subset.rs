@@ -80,7 +80,7 @@ impl ObjectArgs {
                 None => {
                     let words = value.split(',').map(str::trim);
                     for word in words.filter(|word| !word.is_empty()) {
-                        ids.push(id(word).map_err(|error| error.within("--ids"))?);
+                        ids.push(parse_object_id(word).map_err(|error| error.within("--ids"))?);
                     }
                 }
             }
@@ -136,13 +136,13 @@ fn read_ids(file: &str, ids: &mut Vec<ObjectId>) -> Result<()> {
         let word = line.split('#').next().unwrap_or_default().trim();
         if !word.is_empty() {
             let place = format!("line {number} of `{file}`");
-            ids.push(id(word).map_err(|error| error.within(place))?);
+            ids.push(parse_object_id(word).map_err(|error| error.within(place))?);
         }
     }
     Ok(())
 }
 
-fn id(word: &str) -> Result<ObjectId> {
+fn parse_object_id(word: &str) -> Result<ObjectId> {
     ObjectId::parse(word).map_err(|error| {
         error
             .with_kind(Kind::Usage)

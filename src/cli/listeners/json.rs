@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use crate::cli::listeners::shapes::{
     Difference, ErrorBody, Field, JobReport, Line, PlanBody, RejectBody, RetryBody, SummaryBody,
-    collection, seconds, status,
+    collection_summary, seconds, status,
 };
 use crate::cli::listeners::{Ending, Listener, RunState, SHOWN_REJECTS, Slots};
 use crate::cli::output::{Clock, Out};
@@ -214,7 +214,7 @@ impl JsonLines {
         )
     }
 
-    fn tell(&self, event: &Event<'_>, progress: &mut Progress, now: Duration) -> Result<()> {
+    fn write_event(&self, event: &Event<'_>, progress: &mut Progress, now: Duration) -> Result<()> {
         match event {
             Event::Planned(plan) => self.plan(progress.runs.current(), plan),
             Event::Retry {
@@ -317,7 +317,7 @@ impl Reporter for JsonLines {
         let mut progress = self.progress();
         progress.update(event, now);
         // A reporter cannot fail. If the output is broken, `end` returns the error.
-        let _ = self.tell(event, &mut progress, now);
+        let _ = self.write_event(event, &mut progress, now);
     }
 }
 
@@ -325,7 +325,9 @@ impl Listener for JsonLines {
     fn results(&self, run: Option<&JobId>, results: &[CollectionResult]) {
         let mut progress = self.progress();
         progress.run = run.cloned().or(progress.run.take());
-        progress.collections.extend(results.iter().map(collection));
+        progress
+            .collections
+            .extend(results.iter().map(collection_summary));
     }
 
     fn end(&self, ending: &Ending<'_>) -> Result<()> {

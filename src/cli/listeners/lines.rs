@@ -59,7 +59,7 @@ impl Lines {
         let begun = match event {
             Event::Started { .. } => {
                 state.last_status = now;
-                (!run.is_resumed).then(|| started(run))
+                (!run.is_resumed).then(|| start_line(run))
             }
             Event::Stage { .. } => Some(run.heading()),
             Event::Committed { .. } | Event::Compared { .. } => {
@@ -96,7 +96,8 @@ impl Lines {
 
     fn print_dated(&self, line: Option<String>) {
         if let Some(line) = line {
-            self.out.line(&self.out.dated(&line, &self.clock));
+            self.out
+                .line(&self.out.with_time_prefix(&line, &self.clock));
         }
     }
 
@@ -119,12 +120,12 @@ fn announce_long(out: &Out, state: &Mutex<Slots<Progress>>, clock: &Clock) {
     for slot in state.lock().all() {
         let is_long = |it: &mut (String, Duration)| now.saturating_sub(it.1) >= STATUS_EVERY;
         if let Some((line, _)) = slot.unannounced.take_if(is_long) {
-            out.line(&out.dated(&line, clock));
+            out.line(&out.with_time_prefix(&line, clock));
         }
     }
 }
 
-fn started(run: &RunState) -> String {
+fn start_line(run: &RunState) -> String {
     let total = run
         .total
         .map(|total| format!(", {}", counted(total, "object")));
@@ -159,7 +160,7 @@ impl Reporter for Lines {
         state.run.notice(notice, now);
         match notice {
             Notice::Activity(_) => state.unannounced = Some((state.run.heading(), now)),
-            Notice::Moving => state.unannounced = Some((started(&state.run), now)),
+            Notice::Moving => state.unannounced = Some((start_line(&state.run), now)),
             Notice::Counted(..) | Notice::Gathered(_) => {
                 self.print_dated(self.status_if_due(state, now))
             }

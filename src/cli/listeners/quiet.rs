@@ -74,7 +74,7 @@ impl Listener for Quiet {
             .current_mut()
             .apply_news(news, self.clock.elapsed());
         if let Some(line) = self.detail.news(news) {
-            held.keep(self.out.dated(&line, &self.clock));
+            held.keep(self.out.with_time_prefix(&line, &self.clock));
         }
     }
 

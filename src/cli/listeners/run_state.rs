@@ -281,13 +281,17 @@ impl RunState {
     }
 
     /// How long the job has been waiting for an outage to end. One that still moves does not wait.
-    pub(super) fn waited(&self, now: Duration) -> Option<Duration> {
-        let moved = self.shown().speed.last_time().unwrap_or_default();
+    pub(super) fn outage_wait_time(&self, now: Duration) -> Option<Duration> {
+        let moved = self
+            .state_for_heading()
+            .speed
+            .last_time()
+            .unwrap_or_default();
         Some(now.saturating_sub(self.waits_since?.max(moved))).filter(|it| it.as_secs() > 0)
     }
 
     /// The numbers that belong to the heading: those of the current stage if it has any, otherwise those of the job.
-    pub(super) fn shown(&self) -> &RunState {
+    pub(super) fn state_for_heading(&self) -> &RunState {
         self.stage.as_deref().unwrap_or(self)
     }
 
@@ -336,13 +340,13 @@ impl RunState {
     pub fn heading(&self) -> String {
         match (&self.doing, self.kind) {
             (Some(doing), _) => activity(&crate::cli::render::clean(doing)),
-            (None, Some(kind)) => format!("{} of `{}`", self.noun(kind), self.subject),
+            (None, Some(kind)) => format!("{} of `{}`", self.job_noun(kind), self.subject),
             (None, None) => String::new(),
         }
     }
 
     /// What people call the job. To delete a collection is a job of the kind `clear`, and drills and repairs are restores.
-    pub(super) fn noun(&self, kind: JobKind) -> String {
+    pub(super) fn job_noun(&self, kind: JobKind) -> String {
         if kind == JobKind::Clear && self.deletes_collection {
             "deletion".to_owned()
         } else if let Some(noun) = self.own_noun {

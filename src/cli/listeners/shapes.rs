@@ -99,7 +99,7 @@ impl<'a> ErrorBody<'a> {
 }
 
 /// One collection of the command, in the summary.
-pub(super) fn collection(result: &CollectionResult) -> Value {
+pub(super) fn collection_summary(result: &CollectionResult) -> Value {
     json!({
         "collection": result.collection,
         "exit_code": result.exit_code,
@@ -195,7 +195,7 @@ pub(crate) fn status(run: &RunState, now: Duration) -> StatusBody<'_> {
         bytes: run.tally.bytes,
         batches: run.tally.batches,
         percent: run.percent(),
-        objects_per_second: run.rate(now).map(tenths),
+        objects_per_second: run.rate(now).map(round_to_tenths),
         seconds_left_estimate: run.left(now).map(|left| left.as_secs()),
         retries: run.retries,
         last_error: run.last_error.as_deref(),
@@ -205,7 +205,7 @@ pub(crate) fn status(run: &RunState, now: Duration) -> StatusBody<'_> {
     }
 }
 
-fn tenths(value: f64) -> f64 {
+fn round_to_tenths(value: f64) -> f64 {
     (value * 10.0).round() / 10.0
 }
 

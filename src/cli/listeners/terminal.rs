@@ -9,7 +9,7 @@ use crate::cli::listeners::total::Total;
 use crate::cli::listeners::{Detail, Ending, Listener, RunState};
 use crate::cli::output::{Clock, Out};
 use crate::cli::report::News;
-use crate::cli::wrap::abridged;
+use crate::cli::wrap::first_words_that_fit;
 use crate::error::Result;
 use crate::event::{Event, Notice, Reporter};
 use crate::sync::Mutex;
@@ -102,12 +102,14 @@ impl Terminal {
     }
 
     /// Makes the bar show the state. With `is_work`, it is drawn even if there is none, as before a job.
-    fn follow(&self, is_work: bool) {
+    fn update_bar(&self, is_work: bool) {
         let (done, total) = {
             let run = self.run_state();
             (
-                run.shown().done(),
-                run.shown().total.filter(|_| !run.is_uncounted()),
+                run.state_for_heading().done(),
+                run.state_for_heading()
+                    .total
+                    .filter(|_| !run.is_uncounted()),
             )
         };
         let drawn = self.bar().as_ref().map(ProgressBar::length);
@@ -148,7 +150,7 @@ impl Terminal {
         let (width, time) = (self.out.width().unwrap_or(usize::MAX), clock.clone());
         let heading = move || {
             let run = read(&headed);
-            abridged(
+            first_words_that_fit(
                 &run.heading(),
                 width.saturating_sub(DRAWN + detail.progress(&run, time.elapsed()).len()),
             )
@@ -188,7 +190,7 @@ impl Reporter for Terminal {
         if matches!(event, Event::Finished { .. }) {
             self.clear();
         }
-        self.follow(matches!(
+        self.update_bar(matches!(
             event,
             Event::Started { .. } | Event::Stage { .. } | Event::Compared { .. }
         ));
@@ -197,7 +199,7 @@ impl Reporter for Terminal {
 
     fn notice(&self, notice: Notice<'_>) {
         self.run_state().notice(notice, self.clock.elapsed());
-        self.follow(matches!(notice, Notice::Activity(_) | Notice::Moving));
+        self.update_bar(matches!(notice, Notice::Activity(_) | Notice::Moving));
     }
 }
 

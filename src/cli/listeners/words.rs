@@ -51,7 +51,7 @@ impl Detail {
                 self.paint.doubtful("warning:"),
                 clean(text)
             )],
-            Event::Differences(differences) => vec![differing(differences)],
+            Event::Differences(differences) => vec![describe_differences(differences)],
             Event::Note(text) => vec![format!("note: {}", clean(text))],
             Event::Stopping => {
                 vec![
@@ -137,7 +137,7 @@ impl Detail {
         if let (Some(kind), Some(summary)) = (run.kind, &run.summary_to_print()) {
             let (took, remarks) = run.account.clone().unwrap_or((run.took(now), Vec::new()));
             lines.push(render_result(
-                &run.noun(kind),
+                &run.job_noun(kind),
                 &run.subject,
                 &run.kept,
                 summary,
@@ -168,7 +168,7 @@ impl Detail {
     }
 }
 
-fn differing(differences: &[(String, String, String)]) -> String {
+fn describe_differences(differences: &[(String, String, String)]) -> String {
     let or_dash = |text: &String| match text.is_empty() {
         true => "-".to_owned(),
         false => text.clone(),
@@ -203,7 +203,7 @@ pub fn load_of(run: &RunState) -> String {
 /// The progress: `34%  41,300/120,000  8,123/s  about 10s left`.
 pub fn progress_of(run: &RunState, now: Duration) -> String {
     let mut parts = Vec::new();
-    let shown = run.shown();
+    let shown = run.state_for_heading();
     if !run.is_uncounted() {
         parts.extend(shown.percent().map(|percent| format!("{percent}%")));
         parts.push(match shown.total {
@@ -211,7 +211,7 @@ pub fn progress_of(run: &RunState, now: Duration) -> String {
             None => counted(shown.done(), "object"),
         });
     }
-    if let Some(waited) = run.waited(now) {
+    if let Some(waited) = run.outage_wait_time(now) {
         parts.push(format!("waiting for {}", numbers::duration(waited)));
     } else if run.is_uncounted() {
         parts.push(format!(

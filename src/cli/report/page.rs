@@ -67,7 +67,7 @@ pub fn write_page(jobs: &StateDir, state: &State, hint: Option<&str>) -> Result<
 pub fn render(facts: &Facts<'_>) -> String {
     let (state, history) = (facts.state, facts.history);
     let kind = state.spec.identity.noun_for_messages();
-    let title = format!("{} of {}", capitalised(&kind), subject(state));
+    let title = format!("{} of {}", capitalised(&kind), job_subject_name(state));
     let page = html! {
         (DOCTYPE)
         html lang="en" {
@@ -81,13 +81,13 @@ pub fn render(facts: &Facts<'_>) -> String {
             }
             body {
                 header {
-                    h1 { (capitalised(&kind)) " of " span.name { (subject(state)) } }
-                    (verdict(facts))
+                    h1 { (capitalised(&kind)) " of " span.name { (job_subject_name(state)) } }
+                    (render_verdict(facts))
                 }
                 main {
-                    (figures(facts))
+                    (render_figures(facts))
                     (notes("Notes", facts.report["notes"].as_array()))
-                    (asked(state, history))
+                    (render_settings_and_plan(state, history))
                     (plot::timeline(history))
                     (tables::runs(history))
                     (tables::outages(history))
@@ -96,7 +96,7 @@ pub fn render(facts: &Facts<'_>) -> String {
                     (tables::tenants(&facts.report["tenants"]))
                     (tables::rejects(&facts.report["rejects"]))
                     (tables::digests(facts.report))
-                    (left_out(facts.report))
+                    (render_left_out(facts.report))
                     (warnings(history))
                 }
                 footer {
@@ -114,7 +114,7 @@ pub fn render(facts: &Facts<'_>) -> String {
 }
 
 /// The name of what the job is about.
-fn subject(state: &State) -> String {
+fn job_subject_name(state: &State) -> String {
     let identity = &state.spec.identity;
     let name = match identity.kind {
         JobKind::Backup | JobKind::Clear => &identity.source,
@@ -130,7 +130,7 @@ fn capitalised(word: &str) -> String {
 }
 
 /// How the job ended, in words and with a sign, because colours alone are not seen by everybody.
-fn verdict(facts: &Facts<'_>) -> Markup {
+fn render_verdict(facts: &Facts<'_>) -> Markup {
     let state = facts.state;
     let last = facts
         .history
@@ -166,7 +166,7 @@ fn verdict(facts: &Facts<'_>) -> Markup {
     }
 }
 
-fn figures(facts: &Facts<'_>) -> Markup {
+fn render_figures(facts: &Facts<'_>) -> Markup {
     let (state, history) = (facts.state, facts.history);
     let tally = &state.tally;
     let objects = match state.total {
@@ -217,7 +217,7 @@ fn list(title: &str, sentences: Vec<String>) -> Markup {
 }
 
 /// What the job did not bring back. `report.json` repeats the notes there, which the page has already.
-fn left_out(report: &Value) -> Markup {
+fn render_left_out(report: &Value) -> Markup {
     let notes = report["notes"].as_array();
     let is_new = |text: &&Value| !notes.is_some_and(|notes| notes.contains(text));
     let texts = report["not_restored"].as_array().into_iter().flatten();
@@ -231,7 +231,7 @@ fn warnings(history: &History) -> Markup {
 }
 
 /// The settings of the job, which every run of it shares, and the last printed plan.
-fn asked(state: &State, history: &History) -> Markup {
+fn render_settings_and_plan(state: &State, history: &History) -> Markup {
     let identity = &state.spec.identity;
     let is_about_objects = matches!(identity.kind, JobKind::Restore | JobKind::Copy);
     let is_asked = |name: &str| match name {

@@ -56,13 +56,13 @@ impl Span<'_> {
     }
 
     /// The number of values that fit.
-    fn bins(&self) -> usize {
+    fn bin_count(&self) -> usize {
         (self.width / BIN).max(1.0) as usize
     }
 
     /// Start and end of a value, in milliseconds since the start of the run.
-    fn bin(&self, at: usize) -> Range<f64> {
-        let length = self.run.duration_millis() as f64 / self.bins() as f64;
+    fn bin_time_range(&self, at: usize) -> Range<f64> {
+        let length = self.run.duration_millis() as f64 / self.bin_count() as f64;
         length * at as f64..length * (at + 1) as f64
     }
 
@@ -72,11 +72,13 @@ impl Span<'_> {
             let objects = objects_at(self.run, bin.end) - objects_at(self.run, bin.start);
             objects * 1000.0 / (bin.end - bin.start)
         };
-        (0..self.bins()).map(|at| rate(self.bin(at))).collect()
+        (0..self.bin_count())
+            .map(|at| rate(self.bin_time_range(at)))
+            .collect()
     }
 
     /// The highest memory in each bin. Between two samples it is that of the earlier one.
-    fn memory(&self) -> Vec<f64> {
+    fn peak_memory_per_bin(&self) -> Vec<f64> {
         let mut last = 0.0;
         let mut samples = self.run.samples.iter().peekable();
         let mut highest = |end: f64| {
@@ -88,8 +90,8 @@ impl Span<'_> {
             }
             highest
         };
-        (0..self.bins())
-            .map(|at| highest(self.bin(at).end))
+        (0..self.bin_count())
+            .map(|at| highest(self.bin_time_range(at).end))
             .collect()
     }
 }
@@ -140,7 +142,7 @@ fn round_up(value: f64) -> f64 {
 }
 
 /// An area below steps, one step for each value.
-fn area(span: &Span<'_>, values: &[f64], top: f64, (y, height): (f64, f64)) -> String {
+fn step_area_path(span: &Span<'_>, values: &[f64], top: f64, (y, height): (f64, f64)) -> String {
     let width = span.width / values.len().max(1) as f64;
     let bottom = y + height;
     let mut path = format!("M{:.1} {bottom:.1}", span.left);
@@ -176,7 +178,7 @@ impl Panel {
                 }
             }
             @for (span, values) in spans.iter().zip(&self.values) {
-                path class=(self.class) d=(area(span, values, top, self.place)) {}
+                path class=(self.class) d=(step_area_path(span, values, top, self.place)) {}
             }
 
         }
@@ -200,7 +202,7 @@ pub fn timeline(history: &History) -> Markup {
     let memory = Panel {
         class: "memory",
         place: MEMORY,
-        values: spans.iter().map(Span::memory).collect(),
+        values: spans.iter().map(Span::peak_memory_per_bin).collect(),
         show: |bytes| numbers::bytes(bytes as u64),
     };
     let highest = rates.values.iter().flatten().copied().fold(0.0, f64::max);
@@ -212,10 +214,10 @@ pub fn timeline(history: &History) -> Markup {
                 div.wide {
                     svg viewBox={ "0 0 " (WIDTH) " " (HEIGHT) } role="img"
                         aria-label={ "Objects per second and memory over time; at most " (numbers::rate(highest)) } {
-                        @for span in &spans { (outages(span)) (stages(span)) }
+                        @for span in &spans { (render_outages(span)) (render_stage_strip(span)) }
                         (rates.render(&spans))
                         (memory.render(&spans))
-                        (times(&spans))
+                        (render_time_axis(&spans))
                     }
                 }
                 figcaption {
@@ -229,12 +231,12 @@ pub fn timeline(history: &History) -> Markup {
     }
 }
 
-fn outages(span: &Span<'_>) -> Markup {
+fn render_outages(span: &Span<'_>) -> Markup {
     let bottom = MEMORY.0 + MEMORY.1;
     html! {
         @for outage in &span.run.outages {
             @let (from, to) = (span.x(outage.from), span.x(outage.to));
-            rect.outage x=(tenths(from)) y=(RATE.0) width=(tenths((to - from).max(1.5))) height=(bottom - RATE.0) {
+            rect.outage x=(round_to_tenths(from)) y=(RATE.0) width=(round_to_tenths((to - from).max(1.5))) height=(bottom - RATE.0) {
                 title { (clean(&outage.doing)) ": " (clean(&outage.describe_cause())) " (" (counted(outage.retries, "retry attempt")) ")" }
             }
         }
@@ -242,7 +244,7 @@ fn outages(span: &Span<'_>) -> Markup {
 }
 
 /// What the run did, as a strip below the plot.
-fn stages(span: &Span<'_>) -> Markup {
+fn render_stage_strip(span: &Span<'_>) -> Markup {
     let stages = &span.run.stages;
     let ends = stages.iter().skip(1).map(|(at, _)| *at);
     let ends = ends.chain([span.run.last]);
@@ -252,25 +254,25 @@ fn stages(span: &Span<'_>) -> Markup {
             @let doing = &activity(&clean(doing));
             @let (from, to) = (span.x(*at), span.x(end));
             @let width = (to - from - 1.0).max(0.5);
-            rect.stage x=(tenths(from)) y=(y) width=(tenths(width)) height=(height) { title { (doing) } }
+            rect.stage x=(round_to_tenths(from)) y=(y) width=(round_to_tenths(width)) height=(height) { title { (doing) } }
             @if doing.chars().count() as f64 * LETTER + 8.0 < width {
-                text.stage x=(tenths(from + 5.0)) y=(y + 14.0) { (doing) }
+                text.stage x=(round_to_tenths(from + 5.0)) y=(y + 14.0) { (doing) }
             }
         }
     }
 }
 
-fn tenths(value: f64) -> f64 {
+fn round_to_tenths(value: f64) -> f64 {
     (value * 10.0).round() / 10.0
 }
 
 /// The marks of the time axis: the start of each run, and round times, as far as there is room.
-fn times(spans: &[Span<'_>]) -> Markup {
+fn render_time_axis(spans: &[Span<'_>]) -> Markup {
     let mut marks: Vec<(f64, String)> = Vec::new();
     let mut day = None;
     for span in spans {
         let run = span.run;
-        let step = step_of(span);
+        let step = time_between_marks(span);
         let first = run.started - run.started.rem_euclid(step) + step;
         let round = (0..).map(|count| first + count * step);
         let round = round.take_while(|at| *at < run.last);
@@ -295,14 +297,14 @@ fn times(spans: &[Span<'_>]) -> Markup {
     let bottom = STAGES.0 + STAGES.1;
     html! {
         @for (x, text) in marks {
-            line.tick x1=(tenths(x)) x2=(tenths(x)) y1=(bottom) y2=(bottom + 6.0) {}
-            text.axis x=(tenths(x + 3.0)) y=(TIMES) { (text) }
+            line.tick x1=(round_to_tenths(x)) x2=(round_to_tenths(x)) y1=(bottom) y2=(bottom + 6.0) {}
+            text.axis x=(round_to_tenths(x + 3.0)) y=(TIMES) { (text) }
         }
     }
 }
 
 /// The time between two marks, so that their labels have room.
-fn step_of(span: &Span<'_>) -> i64 {
+fn time_between_marks(span: &Span<'_>) -> i64 {
     let least = span.run.duration_millis() as f64 * (LABEL + 10.0) / span.width;
     let step = STEPS.into_iter().find(|step| *step as f64 >= least);
     step.unwrap_or_else(|| least.ceil() as i64)

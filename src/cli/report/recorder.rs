@@ -76,7 +76,7 @@ impl Attempt {
     }
 
     /// The end of the outage, once no further retry could belong to it.
-    fn recovery(&mut self, now: i64) -> Option<News> {
+    fn news_of_outage_end(&mut self, now: i64) -> Option<News> {
         let last = self
             .run
             .outages
@@ -180,7 +180,7 @@ impl Recorder {
     pub fn event(&mut self, event: &Event<'_>) {
         let (now, jobs) = (self.now(), self.jobs.as_ref());
         let slot = self.slots.of(event);
-        self.news.extend(slot.attempt(now).recovery(now));
+        self.news.extend(slot.attempt(now).news_of_outage_end(now));
         match event {
             Event::Planned(plan) => {
                 ShownPlan::append_unless_full(&mut slot.plans, &plan.title, &plan.fields)
@@ -312,7 +312,7 @@ impl Recorder {
                 .into_iter()
                 .for_each(|it| it.is_over = false);
         }
-        self.news.extend(attempt.recovery(now + CLOSE));
+        self.news.extend(attempt.news_of_outage_end(now + CLOSE));
         attempt.save(self.jobs.as_ref(), now);
     }
 
@@ -320,7 +320,7 @@ impl Recorder {
     pub fn tick(&mut self) {
         let now = self.now();
         for attempt in self.slots.all().iter_mut().flat_map(|it| &mut it.open) {
-            self.news.extend(attempt.recovery(now));
+            self.news.extend(attempt.news_of_outage_end(now));
             attempt.save(self.jobs.as_ref(), now);
         }
     }

@@ -75,16 +75,16 @@ fn short(text: &str) -> String {
 }
 
 /// The text of a member, or nothing.
-fn text(value: &Value, member: &str) -> String {
+fn member_text(value: &Value, member: &str) -> String {
     value[member].as_str().map(short).unwrap_or_default()
 }
 
-fn number(value: &Value, member: &str) -> u64 {
+fn member_number(value: &Value, member: &str) -> u64 {
     value[member].as_u64().unwrap_or_default()
 }
 
-fn count(value: &Value, member: &str) -> String {
-    grouped(number(value, member))
+fn formatted_member_count(value: &Value, member: &str) -> String {
+    grouped(member_number(value, member))
 }
 
 /// A time of day with its date.
@@ -92,7 +92,7 @@ pub fn time(at: Timestamp) -> String {
     at.strftime("%Y-%m-%d %H:%M:%S").to_string()
 }
 
-fn at(millis: i64) -> String {
+fn format_time(millis: i64) -> String {
     Timestamp::from_millisecond(millis).map_or_else(|_| "-".to_owned(), time)
 }
 
@@ -106,7 +106,7 @@ pub fn runs(history: &History) -> Markup {
     }
     let row = |run: &AttemptRecord| {
         vec![
-            at(run.started),
+            format_time(run.started),
             span(run.duration_millis()),
             grouped(run.done.saturating_sub(run.kept)),
             ended(run.ending.as_ref()),
@@ -151,7 +151,7 @@ pub fn outages(history: &History) -> Markup {
     let more = all.len().saturating_sub(MAX_ROWS);
     let row = |outage: &&Outage| {
         vec![
-            at(outage.from),
+            format_time(outage.from),
             span(outage.to - outage.from),
             grouped(outage.retries),
             clean(&outage.doing),
@@ -175,16 +175,21 @@ pub fn collections(collections: &Value) -> Markup {
         .map(Vec::as_slice)
         .unwrap_or_default();
     let mut all: Vec<&Value> = all.iter().collect();
-    all.sort_by_key(|one| Reverse((number(one, "exit_code"), number(one, "rejected"))));
+    all.sort_by_key(|one| {
+        Reverse((
+            member_number(one, "exit_code"),
+            member_number(one, "rejected"),
+        ))
+    });
     let more = all.len().saturating_sub(MAX_ROWS);
     let row = |one: &&Value| {
-        let code = ExitCode(u8::try_from(number(one, "exit_code")).unwrap_or(1));
+        let code = ExitCode(u8::try_from(member_number(one, "exit_code")).unwrap_or(1));
         vec![
-            text(one, "collection"),
-            count(one, "accepted"),
-            count(one, "rejected"),
+            member_text(one, "collection"),
+            formatted_member_count(one, "accepted"),
+            formatted_member_count(one, "rejected"),
             code.meaning().to_owned(),
-            text(one, "archive"),
+            member_text(one, "archive"),
         ]
     };
     Table {
@@ -201,18 +206,23 @@ pub fn collections(collections: &Value) -> Markup {
 pub fn tenants(tenants: &Value) -> Markup {
     let all = tenants.as_array().map(Vec::as_slice).unwrap_or_default();
     let mut all: Vec<&Value> = all.iter().collect();
-    all.sort_by_key(|one| Reverse((number(one, "rejected"), number(one, "objects"))));
+    all.sort_by_key(|one| {
+        Reverse((
+            member_number(one, "rejected"),
+            member_number(one, "objects"),
+        ))
+    });
     let (shown, others) = all.split_at(all.len().min(MAX_ROWS));
     let row = |one: &&Value| {
         vec![
-            text(one, "tenant"),
-            text(one, "status").to_lowercase(),
-            count(one, "objects"),
-            count(one, "rejected"),
-            text(one, "digest").chars().take(16).collect(),
+            member_text(one, "tenant"),
+            member_text(one, "status").to_lowercase(),
+            formatted_member_count(one, "objects"),
+            formatted_member_count(one, "rejected"),
+            member_text(one, "digest").chars().take(16).collect(),
         ]
     };
-    let counts = others.iter().map(|one| number(one, "objects"));
+    let counts = others.iter().map(|one| member_number(one, "objects"));
     let objects = counts.fold(0, u64::saturating_add);
     Table {
         title: "Tenants",
@@ -239,10 +249,10 @@ pub fn rejects(rejects: &Value) -> Markup {
     let groups = rejects["by_reason"].as_array().into_iter().flatten();
     let row = |group: &Value| {
         vec![
-            count(group, "count"),
-            text(group, "reason"),
-            text(group, "such_as"),
-            text(group, "hint"),
+            formatted_member_count(group, "count"),
+            member_text(group, "reason"),
+            member_text(group, "such_as"),
+            member_text(group, "hint"),
         ]
     };
     Table {
@@ -266,17 +276,20 @@ pub fn digests(report: &Value) -> Markup {
     };
     add(
         "digest of the objects in the archive",
-        text(archive, "digest"),
+        member_text(archive, "digest"),
     );
-    add("checksum of the archive", text(archive, "seal"));
+    add("checksum of the archive", member_text(archive, "seal"));
     if live.is_object() {
         add(
             "digest of the objects in the collection",
-            text(live, "digest"),
+            member_text(live, "digest"),
         );
-        add("objects in the collection", count(live, "objects"));
-        add("differences", count(live, "differences"));
-        add("not compared", count(live, "unreadable"));
+        add(
+            "objects in the collection",
+            formatted_member_count(live, "objects"),
+        );
+        add("differences", formatted_member_count(live, "differences"));
+        add("not compared", formatted_member_count(live, "unreadable"));
     }
     html! {
         @if !fields.is_empty() {

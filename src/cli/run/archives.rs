@@ -97,7 +97,9 @@ impl Run {
         from: &str,
     ) -> Result<ArchiveChoice> {
         Ok(ArchiveChoice {
-            replacements: self.replacements(&args.use_archive, Some(from)).await?,
+            replacements: self
+                .replacement_archive_paths(&args.use_archive, Some(from))
+                .await?,
             point: match (args.run.clone(), args.at) {
                 (_, time) if args.all => WantedState::Everything(time),
                 (Some(id), _) => WantedState::Run(id),
@@ -136,7 +138,7 @@ impl Run {
     }
 
     /// The paths of the archives that `--use-archive` names.
-    pub(super) async fn replacements(
+    pub(super) async fn replacement_archive_paths(
         &self,
         words: &[String],
         from: Option<&str>,
@@ -156,7 +158,7 @@ fn rejects_beside(archive: &str) -> PathBuf {
 
 impl Run {
     /// The files with the rejected objects of this run; next to the archive, if there is one.
-    pub(super) fn rejects(&self, archives: &[String]) -> Vec<String> {
+    pub(super) fn reject_file_paths(&self, archives: &[String]) -> Vec<String> {
         let Ok(state) = self.state_dir() else {
             return Vec::new();
         };

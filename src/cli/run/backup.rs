@@ -12,7 +12,7 @@ use crate::cli::flags::backup::{
 };
 use crate::cli::run::access::refuse_piped_access;
 use crate::cli::run::request::Connections;
-use crate::cli::run::several::{Choice, ChosenCollections, choose};
+use crate::cli::run::several::{Choice, ChosenCollections, choose_collections};
 use crate::cli::run::{Done, Run, pipes, unfinished};
 use crate::commands::request::{AccessOptions, KeptPeriods};
 use crate::commands::{self, BlockedUntil, FruitlessBackup, Inactive, Labels, Session};
@@ -23,7 +23,10 @@ use crate::model::Selector;
 use crate::storage::Writing;
 
 pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
-    let (differential, encrypt_to) = (differential(&args.differential), run.encrypt_to()?);
+    let (differential, encrypt_to) = (
+        differential_from_flags(&args.differential),
+        run.encrypt_to()?,
+    );
     let mut archive = args.archive.clone();
     match (differential, &encrypt_to) {
         (Some(_), _) => refuse_document(&archive, "a differential archive")?,
@@ -55,7 +58,7 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
         exclude: &args.exclude,
         with_references: args.with_references,
     };
-    let chosen = choose(&session, &ends.main.connection, choice).await;
+    let chosen = choose_collections(&session, &ends.main.connection, choice).await;
     if chosen.as_ref().is_err_and(|it| it.kind() == Kind::NotFound) {
         record_deletion(&session, &ends, args, is_append_only).await;
     }
@@ -105,7 +108,7 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
         let _ = unfinished::name_other_backups(run, &address, failed_at);
     }
     if archive.is_piped() {
-        run.release(destination).await?;
+        run.delete_folder_unless_resumable(destination).await?;
         done.archives.clear();
     }
     if let Some(kept) = run.from_profile.keep_jobs
@@ -163,7 +166,7 @@ async fn open_destination(
     let destination = if archive.is_piped() {
         refuse_piped_access(args.with_access)?;
         run.refuse_pipe_with_checkpoint()?;
-        run.outgoing(session).await?
+        run.folder_for_stdout_archive(session).await?
     } else {
         archive.folder()?
     };
@@ -243,7 +246,7 @@ fn prune_jobs(run: &Run, older_than: Duration) -> Result<()> {
     Ok(())
 }
 
-fn differential(flags: &DifferentialFlags) -> Option<Differential> {
+fn differential_from_flags(flags: &DifferentialFlags) -> Option<Differential> {
     flags.differential.then(|| Differential {
         full_every: flags
             .full_every

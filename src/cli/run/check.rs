@@ -10,7 +10,7 @@ use crate::cli::render::clean;
 use crate::cli::run::backup::inactive;
 use crate::cli::run::replicas::replace_nodes;
 use crate::cli::run::request::Connections;
-use crate::cli::run::several::{Choice, choose};
+use crate::cli::run::several::{Choice, choose_collections};
 use crate::cli::run::{Done, Run, unfinished};
 use crate::commands::request::{CheckOptions, LeftOut, Work};
 use crate::commands::{self, CheckReport, Miss, Outcome, Server, Session};
@@ -78,7 +78,7 @@ async fn check(run: &Run, args: &CheckArgs, limits: Limits) -> Result<Done> {
         };
         match commands::check_indexes(&session, &server, &options, &on_miss).await {
             Ok(report) => {
-                show(run, name, &report)?;
+                print_check_report(run, name, &report)?;
                 unfindable += report.unfindable;
                 damaged.extend((report.repairable > 0).then(|| name.to_owned()));
                 verdict = verdict.max(report.verdict());
@@ -122,7 +122,7 @@ async fn options(
         exclude: &[],
         with_references: false,
     };
-    let chosen = choose(session, &ends.main.connection, choice).await?;
+    let chosen = choose_collections(session, &ends.main.connection, choice).await?;
     let options = |collection| CheckOptions {
         collection,
         tenants: args.tenants.clone(),
@@ -142,7 +142,7 @@ fn miss_line(collection: &str, miss: &Miss) -> serde_json::Value {
     json!({"collection": collection, "tenant": key.tenant.name(), "id": key.id.to_string(), "index": index, "name": name, "is_indexed": miss.is_cut_off})
 }
 
-fn show(run: &Run, name: &str, report: &CheckReport) -> Result<()> {
+fn print_check_report(run: &Run, name: &str, report: &CheckReport) -> Result<()> {
     let notes = report.describe_gaps_and_causes();
     let members = json!({
         "collection": name,

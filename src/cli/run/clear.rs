@@ -44,7 +44,7 @@ impl BackupFirst {
 
 pub(super) async fn run(run: &Run, args: &ClearArgs) -> Result<Done> {
     let ends = Connections::to(run.connect(Purpose::Destroy)?);
-    let names = unprotected(&args.names, &ends.main.protect)?;
+    let names = refuse_if_protected(&args.names, &ends.main.protect)?;
     let mut session = run.session(&args.job.tuning, &args.resume)?;
     run.look_first(&mut session, args.force || args.resume.resume);
     let BackupFirst {
@@ -64,7 +64,7 @@ pub(super) async fn run(run: &Run, args: &ClearArgs) -> Result<Done> {
         backup_to: backup_to.clone(),
         encrypt_to: encrypt_to.clone(),
         is_append_only,
-        inactive: inactive(args),
+        inactive: inactive_tenant_policy(args),
         with_new: args.with_new,
         block_writes: args.block_writes,
         ..ClearOptions::new(name)
@@ -81,7 +81,7 @@ pub(super) async fn remove(run: &Run, args: &RmArgs) -> Result<Done> {
     // `rm` has no --resume and no --restart: it always continues an interrupted deletion.
     session.unfinished = Unfinished::Resume;
     run.look_first(&mut session, args.force);
-    let names = unprotected(&args.names, &ends.main.protect)?;
+    let names = refuse_if_protected(&args.names, &ends.main.protect)?;
     let options = |name| ClearOptions {
         delete_schema: true,
         // Inactive tenants are deleted, too.
@@ -110,7 +110,7 @@ pub(super) async fn remove(run: &Run, args: &RmArgs) -> Result<Done> {
 }
 
 /// Refuses all collections if one is protected, by its name as typed or as the server writes it. Sends no request.
-fn unprotected(names: &[String], protect: &[String]) -> Result<Vec<CollectionName>> {
+fn refuse_if_protected(names: &[String], protect: &[String]) -> Result<Vec<CollectionName>> {
     let check = |name: &String| {
         if is_pattern(name) {
             let message = format!("`{name}` is a pattern, and deletions take only names");
@@ -127,7 +127,7 @@ fn unprotected(names: &[String], protect: &[String]) -> Result<Vec<CollectionNam
     names.iter().map(check).collect()
 }
 
-fn inactive(args: &ClearArgs) -> ClearInactive {
+fn inactive_tenant_policy(args: &ClearArgs) -> ClearInactive {
     match (
         args.activate_tenants,
         args.skip_inactive,

@@ -59,7 +59,7 @@ const JSON_MEMBERS: [&str; 7] = [
 ];
 
 /// The values for [`JSON_MEMBERS`]. For people, a count that lacks inactive tenants has a mark.
-fn cells(details: &commands::CollectionDetails, is_json: bool) -> [Value; 7] {
+fn collection_row_cells(details: &commands::CollectionDetails, is_json: bool) -> [Value; 7] {
     let row = &details.row;
     let (objects, tenants) = match (row.count, row.tenants, details.inactive_tenants) {
         (Some(count), Some(tenants), Some(inactive @ 1..)) if !is_json => (
@@ -101,7 +101,7 @@ async fn list(run: &Run, args: &LsArgs) -> Result<Done> {
     };
     let rows: Vec<Vec<Value>> = rows
         .iter()
-        .map(|it| cells(it, output.json)[..columns.len()].to_vec())
+        .map(|it| collection_row_cells(it, output.json)[..columns.len()].to_vec())
         .collect();
     // A table with only a heading would look like a result.
     if !rows.is_empty() || missing.is_none() {

@@ -39,8 +39,8 @@ pub(super) fn lines(run: &Run, profile: &ProfileSettings) -> Result<Lines> {
     ]
     .concat();
     let flags = String::from_iter(flags.iter().map(ToString::to_string));
-    let variables = variables(run, profile);
-    let program = quoted(&program(&run.environment)?.to_string_lossy());
+    let variables = variable_assignments(run, profile);
+    let program = quoted(&invoked_program_path(&run.environment)?.to_string_lossy());
     // For cron, `%` ends the command.
     let [status, backup] = [
         format!("out=$({variables}{program} status{flags} 2>&1) || echo \"$out\""),
@@ -66,7 +66,7 @@ pub(super) fn warn_of_need(run: &Run, needed: &str) {
 }
 
 /// Assignments, each with a blank after it.
-fn variables(run: &Run, profile: &ProfileSettings) -> String {
+fn variable_assignments(run: &Run, profile: &ProfileSettings) -> String {
     let environment = &run.environment;
     let of_shell = |name| Some((name, env_file::unless_from_file(environment, name)?));
     let mut all = Vec::new();
@@ -119,7 +119,7 @@ fn joined(paths: Vec<PathBuf>) -> String {
 
 /// The path by which the user has started this program. Its symbolic links stay, because an upgrade points them at
 /// another file and deletes this one.
-fn program(environment: &Environment) -> Result<PathBuf> {
+fn invoked_program_path(environment: &Environment) -> Result<PathBuf> {
     let real = std::env::current_exe()
         .and_then(|it| it.canonicalize())
         .doing(|| "cannot find the path of elysiactl".to_owned())?;

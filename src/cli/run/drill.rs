@@ -67,7 +67,10 @@ pub(super) async fn run(run: &Run, args: &DrillArgs) -> Result<Done> {
         }
         Err(_) => error,
     })?);
-    let mut request = Request::new(work, run.tuned(&args.tuning, Limits::default()));
+    let mut request = Request::new(
+        work,
+        run.limits_with_tuning(&args.tuning, Limits::default()),
+    );
     request.selector = Some(selector);
     let ends = Connections::to(run.connect(Purpose::Write)?);
     let session = run.session(&args.tuning, &args.resume)?;
@@ -82,7 +85,10 @@ impl Run {
         }
         let output = &self.line.output;
         if output.json {
-            let print = |it: &DrillResult| self.screen.data_of("drill", String::new, line(it));
+            let print = |it: &DrillResult| {
+                self.screen
+                    .data_of("drill", String::new, result_as_json(it))
+            };
             return results.iter().try_for_each(print);
         }
         if results.is_empty() || output.quiet && results.iter().all(|it| it.mark.is_passed()) {
@@ -115,7 +121,7 @@ fn cells(DrillResult { mark, objects, .. }: &DrillResult) -> Vec<String> {
     ]
 }
 
-fn line(result: &DrillResult) -> Value {
+fn result_as_json(result: &DrillResult) -> Value {
     let vectors = result.vectors.iter().map(|it| {
         json!({"name": it.vector, "distance": it.distance, "searches": it.searched.len(), "recall": it.recall})
     });

@@ -120,8 +120,9 @@ impl FromProfile {
             }));
         }
         let given = draft.value(if path == BACKUP { "output" } else { "from" });
-        let is_own =
-            given.is_none_or(|it| place_of(&it) == table.text("output").and_then(place_of));
+        let is_own = given.is_none_or(|it| {
+            normalised_destination(&it) == table.text("output").and_then(normalised_destination)
+        });
         self.table = is_own.then(|| table.clone());
         let url = profile.url.as_deref().filter(|_| is_own);
         self.server = url.and_then(|it| {
@@ -199,7 +200,7 @@ impl FromProfile {
                     add_kept_tags(draft, table);
                 }
                 add(draft, table, "keep_last");
-                self.periods = periods(table, environment)?;
+                self.periods = periods_to_keep(table, environment)?;
                 let within = setting_text(table, "keep_within", environment);
                 self.loud_warnings
                     .extend(within.and_then(retention_time::warning));
@@ -286,7 +287,7 @@ fn names_ids(draft: &Draft<'_>) -> bool {
 }
 
 /// The same for every spelling of a destination.
-fn place_of(typed: &str) -> Option<String> {
+fn normalised_destination(typed: &str) -> Option<String> {
     let absolute = commands::absolute_path(&destination(typed).ok()?).ok()?;
     Some(absolute.trim_end_matches('/').to_owned())
 }
@@ -310,7 +311,7 @@ fn other_server(
 }
 
 /// The night keeps what `backups prune` would keep.
-fn periods(table: &BackupTable, environment: &Environment) -> Result<KeptPeriods> {
+fn periods_to_keep(table: &BackupTable, environment: &Environment) -> Result<KeptPeriods> {
     let count =
         |key| setting(table, key, environment, str::parse::<u32>).map(Option::unwrap_or_default);
     Ok(KeptPeriods {

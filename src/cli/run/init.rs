@@ -43,7 +43,7 @@ pub(super) async fn run(run: &Run, args: &InitArgs) -> Result<Done> {
         ));
     }
     let (mut edit, input) = (ProfileEdit::open(name, &run.environment)?, Input::stdin());
-    let settings = server(run, &edit.applied_to(&run.environment), &input)?;
+    let settings = ask_server_if_unset(run, &edit.applied_to(&run.environment), &input)?;
     if let Some(own) = before.url.as_deref().map(Address::parse).transpose()?
         && !own.is_same_server(&Address::parse(&settings.url.value)?)
     {
@@ -127,7 +127,7 @@ async fn try_backup(
 ) -> Result<(BackupTrial, bool)> {
     let (session, mut trial) = (run.looking_session()?, BackupTrial::default());
     trial
-        .check_connection_and_permissions(&session, connection(run, settings))
+        .check_connection_and_permissions(&session, connection_for_profile(run, settings))
         .await;
     let gone = check_destination_not_vanished(&session.state, place).err();
     let starts_over =
@@ -189,7 +189,7 @@ fn refused(message: String, hint: &str) -> Error {
 }
 
 /// Asks for the server if nothing names one.
-fn server(run: &Run, environment: &Environment, input: &Input) -> Result<Settings> {
+fn ask_server_if_unset(run: &Run, environment: &Environment, input: &Input) -> Result<Settings> {
     let mut globals = run.line.globals.clone();
     let settings = connect::settings(&globals, environment, Purpose::Read, None)?;
     if settings.url.origin != Origin::Default {
@@ -340,7 +340,7 @@ fn set_safe_settings(edit: &mut ProfileEdit, with_access: bool) -> Result<()> {
 }
 
 /// Refuses a secret that later commands would lack, because the profile cannot name it.
-fn connection(run: &Run, settings: &Settings) -> Result<Connection> {
+fn connection_for_profile(run: &Run, settings: &Settings) -> Result<Connection> {
     for warning in &settings.warnings {
         run.screen.event(&Event::Warning(warning));
     }

@@ -15,7 +15,7 @@ use crate::cli::flags::job_commands::{
     LaterRunFlags,
 };
 use crate::cli::flags::restore::RestoreArgs;
-use crate::cli::numbers::{duration, minute};
+use crate::cli::numbers::{duration, format_to_minute};
 use crate::cli::report::{account, overview};
 use crate::cli::run::replicas::replace_nodes;
 use crate::commands::request::{Task, Work};
@@ -90,7 +90,7 @@ fn list(run: &Run, args: &JobsLsArgs) -> Result<Done> {
         rows.push(row_of_run(&state, it, &all)?);
     }
     run.screen
-        .table(&table(&run.screen.with_zone(&HEADING), rows))?;
+        .table(&format_job_table(&run.screen.with_zone(&HEADING), rows))?;
     Ok(Done::default())
 }
 
@@ -112,7 +112,7 @@ const HEADING: [&str; 8] = [
 ];
 
 /// The table of jobs, one line each. `jobs show` and `--json` have more details.
-fn table(heading: &[&str], mut rows: Vec<Vec<String>>) -> String {
+fn format_job_table(heading: &[&str], mut rows: Vec<Vec<String>>) -> String {
     let width = |column: usize| {
         let cells = rows.iter().map(|row| row[column].chars().count());
         cells.max().unwrap_or(0).max(HEADING[column].len())
@@ -154,7 +154,7 @@ fn row(jobs: &StateDir, listed: &Listed) -> Vec<String> {
         row[5] = state
             .last_exit_code()
             .map_or_else(dash, |code| code.to_string());
-        row[6] = state.started_at().map_or_else(|_| dash(), minute);
+        row[6] = state.started_at().map_or_else(|_| dash(), format_to_minute);
         let history = jobs.read_history(&listed.id);
         if !history.runs.is_empty() {
             row[7] = account::span(history.running_time_millis());
@@ -172,7 +172,7 @@ fn row_of_run(jobs: &StateDir, run: &RunState, all: &[Listed]) -> Result<Vec<Str
         "-".to_owned(),
         run.exit_code
             .map_or("-".to_owned(), |code| code.to_string()),
-        minute(run.started),
+        format_to_minute(run.started),
         run.lasted.map_or("-".to_owned(), duration),
     ])
 }
@@ -325,7 +325,9 @@ async fn resume(run: &Run, args: &JobsResumeArgs) -> Result<Done> {
         let message = "the job switches an alias, so it must wait for the index";
         return Err(Error::new(Kind::Usage, message).with_hint("leave --no-wait-for-index out"));
     }
-    let replacements = run.replacements(&args.use_archive, None).await?;
+    let replacements = run
+        .replacement_archive_paths(&args.use_archive, None)
+        .await?;
     if !replacements.is_empty() {
         commands::apply_use_archive_flag(&session, &recorded.main.id, request, &replacements)?;
     }

@@ -109,7 +109,7 @@ pub fn run() -> ExitCode {
     let recalled = parsed.and_then(|line| {
         place = JobPlace::open(&line, &environment).map_err(Refusal::Usage)?;
         let (words, line) = unfinished::complete(&words, line, &place, &environment);
-        surroundings::recall(&words, line, &place, &mut environment)
+        surroundings::apply_recorded_surroundings(&words, line, &place, &mut environment)
     });
     let code = match recalled {
         Ok((line, resumed)) => run_line(line, environment, from_profile, (resumed, place.clone())),
@@ -204,7 +204,7 @@ fn run_line(
         screen.event(&Event::Warning(&warning));
     }
     drop(ticks);
-    let rejects = run.rejects(&done.archives);
+    let rejects = run.reject_file_paths(&done.archives);
     let reports = screen.write_reports(done.error.as_ref());
     let code = screen.end(&Ending {
         code: done.code,
@@ -447,7 +447,7 @@ impl Run {
         let stop = Stop::new(grace.unwrap_or_default());
         let sets_grace = grace.is_some() || self.sessions.load(Ordering::Relaxed) == 0;
         let number = sets_grace.then(|| self.sessions.fetch_add(1, Ordering::Relaxed) + 1);
-        for (mut signals, second) in signals::stopping()? {
+        for (mut signals, second) in signals::listen_for_stop_signals()? {
             let sessions = self.sessions.clone();
             let (stop, screen, gave_up) = (stop.clone(), self.screen.clone(), self.gave_up.clone());
             tokio::spawn(async move {

@@ -25,7 +25,7 @@ impl Run {
         self.screen.names.add(&path.display().to_string(), INPUT);
         let done = work(path.display().to_string()).await;
         let folder = path.parent().unwrap_or(&path).to_owned();
-        if let Err(error) = self.release(folder).await {
+        if let Err(error) = self.delete_folder_unless_resumable(folder).await {
             self.screen.event(&Event::Warning(&error.to_string()));
         }
         match done {
@@ -66,13 +66,13 @@ impl Run {
     }
 
     /// Deletes the folder of an archive on its way, unless its job can be resumed.
-    pub(super) async fn release(&self, folder: PathBuf) -> Result<()> {
+    pub(super) async fn delete_folder_unless_resumable(&self, folder: PathBuf) -> Result<()> {
         let session = self.looking_session()?;
         run_on_blocking_thread(move || pipes::release(&session, &folder)).await
     }
 
     /// A folder for an archive that goes to standard output.
-    pub(super) async fn outgoing(&self, session: &Session) -> Result<PathBuf> {
+    pub(super) async fn folder_for_stdout_archive(&self, session: &Session) -> Result<PathBuf> {
         if std::io::stdout().is_terminal() {
             return Err(
                 Error::new(Kind::Usage, "cannot write an archive to a terminal")

@@ -7,7 +7,7 @@ use crate::weaviate::{Consistency, Replicas};
 
 impl ReplicaFlags {
     /// `recorded` with what the flags say.
-    pub(super) fn over(&self, mut recorded: Replicas) -> Result<Replicas> {
+    pub(super) fn applied_over(&self, mut recorded: Replicas) -> Result<Replicas> {
         replace_nodes(&mut recorded.node_urls, &self.node_url)?;
         recorded.consistency = match self.consistency {
             Some(ConsistencyLevel::One) => Consistency::One,

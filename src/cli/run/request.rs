@@ -86,11 +86,11 @@ impl Connections {
 impl Run {
     /// `limits` with those that are typed, set by variables, or recorded as flags.
     pub(super) fn limits(&self, job: &JobFlags, mut limits: Limits) -> Result<Limits> {
-        limits.replicas = job.replicas.over(limits.replicas)?;
-        Ok(self.tuned(&job.tuning, limits))
+        limits.replicas = job.replicas.applied_over(limits.replicas)?;
+        Ok(self.limits_with_tuning(&job.tuning, limits))
     }
 
-    pub(super) fn tuned(&self, tuning: &TuningArgs, mut limits: Limits) -> Limits {
+    pub(super) fn limits_with_tuning(&self, tuning: &TuningArgs, mut limits: Limits) -> Limits {
         let (is_given, typed) = (|id| self.line.given(id).is_some(), tuning.tuning());
         limits.tuning.batch_size = typed.batch_size.or(limits.tuning.batch_size);
         limits.tuning.workers = typed.workers.or(limits.tuning.workers);

@@ -36,7 +36,7 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
         return Ok(done);
     }
     if args.files != ["-"] {
-        return run_files(run, args).await;
+        return restore_chosen_archives(run, args).await;
     }
     refuse_piped_access(args.access.with_access)?;
     run.refuse_pipe_with_checkpoint()?;
@@ -45,12 +45,12 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
             files: vec![file],
             ..args.clone()
         };
-        run_files(run, &args).await
+        restore_chosen_archives(run, &args).await
     })
     .await
 }
 
-async fn run_files(run: &Run, args: &RestoreArgs) -> Result<Done> {
+async fn restore_chosen_archives(run: &Run, args: &RestoreArgs) -> Result<Done> {
     let asks = args.changes_existing();
     let connect = || -> Result<(Connections, Session)> {
         let purpose = if asks {
@@ -187,10 +187,10 @@ pub(super) fn options_of(run: &Run, args: &RestoreArgs) -> Result<RestoreOptions
         None => Vec::new(),
     };
     Ok(RestoreOptions {
-        reading: reading(args, definitions)?,
+        reading: foreign_file_options(args, definitions)?,
         columns: args.columns()?,
         subset: args.selection.subset.subset(),
-        reshape: reshape(&args.definition)?,
+        reshape: requested_definition_changes(&args.definition)?,
         skip_data: args.skip_data,
         verify: args.verify,
         skip_vectors: args.selection.skip_vectors,
@@ -276,7 +276,9 @@ async fn named_archives(
     let latest = words.iter().zip(&paths);
     let latest = latest.filter(|it| is_latest(it.0) && from.is_some());
     let mut points = BTreeSet::from_iter(latest.map(|it| it.1.clone()));
-    let replacements = run.replacements(&flags.use_archive, from).await?;
+    let replacements = run
+        .replacement_archive_paths(&flags.use_archive, from)
+        .await?;
     points.extend(replacements.iter().cloned());
     if !replacements.is_empty() {
         commands::substitute_user_chosen_archives(
@@ -293,7 +295,7 @@ async fn named_archives(
 }
 
 /// How a file of another program is to be read.
-fn reading(args: &RestoreArgs, definitions: Vec<Definition>) -> Result<Reading> {
+fn foreign_file_options(args: &RestoreArgs, definitions: Vec<Definition>) -> Result<Reading> {
     let renames = renames(&args.names).into_iter();
     let named = renames.map(|(old, new)| CollectionName::parse(&old.unwrap_or(new)));
     let foreign = &args.foreign;
@@ -310,7 +312,7 @@ fn reading(args: &RestoreArgs, definitions: Vec<Definition>) -> Result<Reading> 
 }
 
 /// The requested changes of the definition.
-pub(super) fn reshape(args: &DefinitionFlags) -> Result<Reshape> {
+pub(super) fn requested_definition_changes(args: &DefinitionFlags) -> Result<Reshape> {
     Ok(Reshape {
         schema: None,
         without_vectorizers: args.vectorizer.is_some(),

@@ -26,17 +26,17 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
     let from = args.choice.from.as_deref().unwrap_or_default();
     let ends = Connections::to(run.connect(Purpose::Write)?);
     let mut session = run.session(&args.job.tuning, &args.resume)?;
-    let everything = everything(run, args, from)?;
+    let everything = build_restore_all_request(run, args, from)?;
     let mut earlier = EarlierRestore::find_unfinished(&session, &everything)?;
     if let Some(earlier) = earlier.as_ref().filter(|_| args.resume.resume)
-        && !same_selection::is_continued(run, args, &session, &ends, earlier).await?
+        && !same_selection::resume_continues_job(run, args, &session, &ends, earlier).await?
     {
         session.unfinished = Unfinished::Restart;
     }
     let restarted = earlier.take_if(|_| session.unfinished == Unfinished::Restart);
     let options = options_of(run, args)?;
     let chosen = match &earlier {
-        Some(earlier) => archives_of(run, args, &options, from, earlier).await?,
+        Some(earlier) => archives_of_unfinished_job(run, args, &options, from, earlier).await?,
         None => run.choose_archives(args, &options, from).await?,
     };
     let (mut requests, mut left_out) = (Vec::new(), Vec::new());
@@ -88,7 +88,11 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
     Ok(done)
 }
 
-fn everything(run: &Run, args: &RestoreArgs, from: &str) -> Result<RestoreAllRequest> {
+fn build_restore_all_request(
+    run: &Run,
+    args: &RestoreArgs,
+    from: &str,
+) -> Result<RestoreAllRequest> {
     let place = commands::absolute_path(&destination(from)?)?;
     let label = args.choice.cluster_label.as_ref();
     let mut exclude = expand_list(&args.choice.exclude)?;
@@ -107,7 +111,7 @@ fn everything(run: &Run, args: &RestoreArgs, from: &str) -> Result<RestoreAllReq
 }
 
 /// The archives of the unfinished job. Only a damaged one is chosen again.
-async fn archives_of(
+async fn archives_of_unfinished_job(
     run: &Run,
     args: &RestoreArgs,
     options: &RestoreOptions,
@@ -132,7 +136,7 @@ async fn archives_of(
         );
     }
     replacements.extend(
-        run.replacements(&args.choice.use_archive, Some(from))
+        run.replacement_archive_paths(&args.choice.use_archive, Some(from))
             .await?,
     );
     let session = run.looking_session()?;

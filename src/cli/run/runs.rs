@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use serde_json::{Value, json};
 
 use crate::catalog::RunMember;
-use crate::cli::numbers::minute;
+use crate::cli::numbers::format_to_minute;
 use crate::cli::render::render_table;
 use crate::cli::run::{Done, Run};
 use crate::commands::{self, ArchiveFate, ListedRun, Scope, run_on_blocking_thread};
@@ -29,19 +29,19 @@ pub(super) async fn list(run: &Run, from: PathBuf, scope: Scope) -> Result<Done>
     if run.line.output.json {
         for listed in &all {
             run.screen
-                .data_of("backup_run", String::new, members(listed))?;
+                .data_of("backup_run", String::new, run_as_json(listed))?;
         }
     } else {
         run.screen.table(&render_table(
             &run.screen.with_zone(&HEADING),
-            all.iter().map(cells),
+            all.iter().map(run_row_cells),
             &[3, 4],
         ))?;
     }
     Ok(Done::default())
 }
 
-fn cells(listed: &ListedRun) -> Vec<String> {
+fn run_row_cells(listed: &ListedRun) -> Vec<String> {
     let ListedRun { record, remains } = listed;
     let collections = || record.collections.iter().zip(remains);
     let good = collections().filter(|(_, remains)| remains.is_good());
@@ -57,7 +57,7 @@ fn cells(listed: &ListedRun) -> Vec<String> {
     let part = if record.is_partial { " (a part)" } else { "" };
     vec![
         record.id.clone(),
-        minute(record.started),
+        format_to_minute(record.started),
         format!("{}{part}", record.selector),
         format!("{}/{}", objects.len(), remains.len()),
         grouped(objects.iter().copied().fold(0, u64::saturating_add)),
@@ -67,7 +67,7 @@ fn cells(listed: &ListedRun) -> Vec<String> {
     ]
 }
 
-fn members(listed: &ListedRun) -> Value {
+fn run_as_json(listed: &ListedRun) -> Value {
     let record = &listed.record;
     let collection = |(member, remains): (&RunMember, &ArchiveFate)| {
         let archive = member.archive.as_ref();

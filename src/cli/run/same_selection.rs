@@ -8,7 +8,7 @@ use std::sync::Arc;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::restore::RestoreArgs;
 use crate::cli::run::request::Connections;
-use crate::cli::run::surroundings::{Surroundings, selection_of};
+use crate::cli::run::surroundings::{Surroundings, selection_hash};
 use crate::cli::run::{Run, unfinished};
 use crate::commands::request::{LeftOut, Work};
 use crate::commands::{
@@ -19,7 +19,7 @@ use crate::event::{Event, Reporter as _, Silent};
 use crate::printed;
 
 /// Decides whether `--resume` continues the `earlier` job; otherwise a new one starts. Refuses to guess about an old job.
-pub(super) async fn is_continued(
+pub(super) async fn resume_continues_job(
     run: &Run,
     args: &RestoreArgs,
     session: &Session,
@@ -75,7 +75,7 @@ pub(super) async fn archives_of_job(
     ends: &Connections,
     earlier: &EarlierRestore,
 ) -> Result<Option<(ChosenArchives, Vec<LeftOut>)>> {
-    if !is_continued(run, args, session, ends, earlier).await? {
+    if !resume_continues_job(run, args, session, ends, earlier).await? {
         if !session.is_dry_run {
             let quiet = Session {
                 reporter: Arc::new(Silent),
@@ -158,14 +158,16 @@ async fn mention_newer(run: &Run, args: &RestoreArgs, earlier: &EarlierRestore) 
 /// The unfinished job that has the selection and the server of this command, if the command says what to do with it.
 pub(super) fn unfinished_job(run: &Run, args: &RestoreArgs) -> Result<Option<EarlierRestore>> {
     let is_decided = args.resume.resume || args.resume.restart;
-    let Some(selection) = selection_of(&run.line).filter(|_| is_decided) else {
+    let Some(selection) = selection_hash(&run.line).filter(|_| is_decided) else {
         return Ok(None);
     };
     let (jobs, server) = (
         run.jobs()?,
         unfinished::server(&run.line, &run.environment)?,
     );
-    let mut all = unfinished::restores_to(&jobs, &server)?.into_iter().rev();
+    let mut all = unfinished::unfinished_restores_to(&jobs, &server)?
+        .into_iter()
+        .rev();
     Ok(all.find_map(|job| {
         let request = RecordedCommand::load_from_job(&jobs, &job).ok()?.request;
         let recorded: Surroundings = serde_json::from_value(request.caller).ok()?;

@@ -27,7 +27,7 @@ pub(super) struct ChosenCollections {
 }
 
 /// The collections that are named or match a pattern, without the excluded ones. Fails if none is left.
-pub(super) async fn choose(
+pub(super) async fn choose_collections(
     session: &Session,
     connection: &Connection,
     choice: Choice<'_>,

@@ -11,7 +11,7 @@ use crate::error::{IoContext, Result};
 
 /// The signals that stop a run, each with the exit code after a second signal. SIGHUP (a closed terminal) works like
 /// SIGTERM, unless it was ignored at the start, for example by `nohup`.
-pub(super) fn stopping() -> Result<Vec<(Signal, ExitCode)>> {
+pub(super) fn listen_for_stop_signals() -> Result<Vec<(Signal, ExitCode)>> {
     let mut kinds = vec![
         (SignalKind::interrupt(), ExitCode::SECOND_INTERRUPT),
         (SignalKind::terminate(), ExitCode::SECOND_TERMINATE),
@@ -25,7 +25,7 @@ pub(super) fn stopping() -> Result<Vec<(Signal, ExitCode)>> {
 
 /// Returns when one of these signals arrives. If the system does not allow to listen, never.
 pub(super) async fn any() {
-    let Ok(signals) = stopping() else {
+    let Ok(signals) = listen_for_stop_signals() else {
         return std::future::pending().await;
     };
     let arrivals = signals.into_iter().map(|(mut signal, _)| {
@@ -51,7 +51,7 @@ fn listen_for(kind: SignalKind) -> Result<Signal> {
 
 fn is_ignored(signal: Number) -> bool {
     match std::fs::read_to_string("/proc/self/status") {
-        Ok(status) => ignored(&status) & (1 << (signal.as_raw() - 1)) != 0,
+        Ok(status) => parse_ignored_signals(&status) & (1 << (signal.as_raw() - 1)) != 0,
         Err(_) => shell_survives(signal, Command::new("/bin/sh")),
     }
 }
@@ -63,7 +63,7 @@ fn shell_survives(signal: Number, mut shell: Command) -> bool {
 }
 
 /// The set of ignored signals in the text of `/proc/<pid>/status`.
-fn ignored(status: &str) -> u64 {
+fn parse_ignored_signals(status: &str) -> u64 {
     let mut lines = status.lines();
     let set = lines.find_map(|line| line.strip_prefix("SigIgn:"));
     set.and_then(|set| u64::from_str_radix(set.trim(), 16).ok())
@@ -85,7 +85,7 @@ mod tests {
     #[test]
     fn the_set_of_ignored_signals_is_parsed() {
         let status = "Name:\tx\nSigBlk:\t0000000000000001\nSigIgn:\t0000000000001001\nSigCgt:\t0\n";
-        assert_eq!(ignored(status), 0x1001);
-        assert_eq!(ignored("Name:\tx\n"), 0);
+        assert_eq!(parse_ignored_signals(status), 0x1001);
+        assert_eq!(parse_ignored_signals("Name:\tx\n"), 0);
     }
 }

@@ -41,7 +41,7 @@ pub(super) async fn run(run: &Run, args: &StatusArgs) -> Result<Done> {
         is_of_profile: run.from_profile.table.is_some(),
         skips_inactive: table.is_on("skip_inactive") && activate_every.is_none(),
         activate_every,
-        is_narrowed: is_narrowed(run, &selector),
+        is_narrowed: selection_differs_from_profile(run, &selector),
         selector,
         max_age: args.max_age,
         max_drill_age: args.max_drill_age,
@@ -60,7 +60,7 @@ pub(super) async fn run(run: &Run, args: &StatusArgs) -> Result<Done> {
 }
 
 /// True if the selection is not that of the profile.
-fn is_narrowed(run: &Run, selector: &Selector) -> bool {
+fn selection_differs_from_profile(run: &Run, selector: &Selector) -> bool {
     let table = run.from_profile.table.clone().unwrap_or_default();
     selector.names != table.words("collections") || selector.exclude != table.words("exclude")
 }

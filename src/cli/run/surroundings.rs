@@ -111,7 +111,7 @@ impl Surroundings {
             env_file: environment.get(env_file::USED).map(PathBuf::from),
             config_home: config.and_then(|file| Some(file.parent()?.parent()?.to_owned())),
             has_ping: resumed.has_ping || line.given(PING).is_some(),
-            selection: selection_of(line).or(resumed.selection.clone()),
+            selection: selection_hash(line).or(resumed.selection.clone()),
         }
     }
 
@@ -133,7 +133,7 @@ impl Surroundings {
 
 /// The command line and the environment with what the named job has recorded. Starts the program again if that is an
 /// environment file. If the job cannot be read, nothing is added, and the command itself reports it.
-pub(super) fn recall(
+pub(super) fn apply_recorded_surroundings(
     words: &[OsString],
     line: CommandLine,
     place: &JobPlace,
@@ -273,7 +273,7 @@ fn named_job(
 }
 
 /// A hash of the words that choose the archives and the targets of a restore; `None` if they name fixed archives.
-pub(super) fn selection_of(line: &CommandLine) -> Option<String> {
+pub(super) fn selection_hash(line: &CommandLine) -> Option<String> {
     let Command::Col(ColCommand::Restore(args)) = &line.command else {
         return None;
     };

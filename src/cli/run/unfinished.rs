@@ -60,7 +60,8 @@ pub(super) fn complete(
             verb.into(),
             id.as_str().into(),
         ];
-        let flags = Draft::of(words, environment)?.flags_without(job.as_ref().map_or(&[], implied));
+        let flags = Draft::of(words, environment)?
+            .flags_without(job.as_ref().map_or(&[], flags_implied_by_job));
         let words = [&start[..], &flags].concat();
         let line = CommandLine::parse(words.clone(), environment).ok()?;
         Some((job, words, line))
@@ -116,10 +117,14 @@ fn job_to_resume(
 ) -> Result<Result<State, String>> {
     let server = server(line, environment)?;
     let (noun, mut found, runs) = match line.command {
-        Command::Col(_) => ("restore", restores_to(jobs, &server)?, Vec::new()),
+        Command::Col(_) => (
+            "restore",
+            unfinished_restores_to(jobs, &server)?,
+            Vec::new(),
+        ),
         _ => (
             "job",
-            unfinished_at(jobs, &server)?,
+            unfinished_jobs_at(jobs, &server)?,
             runs_between_jobs(jobs, &jobs.jobs_with_work_left()?)?,
         ),
     };
@@ -159,7 +164,7 @@ fn runs_between_jobs(jobs: &StateDir, listed: &[Listed]) -> Result<Vec<RunState>
 /// another folder. `failed_at` is its destination if it has failed: its error speaks for the jobs there.
 pub(super) fn name_other_backups(run: &Run, address: &str, failed_at: Option<&str>) -> Result<()> {
     let jobs = run.jobs()?;
-    for job in unfinished_at(&jobs, &Address::parse(address)?)? {
+    for job in unfinished_jobs_at(&jobs, &Address::parse(address)?)? {
         let identity = &job.spec.identity;
         let is_left = identity.kind == JobKind::Backup
             && failed_at != Some(identity.target.as_str())
@@ -179,7 +184,7 @@ pub(super) fn name_other_backups(run: &Run, address: &str, failed_at: Option<&st
 }
 
 /// The flags of a restore that ask for what the job does anyway.
-fn implied(job: &State) -> &'static [&'static str] {
+fn flags_implied_by_job(job: &State) -> &'static [&'static str] {
     if VERIFY.is_in(job) {
         &["resume", "verify"]
     } else {
@@ -196,7 +201,8 @@ fn other_flag(line: &CommandLine, job: &State) -> Option<String> {
         .get_arguments()
         .filter(|it| line.given(it.get_id().as_str()).is_some());
     let is_other = |flag: &&str| {
-        !implied(job).contains(flag) && resume.get_arguments().all(|it| it.get_long() != Some(flag))
+        !flags_implied_by_job(job).contains(flag)
+            && resume.get_arguments().all(|it| it.get_long() != Some(flag))
     };
     given
         .filter_map(|it| it.get_long())
@@ -214,17 +220,19 @@ pub(super) fn server(line: &CommandLine, environment: &Environment) -> Result<Ad
 }
 
 /// The unfinished jobs at a server, oldest first.
-fn unfinished_at(jobs: &StateDir, server: &Address) -> Result<Vec<State>> {
+fn unfinished_jobs_at(jobs: &StateDir, server: &Address) -> Result<Vec<State>> {
     let all = jobs
         .jobs_with_work_left()?
         .into_iter()
         .flat_map(|it| it.state);
-    Ok(all.filter(|it| !it.is_done && is_at(it, server)).collect())
+    Ok(all
+        .filter(|it| !it.is_done && is_job_at_server(it, server))
+        .collect())
 }
 
 /// The unfinished restores to a server, oldest first.
-pub(super) fn restores_to(jobs: &StateDir, server: &Address) -> Result<Vec<State>> {
-    let all = unfinished_at(jobs, server)?.into_iter();
+pub(super) fn unfinished_restores_to(jobs: &StateDir, server: &Address) -> Result<Vec<State>> {
+    let all = unfinished_jobs_at(jobs, server)?.into_iter();
     Ok(all.filter(is_restore).collect())
 }
 
@@ -233,7 +241,7 @@ fn is_restore(job: &State) -> bool {
     identity.kind == JobKind::Restore && !identity.is_drill() && !identity.is_repair()
 }
 
-fn is_at(job: &State, server: &Address) -> bool {
+fn is_job_at_server(job: &State, server: &Address) -> bool {
     let url = job
         .reached
         .as_ref()

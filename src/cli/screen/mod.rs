@@ -22,7 +22,7 @@ use crate::cli::listeners::{
 use crate::cli::output::{Clock, Out};
 use crate::cli::render::{clean, print_archive, render_error};
 use crate::cli::report::{Recorder, write_page};
-use crate::cli::wrap::folded;
+use crate::cli::wrap::fold_table_to_width;
 use crate::commands::run::CollectionResult;
 use crate::error::{Error, Result};
 use crate::event::{Event, Notice, Plan, Reporter};
@@ -90,7 +90,7 @@ impl Screen {
         let machine = settings
             .json
             .then(|| JsonLines::new(stdout.clone(), clock.clone()));
-        let people = people(&settings, &stderr, terminal, is_unicode, clock.clone());
+        let people = listener_for_people(&settings, &stderr, terminal, is_unicode, clock.clone());
         Ok(Screen {
             people,
             log,
@@ -265,8 +265,10 @@ impl Screen {
     /// A table on standard output, for people.
     pub fn table(&self, text: &str) -> Result<()> {
         self.clear();
-        self.stdout
-            .data(&folded(text, self.stdout.width().unwrap_or(usize::MAX)))
+        self.stdout.data(&fold_table_to_width(
+            text,
+            self.stdout.width().unwrap_or(usize::MAX),
+        ))
     }
 
     /// True if standard output is a terminal that folds wide tables.
@@ -395,7 +397,7 @@ impl Screen {
     }
 }
 
-fn people(
+fn listener_for_people(
     settings: &Settings,
     stderr: &Out,
     terminal: Option<ProgressDrawTarget>,

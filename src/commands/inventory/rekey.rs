@@ -33,7 +33,7 @@ pub(crate) fn rekey(
         let archive = Archive::find_ours(&storage, file)?.ok_or_else(gone)?;
         let (envelope, name) = (archive.envelope().ok_or_else(gone)?, recipients.key_file());
         if envelope.outline.key_files.contains(&name) {
-            match envelope.check_added(&name) {
+            match envelope.verify_added_key_file(&name) {
                 Err(error) if error.kind() == Kind::Difference => {}
                 checked => return checked.map(|()| false),
             }

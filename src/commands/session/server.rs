@@ -66,7 +66,7 @@ impl Server {
             &self.connection,
             role,
         )?
-        .sharing(self.shared.clone())
+        .with_shared_state(self.shared.clone())
         .with_gate(self.gate.clone())
         .with_replicas(&self.replicas)
         .map(Arc::new)?;

@@ -28,7 +28,7 @@ impl ServerState {
                 continue;
             };
             let mut steps = vec![Client::FIRST_STEPS_IF_UNLOADED.to_owned()];
-            if let Some(command) = client.deactivation(unloaded) {
+            if let Some(command) = client.deactivation_command(unloaded) {
                 steps.push(format!(
                     "backups with --skip-inactive save the other tenants after {command}"
                 ));

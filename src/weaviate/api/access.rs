@@ -48,11 +48,14 @@ impl Client {
     /// All roles, users and assignments. Refuses a server without RBAC, and a key that may not read all of them.
     pub(crate) async fn access_rules(&self) -> Result<AccessRules> {
         let roles = self.roles().await?;
-        self.probe(&format!("users/db/{NOBODY}"), "read_users")
+        self.probe_permission_status(&format!("users/db/{NOBODY}"), "read_users")
             .await?;
         let groups = format!("authz/groups/{NOBODY}/roles/oidc");
         // Older servers have no such path.
-        let has_groups = self.probe(&groups, "read_groups").await?.is_success();
+        let has_groups = self
+            .probe_permission_status(&groups, "read_groups")
+            .await?
+            .is_success();
         let mut rules = AccessRules::default();
         let users: Vec<ListedUser> = self.parse("list users", &self.get("users/db").await?)?;
         for user in users.into_iter().filter(|it| it.db_user_type == "db_user") {
@@ -63,9 +66,11 @@ impl Client {
             if OF_ENVIRONMENT.contains(&name.as_str()) {
                 continue;
             }
-            rules.assignments.extend(self.holders(&name, "user").await?);
+            rules
+                .assignments
+                .extend(self.role_assignments(&name, "user").await?);
             if has_groups {
-                let groups = self.holders(&name, "group").await?;
+                let groups = self.role_assignments(&name, "group").await?;
                 rules.assignments.extend(groups);
             }
             if !BUILT_IN.contains(&name.as_str()) {
@@ -89,7 +94,7 @@ impl Client {
     async fn roles(&self) -> Result<Vec<ListedRole>> {
         let reply = self.get("authz/roles").await?;
         let roles: Option<Vec<ListedRole>> = self.parse("list roles", &reply)?;
-        self.probe(&format!("authz/roles/{NOBODY}"), "read_roles")
+        self.probe_permission_status(&format!("authz/roles/{NOBODY}"), "read_roles")
             .await?;
         // With RBAC there are always the built-in ones.
         roles.filter(|roles| !roles.is_empty()).ok_or_else(|| {
@@ -101,7 +106,7 @@ impl Client {
     }
 
     /// The status of a request that needs `action` on all names.
-    async fn probe(&self, path: &str, action: &str) -> Result<StatusCode> {
+    async fn probe_permission_status(&self, path: &str, action: &str) -> Result<StatusCode> {
         match self.get(path).await {
             Ok(reply) => Ok(reply.status),
             Err(error) if error.reaction() == Reaction::Forbidden => {
@@ -114,8 +119,8 @@ impl Client {
     }
 
     /// The users or the groups that have a role.
-    async fn holders(&self, role: &str, of: &str) -> Result<Vec<Assignment>> {
-        let path = format!("authz/roles/{}/{of}-assignments", segment(role));
+    async fn role_assignments(&self, role: &str, of: &str) -> Result<Vec<Assignment>> {
+        let path = format!("authz/roles/{}/{of}-assignments", encode_path_segment(role));
         let reply = self.get(&path).await?;
         let holders: Option<Vec<ListedHolder>> = self.parse("list assignments", &reply)?;
         let assignment = |it: ListedHolder| Assignment {
@@ -133,7 +138,8 @@ impl Client {
     /// False if the server runs without `AUTHENTICATION_DB_USERS_ENABLED`.
     pub(crate) async fn has_database_users(&self) -> Result<bool> {
         let path = format!("users/db/{NOBODY}");
-        Ok(self.probe(&path, "read_users").await? != StatusCode::UNPROCESSABLE_ENTITY)
+        Ok(self.probe_permission_status(&path, "read_users").await?
+            != StatusCode::UNPROCESSABLE_ENTITY)
     }
 
     /// Creates a role. One with this name is left as it is.
@@ -144,18 +150,18 @@ impl Client {
     ) -> Result<()> {
         let role = json!({"name": name, "permissions": permissions});
         let reply = self.post("authz/roles", &role).await?;
-        self.expect_done("create a role", &reply)
+        self.require_success_or_conflict("create a role", &reply)
     }
 
     pub(crate) async fn add_permission(&self, role: &str, permission: &Permission) -> Result<()> {
-        let path = format!("authz/roles/{}/add-permissions", segment(role));
+        let path = format!("authz/roles/{}/add-permissions", encode_path_segment(role));
         let body = json!({"permissions": [permission]});
         self.expect_ok("add a permission", &self.post(&path, &body).await?)
     }
 
     /// Creates a user and returns its key; `None` if the name is taken.
     pub(crate) async fn create_user(&self, name: &str) -> Result<Option<SecretString>> {
-        let path = format!("users/db/{}", segment(name));
+        let path = format!("users/db/{}", encode_path_segment(name));
         let reply = self.post(&path, &json!({})).await?;
         if reply.status == StatusCode::CONFLICT {
             return Ok(None);
@@ -165,13 +171,13 @@ impl Client {
 
     /// Gives a user a new key; the old one no longer works.
     pub(crate) async fn rotate_key(&self, name: &str) -> Result<SecretString> {
-        let path = format!("users/db/{}/rotate-key", segment(name));
+        let path = format!("users/db/{}/rotate-key", encode_path_segment(name));
         self.key_in("replace a key", &self.post(&path, &json!({})).await?)
     }
 
     pub(crate) async fn deactivate_user(&self, name: &str) -> Result<()> {
-        let path = format!("users/db/{}/deactivate", segment(name));
-        self.expect_done("deactivate a user", &self.post(&path, &json!({})).await?)
+        let path = format!("users/db/{}/deactivate", encode_path_segment(name));
+        self.require_success_or_conflict("deactivate a user", &self.post(&path, &json!({})).await?)
     }
 
     pub(crate) async fn assign(&self, assignment: &Assignment) -> Result<()> {
@@ -180,7 +186,10 @@ impl Client {
             HolderKind::OidcUser => ("users", "userType", "oidc"),
             HolderKind::OidcGroup => ("groups", "groupType", "oidc"),
         };
-        let path = format!("authz/{holders}/{}/assign", segment(&assignment.holder));
+        let path = format!(
+            "authz/{holders}/{}/assign",
+            encode_path_segment(&assignment.holder)
+        );
         let body = json!({"roles": [assignment.role], member: kind});
         match self.post(&path, &body).await {
             // The status is 500, but a retry does not help.
@@ -198,7 +207,7 @@ impl Client {
     }
 
     /// Status 409 means that an earlier try has done it.
-    fn expect_done(&self, doing: &str, reply: &Reply) -> Result<()> {
+    fn require_success_or_conflict(&self, doing: &str, reply: &Reply) -> Result<()> {
         match reply.status {
             StatusCode::CONFLICT => Ok(()),
             _ => self.expect_ok(doing, reply),
@@ -216,7 +225,7 @@ impl Client {
 }
 
 /// A name as one segment of a path. The names of groups often have slashes.
-fn segment(name: &str) -> String {
+fn encode_path_segment(name: &str) -> String {
     let encoded = |byte: u8| match byte {
         b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'_' | b'-' => char::from(byte).to_string(),
         _ => format!("%{byte:02X}"),

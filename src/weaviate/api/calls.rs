@@ -407,7 +407,7 @@ impl Client {
 
     /// One object, as the server returned it; `None` if it does not exist. `replicas` is the part of the query that says
     /// which replicas answer; without it a quorum does, and repairs the others.
-    pub(in crate::weaviate) async fn show(
+    pub(in crate::weaviate) async fn fetch_raw_object(
         &self,
         of: ObjectRequest<'_>,
         replicas: &str,

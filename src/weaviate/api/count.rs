@@ -118,7 +118,7 @@ impl Client {
         self.look_for_maintenance(name, &tenants[0]).await?;
         let some = tenants.iter().map(|tenant| self.all_objects(name, tenant));
         let some: Vec<CountRequest<'_>> = some.collect();
-        if let Some(counts) = self.query(&some).await? {
+        if let Some(counts) = self.count_over_graphql(&some).await? {
             return Ok(counts);
         }
         let messages = some.iter().map(CountRequest::message).collect();
@@ -129,14 +129,18 @@ impl Client {
     }
 
     async fn count_these(&self, of: &CountRequest<'_>) -> Result<u64> {
-        if let Some(count) = self.aggregate(of.collection, of.message()).await? {
+        if let Some(count) = self.count_over_grpc(of.collection, of.message()).await? {
             return Ok(count);
         }
-        if let Some([count]) = self.query(slice::from_ref(of)).await?.as_deref() {
+        if let Some([count]) = self
+            .count_over_graphql(slice::from_ref(of))
+            .await?
+            .as_deref()
+        {
             return Ok(*count);
         }
         if self.confirm_to_count(of).await?
-            && let Some(count) = self.aggregate(of.collection, of.message()).await?
+            && let Some(count) = self.count_over_grpc(of.collection, of.message()).await?
         {
             return Ok(count);
         }
@@ -152,7 +156,7 @@ impl Client {
 /// Counting over gRPC.
 impl Client {
     /// `None` if gRPC is not confirmed or cannot count.
-    async fn aggregate(&self, name: &CollectionName, message: Bytes) -> Result<Option<u64>> {
+    async fn count_over_grpc(&self, name: &CollectionName, message: Bytes) -> Result<Option<u64>> {
         let Some(grpc) = self.grpc_for(name) else {
             return Ok(None);
         };
@@ -174,7 +178,7 @@ impl Client {
         name: &CollectionName,
         messages: Vec<Bytes>,
     ) -> Result<Option<Vec<u64>>> {
-        let counts = stream::iter(messages).map(|message| self.aggregate(name, message));
+        let counts = stream::iter(messages).map(|message| self.count_over_grpc(name, message));
         let counts: Vec<Option<u64>> = counts.buffered(CALLS_AT_ONCE).try_collect().await?;
         Ok(counts.into_iter().collect())
     }
@@ -198,11 +202,11 @@ impl Client {
 /// Counting with GraphQL.
 impl Client {
     /// The count for each request; `None` if GraphQL is not available to this client.
-    async fn query(&self, each: &[CountRequest<'_>]) -> Result<Option<Vec<u64>>> {
+    async fn count_over_graphql(&self, each: &[CountRequest<'_>]) -> Result<Option<Vec<u64>>> {
         if self.count_methods.has_no_graphql.load(Ordering::Relaxed) {
             return Ok(None);
         }
-        let fields: Vec<String> = each.iter().enumerate().map(field).collect();
+        let fields: Vec<String> = each.iter().enumerate().map(graphql_count_field).collect();
         let query = json!({"query": format!("{{Aggregate{{{}}}}}", fields.join(" "))});
         let body = Bytes::from(query.to_string());
         let sent = self.send(Method::POST, "graphql", Some(body), Patience::Read);
@@ -236,14 +240,14 @@ impl Client {
 }
 
 /// The query for one count, with the name `t` and its number.
-fn field((at, of): (usize, &CountRequest<'_>)) -> String {
+fn graphql_count_field((at, of): (usize, &CountRequest<'_>)) -> String {
     let tenant = of
         .tenant
         .name()
         .map(|tenant| format!("tenant:\"{tenant}\""));
     let arguments: Vec<String> = tenant
         .into_iter()
-        .chain(of.ids.as_ref().map(filter))
+        .chain(of.ids.as_ref().map(graphql_id_filter))
         .collect();
     let arguments = match arguments.is_empty() {
         true => String::new(),
@@ -253,7 +257,7 @@ fn field((at, of): (usize, &CountRequest<'_>)) -> String {
 }
 
 /// The bounds as a GraphQL filter.
-fn filter(ids: &Ids) -> String {
+fn graphql_id_filter(ids: &Ids) -> String {
     let bound = |operator: &str, id: ObjectId| {
         format!("{{path:[\"id\"],operator:{operator},valueText:\"{id}\"}}")
     };

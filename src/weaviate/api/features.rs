@@ -205,8 +205,8 @@ impl Fitted {
             .iter()
             .filter(|feature| !feature.needs.is_in(version))
         {
-            for (owner, settings) in places(&mut value, feature.place) {
-                has_changed |= feature.fit(&owner, settings, &mut lacks);
+            for (owner, settings) in parts_holding_setting(&mut value, feature.place) {
+                has_changed |= feature.remove_if_unsupported(&owner, settings, &mut lacks);
             }
         }
         if !Capability::MixedVectors.is_in(version) && has_both_vectors(&value) {
@@ -223,7 +223,12 @@ impl Fitted {
 
 impl Feature {
     /// Removes the setting if the server does not know it; true if it was removed.
-    fn fit(&self, owner: &str, settings: &mut Value, lacks: &mut Vec<(Loss, String)>) -> bool {
+    fn remove_if_unsupported(
+        &self,
+        owner: &str,
+        settings: &mut Value,
+        lacks: &mut Vec<(Loss, String)>,
+    ) -> bool {
         let Some(value) = settings.pointer(self.pointer) else {
             return false;
         };
@@ -253,7 +258,7 @@ fn sentence(what: &str, owner: &str, needs: Capability) -> String {
 }
 
 /// The parts of a class that can contain a setting, each with a description of its owner.
-fn places(class: &mut Value, place: SettingLevel) -> Vec<(String, &mut Value)> {
+fn parts_holding_setting(class: &mut Value, place: SettingLevel) -> Vec<(String, &mut Value)> {
     match place {
         SettingLevel::Class => vec![(String::new(), class)],
         SettingLevel::Property => {
@@ -267,13 +272,16 @@ fn places(class: &mut Value, place: SettingLevel) -> Vec<(String, &mut Value)> {
                 .map(|property| (named(property), property))
                 .collect()
         }
-        SettingLevel::Index => indexes(class, |_| true),
-        SettingLevel::Flat => indexes(class, |kind| kind == "flat"),
+        SettingLevel::Index => index_settings_of_types(class, |_| true),
+        SettingLevel::Flat => index_settings_of_types(class, |kind| kind == "flat"),
     }
 }
 
 /// The settings of all indexes of the selected types. A dynamic index has the settings of two types.
-fn indexes(class: &mut Value, is_wanted: impl Fn(&str) -> bool) -> Vec<(String, &mut Value)> {
+fn index_settings_of_types(
+    class: &mut Value,
+    is_wanted: impl Fn(&str) -> bool,
+) -> Vec<(String, &mut Value)> {
     let mut found = Vec::new();
     let kind = kind_of(class);
     for (name, member) in class.as_object_mut().into_iter().flatten() {

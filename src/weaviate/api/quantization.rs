@@ -16,14 +16,14 @@ pub fn declining_quantization(asked: &Definition, made: &Definition) -> Result<O
     let (mut asked, made) = (asked.value()?, made.value()?);
     const CONFIG: &str = "vectorIndexConfig";
     let mut is_declined = match asked.get_mut(CONFIG) {
-        Some(config) => decline(config, &made[CONFIG]),
+        Some(config) => decline_index_quantization(config, &made[CONFIG]),
         None => false,
     };
     let named = asked.get_mut("vectorConfig").and_then(Value::as_object_mut);
     for (name, vector) in named.into_iter().flatten() {
         let made = &made["vectorConfig"][name.as_str()][CONFIG];
         if let Some(config) = vector.get_mut(CONFIG) {
-            is_declined |= decline(config, made);
+            is_declined |= decline_index_quantization(config, made);
         }
     }
     match is_declined {
@@ -33,7 +33,7 @@ pub fn declining_quantization(asked: &Definition, made: &Definition) -> Result<O
 }
 
 /// The settings of an index, and those of the two index types that a dynamic index can use.
-fn decline(asked: &mut Value, made: &Value) -> bool {
+fn decline_index_quantization(asked: &mut Value, made: &Value) -> bool {
     let is_on = |config: &Value, name: &str| config[name]["enabled"] == true;
     let was_asked = QUANTIZERS.iter().any(|name| is_on(asked, name));
     let was_added = QUANTIZERS
@@ -48,7 +48,7 @@ fn decline(asked: &mut Value, made: &Value) -> bool {
     }
     for inner in ["hnsw", "flat"] {
         if let Some(config) = members.get_mut(inner) {
-            is_declined |= decline(config, &made[inner]);
+            is_declined |= decline_index_quantization(config, &made[inner]);
         }
     }
     is_declined

@@ -21,16 +21,16 @@ pub struct Creatable {
 /// Converts a definition that was read to one that can be created, with the automatic creation and activation of tenants
 /// turned off.
 pub fn creatable(definition: &Definition) -> Result<Creatable> {
-    convert(definition, pin_automation)
+    to_creatable(definition, pin_automation)
 }
 
 /// Like [`creatable`], with the final settings. Any later update of the definition would train PQ and SQ for good.
 pub(crate) fn creatable_as_it_is(definition: &Definition) -> Result<Creatable> {
-    convert(definition, |_| {})
+    to_creatable(definition, |_| {})
 }
 
 /// `with_tenants` changes a class that has tenants.
-fn convert(
+fn to_creatable(
     definition: &Definition,
     with_tenants: fn(&mut Map<String, Value>),
 ) -> Result<Creatable> {
@@ -42,7 +42,7 @@ fn convert(
         with_tenants(class);
     }
     drop_dropped_vectors(class, &mut left_out);
-    let then_update = split_vectors(class);
+    let then_update = defer_named_vectors(class);
     Ok(Creatable {
         create: value,
         then_update,
@@ -152,7 +152,7 @@ pub fn with_automation(read: &Definition, flags: &[(String, bool)]) -> Result<Va
     Ok(value)
 }
 
-fn split_vectors(class: &mut Map<String, Value>) -> Option<Value> {
+fn defer_named_vectors(class: &mut Map<String, Value>) -> Option<Value> {
     let has_legacy = class
         .get("vectorIndexType")
         .and_then(Value::as_str)

@@ -170,12 +170,16 @@ fn all_differences(
     two: &Definition,
     skips_unset: bool,
 ) -> Result<Vec<SettingDifference>> {
-    let (one, two, mut all) = (comparable(one)?, comparable(two)?, Vec::new());
-    compare("", &one, &two, skips_unset, &mut all);
+    let (one, two, mut all) = (
+        comparable_definition(one)?,
+        comparable_definition(two)?,
+        Vec::new(),
+    );
+    collect_differences("", &one, &two, skips_unset, &mut all);
     Ok(all)
 }
 
-fn comparable(definition: &Definition) -> Result<Value> {
+fn comparable_definition(definition: &Definition) -> Result<Value> {
     let mut value = definition.value()?;
     settings::remove_uncompared(&mut value);
     // Callers report a dropped vector through `Creatable::left_out`.
@@ -199,18 +203,18 @@ fn sort_by_name(properties: Option<&mut Value>) {
     }
 }
 
-fn compare(
+fn collect_differences(
     path: &str,
     one: &Value,
     two: &Value,
     skips_unset: bool,
     differences: &mut Vec<SettingDifference>,
 ) {
-    if let Some(names) = names_of(one, two) {
+    if let Some(names) = property_names_of_both(one, two) {
         for name in names {
             let path = format!("{path}/{name}");
-            let (one, two) = (named(one, name), named(two, name));
-            compare(&path, one, two, skips_unset, differences);
+            let (one, two) = (property_named(one, name), property_named(two, name));
+            collect_differences(&path, one, two, skips_unset, differences);
         }
         return;
     }
@@ -225,7 +229,7 @@ fn compare(
                     ours.get(name).unwrap_or(&Value::Null),
                     theirs.get(name).unwrap_or(&Value::Null),
                 );
-                compare(
+                collect_differences(
                     &format!("{path}/{name}"),
                     one,
                     two,
@@ -236,7 +240,7 @@ fn compare(
         }
         (Value::Array(ours), Value::Array(theirs)) if ours.len() == theirs.len() => {
             for (index, (one, two)) in ours.iter().zip(theirs).enumerate() {
-                compare(
+                collect_differences(
                     &format!("{path}/{index}"),
                     one,
                     two,
@@ -260,7 +264,7 @@ fn compare(
 }
 
 /// The names in both lists of properties; one of the lists may be missing. `None` for other values.
-fn names_of<'a>(one: &'a Value, two: &'a Value) -> Option<BTreeSet<&'a str>> {
+fn property_names_of_both<'a>(one: &'a Value, two: &'a Value) -> Option<BTreeSet<&'a str>> {
     let names = |list: &'a Value| match list {
         Value::Null => Some(Vec::new()),
         Value::Array(list) => list
@@ -274,7 +278,7 @@ fn names_of<'a>(one: &'a Value, two: &'a Value) -> Option<BTreeSet<&'a str>> {
 }
 
 /// The property with this name, or null.
-fn named<'a>(list: &'a Value, name: &str) -> &'a Value {
+fn property_named<'a>(list: &'a Value, name: &str) -> &'a Value {
     let entries = list.as_array().into_iter().flatten();
     let mut named = entries.filter(|entry| entry["name"] == name);
     named.next().unwrap_or(&Value::Null)

@@ -126,12 +126,12 @@ pub(super) fn only_tunes_speed(pointer: &str, value: &Value) -> bool {
 
 /// Removes the settings that a request to create a collection must not have.
 pub(super) fn remove_unsent(class: &mut Value) {
-    remove(class, |it| it == Internal);
+    remove_settings_where(class, |it| it == Internal);
 }
 
 /// Removes the settings that the comparison of two definitions leaves out.
 pub(super) fn remove_uncompared(class: &mut Value) {
-    remove(class, |it| it != ZeroIfAbsent);
+    remove_settings_where(class, |it| it != ZeroIfAbsent);
 }
 
 /// True if the setting at this JSON pointer is false or 0 when a definition lacks it.
@@ -156,7 +156,7 @@ pub(super) fn is_stored_by(pointer: &str, releases: &[Release]) -> bool {
     !SETTINGS.iter().any(is_derived)
 }
 
-fn remove(class: &mut Value, is_removed: impl Fn(Treatment) -> bool) {
+fn remove_settings_where(class: &mut Value, is_removed: impl Fn(Treatment) -> bool) {
     let has_tenants = class["multiTenancyConfig"]["enabled"] == true;
     for (place, _) in SETTINGS.iter().filter(|it| is_removed(it.1)) {
         match place {

@@ -38,7 +38,7 @@ impl Client {
 
     /// The tenants of a collection that the key may see, sorted by name.
     pub async fn tenants(&self, name: &CollectionName) -> Result<Vec<TenantState>> {
-        match self.tenant_lists.watched(name) {
+        match self.tenant_lists.focused_and_active_tenants(name) {
             Some(watched) if self.is_cheaper_by_name(name, watched.len()) => {
                 let names = Vec::from_iter(watched.iter().cloned());
                 let answer = Box::pin(self.states_of(name, &names)).await?;

@@ -9,7 +9,10 @@ use crate::weaviate::api::calls::{TenantState, TenantStatus};
 use crate::weaviate::wire::protobuf::{Add, Fields, Wire, malformed};
 
 /// Encodes a TenantsGetRequest. It needs at least one name; otherwise the server refuses it (1.40).
-pub(in crate::weaviate) fn request(name: &CollectionName, tenants: &[String]) -> Bytes {
+pub(in crate::weaviate) fn encode_tenants_request(
+    name: &CollectionName,
+    tenants: &[String],
+) -> Bytes {
     let mut message = Vec::with_capacity(64);
     message.add_bytes(1, name.as_str().as_bytes());
     message.add_message(2, |names| {

@@ -70,7 +70,7 @@ impl Client {
         let Some(grpc) = self.grpc().filter(|_| !tenants.is_empty()) else {
             return Ok(BTreeMap::new());
         };
-        let request = told::request(name, tenants);
+        let request = told::encode_tenants_request(name, tenants);
         let asked = self.call_if_known(grpc, GrpcMethod::TenantsGet, request);
         let Some(reply) = asked.await? else {
             return Ok(BTreeMap::new());

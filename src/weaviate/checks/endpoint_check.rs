@@ -82,7 +82,7 @@ impl Client {
 
     /// True if REST still lists the objects of `tenant`. A refusal before that was then no deletion or deactivation.
     async fn is_listed_over_rest(&self, name: &CollectionName, tenant: &Tenant) -> bool {
-        let mut request = first(name, tenant);
+        let mut request = first_page_request(name, tenant);
         erased(self.list_sample(&mut request)).await.is_ok()
     }
 
@@ -181,8 +181,11 @@ impl Client {
         collection: &CollectionName,
         tenant: &Tenant,
     ) -> Result<Option<Shown>> {
-        let request = first(collection, tenant);
-        let unreadable = match self.compare(grpc, &request, may_be_one_server).await {
+        let request = first_page_request(collection, tenant);
+        let unreadable = match self
+            .compare_protocols(grpc, &request, may_be_one_server)
+            .await
+        {
             Err(error) if error.reaction() == Reaction::Suspect => error,
             shown => return shown,
         };
@@ -191,9 +194,12 @@ impl Client {
             let single = PageRequest {
                 after,
                 limit: 1,
-                ..first(collection, tenant)
+                ..first_page_request(collection, tenant)
             };
-            match self.compare(grpc, &single, may_be_one_server).await {
+            match self
+                .compare_protocols(grpc, &single, may_be_one_server)
+                .await
+            {
                 Ok(shown @ (Some(Shown::Objects) | None)) => return Ok(shown),
                 Err(error) if error.reaction() != Reaction::Suspect => return Err(error),
                 _ => {}
@@ -213,9 +219,9 @@ impl Client {
         for after in spread_cursors() {
             let request = PageRequest {
                 after,
-                ..first(collection, tenant)
+                ..first_page_request(collection, tenant)
             };
-            match self.compare(grpc, &request, is_one_server).await {
+            match self.compare_protocols(grpc, &request, is_one_server).await {
                 Ok(Some(Shown::Nothing)) if after.is_none() => return Ok(false),
                 Ok(Some(shown)) => has_objects |= shown == Shown::Objects,
                 Ok(None) => return Ok(false),
@@ -229,7 +235,7 @@ impl Client {
 
     /// `None` if the protocols differ. Repeats the comparison a few times, because other clients may write at the same
     /// time.
-    async fn compare(
+    async fn compare_protocols(
         &self,
         grpc: &Grpc,
         request: &PageRequest<'_>,
@@ -252,7 +258,8 @@ impl Client {
                 }
                 shown => {
                     let (listed, found) = shown?;
-                    let (listed, mut found) = (times_listed(&listed), times_searched(&found));
+                    let (listed, mut found) =
+                        (times_from_rest_page(&listed), times_from_grpc_page(&found));
                     found.truncate(sample.limit as usize);
                     if is_alike(&listed, &found) {
                         return Ok(Some(match listed.is_empty() {
@@ -278,7 +285,7 @@ impl Client {
     /// True if gRPC returns an object with the times that a quorum has. Behind a balancer the two listings may come from
     /// different replicas, of which one is stale.
     async fn shows_newest_object(&self, grpc: &Grpc, request: &PageRequest<'_>) -> Result<bool> {
-        for (key, times) in times_searched(&self.find(grpc, request, Parts::Keys).await?) {
+        for (key, times) in times_from_grpc_page(&self.find(grpc, request, Parts::Keys).await?) {
             if self.times(request.collection, &key).await? == Some(times) {
                 return Ok(true);
             }
@@ -350,7 +357,7 @@ impl Client {
 
 type Timed = (Key, Times);
 
-fn first<'a>(collection: &'a CollectionName, tenant: &'a Tenant) -> PageRequest<'a> {
+fn first_page_request<'a>(collection: &'a CollectionName, tenant: &'a Tenant) -> PageRequest<'a> {
     PageRequest {
         collection,
         tenant,
@@ -359,12 +366,12 @@ fn first<'a>(collection: &'a CollectionName, tenant: &'a Tenant) -> PageRequest<
     }
 }
 
-fn times_listed(page: &ListedPage) -> Vec<Timed> {
+fn times_from_rest_page(page: &ListedPage) -> Vec<Timed> {
     let keys = page.keys().cloned().enumerate();
     keys.map(|(index, key)| (key, page.times(index))).collect()
 }
 
-fn times_searched(page: &SearchPage) -> Vec<Timed> {
+fn times_from_grpc_page(page: &SearchPage) -> Vec<Timed> {
     let keys = page.keys().cloned().enumerate();
     keys.map(|(index, key)| (key, page.times(index))).collect()
 }

@@ -117,7 +117,7 @@ impl Client {
         {
             return Ok(Vec::new());
         }
-        let rights = self.rights().await?;
+        let rights = self.permissions_of_key().await?;
         known.has_no_roles.store(rights.is_empty(), Relaxed);
         let is_hidden = |name: &&CollectionName| {
             !rights.is_empty() && !rights.iter().any(|right| right.reads_aliases_of(name))
@@ -130,7 +130,7 @@ impl Client {
         if self.key().is_none() {
             return Ok(false);
         }
-        let rights = self.rights().await?;
+        let rights = self.permissions_of_key().await?;
         let mut reads = rights.iter().filter(|it| it.action == READ_COLLECTIONS);
         Ok(reads.clone().next().is_some() && !reads.any(|it| is_every(it.collection())))
     }
@@ -144,7 +144,7 @@ impl Client {
         if self.key().is_none() || !Capability::CurrentPermissions.is_in(self.version()) {
             return Ok(Vec::new());
         }
-        let rights = self.rights().await?;
+        let rights = self.permissions_of_key().await?;
         // The key has read a definition, so a report without this action is not complete.
         if !rights.iter().any(|it| it.action == READ_COLLECTIONS) {
             return Ok(Vec::new());
@@ -154,7 +154,7 @@ impl Client {
     }
 
     /// The permissions of all roles of the key; none on a server without roles.
-    async fn rights(&self) -> Result<Vec<Right>> {
+    async fn permissions_of_key(&self) -> Result<Vec<Right>> {
         let reply = match self.get("users/own-info").await {
             Ok(reply) if reply.status == StatusCode::OK => reply,
             Err(error) if error.is_transient() => return Err(error),

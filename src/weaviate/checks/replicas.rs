@@ -123,7 +123,7 @@ impl Client {
     pub(in crate::weaviate) async fn check_schema_applied(&self) -> Result<()> {
         // Healthy nodes need a moment.
         let mut pauses = [20, 40, 80, 160, 320].into_iter();
-        while let Some(node) = self.members().await?.behind() {
+        while let Some(node) = self.members().await?.lagging_node() {
             let Some(pause) = pauses.next() else {
                 return Err(Error::transient(format!(
                     "`{node}` has not applied the status of the shards yet"
@@ -140,7 +140,7 @@ impl Client {
         let names = members
             .statistics
             .iter()
-            .flat_map(|it| it.known("id").chain(it.name.as_deref()));
+            .flat_map(|it| it.field_of_known_members("id").chain(it.name.as_deref()));
         Ok(names.map(str::to_owned).collect())
     }
 
@@ -183,7 +183,10 @@ impl Client {
     /// The addresses under which the nodes of the cluster know each other; empty if the key may not read them.
     pub(crate) async fn node_addresses(&self) -> Result<BTreeSet<String>> {
         let members = self.members().await?;
-        let addresses = members.statistics.iter().flat_map(|it| it.known("address"));
+        let addresses = members
+            .statistics
+            .iter()
+            .flat_map(|it| it.field_of_known_members("address"));
         Ok(addresses.map(str::to_owned).collect())
     }
 
@@ -226,12 +229,12 @@ impl RaftNodeStatistics {
     }
 
     /// A number of its Raft state, which the server writes as text.
-    fn number(&self, field: &str) -> Option<u64> {
+    fn raft_number(&self, field: &str) -> Option<u64> {
         self.raft.get(field)?.as_str()?.parse().ok()
     }
 
     /// One field of each member that this node knows, including itself.
-    fn known(&self, field: &'static str) -> impl Iterator<Item = &str> {
+    fn field_of_known_members(&self, field: &'static str) -> impl Iterator<Item = &str> {
         let all = self
             .raft
             .get("latestConfiguration")
@@ -269,7 +272,7 @@ impl Members {
     pub fn term(&self) -> Option<u64> {
         self.statistics
             .iter()
-            .filter_map(|it| it.number("term"))
+            .filter_map(|it| it.raft_number("term"))
             .max()
     }
 
@@ -277,15 +280,15 @@ impl Members {
     pub fn entries(&self) -> Option<u64> {
         self.statistics
             .iter()
-            .filter_map(|it| it.number("commitIndex"))
+            .filter_map(|it| it.raft_number("commitIndex"))
             .max()
     }
 
     /// A node that has not applied all of that log.
-    fn behind(&self) -> Option<&str> {
+    fn lagging_node(&self) -> Option<&str> {
         let newest = self.entries();
         let is_behind = |it: &&RaftNodeStatistics| {
-            it.number("appliedIndex") < newest || it.number("fsmPending") > Some(0)
+            it.raft_number("appliedIndex") < newest || it.raft_number("fsmPending") > Some(0)
         };
         let member = self
             .statistics
@@ -303,7 +306,7 @@ impl Members {
         let known = self
             .statistics
             .iter()
-            .flat_map(|it| it.known("id"))
+            .flat_map(|it| it.field_of_known_members("id"))
             .chain(listed);
         let mut away: Vec<String> = known
             .filter(|name| !is_up(name))

@@ -39,7 +39,7 @@ impl Client {
             }
             match self.call_with_key(grpc, method, message.clone()).await {
                 Ok(reply) => Ok(reply),
-                Err(status) => Err(self.failure(grpc, &message, &status).await),
+                Err(status) => Err(self.error_for_grpc_status(grpc, &message, &status).await),
             }
         })
         .await
@@ -55,7 +55,7 @@ impl Client {
         match self.call_with_key(grpc, method, message.clone()).await {
             Ok(reply) => Ok(Some(reply)),
             Err(status) if status.code() == Code::Unimplemented => Ok(None),
-            Err(status) => Err(self.failure(grpc, &message, &status).await),
+            Err(status) => Err(self.error_for_grpc_status(grpc, &message, &status).await),
         }
     }
 
@@ -75,12 +75,12 @@ impl Client {
             .await
         {
             Ok(replies) => Ok(replies),
-            Err(status) => Err(self.failure(grpc, &message, &status).await),
+            Err(status) => Err(self.error_for_grpc_status(grpc, &message, &status).await),
         }
     }
 
     /// The error for a call with this message that has ended with this status.
-    async fn failure(&self, grpc: &Grpc, message: &[u8], status: &Status) -> Error {
+    async fn error_for_grpc_status(&self, grpc: &Grpc, message: &[u8], status: &Status) -> Error {
         let error = self.recheck_error(self.refusal(grpc, status)).await;
         self.explain_call(message, error).await
     }
@@ -107,9 +107,11 @@ impl Client {
         let key = pending.call().key.clone();
         let replies = match grpc.finish(method, pending, next).await {
             Ok(replies) => replies,
-            Err(status) => erased(self.repeat(grpc, method, message, key, status)).await?,
+            Err(status) => {
+                erased(self.repeat_refused_call(grpc, method, message, key, status)).await?
+            }
         };
-        self.shared.routes.add(method);
+        self.shared.routes.mark_as_routed(method);
         // The check of health needs no key.
         if method != Method::Health {
             self.key.note_accepted();
@@ -118,7 +120,7 @@ impl Client {
     }
 
     /// Repeats a call that was refused with `key`, as far as that needs no decision of the caller.
-    async fn repeat(
+    async fn repeat_refused_call(
         &self,
         grpc: &Grpc,
         method: Method,

@@ -41,7 +41,7 @@ impl SharedConnection {
         patience: Duration,
         socket: Option<&Path>,
     ) -> Result<Self> {
-        let http = vec![Arc::new(connection.http2(address, socket)?)];
+        let http = vec![Arc::new(connection.http2_client(address, socket)?)];
         Ok(SharedConnection {
             socket: socket.map(Path::to_owned),
             connection: connection.clone(),
@@ -64,7 +64,7 @@ impl SharedConnection {
 
     fn open(&self) -> Result<Arc<reqwest::Client>> {
         self.connection
-            .http2(&self.address, self.socket.as_deref())
+            .http2_client(&self.address, self.socket.as_deref())
             .map(Arc::new)
     }
 

@@ -14,7 +14,7 @@ use super::compression::{ENCODING, Link, unpack};
 use super::status::{GATEWAY_STATUS, limit_in};
 use crate::pipe::{Buffer, Buffers};
 use crate::weaviate::http::abandoned::Abandoned;
-use crate::weaviate::http::text::innermost;
+use crate::weaviate::http::text::innermost_cause;
 use crate::weaviate::http::throttle::Throttle;
 use crate::weaviate::http::tls::TlsProblem;
 use crate::weaviate::http::transfer::{Lost, Transfer};
@@ -88,19 +88,23 @@ impl Call {
         let answered = response.is_ok().then(|| began.elapsed());
         self.link
             .sent(body[1].len(), transfer.upload_time, answered);
-        let (head, mut body) = response.map_err(lost)?.into_parts();
+        let (head, mut body) = response.map_err(connection_error_status)?.into_parts();
         // A refusal has no message; its status is in the headers.
         if let Some(refusal) = status_in(&head.headers).filter(|status| status.code() != Code::Ok) {
             return Err(refusal);
         }
         if head.status != StatusCode::OK || !is_grpc(&head.headers) {
-            return Err(of_http(head.status, &head.headers));
+            return Err(status_from_http_reply(head.status, &head.headers));
         }
         let mut reply = Reply::new(self.limit, &self.buffers);
         reply.may_be_packed = head.headers.get(ENCODING).is_some_and(|it| it == "gzip");
         let began = Instant::now();
         let mut trailers = HeaderMap::new();
-        while let Some(frame) = transfer.receive(&mut body).await.map_err(lost)? {
+        while let Some(frame) = transfer
+            .receive(&mut body)
+            .await
+            .map_err(connection_error_status)?
+        {
             match frame.into_data() {
                 Ok(data) => reply.add(&data)?,
                 Err(frame) => trailers.extend(frame.into_trailers().unwrap_or_default()),
@@ -147,7 +151,7 @@ fn is_grpc(headers: &HeaderMap) -> bool {
 }
 
 /// The gRPC status for a reply from a proxy, according to the table in the gRPC protocol.
-fn of_http(status: StatusCode, headers: &HeaderMap) -> Status {
+fn status_from_http_reply(status: StatusCode, headers: &HeaderMap) -> Status {
     let code = match status.as_u16() {
         400 => Code::Internal,
         401 => Code::Unauthenticated,
@@ -179,14 +183,14 @@ fn of_http(status: StatusCode, headers: &HeaderMap) -> Status {
 #[cfg(test)]
 pub(in crate::weaviate) fn answer_of_proxy(status: u16) -> Status {
     let status = StatusCode::from_u16(status).expect("a status");
-    of_http(status, &HeaderMap::new())
+    status_from_http_reply(status, &HeaderMap::new())
 }
 
 /// Connection errors are transient, except for a refusal by TLS.
-fn lost(why: Lost) -> Status {
+fn connection_error_status(why: Lost) -> Status {
     let cause = match why {
         Lost::Silent => return Status::deadline_exceeded("timed out"),
-        Lost::Cut(cause) => return Status::deadline_exceeded(innermost(&cause)),
+        Lost::Cut(cause) => return Status::deadline_exceeded(innermost_cause(&cause)),
         Lost::Failed(cause) => cause,
     };
     match (cause.is_timeout(), cause.is_connect()) {
@@ -194,7 +198,7 @@ fn lost(why: Lost) -> Status {
         (true, false) => return Status::deadline_exceeded("timed out"),
         (false, _) => {}
     }
-    let why = innermost(&cause);
+    let why = innermost_cause(&cause);
     match TlsProblem::of(&why) {
         Some(trouble) => Status::failed_precondition(trouble.describe(&why)),
         None => Status::unavailable(why),
@@ -228,7 +232,8 @@ impl<'a> Reply<'a> {
             self.prefix.extend_from_slice(prefix);
             data = rest;
             if let [flag, a, b, c, d] = self.prefix[..] {
-                self.message = Some(self.begin(flag, u32::from_be_bytes([a, b, c, d]))?);
+                self.message =
+                    Some(self.allocate_message_buffer(flag, u32::from_be_bytes([a, b, c, d]))?);
             }
         }
         match &mut self.message {
@@ -241,7 +246,7 @@ impl<'a> Reply<'a> {
         }
     }
 
-    fn begin(&self, flag: u8, length: u32) -> Result<(Buffer, usize), Status> {
+    fn allocate_message_buffer(&self, flag: u8, length: u32) -> Result<(Buffer, usize), Status> {
         if flag > u8::from(self.may_be_packed) {
             return Err(Status::internal(
                 "the reply is compressed, although this was not requested",
@@ -373,7 +378,7 @@ mod tests {
         ] {
             let status = StatusCode::from_u16(status).unwrap();
             let headers = HeaderMap::from_iter([(RETRY_AFTER, HeaderValue::from_static("7"))]);
-            let answer = of_http(status, &headers);
+            let answer = status_from_http_reply(status, &headers);
             assert_eq!(answer.code(), code, "{status}");
             assert_eq!(answer.metadata().get("retry-after").unwrap(), "7");
         }
@@ -416,7 +421,7 @@ mod tests {
                 headers.insert(name, value);
             }
         }
-        let _ = of_http(StatusCode::BAD_GATEWAY, &headers);
+        let _ = status_from_http_reply(StatusCode::BAD_GATEWAY, &headers);
         let (one, two) = input.split_at(input.len() / 2);
         assert_eq!(read(&[one, two]), read(&[input]));
         read(&[input]).is_ok() | status_in(&headers).is_some_and(|it| it.code() != Code::Unknown)

@@ -37,7 +37,8 @@ impl Pending {
                 // After this, a function that is sent returns to its sender.
                 word.close();
                 let behind = word.try_recv().ok();
-                let behind = behind.and_then(|next| follow(&network, &call, &reply, next));
+                let behind =
+                    behind.and_then(|next| start_following_call(&network, &call, &reply, next));
                 Ok((reply, behind))
             }
         };
@@ -61,12 +62,18 @@ impl Pending {
             .await
             .unwrap_or_else(|_| Err(Status::internal("a request crashed because of a bug")));
         let (reply, behind) = answered?;
-        let behind = behind.or_else(|| follow(network, &self.call, &reply, too_late?));
+        let behind =
+            behind.or_else(|| start_following_call(network, &self.call, &reply, too_late?));
         Ok((reply, behind))
     }
 }
 
-fn follow(network: &Thread, call: &Call, reply: &[u8], next: Next) -> Option<Pending> {
+fn start_following_call(
+    network: &Thread,
+    call: &Call,
+    reply: &[u8],
+    next: Next,
+) -> Option<Pending> {
     let message = next(reply)?;
     Some(Pending::start(network, call.clone(), message))
 }

@@ -46,11 +46,11 @@ impl ActivationPace {
     }
 
     pub fn note_accepted(&self, tenants: u32) {
-        self.0.lock().accept(Instant::now(), tenants);
+        self.0.lock().record_accepted(Instant::now(), tenants);
     }
 
     pub fn note_refused(&self) {
-        self.0.lock().refuse(Instant::now());
+        self.0.lock().record_refusal(Instant::now());
     }
 }
 
@@ -67,12 +67,12 @@ impl PaceState {
         None
     }
 
-    fn accept(&mut self, now: Instant, tenants: u32) {
+    fn record_accepted(&mut self, now: Instant, tenants: u32) {
         self.forget_expired(now);
         self.recent.push_back((now, tenants));
     }
 
-    fn refuse(&mut self, now: Instant) {
+    fn record_refusal(&mut self, now: Instant) {
         self.forget_expired(now);
         let reserved: u32 = self.recent.iter().map(|it| it.1).sum();
         let gap = (RESERVATION * 2 / reserved.max(1)).min(LONGEST_GAP);
@@ -95,7 +95,7 @@ mod tests {
         let mut activated = 0;
         for now in (0..6_200).map(|step| start + Duration::from_millis(10) * step) {
             if state.take_turn(now, 10).is_none() {
-                state.accept(now, 10);
+                state.record_accepted(now, 10);
                 activated += 10;
             }
         }
@@ -107,8 +107,8 @@ mod tests {
         let (mut state, start) = (PaceState::default(), Instant::now());
         assert_eq!(activated_in_a_minute(&mut state, start), 62_000);
         let refused = start + RESERVATION * 3;
-        state.accept(refused, 1_000);
-        state.refuse(refused);
+        state.record_accepted(refused, 1_000);
+        state.record_refusal(refused);
         let slowed = activated_in_a_minute(&mut state, refused);
         assert!((490..=530).contains(&slowed), "{slowed}");
         let eased = activated_in_a_minute(&mut state, refused + HALF_LIFE);
@@ -118,7 +118,7 @@ mod tests {
     #[test]
     fn a_refusal_that_others_have_caused_does_not_stall_the_job() {
         let (mut state, now) = (PaceState::default(), Instant::now());
-        state.refuse(now);
+        state.record_refusal(now);
         assert_eq!(activated_in_a_minute(&mut state, now), 40);
     }
 }

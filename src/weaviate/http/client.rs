@@ -130,7 +130,7 @@ impl Client {
         let earlier = earlier.filter(is_sound);
         let http = earlier.map_or_else(|| connection.http(), |it| Ok(it.http.lock().clone()))?;
         Ok(Client {
-            base: connection.base()?,
+            base: connection.checked_base_url()?,
             role,
             http: Mutex::new(http),
             earlier_grpc: earlier
@@ -169,7 +169,7 @@ impl Client {
         })
     }
 
-    pub(crate) fn sharing(self, shared: Arc<SharedFacts>) -> Self {
+    pub(crate) fn with_shared_state(self, shared: Arc<SharedFacts>) -> Self {
         shared.began.get_or_init(|| self.created);
         Client { shared, ..self }
     }

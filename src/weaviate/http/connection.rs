@@ -94,12 +94,16 @@ impl Connection {
 
     /// The address as jobs and archives record it.
     pub(crate) fn address(&self) -> Result<String> {
-        Ok(self.base()?.as_str().trim_end_matches('/').to_owned())
+        Ok(self
+            .checked_base_url()?
+            .as_str()
+            .trim_end_matches('/')
+            .to_owned())
     }
 
     /// The checked address without a trailing slash or `/v1`. An address with a user name or password is refused,
     /// because it would be printed.
-    pub(in crate::weaviate) fn base(&self) -> Result<reqwest::Url> {
+    pub(in crate::weaviate) fn checked_base_url(&self) -> Result<reqwest::Url> {
         let bad = |why: &str| {
             Error::new(
                 Kind::Usage,
@@ -153,7 +157,7 @@ impl Connection {
 
     /// Like [`Connection::http`], but uses HTTP/2 from the start, with receive windows that fit pages. If a local
     /// socket is given, it connects to that.
-    pub(in crate::weaviate) fn http2(
+    pub(in crate::weaviate) fn http2_client(
         &self,
         url: &str,
         socket: Option<&Path>,
@@ -192,7 +196,7 @@ impl Connection {
             builder = builder.proxy(proxy.of_reqwest()?);
         }
         if let (Some(ca_cert), false) = (&self.ca_cert, self.insecure) {
-            let config = trust::config(ca_cert, self.client_files(), protocols)?;
+            let config = trust::tls_config(ca_cert, self.client_files(), protocols)?;
             return Ok(builder.tls_backend_preconfigured(config));
         }
         if url.trim().starts_with("http://") && !proxy.is_some_and(|proxy| proxy.is_tls()) {
@@ -239,11 +243,11 @@ impl Connection {
         );
         reqwest::Identity::from_pem(&pem)
             .map(Some)
-            .map_err(|cause| not_pem(cert, cause))
+            .map_err(|cause| not_pem_error(cert, cause))
     }
 }
 
-fn not_pem(path: &std::path::Path, cause: reqwest::Error) -> Error {
+fn not_pem_error(path: &std::path::Path, cause: reqwest::Error) -> Error {
     Error::new(
         Kind::Usage,
         format!("`{}` holds no usable PEM", path.display()),
@@ -263,7 +267,10 @@ mod tests {
             ("https://h/v1", "https://h/"),
             ("https://h/weaviate/v1/", "https://h/weaviate"),
         ] {
-            assert_eq!(Connection::to(given).base().unwrap().as_str(), base);
+            assert_eq!(
+                Connection::to(given).checked_base_url().unwrap().as_str(),
+                base
+            );
         }
         for bad in [
             "",
@@ -274,7 +281,7 @@ mod tests {
             "http://h?x=1",
         ] {
             assert_eq!(
-                Connection::to(bad).base().unwrap_err().kind(),
+                Connection::to(bad).checked_base_url().unwrap_err().kind(),
                 Kind::Usage,
                 "{bad}"
             );
@@ -300,7 +307,7 @@ mod tests {
             "http://h?key=secret",
             "http://h#secret",
         ] {
-            let error = Connection::to(url).base().unwrap_err();
+            let error = Connection::to(url).checked_base_url().unwrap_err();
             assert!(!error.to_string().contains("secret"), "{error}");
         }
     }

@@ -8,7 +8,7 @@ use crate::error::{Error, Kind, Reaction, Result};
 use crate::weaviate::http::client::{Client, Role};
 use crate::weaviate::http::proxy;
 use crate::weaviate::http::reply::Reply;
-use crate::weaviate::http::text::{innermost, is_read_only};
+use crate::weaviate::http::text::{innermost_cause, is_read_only};
 use crate::weaviate::http::tls::TlsProblem;
 use crate::weaviate::http::transfer::Lost;
 use crate::weaviate::http::web_page::describe as describe_page;
@@ -147,14 +147,14 @@ impl Client {
         match why {
             Lost::Silent => self.unreachable(LOST, "timed out").with_reaction(TIMED_OUT),
             Lost::Cut(cause) => self
-                .unreachable(LOST, &innermost(&cause))
+                .unreachable(LOST, &innermost_cause(&cause))
                 .with_reaction(TIMED_OUT),
             Lost::Failed(cause) => self.no_reply(cause),
         }
     }
 
     fn no_reply(&self, cause: reqwest::Error) -> Error {
-        let why = innermost(&cause);
+        let why = innermost_cause(&cause);
         if let Some(trouble) = TlsProblem::of(&why) {
             let message = format!(
                 "cannot connect to {}: {}",

@@ -24,13 +24,16 @@ pub(in crate::weaviate) struct Proxy {
 impl Proxy {
     /// The proxy for `url`, if there is one.
     pub fn on_the_way_to(url: &str) -> Result<Option<Proxy>> {
-        Proxy::among(url, |name| {
+        Proxy::from_variables(url, |name| {
             let value = std::env::var_os(name)?;
             (!value.is_empty()).then(|| value.to_string_lossy().into_owned())
         })
     }
 
-    fn among(url: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Option<Proxy>> {
+    fn from_variables(
+        url: &str,
+        variable: impl Fn(&str) -> Option<String>,
+    ) -> Result<Option<Proxy>> {
         let either = |name: &str| {
             let small = name.to_ascii_lowercase();
             let found = variable(name).map(|value| (name.to_owned(), value));
@@ -49,7 +52,7 @@ impl Proxy {
         let Some((name, value)) = of_scheme.or_else(|| either("ALL_PROXY")) else {
             return Ok(None);
         };
-        if either("NO_PROXY").is_some_and(|(_, list)| is_excepted(&list, &url)) {
+        if either("NO_PROXY").is_some_and(|(_, list)| bypasses_proxy(&list, &url)) {
             return Ok(None);
         }
         Proxy::parse(&name, &value).map(Some)
@@ -86,8 +89,8 @@ impl Proxy {
         let user = match (url.username(), url.password()) {
             ("", None) => None,
             (user, password) => {
-                let password = decoded(password.unwrap_or_default());
-                Some((decoded(user), SecretString::from(password)))
+                let password = percent_decoded(password.unwrap_or_default());
+                Some((percent_decoded(user), SecretString::from(password)))
             }
         };
         let is_bare = url.set_username("").is_ok() && url.set_password(None).is_ok();
@@ -154,7 +157,7 @@ pub(in crate::weaviate) fn refused(proxy: &str) -> Error {
 }
 
 /// Decodes percent encoding, such as `%40` for `@`.
-fn decoded(text: &str) -> String {
+fn percent_decoded(text: &str) -> String {
     let bytes = text.as_bytes();
     let mut out = Vec::with_capacity(bytes.len());
     let mut at = 0;
@@ -178,7 +181,7 @@ fn decoded(text: &str) -> String {
 
 /// Follows the rules of curl: `*` matches every host, a name matches the host and its subdomains, and an address may
 /// have a prefix length.
-fn is_excepted(list: &str, url: &Url) -> bool {
+fn bypasses_proxy(list: &str, url: &Url) -> bool {
     let host = url.host_str().unwrap_or_default().to_ascii_lowercase();
     let host = host
         .trim_start_matches('[')
@@ -204,7 +207,7 @@ fn is_excepted(list: &str, url: &Url) -> bool {
         }
         let entry = entry.trim_start_matches('[').trim_end_matches(']');
         match host.parse::<IpAddr>() {
-            Ok(address) => is_in(entry, address),
+            Ok(address) => entry_covers_address(entry, address),
             Err(_) => {
                 let name = entry.trim_start_matches("*.").trim_matches('.');
                 host == name || host.ends_with(&format!(".{name}"))
@@ -213,7 +216,7 @@ fn is_excepted(list: &str, url: &Url) -> bool {
     })
 }
 
-fn is_in(entry: &str, address: IpAddr) -> bool {
+fn entry_covers_address(entry: &str, address: IpAddr) -> bool {
     let (network, length) = match entry.split_once('/') {
         Some((network, length)) => (network, length.parse::<u32>().ok()),
         None => (entry, Some(128)),
@@ -237,7 +240,7 @@ mod tests {
     use super::*;
 
     fn found(url: &str, variables: &[(&str, &str)]) -> Result<Option<Proxy>> {
-        Proxy::among(url, |name| {
+        Proxy::from_variables(url, |name| {
             let found = variables.iter().find(|(known, _)| *known == name);
             found.map(|(_, value)| (*value).to_owned())
         })
@@ -329,7 +332,7 @@ mod tests {
     /// Reads the text as a proxy and as its exceptions. No line break may get into a request.
     fn read_variable(text: &str) -> bool {
         let is_exception = ["http://a.example:8080", "http://10.0.0.1", "https://[::1]"]
-            .map(|url| is_excepted(text, &Url::parse(url).unwrap()));
+            .map(|url| bypasses_proxy(text, &Url::parse(url).unwrap()));
         let Ok(proxy) = Proxy::parse("HTTP_PROXY", text) else {
             return is_exception.contains(&true);
         };

@@ -8,7 +8,7 @@ use crate::error::{Error, Kind, Result};
 pub fn usable_key(bytes: &[u8], what: &str) -> Result<SecretString> {
     let text = checked(bytes, what)?;
     match text.contains(['"', '\'', '`', '“', '”']) {
-        true => Err(wrong(
+        true => Err(unusable_secret_error(
             what,
             "has quotes",
             "write the key alone, without quotes",
@@ -21,7 +21,7 @@ pub fn usable_key(bytes: &[u8], what: &str) -> Result<SecretString> {
 pub fn usable_header_value(bytes: &[u8], what: &str) -> Result<SecretString> {
     let text = checked(bytes, what)?;
     match text.starts_with(['"', '\'']) || text.ends_with(['"', '\'']) {
-        true => Err(wrong(
+        true => Err(unusable_secret_error(
             what,
             "has quotes",
             "write the value alone, without quotes",
@@ -34,31 +34,44 @@ fn checked<'a>(bytes: &'a [u8], what: &str) -> Result<&'a str> {
     const MARKS: [&[u8]; 3] = [b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff"];
     if MARKS.iter().any(|mark| bytes.starts_with(mark)) {
         let hint = "save the file as UTF-8 without a byte order mark";
-        return Err(wrong(what, "begins with a byte order mark", hint));
+        return Err(unusable_secret_error(
+            what,
+            "begins with a byte order mark",
+            hint,
+        ));
     }
     let hint = "write the value alone, in one line of ASCII letters";
-    let text = std::str::from_utf8(bytes).map_err(|_| wrong(what, "is not UTF-8", hint))?;
+    let text = std::str::from_utf8(bytes)
+        .map_err(|_| unusable_secret_error(what, "is not UTF-8", hint))?;
     let text = text.strip_suffix('\n').unwrap_or(text);
     let text = text.strip_suffix('\r').unwrap_or(text);
     let first = text.get(..7).unwrap_or_default();
     if text.trim().is_empty() {
-        return Err(wrong(what, "is empty", "write the value into it"));
+        return Err(unusable_secret_error(
+            what,
+            "is empty",
+            "write the value into it",
+        ));
     }
     if text.trim().contains(['\n', '\r']) {
-        return Err(wrong(what, "has a second line", hint));
+        return Err(unusable_secret_error(what, "has a second line", hint));
     }
     if text.trim() != text {
-        return Err(wrong(what, "has spaces at its beginning or end", hint));
+        return Err(unusable_secret_error(
+            what,
+            "has spaces at its beginning or end",
+            hint,
+        ));
     }
     if first.eq_ignore_ascii_case("bearer ") {
         let hint = "write the value alone; `Bearer` is put in front of the key when it is sent";
-        return Err(wrong(what, "begins with `Bearer `", hint));
+        return Err(unusable_secret_error(what, "begins with `Bearer `", hint));
     }
     if text
         .chars()
         .any(|letter| letter.is_control() || !letter.is_ascii())
     {
-        return Err(wrong(
+        return Err(unusable_secret_error(
             what,
             "has characters that are not allowed in a header",
             hint,
@@ -67,7 +80,7 @@ fn checked<'a>(bytes: &'a [u8], what: &str) -> Result<&'a str> {
     Ok(text)
 }
 
-fn wrong(what: &str, why: &str, hint: &str) -> Error {
+fn unusable_secret_error(what: &str, why: &str, hint: &str) -> Error {
     Error::new(Kind::Usage, format!("{what} {why}"))
         .with_kept("nothing was sent")
         .with_hint(hint)

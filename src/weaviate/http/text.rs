@@ -15,7 +15,7 @@ pub(in crate::weaviate) fn clean(text: &str) -> String {
     words
 }
 
-pub(in crate::weaviate) fn innermost(error: &(dyn std::error::Error + 'static)) -> String {
+pub(in crate::weaviate) fn innermost_cause(error: &(dyn std::error::Error + 'static)) -> String {
     let mut error = error;
     while let Some(source) = error.source() {
         error = source;

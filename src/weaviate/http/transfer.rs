@@ -17,7 +17,7 @@ use reqwest::{Body, RequestBuilder};
 use tokio::time::{Instant, timeout};
 
 use crate::sync::Mutex;
-use crate::weaviate::http::text::innermost;
+use crate::weaviate::http::text::innermost_cause;
 use crate::weaviate::http::tls::TlsProblem;
 
 /// A body is sent in pieces of this size. If it is a single one, the HTTP client can repeat the request on a connection
@@ -100,7 +100,7 @@ impl Transfer {
     fn lost(&self, cause: reqwest::Error) -> Lost {
         let is_refused = cause.is_connect()
             || cause.is_builder()
-            || TlsProblem::of(&innermost(&cause)).is_some();
+            || TlsProblem::of(&innermost_cause(&cause)).is_some();
         if self.bytes >= LARGE && !is_refused {
             Lost::Cut(cause)
         } else {

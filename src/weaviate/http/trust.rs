@@ -18,7 +18,7 @@ use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, SignatureSch
 use crate::error::{Error, IoContext, Kind, Result};
 
 /// The TLS settings for a connection with `--ca-cert`.
-pub(in crate::weaviate) fn config(
+pub(in crate::weaviate) fn tls_config(
     ca_cert: &Path,
     client: Option<(&Path, &Path)>,
     protocols: &[&[u8]],
@@ -27,10 +27,10 @@ pub(in crate::weaviate) fn config(
     let named = certificates(ca_cert)?;
     let inner =
         rustls_platform_verifier::Verifier::new_with_extra_roots(named.clone(), provider.clone())
-            .map_err(|cause| unusable(ca_cert, cause))?;
+            .map_err(|cause| unusable_file_error(ca_cert, cause))?;
     let builder = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
-        .map_err(|cause| unusable(ca_cert, cause))?
+        .map_err(|cause| unusable_file_error(ca_cert, cause))?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(Trust {
             inner: Arc::new(inner),
@@ -39,11 +39,11 @@ pub(in crate::weaviate) fn config(
     let mut config = match client {
         None => builder.with_no_client_auth(),
         Some((cert, key)) => {
-            let private =
-                PrivateKeyDer::from_pem_file(key).map_err(|cause| unusable(key, cause))?;
+            let private = PrivateKeyDer::from_pem_file(key)
+                .map_err(|cause| unusable_file_error(key, cause))?;
             builder
                 .with_client_auth_cert(certificates(cert)?, private)
-                .map_err(|cause| unusable(cert, cause))?
+                .map_err(|cause| unusable_file_error(cert, cause))?
         }
     };
     config.alpn_protocols = protocols.iter().map(|name| name.to_vec()).collect();
@@ -55,7 +55,7 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>> {
         .doing(|| format!("cannot read the certificates in `{}`", path.display()))?;
     let read: Vec<CertificateDer<'static>> = CertificateDer::pem_slice_iter(&pem)
         .collect::<std::result::Result<_, _>>()
-        .map_err(|cause| unusable(path, cause))?;
+        .map_err(|cause| unusable_file_error(path, cause))?;
     match read.is_empty() {
         true => Err(Error::new(
             Kind::Usage,
@@ -65,7 +65,10 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>> {
     }
 }
 
-fn unusable(path: &Path, cause: impl std::error::Error + Send + Sync + 'static) -> Error {
+fn unusable_file_error(
+    path: &Path,
+    cause: impl std::error::Error + Send + Sync + 'static,
+) -> Error {
     Error::new(
         Kind::Usage,
         format!("`{}` holds no usable PEM", path.display()),
@@ -167,12 +170,12 @@ fn has_name(
 fn common_name(certificate: &[u8]) -> Option<String> {
     const SEQUENCE: u8 = 0x30;
     const COMMON_NAME: &[u8] = &[0x55, 0x04, 0x03];
-    let (_, certificate, _) = element(certificate)?;
-    let (_, mut rest, _) = element(certificate)?;
+    let (_, certificate, _) = split_der_element(certificate)?;
+    let (_, mut rest, _) = split_der_element(certificate)?;
     // The subject is the fourth sequence, after version, serial number, algorithm, issuer and validity.
     let mut sequences = 0;
     let subject = loop {
-        let (tag, content, after) = element(rest)?;
+        let (tag, content, after) = split_der_element(rest)?;
         sequences += usize::from(tag == SEQUENCE);
         if sequences == 4 {
             break content;
@@ -181,11 +184,11 @@ fn common_name(certificate: &[u8]) -> Option<String> {
     };
     let mut sets = subject;
     let mut found = None;
-    while let Some((_, mut pairs, after)) = element(sets) {
-        while let Some((_, pair, next)) = element(pairs) {
-            let (_, kind, value) = element(pair)?;
+    while let Some((_, mut pairs, after)) = split_der_element(sets) {
+        while let Some((_, pair, next)) = split_der_element(pairs) {
+            let (_, kind, value) = split_der_element(pair)?;
             if kind == COMMON_NAME {
-                let (_, text, _) = element(value)?;
+                let (_, text, _) = split_der_element(value)?;
                 found = std::str::from_utf8(text).ok().map(str::to_owned);
             }
             pairs = next;
@@ -196,7 +199,7 @@ fn common_name(certificate: &[u8]) -> Option<String> {
 }
 
 /// Splits off the first DER element: its tag, its content, and the remaining bytes.
-fn element(der: &[u8]) -> Option<(u8, &[u8], &[u8])> {
+fn split_der_element(der: &[u8]) -> Option<(u8, &[u8], &[u8])> {
     let (&tag, rest) = der.split_first()?;
     let (&first, rest) = rest.split_first()?;
     let (length, rest) = match first {

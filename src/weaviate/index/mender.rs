@@ -257,7 +257,10 @@ impl Mender {
             .expect_replicas(&self.name, &keys[0].tenant)
             .await?;
         let (indexes, mut nudged, mut failed) = (self.indexes(), Vec::new(), BTreeMap::new());
-        for (key, read) in keys.iter().zip(all(keys, |key| self.read(key)).await) {
+        for (key, read) in keys
+            .iter()
+            .zip(run_all_to_completion(keys, |key| self.read(key)).await)
+        {
             let was_nudged = self.doubts.lock().nudge_of(key).is_some();
             match read {
                 Ok(None) => {}
@@ -283,7 +286,7 @@ impl Mender {
                 }
             })?;
         }
-        let sent = all(&nudged, |(points, index, _)| {
+        let sent = run_all_to_completion(&nudged, |(points, index, _)| {
             self.nudge_and_put_back(points, index)
         })
         .await;
@@ -311,7 +314,7 @@ impl Mender {
 
     /// Gives those of these objects that still have a nudged value their true one.
     pub async fn put_back(&self, keys: &[Key]) -> Result<()> {
-        let results = all(keys, |key| self.put_one_back(key)).await;
+        let results = run_all_to_completion(keys, |key| self.put_one_back(key)).await;
         results.into_iter().collect()
     }
 
@@ -352,7 +355,11 @@ impl Mender {
         let body = loop {
             reads += 1;
             let read = match client.checked(&self.name) {
-                Some(it) => client.decide(&it, request, client.highest_level()).await,
+                Some(it) => {
+                    client
+                        .read_true_version(&it, request, client.highest_level())
+                        .await
+                }
                 None => client.newest_object(request).await,
             };
             match read {
@@ -403,15 +410,15 @@ impl Mender {
             .as_ref()
             .is_err_and(|it| it.message().contains("update vector index"))
         {
-            Box::pin(self.renew_entry_points(points)).await;
+            Box::pin(self.replace_deleted_entry_points(points)).await;
         }
         client.explain_read_only(name, sent).await
     }
 
     /// An HNSW index that was emptied and loaded again may start at a deleted object (1.39). It then fails every write of its
     /// only object, until a search makes it choose another entry point.
-    pub(in crate::weaviate) async fn renew_entry_points(&self, points: &Points) {
-        for node in self.client.searchers(&self.name) {
+    pub(in crate::weaviate) async fn replace_deleted_entry_points(&self, points: &Points) {
+        for node in self.client.clients_to_search(&self.name) {
             for (index, near) in &points.values {
                 let query = Query {
                     collection: &self.name,
@@ -430,7 +437,7 @@ impl Mender {
 }
 
 /// Lets every call end, because a cancelled write is in doubt.
-fn all<'a, T, F: Future>(
+fn run_all_to_completion<'a, T, F: Future>(
     items: &'a [T],
     call: impl Fn(&'a T) -> F,
 ) -> futures_util::future::JoinAll<F> {

@@ -71,7 +71,7 @@ impl Embedding {
     }
 
     /// Flips the lowest bit of the first finite number. A second call undoes it.
-    fn flip(&mut self) {
+    fn flip_lowest_bit(&mut self) {
         if let Some(number) = self.numbers.iter_mut().find(|it| it.is_finite()) {
             *number = f32::from_bits(number.to_bits() ^ 1);
         }
@@ -129,7 +129,7 @@ impl Points {
     pub(in crate::weaviate) fn nudge(&mut self, indexes: &Indexes) -> Option<(Index, Nudge)> {
         let mut values = self.values.iter_mut();
         let (index, value) = values.find(|(index, _)| indexes.is_stored_as_sent(index))?;
-        value.flip();
+        value.flip_lowest_bit();
         Some((index.clone(), Nudge::of(index, value)))
     }
 
@@ -137,7 +137,7 @@ impl Points {
     pub(super) fn undo(&mut self, nudge: Nudge) -> Option<Index> {
         let mut values = self.values.iter_mut();
         let (index, value) = values.find(|(index, value)| Nudge::of(index, value) == nudge)?;
-        value.flip();
+        value.flip_lowest_bit();
         Some(index.clone())
     }
 }

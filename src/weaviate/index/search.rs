@@ -44,7 +44,7 @@ pub(crate) struct Hit {
 
 impl Query<'_> {
     /// Encodes a SearchRequest, in the fields that every supported version knows.
-    fn message(&self) -> Bytes {
+    fn encode_search_request(&self) -> Bytes {
         const MULTI_FP32: u64 = 2;
         const WITHIN_GEO_RANGE: u64 = 9;
         const FIXED_32: u32 = 5;
@@ -135,7 +135,7 @@ impl Client {
         self.confirm_grpc_late(query.collection, query.tenant)
             .await?;
         if let Some(grpc) = self.grpc_for(query.collection) {
-            let reply = self.call(grpc, GrpcMethod::Search, query.message());
+            let reply = self.call(grpc, GrpcMethod::Search, query.encode_search_request());
             let page = SearchPage::parse(reply.await?, query.tenant)?;
             let hit = |at| Hit {
                 id: page.key(at).id,
@@ -174,7 +174,7 @@ impl Client {
     }
 
     /// This client, and that of each given node if the collection has replicas.
-    pub(crate) fn searchers(&self, name: &CollectionName) -> Vec<&Client> {
+    pub(crate) fn clients_to_search(&self, name: &CollectionName) -> Vec<&Client> {
         let nodes = self
             .nodes
             .iter()
@@ -188,7 +188,7 @@ impl Client {
             .is_some_and(|it| self.nodes.len() < it.factor)
     }
 
-    /// Like [`Client::hits`] at one of the [searchers](Client::searchers); `None` if it is a node that may be down.
+    /// Like [`Client::hits`] at one of [`Client::clients_to_search`]; `None` if it is a node that may be down.
     pub(crate) async fn hits_at(
         &self,
         node: &Client,

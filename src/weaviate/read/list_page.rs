@@ -76,9 +76,9 @@ impl ListedObject {
                 created: object.creation_time_unix,
                 updated: object.last_update_time_unix,
             },
-            properties: object.properties.map(|raw| place(text, raw)),
-            vector: object.vector.map(|raw| place(text, raw)),
-            vectors: object.vectors.map(|raw| place(text, raw)),
+            properties: object.properties.map(|raw| byte_range_within(text, raw)),
+            vector: object.vector.map(|raw| byte_range_within(text, raw)),
+            vectors: object.vectors.map(|raw| byte_range_within(text, raw)),
         })
     }
 }
@@ -120,7 +120,7 @@ impl ListedPage {
 }
 
 /// The position of a raw value, which is a slice of `text`.
-fn place(text: &str, raw: &RawValue) -> Range<usize> {
+fn byte_range_within(text: &str, raw: &RawValue) -> Range<usize> {
     let start = raw.get().as_ptr() as usize - text.as_ptr() as usize;
     start..start + raw.get().len()
 }

@@ -52,7 +52,7 @@ impl ReadAhead {
         let ahead = self.ahead.as_ref();
         match ahead.filter(|ahead| ahead.is_after(tenant, after)) {
             Some(ahead) => ahead.place.limit,
-            None => estimate(after, until, self.spacing).min(most),
+            None => estimate_objects_in_range(after, until, self.spacing).min(most),
         }
     }
 
@@ -91,7 +91,7 @@ impl ReadAhead {
         let place = follow
             .as_ref()
             .zip(page.extent())
-            .and_then(|(follow, extent)| follow.place(&extent));
+            .and_then(|(follow, extent)| follow.next_page_position(&extent));
         self.ahead = follow
             .zip(place.zip(reply))
             .map(|(follow, asked)| PrefetchedPage {
@@ -111,7 +111,7 @@ impl ReadAhead {
                 last: last.id,
                 count: page.keys.len(),
             };
-            spacing(&extent)
+            average_id_distance(&extent)
         });
         self.spacing = spacing.or(self.spacing);
     }
@@ -138,20 +138,21 @@ impl NextPageRequest {
     /// Creates the request as soon as the reply has arrived.
     pub fn next(self) -> Next {
         Box::new(move |reply| {
-            let place = self.place(&SearchPage::extent_of(reply)?)?;
+            let place = self.next_page_position(&SearchPage::extent_of(reply)?)?;
             Some(self.message(place))
         })
     }
 
     /// `None` after a page that is not full, because it may be the last, and at the end of the range.
-    fn place(&self, extent: &Extent) -> Option<PagePosition> {
+    fn next_page_position(&self, extent: &Extent) -> Option<PagePosition> {
         let NextPageLimits { until, most } = self.next_limits;
         let is_full = extent.count >= self.asked as usize;
         if !is_full || until.is_some_and(|until| extent.last >= until) {
             return None;
         }
         let after = extent.last;
-        let limit = estimate(Some(after), until, spacing(extent)).min(most);
+        let limit =
+            estimate_objects_in_range(Some(after), until, average_id_distance(extent)).min(most);
         Some(PagePosition { after, limit })
     }
 
@@ -167,7 +168,7 @@ impl NextPageRequest {
 }
 
 /// The average distance between the ids of a page.
-fn spacing(extent: &Extent) -> Option<u128> {
+fn average_id_distance(extent: &Extent) -> Option<u128> {
     let gaps = (extent.count as u128).checked_sub(1)?;
     let span = extent.last.to_u128().checked_sub(extent.first.to_u128())?;
     span.checked_div(gaps)
@@ -175,7 +176,11 @@ fn spacing(extent: &Extent) -> Option<u128> {
 
 /// An estimate of the number of objects in a range, with a reserve that avoids an additional page for a few objects.
 /// Objects beyond the end of a lane are read in vain.
-fn estimate(after: Option<ObjectId>, until: Option<ObjectId>, spacing: Option<u128>) -> u32 {
+fn estimate_objects_in_range(
+    after: Option<ObjectId>,
+    until: Option<ObjectId>,
+    spacing: Option<u128>,
+) -> u32 {
     let (Some(after), Some(until), Some(spacing)) = (after, until, spacing) else {
         return u32::MAX;
     };
@@ -190,13 +195,16 @@ mod tests {
     #[test]
     fn the_last_page_of_a_lane_is_requested_with_its_estimated_size() {
         let id = |number: u128| Some(ObjectId::from_u128(number));
-        assert_eq!(estimate(id(1_000), id(101_000), Some(100)), 1_000 + 31 + 16);
-        assert_eq!(estimate(id(5), id(5), Some(100)), 16);
+        assert_eq!(
+            estimate_objects_in_range(id(1_000), id(101_000), Some(100)),
+            1_000 + 31 + 16
+        );
+        assert_eq!(estimate_objects_in_range(id(5), id(5), Some(100)), 16);
         for unknown in [
-            estimate(None, id(9), Some(1)),
-            estimate(id(1), None, Some(1)),
-            estimate(id(1), id(9), None),
-            estimate(id(0), Some(ObjectId::MAX), Some(0)),
+            estimate_objects_in_range(None, id(9), Some(1)),
+            estimate_objects_in_range(id(1), None, Some(1)),
+            estimate_objects_in_range(id(1), id(9), None),
+            estimate_objects_in_range(id(0), Some(ObjectId::MAX), Some(0)),
         ] {
             assert_eq!(unknown, u32::MAX);
         }
@@ -220,7 +228,7 @@ mod tests {
             count,
         };
         let place = |until, count| {
-            let place = follow(until).place(&extent(count));
+            let place = follow(until).next_page_position(&extent(count));
             place.map(|place| (place.after.to_u128(), place.limit))
         };
         assert_eq!(place(None, 10), Some((1_000, 500)));

@@ -199,7 +199,7 @@ impl SearchPage {
         visit: &mut dyn Visit,
     ) -> Result<()> {
         scratch.members.clear();
-        members(
+        collect_plain_properties(
             &self.message[self.objects[index].properties.clone()],
             &mut scratch.members,
         )?;
@@ -254,7 +254,7 @@ pub(in crate::weaviate) struct Scratch<'a> {
 }
 
 /// The properties and the metadata of a SearchResult.
-fn parts_of(result: &[u8]) -> Result<(&[u8], &[u8])> {
+fn properties_and_metadata(result: &[u8]) -> Result<(&[u8], &[u8])> {
     let (mut properties, mut metadata) = (&[][..], &[][..]);
     for field in Fields::of(result) {
         match field? {
@@ -267,13 +267,13 @@ fn parts_of(result: &[u8]) -> Result<(&[u8], &[u8])> {
 }
 
 fn id_in(result: &[u8]) -> Result<ObjectId> {
-    let (_, metadata) = parts_of(result)?;
+    let (_, metadata) = properties_and_metadata(result)?;
     read_metadata(metadata).map(|(id, _)| id)
 }
 
 impl SearchObject {
     fn parse(message: &Bytes, result: &[u8], tenant: &Tenant) -> Result<Self> {
-        let (properties, metadata) = parts_of(result)?;
+        let (properties, metadata) = properties_and_metadata(result)?;
         let (id, times) = read_metadata(metadata)?;
         Ok(SearchObject {
             key: Key {
@@ -282,8 +282,8 @@ impl SearchObject {
             },
             times,
             is_doubtful: is_doubtful(properties)?,
-            properties: place(message, properties),
-            metadata: place(message, metadata),
+            properties: byte_range_within(message, properties),
+            metadata: byte_range_within(message, metadata),
         })
     }
 }
@@ -324,7 +324,10 @@ fn read_metadata(metadata: &[u8]) -> Result<(ObjectId, Times)> {
 }
 
 /// Collects names and values of the plain properties in a PropertiesResult.
-fn members<'a>(properties: &'a [u8], into: &mut Vec<(&'a str, &'a [u8])>) -> Result<()> {
+fn collect_plain_properties<'a>(
+    properties: &'a [u8],
+    into: &mut Vec<(&'a str, &'a [u8])>,
+) -> Result<()> {
     each_member(properties, |name, value| {
         into.push((name, value));
         Ok(())
@@ -345,7 +348,7 @@ fn each_member<'a>(
 }
 
 /// The position of a slice within the message.
-fn place(message: &Bytes, part: &[u8]) -> Range<usize> {
+fn byte_range_within(message: &Bytes, part: &[u8]) -> Range<usize> {
     if part.is_empty() {
         return 0..0;
     }

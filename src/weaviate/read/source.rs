@@ -468,7 +468,7 @@ impl CollectionSource {
                     pages.push(page);
                 }
                 if is_tenant_read {
-                    position = Some(end_of(tenant, until));
+                    position = Some(cursor_after_tenant(tenant, until));
                     break;
                 }
                 let is_full = objects >= budget.objects || bytes >= budget.bytes;
@@ -497,7 +497,7 @@ fn is_capped(error: &Error) -> bool {
 }
 
 /// The cursor after a tenant was read to its end, within the range.
-fn end_of(tenant: &Tenant, until: Option<&Key>) -> Key {
+fn cursor_after_tenant(tenant: &Tenant, until: Option<&Key>) -> Key {
     let end = Key {
         tenant: tenant.clone(),
         id: ObjectId::MAX,

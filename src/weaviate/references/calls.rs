@@ -12,7 +12,9 @@ use crate::weaviate::http::connection::Patience;
 use crate::weaviate::http::reply::Reply;
 use crate::weaviate::http::text::clean;
 use crate::weaviate::references::links::{Links, List};
-use crate::weaviate::write::outcomes::{Outcome, StoredResult, is_temporary, of_result};
+use crate::weaviate::write::outcomes::{
+    Outcome, StoredResult, is_temporary, outcome_from_rest_result,
+};
 
 /// The server's reaction to one property of an object.
 #[derive(Debug, PartialEq, Eq)]
@@ -156,7 +158,7 @@ impl Client {
             return Err(unexpected.with_reaction(Reaction::Suspect));
         }
         let outcomes = appended.iter().map(|appended| {
-            Ok(match of_result(&appended.result)? {
+            Ok(match outcome_from_rest_result(&appended.result)? {
                 Outcome::Accepted | Outcome::Skipped => None,
                 Outcome::Rejected(words) | Outcome::Postponed(words) => Some(clean(&words)),
             })

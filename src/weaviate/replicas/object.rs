@@ -45,7 +45,7 @@ impl Poll {
         self.answers.len()
     }
 
-    fn holders(&self) -> usize {
+    fn holder_count(&self) -> usize {
         self.answers.iter().filter(|(_, it)| it.is_some()).count()
     }
 
@@ -86,7 +86,7 @@ impl Client {
     ) -> Result<Option<Bytes>> {
         erased(async move {
             let Some(collection) = self.replicated.get(request.collection) else {
-                return self.show(request, "").await;
+                return self.fetch_raw_object(request, "").await;
             };
             if self.replicas().consistency == Consistency::One
                 && collection.settings().deletes_on_conflict
@@ -99,7 +99,7 @@ impl Client {
             } else {
                 Level::Quorum
             };
-            self.decide(&collection, request, level).await
+            self.read_true_version(&collection, request, level).await
         })
         .await
     }
@@ -118,12 +118,12 @@ impl Client {
         level: Level,
         request: ObjectRequest<'_>,
     ) -> Result<Option<Bytes>> {
-        self.show(request, &format!("consistency_level={}", level.name()))
+        self.fetch_raw_object(request, &format!("consistency_level={}", level.name()))
             .await
     }
 
     /// The true version of an object. Where the server may, it repairs the replicas of this level.
-    pub(in crate::weaviate) async fn decide(
+    pub(in crate::weaviate) async fn read_true_version(
         &self,
         collection: &Replicated,
         request: ObjectRequest<'_>,
@@ -146,7 +146,7 @@ impl Client {
                 "grant the key read_cluster, or pass the address of each node with --node-url",
             ));
         };
-        let (holders, answers) = (poll.holders(), poll.answers());
+        let (holders, answers) = (poll.holder_count(), poll.answers());
         let majority = settings.majority().max(answers / 2 + 1);
         let is_decided = holders.max(answers - holders) >= majority;
         if !is_decided && answers < settings.factor {
@@ -208,7 +208,7 @@ impl Client {
         }
         let mut asked = FuturesUnordered::new();
         for (client, node, query) in &ways {
-            asked.push(async move { (*node, client.show(request, query).await) });
+            asked.push(async move { (*node, client.fetch_raw_object(request, query).await) });
         }
         let mut poll = Poll::default();
         // Nodes without a replica fail, and only after many attempts.

@@ -66,7 +66,7 @@ impl Client {
                 };
                 let aligned: Vec<_> = unsure
                     .into_iter()
-                    .map(|key| self.align(&collection, key, effect))
+                    .map(|key| self.align_object_replicas(&collection, key, effect))
                     .collect();
                 let aligned = stream::iter(aligned).buffered(AT_ONCE);
                 let aligned: Vec<Option<Key>> = aligned.try_collect().await?;
@@ -154,7 +154,7 @@ impl Client {
     }
 
     /// Makes the replicas of one object equal. Returns its key if it was written again.
-    async fn align(
+    async fn align_object_replicas(
         &self,
         collection: &Replicated,
         key: &Key,

@@ -107,7 +107,7 @@ impl Search<'_> {
             if gaps.is_empty() {
                 return Ok(Some(ids));
             }
-            let halves: Vec<_> = gaps.iter().map(|gap| self.halves(gap)).collect();
+            let halves: Vec<_> = gaps.iter().map(|gap| self.split_gap(gap)).collect();
             let halves = stream::iter(halves).buffered(AT_ONCE);
             let halves: Vec<Option<[Gap; 2]>> = halves.try_collect().await?;
             let Some(halves) = halves.into_iter().collect::<Option<Vec<_>>>() else {
@@ -118,7 +118,7 @@ impl Search<'_> {
     }
 
     /// Divides a range at the highest bit in which its ends differ, so that few prefixes describe each half.
-    async fn halves(&self, gap: &Gap) -> Result<Option<[Gap; 2]>> {
+    async fn split_gap(&self, gap: &Gap) -> Result<Option<[Gap; 2]>> {
         let bit = (gap.first ^ gap.last).ilog2();
         let middle = gap.last >> bit << bit;
         let lower = self.gap(gap.first, middle - 1).await?;
@@ -152,7 +152,10 @@ impl Search<'_> {
         // A prefix is one seek in the server's index. A comparison would read half of the index.
         let like =
             |prefix| json!({"path": ["id"], "operator": "Like", "valueText": format!("{prefix}*")});
-        let mut operands: Vec<Value> = prefixes(first, last).into_iter().map(like).collect();
+        let mut operands: Vec<Value> = id_prefixes_covering(first, last)
+            .into_iter()
+            .map(like)
+            .collect();
         let filter = match operands.len() {
             1 => operands.remove(0),
             _ => json!({"operator": "Or", "operands": operands}),
@@ -185,7 +188,7 @@ impl Search<'_> {
 }
 
 /// The fewest beginnings of ids, as text, that match exactly this range.
-fn prefixes(mut first: u128, last: u128) -> Vec<String> {
+fn id_prefixes_covering(mut first: u128, last: u128) -> Vec<String> {
     let mut prefixes = Vec::new();
     loop {
         let fits =
@@ -223,13 +226,13 @@ mod tests {
 
     #[test]
     fn prefixes_match_exactly_the_ids_of_their_range() {
-        assert_eq!(prefixes(0, u128::MAX), [""]);
-        assert_eq!(prefixes(0xe << 124, u128::MAX), ["e", "f"]);
+        assert_eq!(id_prefixes_covering(0, u128::MAX), [""]);
+        assert_eq!(id_prefixes_covering(0xe << 124, u128::MAX), ["e", "f"]);
         let mut random = fastrand::Rng::with_seed(1);
         for _ in 0..200 {
             let first = random.u128(1..u128::MAX / 2);
             let last = first + (random.u128(..) >> random.u32(2..128));
-            let prefixes = prefixes(first, last);
+            let prefixes = id_prefixes_covering(first, last);
             for id in [first - 1, first, random.u128(first..=last), last, last + 1] {
                 let text = ObjectId::from_u128(id).to_string();
                 let matches = prefixes.iter().filter(|it| text.starts_with(*it)).count();

@@ -94,7 +94,7 @@ pub(in crate::weaviate) fn has_doubtful_int(value: &[u8]) -> Result<bool> {
 fn has_doubtful_list(value: &[u8]) -> Result<bool> {
     for kind in Fields::of(value) {
         if let (list::INTS, ints) = kind? {
-            return Ok(eight_byte_chunks(inner(ints.bytes())?)?
+            return Ok(eight_byte_chunks(packed_number_bytes(ints.bytes())?)?
                 .any(|bytes| DOUBTFUL_INTS.contains(&i64::from_le_bytes(bytes))));
         }
     }
@@ -204,27 +204,27 @@ fn write_list(value: &[u8], json: &mut String, depth: usize) -> Result<()> {
 fn write_elements(kind: u64, values: &[u8], json: &mut String, depth: usize) -> Result<()> {
     match kind {
         list::NUMBERS => {
-            for bytes in eight_byte_chunks(inner(values)?)? {
-                element(json);
+            for bytes in eight_byte_chunks(packed_number_bytes(values)?)? {
+                push_comma_unless_first(json);
                 write_number(f64::from_le_bytes(bytes), json)?;
             }
         }
         list::INTS => {
-            for bytes in eight_byte_chunks(inner(values)?)? {
-                element(json);
+            for bytes in eight_byte_chunks(packed_number_bytes(values)?)? {
+                push_comma_unless_first(json);
                 write_int(i64::from_le_bytes(bytes), json);
             }
         }
         list::BOOLS => write_bools(values, json)?,
         list::TEXTS | list::DATES | list::UUIDS => {
             for text in Fields::of(values) {
-                element(json);
+                push_comma_unless_first(json);
                 write_json_string(text?.1.text()?, json);
             }
         }
         list::OBJECTS => {
             for object in Fields::of(values) {
-                element(json);
+                push_comma_unless_first(json);
                 write_object(object?.1.bytes(), json, depth + 1)?;
             }
         }
@@ -234,7 +234,7 @@ fn write_elements(kind: u64, values: &[u8], json: &mut String, depth: usize) -> 
 }
 
 /// Adds a comma, except at the start of a list.
-fn element(json: &mut String) {
+fn push_comma_unless_first(json: &mut String) {
     if !json.ends_with('[') {
         json.push(',');
     }
@@ -245,12 +245,12 @@ fn write_bools(values: &[u8], json: &mut String) -> Result<()> {
         match field?.1 {
             Wire::Bytes(packed) => {
                 for is in packed_varints(packed) {
-                    element(json);
+                    push_comma_unless_first(json);
                     json.push_str(if is? != 0 { "true" } else { "false" });
                 }
             }
             single => {
-                element(json);
+                push_comma_unless_first(json);
                 json.push_str(if single.number() != 0 {
                     "true"
                 } else {
@@ -321,7 +321,7 @@ fn write_phone(phone: &[u8], json: &mut String) -> Result<()> {
 }
 
 /// The bytes in NumberValues or IntValues.
-fn inner(values: &[u8]) -> Result<&[u8]> {
+fn packed_number_bytes(values: &[u8]) -> Result<&[u8]> {
     match Fields::of(values).last() {
         Some(field) => Ok(field?.1.bytes()),
         None => Ok(&[]),

@@ -124,7 +124,7 @@ fn status_in(text: &str) -> Option<u16> {
 }
 
 /// The transient error for a batch with objects that must be sent again later.
-pub(in crate::weaviate) fn postponed(outcomes: &[Outcome]) -> Option<Error> {
+pub(in crate::weaviate) fn error_if_postponed(outcomes: &[Outcome]) -> Option<Error> {
     let reasons: Vec<&String> = outcomes
         .iter()
         .filter_map(|outcome| match outcome {
@@ -153,7 +153,7 @@ pub(in crate::weaviate) fn common_failure(outcomes: &[Outcome]) -> Option<&str> 
 }
 
 /// The results in the order of the objects, from a REST reply. A reply without a result for each object is an error.
-pub(in crate::weaviate) fn of_rest<'a>(
+pub(in crate::weaviate) fn outcomes_from_rest_reply<'a>(
     reply: &[u8],
     keys: impl ExactSizeIterator<Item = &'a Key>,
 ) -> Result<Vec<Outcome>> {
@@ -184,13 +184,13 @@ pub(in crate::weaviate) fn of_rest<'a>(
                 stored.id
             )));
         }
-        outcomes.push(of_result(&stored.result)?);
+        outcomes.push(outcome_from_rest_result(&stored.result)?);
     }
     Ok(outcomes)
 }
 
 /// Evaluates the REST result for an object or a reference.
-pub(in crate::weaviate) fn of_result(result: &StoredResult) -> Result<Outcome> {
+pub(in crate::weaviate) fn outcome_from_rest_result(result: &StoredResult) -> Result<Outcome> {
     let messages: Vec<&str> = result
         .errors
         .iter()
@@ -200,7 +200,7 @@ pub(in crate::weaviate) fn of_result(result: &StoredResult) -> Result<Outcome> {
     if result.status == "SUCCESS" && messages.is_empty() {
         return Ok(Outcome::Accepted);
     }
-    rejected(if messages.is_empty() {
+    rejection_or_transient_error(if messages.is_empty() {
         format!("status {}", result.status)
     } else {
         messages.join("; ")
@@ -213,7 +213,7 @@ pub(in crate::weaviate) fn is_temporary(reason: &str) -> bool {
 }
 
 /// A rejection, or a transient error if the reason may disappear.
-fn rejected(reason: String) -> Result<Outcome> {
+fn rejection_or_transient_error(reason: String) -> Result<Outcome> {
     if let Some(error) = refuse_missing_key(&reason) {
         return Err(error);
     }
@@ -235,7 +235,10 @@ fn rejected(reason: String) -> Result<Outcome> {
 }
 
 /// The results in the order of the objects, from gRPC's BatchObjectsReply, which lists only failures.
-pub(in crate::weaviate) fn of_grpc(reply: &[u8], count: usize) -> Result<Vec<Outcome>> {
+pub(in crate::weaviate) fn outcomes_from_grpc_reply(
+    reply: &[u8],
+    count: usize,
+) -> Result<Vec<Outcome>> {
     let mut outcomes = vec![Outcome::Accepted; count];
     for field in Fields::of(reply) {
         let field = field?;
@@ -247,7 +250,7 @@ pub(in crate::weaviate) fn of_grpc(reply: &[u8], count: usize) -> Result<Vec<Out
             *outcomes
                 .get_mut(index)
                 .ok_or_else(|| malformed("it has a result for an object that was not sent"))? =
-                rejected(reason)?;
+                rejection_or_transient_error(reason)?;
         }
     }
     Ok(outcomes)
@@ -287,13 +290,17 @@ mod tests {
 
     #[test]
     fn grpc_lists_only_failures() {
-        let outcomes = of_grpc(&failures(&[(2, "bad date"), (0, "bad uuid")]), 3).unwrap();
+        let outcomes =
+            outcomes_from_grpc_reply(&failures(&[(2, "bad date"), (0, "bad uuid")]), 3).unwrap();
         let bad = |reason: &str| Outcome::Rejected(reason.to_owned());
         assert_eq!(
             outcomes,
             [bad("bad uuid"), Outcome::Accepted, bad("bad date")]
         );
-        assert_eq!(of_grpc(&[], 1).unwrap(), [Outcome::Accepted]);
+        assert_eq!(
+            outcomes_from_grpc_reply(&[], 1).unwrap(),
+            [Outcome::Accepted]
+        );
     }
 
     #[test]
@@ -316,8 +323,8 @@ mod tests {
 
     #[test]
     fn a_reply_about_other_objects_is_an_error() {
-        assert!(of_grpc(&failures(&[(3, "x")]), 3).is_err());
-        assert!(of_grpc(&[0x12, 9], 3).is_err());
+        assert!(outcomes_from_grpc_reply(&failures(&[(3, "x")]), 3).is_err());
+        assert!(outcomes_from_grpc_reply(&[0x12, 9], 3).is_err());
         let key = Key::of(ObjectId::NIL);
         for reply in [
             "",
@@ -326,7 +333,7 @@ mod tests {
             r#"[{"id":"x","result":{"status":"SUCCESS"}}]"#,
         ] {
             assert!(
-                of_rest(reply.as_bytes(), [&key].into_iter()).is_err(),
+                outcomes_from_rest_reply(reply.as_bytes(), [&key].into_iter()).is_err(),
                 "{reply}"
             );
         }
@@ -341,7 +348,7 @@ mod tests {
             "resolve node name \"node3\" to host",
             "status code: 422, error: local index \"A\" not found",
         ] {
-            let error = of_grpc(&failures(&[(0, reason)]), 9).unwrap_err();
+            let error = outcomes_from_grpc_reply(&failures(&[(0, reason)]), 9).unwrap_err();
             assert!(error.is_transient(), "{reason}");
         }
     }
@@ -349,7 +356,8 @@ mod tests {
     #[tokio::test]
     async fn the_time_in_a_reply_is_passed_on() {
         let reply = [&[0x0d][..], &2f32.to_le_bytes()].concat();
-        let (outcomes, time) = server_time::measure(async { of_grpc(&reply, 1).unwrap() }).await;
+        let (outcomes, time) =
+            server_time::measure(async { outcomes_from_grpc_reply(&reply, 1).unwrap() }).await;
         assert_eq!(
             (outcomes, time.unwrap().as_secs()),
             (vec![Outcome::Accepted], 2)

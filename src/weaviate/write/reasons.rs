@@ -90,11 +90,12 @@ fn without_values(words: &str) -> String {
     let mut rest = words;
     while let Some(first) = rest.chars().next() {
         let is_value = BEFORE_VALUES.iter().any(|before| kept.ends_with(before));
-        let quoted = matches!(first, '\'' | '"').then(|| quoted(rest, first, is_value));
+        let quoted =
+            matches!(first, '\'' | '"').then(|| leading_quoted_text(rest, first, is_value));
         let (taken, shown) = match quoted {
             Some(text) if is_value => (text, "…"),
             Some(text) => (text, text),
-            None => word(rest),
+            None => leading_word_and_replacement(rest),
         };
         kept.push_str(shown);
         rest = &rest[taken.len()..];
@@ -103,7 +104,7 @@ fn without_values(words: &str) -> String {
 }
 
 /// The quoted text at the start, or everything if the closing quote is missing. A value may contain quotes itself.
-fn quoted(text: &str, quote: char, is_value: bool) -> &str {
+fn leading_quoted_text(text: &str, quote: char, is_value: bool) -> &str {
     let end = match is_value {
         true => text[1..].rfind(quote),
         false => text[1..].find(quote),
@@ -115,7 +116,7 @@ fn quoted(text: &str, quote: char, is_value: bool) -> &str {
 }
 
 /// The word at the start with its replacement, or a single character that is not part of a word.
-fn word(text: &str) -> (&str, &str) {
+fn leading_word_and_replacement(text: &str) -> (&str, &str) {
     let is_part = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_');
     let end = text.find(|letter| !is_part(letter)).unwrap_or(text.len());
     match &text[..end] {

@@ -32,9 +32,11 @@ use crate::weaviate::http::client::Client;
 use crate::weaviate::index::mender::Mender;
 use crate::weaviate::references::Renaming;
 use crate::weaviate::wire::protobuf::Add;
-use crate::weaviate::write::outcomes::{Outcome, common_failure, of_grpc, of_rest, postponed};
+use crate::weaviate::write::outcomes::{
+    Outcome, common_failure, error_if_postponed, outcomes_from_grpc_reply, outcomes_from_rest_reply,
+};
 use crate::weaviate::write::request::{Protocol, Request, RequestWriter, Requirements};
-use batch::{DISPLACEMENTS, Only, applied};
+use batch::{DISPLACEMENTS, Only, outcome_of_batch};
 use first::FirstBatch;
 use grpc_probe::GrpcTarget;
 use repeat::Repeats;
@@ -156,23 +158,23 @@ impl CollectionSink {
     async fn settle(&self, batch: &mut Batch) -> Result<()> {
         let mut suspects = Vec::new();
         // A stack of ranges, so that finished objects stay finished if the attempt is interrupted.
-        let mut ranges = batch.unsettled();
+        let mut ranges = batch.unsettled_ranges();
         while let Some(range) = ranges.pop() {
             let range = self.take_fitting_range(batch, range, &mut ranges);
             let limit = &self.size_limits[batch.request.protocol() as usize];
             let bytes = batch.request.bytes_of(range.clone());
             if range.len() > 1 && bytes > limit.load(Ordering::Relaxed) {
-                halve(range, &mut ranges);
+                push_both_halves(range, &mut ranges);
                 continue;
             }
             if batch.skip_changed(range.clone()).await? {
-                ranges = batch.unsettled();
+                ranges = batch.unsettled_ranges();
                 continue;
             }
             let began = Instant::now();
             let Err(error) = self.send(batch, range.clone()).await else {
                 if batch.settled[range.clone()].contains(&None) {
-                    ranges = batch.unsettled();
+                    ranges = batch.unsettled_ranges();
                     continue;
                 }
                 self.portion().went_well(range.len(), began.elapsed());
@@ -200,7 +202,7 @@ impl CollectionSink {
             }
             if error.is_object_limit() && batch.lookout.is_some() && range.len() > 1 {
                 // The server counts overwrites as new objects, so there may be room for fewer.
-                halve(range, &mut ranges);
+                push_both_halves(range, &mut ranges);
                 continue;
             }
             let is_suspicious = batch.suspicion.grows_certain(&error);
@@ -212,8 +214,8 @@ impl CollectionSink {
                 Reaction::Suspect if is_suspicious && range.len() == 1 => {
                     suspects.push((range.start, error))
                 }
-                Reaction::Split | Reaction::TooLarge => halve(range, &mut ranges),
-                Reaction::Suspect if is_suspicious => halve(range, &mut ranges),
+                Reaction::Split | Reaction::TooLarge => push_both_halves(range, &mut ranges),
+                Reaction::Suspect if is_suspicious => push_both_halves(range, &mut ranges),
                 _ => return Err(error),
             }
         }
@@ -302,7 +304,7 @@ impl CollectionSink {
         let level = self.client.level_of_all(&self.name);
         let (Protocol::Grpc, Some(grpc)) = (request.protocol(), self.client.grpc.get()) else {
             let reply = self.client.store_at(level, message).await?;
-            return of_rest(&reply, range.clone().map(|at| request.key(at)));
+            return outcomes_from_rest_reply(&reply, range.clone().map(|at| request.key(at)));
         };
         if let Some(level) = level {
             let mut with_level = message.to_vec();
@@ -310,7 +312,7 @@ impl CollectionSink {
             message = with_level.into();
         }
         let reply = self.client.call(grpc, Method::BatchObjects, message);
-        of_grpc(&reply.await?, range.len())
+        outcomes_from_grpc_reply(&reply.await?, range.len())
     }
 
     /// Leaves objects of the range unsettled if the lookout spares others after the displacement.
@@ -320,7 +322,7 @@ impl CollectionSink {
             .as_ref()
             .is_err_and(|it| it.message().contains("pick entrypoint"))
         {
-            Box::pin(self.renew_entry_points(batch)).await?;
+            Box::pin(self.replace_deleted_entry_points(batch)).await?;
         }
         match sent {
             Err(error) => Err(self.client.explain_error(&self.name, error).await),
@@ -329,7 +331,7 @@ impl CollectionSink {
     }
 
     async fn displace_and_store(&self, batch: &mut Batch, range: Range<usize>) -> Result<()> {
-        let displaced = Box::pin(self.displace(batch, &range)).await?;
+        let displaced = Box::pin(self.displace_objects_in_doubt(batch, &range)).await?;
         if !displaced.is_empty() && batch.skip_changed(range.clone()).await? {
             return Ok(());
         }
@@ -357,7 +359,7 @@ impl CollectionSink {
             .iter()
             .filter(|outcome| **outcome == Outcome::Accepted)
             .count();
-        let postponed = postponed(&outcomes);
+        let postponed = error_if_postponed(&outcomes);
         if accepted < outcomes.len() && postponed.is_none() {
             // The server may also refuse an object because the class is not loaded yet.
             let ready = self.client.expect_all_ready("").await;
@@ -374,7 +376,7 @@ impl CollectionSink {
         postponed.map_or(Ok(()), Err)
     }
 
-    fn request(&self, protocol: Protocol) -> Request {
+    fn empty_batch_request(&self, protocol: Protocol) -> Request {
         Request::new(protocol, &self.buffers)
     }
 
@@ -415,7 +417,7 @@ impl CollectionSink {
         }
         let mut second = match batch.second.take() {
             Some(second) => second,
-            None => Box::new(self.over_rest(batch, &batch.rejected())?),
+            None => Box::new(self.over_rest(batch, &batch.rejected_keys())?),
         };
         let settled = self.settle(&mut second).await;
         if settled.is_ok() {
@@ -427,13 +429,17 @@ impl CollectionSink {
 
     /// The selected objects of a batch, encoded for REST.
     fn over_rest(&self, batch: &Batch, wanted: &BTreeSet<Key>) -> Result<Batch> {
-        let mut second = Batch::new(self.request(Protocol::Rest), batch.lane, batch.seq);
+        let mut second = Batch::new(
+            self.empty_batch_request(Protocol::Rest),
+            batch.lane,
+            batch.seq,
+        );
         (second.pages, second.doubted) = (batch.pages.clone(), batch.doubted.clone());
         second.lookout.clone_from(&batch.lookout);
         if wanted.is_empty() {
             return Ok(second);
         }
-        second.refused = batch.rejected();
+        second.refused = batch.rejected_keys();
         for page in &batch.pages {
             self.write(&mut second, |writer| {
                 Masked(page.clone(), Only(wanted)).walk(writer)
@@ -464,7 +470,7 @@ impl CollectionSink {
 }
 
 /// Pushes the first half last, so that objects are processed in order.
-fn halve(range: Range<usize>, ranges: &mut Vec<Range<usize>>) {
+fn push_both_halves(range: Range<usize>, ranges: &mut Vec<Range<usize>>) {
     let middle = range.start + range.len() / 2;
     ranges.push(middle..range.end);
     ranges.push(range.start..middle);
@@ -482,7 +488,7 @@ impl Sink for CollectionSink {
     fn begin(&self, lane: &Lane) -> Batch {
         Batch {
             is_repeated: lane.intent.is_some(),
-            ..Batch::new(self.request(self.protocol()), lane.id, lane.seq)
+            ..Batch::new(self.empty_batch_request(self.protocol()), lane.id, lane.seq)
         }
     }
 
@@ -531,7 +537,7 @@ impl Sink for CollectionSink {
         alone.map_or(Ok(()), |alone| alone.judge(batch))?;
         self.read_back_rejects(batch).await?;
         if self.identity.wants_written() {
-            self.identity.wrote(batch.accepted()).await?;
+            self.identity.wrote(batch.accepted_keys()).await?;
         }
         Box::pin(self.mend_the_rest(batch)).await?;
         let flushed = Box::pin(self.flush_replicas(batch)).await;
@@ -542,7 +548,7 @@ impl Sink for CollectionSink {
                 .retry_grpc(&self.name, &batch.request.key(0).tenant, bytes)
                 .await?;
         }
-        Ok(applied(batch, self.counts_tenants))
+        Ok(outcome_of_batch(batch, self.counts_tenants))
     }
 
     fn done(batch: &Batch) -> usize {

@@ -98,11 +98,12 @@ impl Units for Differential {
             Ok::<_, Error>(())
         };
         for parts in [&sources.base, &sources.changed] {
-            for at in streams::touched(&parts.frames, &range) {
+            for at in streams::files_overlapping_range(&parts.frames, &range) {
                 once(&parts.frames[at], &|| parts.check(at))?;
             }
         }
-        let mut deleted = sources.deleted[streams::touched(&sources.deleted, &range)].iter();
+        let mut deleted =
+            sources.deleted[streams::files_overlapping_range(&sources.deleted, &range)].iter();
         deleted.try_for_each(|file| once(file, &|| (sources.read_keys)(file).map(drop)))
     }
 

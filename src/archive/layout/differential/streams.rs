@@ -19,7 +19,7 @@ pub(super) fn range_of(frame: &Frame) -> Option<(&Key, &Key)> {
 }
 
 /// The places of the sorted files that may have keys of the range.
-pub(super) fn touched(files: &[Frame], range: &Range) -> std::ops::Range<usize> {
+pub(super) fn files_overlapping_range(files: &[Frame], range: &Range) -> std::ops::Range<usize> {
     let is_before = |file: &Frame| range_of(file).is_none_or(|(_, last)| last < range.start());
     let has_begun = |file: &Frame| range_of(file).is_none_or(|(first, _)| first <= range.end());
     let first = files.partition_point(is_before);
@@ -101,7 +101,7 @@ impl PartCursor {
                 }
                 self.reader = None;
             }
-            let touched = touched(&parts.frames, range);
+            let touched = files_overlapping_range(&parts.frames, range);
             let at = self.next.max(touched.start);
             if at >= touched.end {
                 return Ok(None);
@@ -205,7 +205,9 @@ pub(super) struct Deleted {
 
 impl Deleted {
     pub fn has(&mut self, sources: &Sources, key: &Key) -> Result<bool> {
-        let Some(at) = touched(&sources.deleted, &(key.clone()..=key.clone())).next() else {
+        let Some(at) =
+            files_overlapping_range(&sources.deleted, &(key.clone()..=key.clone())).next()
+        else {
             return Ok(false);
         };
         if self.file != Some(at) {

@@ -71,7 +71,7 @@ pub(crate) fn read_opening(storage: &dyn Storage, key: &str) -> Result<Option<Op
     let header = Header::parse(&metadata, definition)?;
     let written = &header.options.compression;
     if Codec::parse(written).is_ok_and(|written| written != codec) {
-        return Err(recompressed(written, codec));
+        return Err(recompressed_error(written, codec));
     }
     let stored = head(codec, &header, is_sealed);
     let mut found = vec![0; stored.len()];
@@ -91,7 +91,7 @@ pub(crate) fn read_opening(storage: &dyn Storage, key: &str) -> Result<Option<Op
 }
 
 /// Another program has packed or unpacked the archive. Its text may be intact, but the checksums are those of other bytes.
-fn recompressed(written: &str, found: Codec) -> Error {
+fn recompressed_error(written: &str, found: Codec) -> Error {
     Error::new(
         Kind::Difference,
         format!(
@@ -181,13 +181,13 @@ pub(crate) fn read_closing(handle: &dyn Handle, opening: &Opening) -> Result<Clo
     let codec = opening.codec;
     let seal_length = codec.stored_length(seal_text(0, &[0; 32]).len()) as u64;
     let length = handle.length()?;
-    let seal_at = length.checked_sub(seal_length).ok_or_else(unsealed)?;
+    let seal_at = length.checked_sub(seal_length).ok_or_else(unsealed_error)?;
     let stored = read(handle, seal_at, seal_length)?;
-    let (offset, said) = parse_seal(codec, &stored).ok_or_else(unsealed)?;
+    let (offset, said) = parse_seal(codec, &stored).ok_or_else(unsealed_error)?;
     let contents_length = seal_at
         .checked_sub(offset)
         .filter(|length| *length <= MAX_CONTENTS as u64);
-    let contents = read(handle, offset, contents_length.ok_or_else(unsealed)?)?;
+    let contents = read(handle, offset, contents_length.ok_or_else(unsealed_error)?)?;
     let trailer = parse_contents(codec, &contents)?;
     if seal(&[&opening.stored], &trailer.integrity.frames, &contents) != said {
         return Err(broken_seal());
@@ -255,7 +255,7 @@ fn check_contiguity(trailer: &Trailer, start: u64, end: u64) -> Result<()> {
     }
 }
 
-fn unsealed() -> Error {
+fn unsealed_error() -> Error {
     damaged_or_edited(
         "the archive has no checksum at its end: it is unfinished, truncated or was edited",
     )

@@ -19,7 +19,7 @@ impl<'a> Contiguous<'a> {
             match receipt.place {
                 Some(place) if place.length > 0 => placed.push((place, *receipt)),
                 None if receipt.count > 0 => {
-                    return Err(torn("a batch has no place in it".to_owned()));
+                    return Err(torn_document_error("a batch has no place in it".to_owned()));
                 }
                 _ => {}
             }
@@ -28,14 +28,14 @@ impl<'a> Contiguous<'a> {
         let mut end = start;
         for (place, _) in &placed {
             if place.offset != end {
-                return Err(torn(format!(
+                return Err(torn_document_error(format!(
                     "bytes {end} to {} belong to no batch or to two",
                     place.offset
                 )));
             }
             end = end
                 .checked_add(place.length)
-                .ok_or_else(|| torn("it has no end".to_owned()))?;
+                .ok_or_else(|| torn_document_error("it has no end".to_owned()))?;
         }
         Ok(Contiguous {
             receipts: placed.into_iter().map(|(_, receipt)| receipt).collect(),
@@ -44,7 +44,7 @@ impl<'a> Contiguous<'a> {
     }
 }
 
-fn torn(why: String) -> Error {
+fn torn_document_error(why: String) -> Error {
     Error::new(
         Kind::JournalDamaged,
         format!("the journal does not describe the unfinished archive: {why}"),

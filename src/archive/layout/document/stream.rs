@@ -34,7 +34,7 @@ struct StreamBuffer {
 impl StreamedDocument {
     /// Starts a document with its header.
     pub fn new(header: &Header, codec: Codec) -> Self {
-        let mut header = header.initial();
+        let mut header = header.before_completion();
         header.is_streamed = true;
         header.options.format = "json".to_owned();
         header.options.compression = codec.name().to_owned();

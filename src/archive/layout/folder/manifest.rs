@@ -4,7 +4,7 @@
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::parts::{can_be_part, listed};
+use super::parts::{can_be_part, list_file_lengths};
 use crate::archive::features::Features;
 use crate::archive::header::{Header, VERSION_2, mark};
 use crate::archive::layout::{Location, Sealed};
@@ -115,7 +115,7 @@ pub(super) fn split_manifest(text: &str) -> Option<(&str, [u8; 32])> {
 }
 
 fn check_listing(at: &Location, folder: &str, frames: &[Frame]) -> Result<()> {
-    let mut found = listed(at, folder)?;
+    let mut found = list_file_lengths(at, folder)?;
     for Frame { path, length, .. } in frames {
         match found.remove(path) {
             Some(actual) if actual == *length => {}

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use manifest::{Head, metadata, parts_bytes, read_end, read_head, write_end};
 use part_format::PartFormat;
-use parts::{Parts, check_written, frames, listed, put_empty, remove_unlisted};
+use parts::{Parts, check_written, frames, list_file_lengths, put_empty, remove_unlisted};
 
 use super::sealed_units::{Decode, SealedUnits};
 use super::{End, Layout, LayoutContents, Location, Sealed, UnitWriter};
@@ -77,7 +77,7 @@ impl Layout for Folder {
     fn seal(&self, at: &Location, header: &Header, end: &End<'_>) -> Result<Sealed> {
         let (format, folder) = (&*self.0, self.0.folder());
         let mut frames = frames(at, end.receipts, format);
-        let found = listed(at, folder)?;
+        let found = list_file_lengths(at, folder)?;
         // Usually one listing shows that nothing is missing and nothing is left over.
         let is_exact = found.len() == frames.len()
             && frames

@@ -131,7 +131,7 @@ pub(super) fn check_written(at: &Location, folder: &str, frames: &[Frame]) -> Re
     if frames.is_empty() {
         return Ok(());
     }
-    let found = listed(at, folder)?;
+    let found = list_file_lengths(at, folder)?;
     for frame in frames {
         let path = &frame.path;
         let message = match found.get(path) {
@@ -147,7 +147,7 @@ pub(super) fn check_written(at: &Location, folder: &str, frames: &[Frame]) -> Re
 }
 
 /// The files of a folder by path, with their lengths.
-pub(super) fn listed(at: &Location, folder: &str) -> Result<BTreeMap<String, u64>> {
+pub(super) fn list_file_lengths(at: &Location, folder: &str) -> Result<BTreeMap<String, u64>> {
     let files = at.storage.list(&at.within(folder))?;
     let path = |(name, length)| (format!("{folder}/{name}"), length);
     Ok(files.into_iter().map(path).collect())
@@ -166,7 +166,7 @@ pub(super) fn remove_unlisted(at: &Location, folder: &str, frames: &[Frame]) -> 
     if at.storage.is_append_only() {
         return Ok(());
     }
-    let mut unlisted = listed(at, folder)?;
+    let mut unlisted = list_file_lengths(at, folder)?;
     for frame in frames {
         unlisted.remove(&frame.path);
     }

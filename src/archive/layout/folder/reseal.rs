@@ -2,7 +2,7 @@
 
 use super::manifest::{read_all, write_end};
 use super::part_format::PartFormat;
-use super::parts::{can_be_part, listed};
+use super::parts::{can_be_part, list_file_lengths};
 use crate::archive::header::{Contents, Header};
 use crate::archive::layout::{Location, Sealed};
 use crate::archive::trailer::{Ending, Frame, Hex, KeyText, Trailer};
@@ -20,14 +20,14 @@ pub(super) fn reseal(
     ending: &Ending,
 ) -> Result<Sealed> {
     let (mut tallies, mut frames) = (Tallies::default(), Vec::new());
-    for path in listed(at, format.folder())?.into_keys() {
+    for path in list_file_lengths(at, format.folder())?.into_keys() {
         let frame = read_part(format, at, &path, header, &mut tallies);
         if !can_be_part(&path) && !frame.as_ref().is_ok_and(|frame| frame.count > 0) {
             continue;
         }
         frames.push(frame.map_err(|error| error.within(path))?);
     }
-    let mut sealed = header.initial();
+    let mut sealed = header.before_completion();
     (sealed.finished, sealed.resumed) = (header.finished, header.resumed);
     if header.contents == Contents::Full {
         sealed.object_count = tallies.count();

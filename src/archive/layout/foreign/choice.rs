@@ -44,7 +44,7 @@ impl Choice {
         match definitions_in(outline)? {
             all if all.is_empty() => without_definition(outline, reading, &named),
             all => {
-                let (definition, notes) = choose(all, reading, &named)?.translated()?;
+                let (definition, notes) = choose_definition(all, reading, &named)?.translated()?;
                 Ok(Choice {
                     definition,
                     lacks_definition: false,
@@ -128,7 +128,7 @@ pub(super) fn all_collections(
 }
 
 /// The collection to be taken out of several.
-fn choose(
+fn choose_definition(
     all: Vec<Definition>,
     reading: &Reading,
     named: &BTreeSet<CollectionName>,
@@ -238,7 +238,7 @@ fn name_of(list: &List) -> Option<CollectionName> {
 }
 
 /// Whose objects `list` has, if those of `own` are wanted. Their `class` counts before the name of the list.
-pub(super) fn owner(
+pub(super) fn owner_of_list(
     list: &List,
     own: &CollectionName,
     siblings: &BTreeSet<CollectionName>,

@@ -56,7 +56,7 @@ impl Advice {
 }
 
 /// The name of a column as one word for a shell.
-fn typed(name: &str) -> String {
+fn column_as_shell_word(name: &str) -> String {
     shlex::try_quote(name).map_or_else(|_| name.to_owned(), String::from)
 }
 
@@ -82,7 +82,7 @@ const STORED_NOWHERE: &str =
 
 /// The warning for a column from which only the ids are derived.
 fn lost_keys(name: &str) -> String {
-    let (shown, word) = (beginning(name), typed(name));
+    let (shown, word) = (beginning(name), column_as_shell_word(name));
     let remedy = match PropertyType::is_valid_name(name, false) {
         true => format!("declare a property `{}`", stored_name(shown)),
         false => format!("declare a property and pass --id-column {word} --column {word}=PROPERTY"),
@@ -284,7 +284,9 @@ impl Columns {
         let mut offer = |flag: &str, fits: &dyn Fn(&str, &Column) -> bool| {
             let at = strange.iter().position(|it| fits(it.0, it.1))?;
             let (name, column, _) = strange.remove(at);
-            advice.flags.push(format!("{flag} {}", typed(name)));
+            advice
+                .flags
+                .push(format!("{flag} {}", column_as_shell_word(name)));
             Some(column)
         };
         let holds_properties = |name: &str, column: &Column| {
@@ -316,7 +318,7 @@ impl Columns {
             .find(|it| !PropertyType::is_valid_name(it.0, false));
         advice.other = invalid
             .or(strange.first().filter(|_| is_defined))
-            .map(|it| typed(it.0));
+            .map(|it| column_as_shell_word(it.0));
         advice.names_properties = names_properties;
         advice
     }
@@ -499,7 +501,7 @@ impl Columns {
                 "left out: it numbers the rows".to_owned()
             }
             Target::Index => {
-                let name = typed(name);
+                let name = column_as_shell_word(name);
                 let said = format!(
                     "{shown} is left out, although it may hold keys, such as {}; --id-column \
                      {name} takes the ids from it, --column {name}=PROPERTY keeps it, and \

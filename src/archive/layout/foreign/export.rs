@@ -81,7 +81,10 @@ impl Export {
             return match collections(storage, &at.key)?.as_deref() {
                 None => Ok(None),
                 Some([only]) => Export::read(&at.storage, &format!("{}/", at.key), only).map(Some),
-                Some(several) => Err(choose(several, &format!("{}/", at.path().display()))),
+                Some(several) => Err(choose_collection_error(
+                    several,
+                    &format!("{}/", at.path().display()),
+                )),
             };
         }
         let Some(metadata) = read::<Metadata>(storage, METADATA)? else {
@@ -89,7 +92,7 @@ impl Export {
         };
         match metadata.classes.contains(&at.key) {
             true => Export::read(&at.storage, "", &at.key).map(Some),
-            false => Err(choose(&metadata.classes, "")),
+            false => Err(choose_collection_error(&metadata.classes, "")),
         }
     }
 
@@ -143,13 +146,13 @@ impl Export {
                 "the export lacks {count}, such as `{shard}` of node `{node}`"
             ));
         }
-        export.judge(&shards, exported);
+        export.check_against_status_files(&shards, exported);
         export.shards = shards.into_keys().collect();
         Ok(export)
     }
 
     /// Compares what the status files say with what is there.
-    fn judge(&mut self, shards: &BTreeMap<String, Shard>, exported: u64) {
+    fn check_against_status_files(&mut self, shards: &BTreeMap<String, Shard>, exported: u64) {
         if shards.is_empty() {
             let doubt = "the export does not say how many objects it has";
             self.doubts.push(doubt.to_owned());
@@ -179,7 +182,7 @@ impl Export {
     }
 }
 
-fn choose(collections: &[String], folder: &str) -> Error {
+fn choose_collection_error(collections: &[String], folder: &str) -> Error {
     let names: Vec<String> = collections
         .iter()
         .map(|name| format!("`{folder}{name}`"))
@@ -213,7 +216,7 @@ mod tests {
     fn counts_whose_sum_overflows_leave_a_doubt() {
         let shards = r#"{"a":{"status":"SUCCESS","objectsExported":18446744073709551615},"b":{"status":"SUCCESS","objectsExported":2}}"#;
         let mut export = Export::default();
-        export.judge(&serde_json::from_str(shards).unwrap(), 1);
+        export.check_against_status_files(&serde_json::from_str(shards).unwrap(), 1);
         assert_eq!(export.doubts.len(), 1);
     }
 }

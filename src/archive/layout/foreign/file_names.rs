@@ -23,7 +23,10 @@ pub(super) fn collection_named_like<'a>(
 }
 
 /// The collection with the longest name that is a word of this path, as `Pear` is in `export_pear_01.csv`.
-fn mentioned<'a>(path: &str, all: &'a [CollectionName]) -> Option<&'a CollectionName> {
+fn collection_named_in_path<'a>(
+    path: &str,
+    all: &'a [CollectionName],
+) -> Option<&'a CollectionName> {
     let stem = path.rsplit_once('.').map_or(path, |it| it.0).to_lowercase();
     let is_word = |name: &&CollectionName| {
         stem.match_indices(&name.as_str().to_lowercase())
@@ -46,7 +49,7 @@ pub(super) fn refuse_mixture<'a>(
 ) -> Result<()> {
     let mut first_files = BTreeMap::new();
     for path in paths {
-        if let Some(name) = mentioned(path, all) {
+        if let Some(name) = collection_named_in_path(path, all) {
             first_files.entry(name).or_insert_with(|| path.to_owned());
         }
     }

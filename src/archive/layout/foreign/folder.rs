@@ -84,7 +84,7 @@ impl Entries {
     }
 
     /// Replaces the folders by what is in them.
-    fn descend(&mut self, at: &Location) -> Result<()> {
+    fn expand_folders(&mut self, at: &Location) -> Result<()> {
         while !self.is_managed
             && let Some(folder) = self
                 .folders
@@ -120,7 +120,7 @@ pub(super) fn tables_in(at: &Location) -> Result<(Vec<String>, Vec<String>)> {
         )
     };
     if found.tables.is_empty() && found.others.iter().any(is_metadata) {
-        found.descend(at)?;
+        found.expand_folders(at)?;
     }
     if found.tables.is_empty() {
         let error = refusal("the folder is not an archive: it has no `metadata.json`");

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use super::choice::{self, Choice, Owner, owner};
+use super::choice::{self, Choice, Owner, owner_of_list};
 use super::columns::ColumnPlan;
 use super::convert::Converter;
 use super::export::Export;
@@ -344,7 +344,7 @@ fn take_lists(
     doubts: &mut Vec<String>,
 ) -> Result<(Vec<ListLocation>, Findings, u64)> {
     let (mut places, mut findings, mut elsewhere) = (Vec::new(), Findings::default(), Vec::new());
-    let is_proper = |list| owner(list, own, siblings) == Owner::Collection;
+    let is_proper = |list| owner_of_list(list, own, siblings) == Owner::Collection;
     let has_proper_list = outline
         .lists
         .iter()
@@ -352,7 +352,7 @@ fn take_lists(
     let mut total = 0;
     for list in std::mem::take(&mut outline.lists) {
         let (count, path) = (list.place.count, list.path.join("."));
-        match owner(&list, own, siblings) {
+        match owner_of_list(&list, own, siblings) {
             Owner::ByClass if has_proper_list => {
                 elsewhere.push(format!("`{path}` ({})", counted(count, "object")))
             }

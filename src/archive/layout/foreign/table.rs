@@ -68,25 +68,28 @@ pub(super) fn check_header(start: &[u8], file_options: &FileOptions) -> Result<(
     };
     let text = String::from_utf8_lossy(start).replace("\r\n", "\n");
     let lines = (1..).zip(text.trim_start_matches('\u{feff}').split(['\r', '\n']));
-    let mut lines =
-        lines.filter(|(_, line)| !line.starts_with("sep=") && words(line).next().is_some());
-    let known = |line: &str| words(line).filter(is_known).count();
+    let mut lines = lines
+        .filter(|(_, line)| !line.starts_with("sep=") && non_empty_cells(line).next().is_some());
+    let known = |line: &str| non_empty_cells(line).filter(is_known).count();
     // A name in quotes may have several lines.
     let is_title = |line: &str| known(line) == 0 && line.matches('"').count().is_multiple_of(2);
     let Some((first, title)) = lines.next().filter(|(_, line)| is_title(line)) else {
         return Ok(());
     };
     match lines.find(|(_, line)| known(line) > usize::from(!needs_ids)) {
-        Some((header, _)) => Err(no_header(first, words(title).next().unwrap_or_default())
-            .with_hint(format!(
-                "remove the lines above line {header}, which has the names of the columns"
-            ))),
+        Some((header, _)) => Err(no_header(
+            first,
+            non_empty_cells(title).next().unwrap_or_default(),
+        )
+        .with_hint(format!(
+            "remove the lines above line {header}, which has the names of the columns"
+        ))),
         None => Ok(()),
     }
 }
 
 /// The cells of a line that are not empty, whatever separates them.
-fn words(line: &str) -> impl Iterator<Item = &str> {
+fn non_empty_cells(line: &str) -> impl Iterator<Item = &str> {
     let cells = line
         .split([',', ';', '\t', '|'])
         .map(|cell| cell.trim().trim_matches('"').trim());
@@ -106,7 +109,7 @@ fn is_id(name: &str, reading: &Reading) -> bool {
 }
 
 /// The character that separates the cells of the header, or those below a title.
-fn separator(start: &[u8]) -> u8 {
+fn detect_separator(start: &[u8]) -> u8 {
     let lines = start.split(|byte| matches!(byte, b'\n' | b'\r'));
     for line in lines.filter(|line| !line.trim_ascii().is_empty()).take(3) {
         let outside = || line.split(|byte| *byte == b'"').step_by(2).flatten();
@@ -162,7 +165,7 @@ impl<R: Read> Table<R> {
         // Excel understands a first line that names the separator.
         let (separator, rest) = match text {
             [b's', b'e', b'p', b'=', separator, b'\r' | b'\n', ..] => (*separator, &text[5..]),
-            _ => (separator(text), text),
+            _ => (detect_separator(text), text),
         };
         let skipped = start.len() - rest.len();
         input.consume(skipped);

@@ -133,7 +133,7 @@ impl Metrics {
         let (kind, time) = (work.kind().to_string(), self.clock.time().as_second());
         if let Work::Copy(all) = work {
             let standbys = all.iter().filter(|copy| copy.sync.is_some());
-            let labels = standbys.map(|copy| numbers::of_kind(&kind, copy.name.as_str()));
+            let labels = standbys.map(|copy| numbers::kind_labels(&kind, copy.name.as_str()));
             let mut collections = self.collections.lock();
             (collections.standbys, collections.sync_started) = (labels.collect(), time);
         }
@@ -141,7 +141,7 @@ impl Metrics {
             return Ok(());
         };
         for backup in all.iter().filter(|backup| is_whole(backup)) {
-            let labels = numbers::of_kind(&kind, backup.collection.as_str());
+            let labels = numbers::kind_labels(&kind, backup.collection.as_str());
             self.numbers.attempted(&labels, time);
         }
         // A run that is killed every night never reaches its end.
@@ -150,7 +150,7 @@ impl Metrics {
 
     /// Records the result of a drill. The file is written at the end of the run.
     pub(crate) fn drilled(&self, mark: &DrillMark) {
-        let labels = numbers::of_kind(DRILL, &mark.collection);
+        let labels = numbers::kind_labels(DRILL, &mark.collection);
         self.numbers
             .measured(&labels, mark.restore_seconds, mark.recall);
         if mark.is_passed() {
@@ -161,7 +161,7 @@ impl Metrics {
     /// Records what a new archive of a collection has saved, if it is a differential.
     pub(crate) fn made(&self, collection: &str, outline: &Outline) {
         if let Some((base, changes)) = outline.features.base.as_ref().zip(outline.changes) {
-            let labels = numbers::of_kind(&JobKind::Backup.to_string(), collection);
+            let labels = numbers::kind_labels(&JobKind::Backup.to_string(), collection);
             self.numbers.made_differential(&labels, base, &changes);
         }
     }
@@ -227,7 +227,7 @@ impl Reporter for Metrics {
                 current.written.clear();
                 let kind = kind.to_string();
                 let kind = own_kind.unwrap_or(&kind);
-                current.labels = numbers::of_job(job, kind, subject);
+                current.labels = numbers::job_labels(job, kind, subject);
                 self.numbers.count(&current.labels, kept);
             }
             Event::Partial => current.is_partial = true,

@@ -61,7 +61,7 @@ pub(super) struct Numbers {
 }
 
 /// The labels of a job's counters.
-pub(super) fn of_job(job: &JobId, kind: &str, subject: &str) -> Labels {
+pub(super) fn job_labels(job: &JobId, kind: &str, subject: &str) -> Labels {
     vec![
         ("job", job.to_string()),
         ("kind", kind.to_string()),
@@ -70,7 +70,7 @@ pub(super) fn of_job(job: &JobId, kind: &str, subject: &str) -> Labels {
 }
 
 /// The labels of a metric that outlives its jobs.
-pub(super) fn of_kind(kind: &str, collection: &str) -> Labels {
+pub(super) fn kind_labels(kind: &str, collection: &str) -> Labels {
     vec![
         ("kind", kind.to_owned()),
         ("collection", collection.to_owned()),
@@ -78,7 +78,7 @@ pub(super) fn of_kind(kind: &str, collection: &str) -> Labels {
 }
 
 /// The labels without the id of the job, for metrics that outlive it.
-fn of_collection(labels: &Labels) -> Labels {
+fn labels_without_job_id(labels: &Labels) -> Labels {
     let lasting = labels.iter().filter(|(name, _)| *name != "job");
     lasting.cloned().collect()
 }
@@ -231,24 +231,28 @@ impl Numbers {
     }
 
     pub fn batch_took(&self, labels: &Labels, time: Duration) {
-        let histogram = self.batch_seconds.get_or_create(&of_collection(labels));
+        let histogram = self
+            .batch_seconds
+            .get_or_create(&labels_without_job_id(labels));
         histogram.observe(time.as_secs_f64());
     }
 
     pub fn commit_took(&self, labels: &Labels, time: Duration) {
-        let histogram = self.commit_seconds.get_or_create(&of_collection(labels));
+        let histogram = self
+            .commit_seconds
+            .get_or_create(&labels_without_job_id(labels));
         histogram.observe(time.as_secs_f64());
     }
 
     /// Records a success, unless a later one is known.
     pub fn succeeded(&self, labels: &Labels, time: i64) {
-        let gauge = self.successes.get_or_create(&of_collection(labels));
+        let gauge = self.successes.get_or_create(&labels_without_job_id(labels));
         gauge.set(time.max(gauge.get()));
     }
 
     /// Records that a success is unproven, unless a later one is known.
     pub fn was_unproven(&self, labels: &Labels, time: i64) {
-        let gauge = self.unproven.get_or_create(&of_collection(labels));
+        let gauge = self.unproven.get_or_create(&labels_without_job_id(labels));
         gauge.set(time.max(gauge.get()));
     }
 
@@ -306,7 +310,7 @@ impl Numbers {
     /// Takes over the times in the text of an earlier run, except those of backups of deleted collections.
     pub fn keep_times(&self, text: &str, is_deleted: impl Fn(&str) -> bool) {
         for line in text.lines().filter_map(Sample::parse) {
-            let labels = of_kind(line.kind, line.collection);
+            let labels = kind_labels(line.kind, line.collection);
             if line.kind == JobKind::Backup.to_string() && is_deleted(line.collection) {
                 self.successes.remove(&labels);
                 self.unproven.remove(&labels);
@@ -381,7 +385,10 @@ mod tests {
     use super::*;
 
     fn earlier_file() -> String {
-        let (numbers, labels) = (Numbers::new(Some("a".to_owned())), of_kind("backup", "A"));
+        let (numbers, labels) = (
+            Numbers::new(Some("a".to_owned())),
+            kind_labels("backup", "A"),
+        );
         numbers.succeeded(&labels, 5);
         numbers.was_synced(&labels, 5);
         numbers.measured(&labels, Some(1.5), Some(0.5));
@@ -391,7 +398,7 @@ mod tests {
     }
 
     fn keep(text: &str) -> bool {
-        let (numbers, labels) = (Numbers::new(None), of_kind("backup", "A"));
+        let (numbers, labels) = (Numbers::new(None), kind_labels("backup", "A"));
         numbers.keep_times(text, |collection| collection == "B");
         numbers.measure_lag(&labels, 7);
         numbers.successes.get(&labels).is_some()

@@ -4,7 +4,7 @@
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::rows::{HEADING, NUMBERS, cells, members};
+use super::rows::{HEADING, NUMBERS, archive_as_json, archive_row_cells};
 use super::scope;
 use crate::catalog::Policy;
 use crate::cli::flags::backups::{BackupsPruneArgs, BackupsRmArgs, destination};
@@ -47,7 +47,7 @@ pub(super) async fn prune(run: &Run, args: &BackupsPruneArgs) -> Result<Done> {
     if args.deletion.dry_run {
         return show_fates(run, &plan);
     }
-    delete(run, &session, request, plan, args.deletion.force)
+    confirm_and_delete(run, &session, request, plan, args.deletion.force)
         .await
         .map(|_| Done::default())
 }
@@ -71,7 +71,7 @@ pub(super) async fn remove(run: &Run, args: &BackupsRmArgs) -> Result<Done> {
     if args.deletion.dry_run {
         return show_fates(run, &plan);
     }
-    let pruned = delete(run, &session, request, plan, args.deletion.force).await?;
+    let pruned = confirm_and_delete(run, &session, request, plan, args.deletion.force).await?;
     if pruned.deleted.is_empty() && pruned.by_others == 0 {
         return Err(Error::new(
             Kind::Failed,
@@ -82,7 +82,7 @@ pub(super) async fn remove(run: &Run, args: &BackupsRmArgs) -> Result<Done> {
 }
 
 /// Asks, deletes, and prints the result.
-async fn delete(
+async fn confirm_and_delete(
     run: &Run,
     session: &Session,
     request: PruneRequest,
@@ -91,7 +91,7 @@ async fn delete(
 ) -> Result<PrunedArchives> {
     let count = plan.deleted().count();
     if count > 0 && !force {
-        let question = question(&request, &plan);
+        let question = plan_to_confirm(&request, &plan);
         let wanted = format!("{} will be deleted.", counted(count as u64, "archive"));
         run.asker(session, false, &[])
             .agree(&question, wanted, "--force")
@@ -151,20 +151,20 @@ fn show_fates(run: &Run, plan: &PrunePlan) -> Result<Done> {
     let deleted = plan.deleted().count();
     if run.line.output.json {
         for verdict in &plan.verdicts {
-            let (fate, reasons) = fate(verdict);
-            let mut members = members(&verdict.archived);
+            let (fate, reasons) = action_and_reasons(verdict);
+            let mut members = archive_as_json(&verdict.archived);
             members["fate"] = fate.into();
             members["reasons"] = reasons.into();
             run.screen.data_of("pruned_backup", String::new, members)?;
         }
     } else {
         let rows = plan.verdicts.iter().map(|verdict| {
-            let (fate, reasons) = fate(verdict);
+            let (fate, reasons) = action_and_reasons(verdict);
             let last = match reasons.is_empty() {
                 true => fate.to_owned(),
                 false => format!("{fate}: {}", reasons.join(", ")),
             };
-            cells(&verdict.archived, &last)
+            archive_row_cells(&verdict.archived, &last)
         });
         let mut heading = HEADING;
         heading[6] = "fate";
@@ -182,7 +182,7 @@ fn show_fates(run: &Run, plan: &PrunePlan) -> Result<Done> {
     Ok(Done::default())
 }
 
-fn fate(verdict: &Verdict) -> (&'static str, Vec<String>) {
+fn action_and_reasons(verdict: &Verdict) -> (&'static str, Vec<String>) {
     match &verdict.fate {
         Fate::Deleted => ("delete", Vec::new()),
         Fate::Needed(by) => ("keep", vec![by.clone()]),
@@ -194,7 +194,7 @@ fn fate(verdict: &Verdict) -> (&'static str, Vec<String>) {
     }
 }
 
-fn question(request: &PruneRequest, plan: &PrunePlan) -> Plan {
+fn plan_to_confirm(request: &PruneRequest, plan: &PrunePlan) -> Plan {
     let mut question = Plan::new(format!("delete archives in `{}`", request.from.display()));
     for archived in plan.deleted().take(MOST_NAMED) {
         let entry = &archived.entry;
@@ -234,7 +234,7 @@ impl Run {
         is_result: bool,
     ) -> Result<()> {
         for archived in &pruned.deleted {
-            let mut members = members(archived);
+            let mut members = archive_as_json(archived);
             members["fate"] = "delete".into();
             members["reasons"] = Value::Array(Vec::new());
             if is_result || self.line.output.json {

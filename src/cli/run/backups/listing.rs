@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::rows::{HEADING, NUMBERS, cells, contents_label, members};
+use super::rows::{HEADING, NUMBERS, archive_as_json, archive_row_cells, contents_label};
 use super::scope;
 use crate::archive::Outline;
 use crate::cli::flags::backups::{BackupsLsArgs, BackupsShowArgs, destination};
@@ -45,8 +45,10 @@ pub(super) async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
     });
     if run.line.output.json {
         for archived in &archives {
-            let mut members =
-                with_outline(members(archived), &listing.outline_of_archive(archived));
+            let mut members = with_outline(
+                archive_as_json(archived),
+                &listing.outline_of_archive(archived),
+            );
             members["drill"] = drill::members(drills.of_archive(archived));
             if archived.entry.has_left_out_tenants() {
                 members["restore_point_objects"] =
@@ -81,7 +83,7 @@ pub(super) async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
             Some(_) => "drill failed",
             None => it.status().name(),
         };
-        let mut cells = cells(it, status);
+        let mut cells = archive_row_cells(it, status);
         cells[3] = contents_with_features(it, &listing.outline_of_archive(it));
         cells[4] = match listing.objects_in_restore_point(it) {
             Some(objects) => grouped(objects),
@@ -190,7 +192,7 @@ pub(super) async fn show(run: &Run, args: &BackupsShowArgs) -> Result<Done> {
     if let Some(encryption) = &features.encryption {
         plan.field("encrypted for", &encryption.recipients);
     }
-    if let Value::Object(members) = with_outline(members(&archived), &details.outline) {
+    if let Value::Object(members) = with_outline(archive_as_json(&archived), &details.outline) {
         plan.members = members;
         plan.member("archive", path.display().to_string());
     }

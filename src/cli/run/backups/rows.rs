@@ -22,12 +22,12 @@ pub(super) const HEADING: [&str; 7] = [
 pub(super) const NUMBERS: [usize; 2] = [4, 5];
 
 /// The row of an archive; the last column depends on the command.
-pub(super) fn cells(archived: &Archived, last: &str) -> Vec<String> {
+pub(super) fn archive_row_cells(archived: &Archived, last: &str) -> Vec<String> {
     let entry = &archived.entry;
     vec![
         entry.id.clone(),
         entry.collection.clone(),
-        numbers::minute(entry.timestamp),
+        numbers::format_to_minute(entry.timestamp),
         contents_label(archived).to_owned(),
         grouped(entry.object_count),
         numbers::bytes(entry.size),
@@ -43,7 +43,7 @@ pub(super) fn contents_label(archived: &Archived) -> &str {
     }
 }
 
-pub(super) fn members(archived: &Archived) -> Value {
+pub(super) fn archive_as_json(archived: &Archived) -> Value {
     let (entry, status) = (&archived.entry, archived.status());
     let verified = archived.verification.as_ref().map(|it| it.time.to_string());
     json!({

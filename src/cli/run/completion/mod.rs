@@ -37,7 +37,7 @@ fn complete(shell: &str, words: &[OsString], environment: &Environment) -> Optio
     if line.is_empty() {
         return None;
     }
-    let mut command = values::add_to(flags::command(), &line, environment);
+    let mut command = values::add_value_completions(flags::command(), &line, environment);
     let folder = std::env::current_dir().ok();
     let mut text = Vec::new();
     shell

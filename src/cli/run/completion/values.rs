@@ -45,7 +45,7 @@ enum Kind {
 }
 
 /// The kind of an argument, by the path of its command, its id and the name of its value.
-fn kind(path: &str, id: &str) -> Option<Kind> {
+fn argument_kind(path: &str, id: &str) -> Option<Kind> {
     match (path, id) {
         ("col ls" | "col show" | "col rm" | "col clear" | "col backup" | "col check", "names")
         | ("col backup", "exclude") => Some(Kind::Collections),
@@ -60,16 +60,20 @@ fn kind(path: &str, id: &str) -> Option<Kind> {
 }
 
 /// Adds the values to all arguments of the command.
-pub(super) fn add_to(command: Command, line: &[OsString], environment: &Environment) -> Command {
+pub(super) fn add_value_completions(
+    command: Command,
+    line: &[OsString],
+    environment: &Environment,
+) -> Command {
     let line = line.iter().map(|word| word.to_string_lossy().into_owned());
     let line = Arc::new(Line {
         words: line.collect(),
         environment: environment.clone(),
     });
-    below(command, "", &line)
+    add_completions_recursively(command, "", &line)
 }
 
-fn below(command: Command, path: &str, line: &Arc<Line>) -> Command {
+fn add_completions_recursively(command: Command, path: &str, line: &Arc<Line>) -> Command {
     // Hidden flags are offered only if there is nothing else. Those of clap cannot be hidden.
     let command = match line.is_at_flag() {
         true => command,
@@ -79,14 +83,14 @@ fn below(command: Command, path: &str, line: &Arc<Line>) -> Command {
     let command = command.mut_args(|arg| {
         let is_hidden = is_hidden(&arg) || arg.is_hide_set();
         let arg = arg.hide(is_hidden);
-        match kind(path, arg.get_id().as_str()) {
+        match argument_kind(path, arg.get_id().as_str()) {
             Some(kind) => arg.add(ArgValueCompleter::new(Values(kind, line.clone()))),
             None => with_paths(arg),
         }
     });
     command.mut_subcommands(|next| {
         let path = format!("{path} {}", next.get_name());
-        below(next, path.trim_start(), line)
+        add_completions_recursively(next, path.trim_start(), line)
     })
 }
 

@@ -8,14 +8,14 @@ use crate::cli::run::ends::names::{self, Names};
 use crate::cli::run::ends::{SecondEnd, Servers};
 use crate::cli::run::replicas::replace_nodes;
 use crate::cli::run::request::Connections;
-use crate::cli::run::restore::reshape;
+use crate::cli::run::restore::requested_definition_changes;
 use crate::cli::run::{Done, Run};
 use crate::commands::{BlockWrites, Reshape, show_collection};
 use crate::error::Result;
 use crate::printed;
 
 pub(in crate::cli::run) async fn run(run: &Run, args: &CopyArgs) -> Result<Done> {
-    let (one, two) = names::ends(args)?;
+    let (one, two) = names::typed_source_and_target(args)?;
     let servers = Servers {
         run,
         target: &args.server,
@@ -49,8 +49,8 @@ pub(in crate::cli::run) async fn run(run: &Run, args: &CopyArgs) -> Result<Done>
         &mut session,
         args.force || !args.write.merge || args.resume.resume,
     );
-    let names = names::all(&session, &source.connection, args).await?;
-    let reshape = reshape(&args.definition)?;
+    let names = names::collections_to_copy(&session, &source.connection, args).await?;
+    let reshape = requested_definition_changes(&args.definition)?;
     let options = |names| options(args, names, reshape.clone());
     let mut all = Vec::from_iter(names.into_iter().map(options));
     if all.len() > 1 && reshape.patch.is_some() {
@@ -100,7 +100,7 @@ fn options(args: &CopyArgs, names: Names, reshape: Reshape) -> CopyOptions {
             .sync
             .then_some(args.changes.max_deletes.unwrap_or_default()),
         adopts: args.changes.adopt,
-        is_matched: !names::is_typed(args, &names.source),
+        is_matched: !names::is_named_literally(args, &names.source),
         ..CopyOptions::new(names.source, names.target)
     }
 }

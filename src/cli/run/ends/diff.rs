@@ -45,11 +45,11 @@ pub(in crate::cli::run) async fn diff(run: &Run, args: &DiffArgs) -> Result<Done
 }
 
 async fn compare(run: &Run, args: &DiffArgs) -> Result<Done> {
-    let request = request(run, args).await?;
+    let request = build_diff_request(run, args).await?;
     let mut session = run.comparing_session()?;
     session.policy.patience = (!args.retry_for.is_zero()).then_some(args.retry_for);
     session.policy.first_contact = None;
-    let first = args.replicas.over(Replicas::default())?;
+    let first = args.replicas.applied_over(Replicas::default())?;
     // Without a server on the first side, --node-url names the nodes of the second.
     let is_same_server = match (&request.one, &request.two) {
         (
@@ -124,7 +124,7 @@ pub(in crate::cli::run) async fn verify_live(
     let found = commands::verify_live_with_replicas(
         &session,
         &request,
-        &args.replicas.over(Replicas::default())?,
+        &args.replicas.applied_over(Replicas::default())?,
     )
     .await?;
     let code = found.exit_code();
@@ -132,10 +132,10 @@ pub(in crate::cli::run) async fn verify_live(
     Ok(ExitCode(code))
 }
 
-async fn request(run: &Run, args: &DiffArgs) -> Result<DiffRequest> {
+async fn build_diff_request(run: &Run, args: &DiffArgs) -> Result<DiffRequest> {
     let (one, two) = (
-        side(run, args, &args.one).await?,
-        side(run, args, &args.two).await?,
+        resolve_typed_side(run, args, &args.one).await?,
+        resolve_typed_side(run, args, &args.two).await?,
     );
     if let (Some(flag), TypedEnd::Archive(_)) = (args.server.given(), &two) {
         return Err(Error::new(
@@ -168,7 +168,7 @@ async fn request(run: &Run, args: &DiffArgs) -> Result<DiffRequest> {
 }
 
 /// A side that may be the id of an archive.
-async fn side(run: &Run, args: &DiffArgs, word: &str) -> Result<TypedEnd> {
+async fn resolve_typed_side(run: &Run, args: &DiffArgs, word: &str) -> Result<TypedEnd> {
     if let Some(from) = args.from.as_deref().filter(|_| !is_path(word)) {
         let session = run.looking_session()?;
         let (from, exactly) = (destination(from)?, word.to_owned());
@@ -212,7 +212,7 @@ impl Run {
             self.screen.data_of(
                 "difference",
                 || clean(&difference.to_string()),
-                members(difference),
+                difference_as_json(difference),
             )?;
         }
         let fields = fields(found, code);
@@ -221,7 +221,7 @@ impl Run {
     }
 }
 
-fn members(difference: &Difference) -> Value {
+fn difference_as_json(difference: &Difference) -> Value {
     match difference {
         Difference::Setting { detail } => json!({"what": "setting", "detail": detail}),
         Difference::Alias { name, change } => {

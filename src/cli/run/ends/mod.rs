@@ -129,7 +129,7 @@ impl Servers<'_> {
             purpose,
         };
         if let (Some(profile), Some(_)) = (named.profile, &named.target.target_url) {
-            return Err(ambiguous(
+            return Err(ambiguous_end_error(
                 &written.to_string(),
                 &format!("profile `{profile}`"),
                 "--target-url",
@@ -149,7 +149,7 @@ impl Servers<'_> {
             && connected.is_default
         {
             let url = &connected.connection.url;
-            return Err(ambiguous(
+            return Err(ambiguous_end_error(
                 typed,
                 &format!("profile `{profile}`, as for `{first}`"),
                 &format!("the default {url}"),
@@ -167,7 +167,7 @@ impl Servers<'_> {
     }
 }
 
-fn ambiguous(end: &str, one: &str, other: &str) -> Error {
+fn ambiguous_end_error(end: &str, one: &str, other: &str) -> Error {
     Error::new(
         Kind::Usage,
         format!("the server of `{end}` is ambiguous: either {one}, or {other}"),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::cli::flags::copy::CopyArgs;
 use crate::cli::run::ends::TypedEnd;
-use crate::cli::run::several::{Choice, choose};
+use crate::cli::run::several::{Choice, choose_collections};
 use crate::commands::Session;
 use crate::error::{Error, Kind, Result};
 use crate::model::CollectionName;
@@ -18,7 +18,7 @@ pub(super) struct Names {
 }
 
 /// Both ends as typed. With `--to` they name only servers.
-pub(super) fn ends(args: &CopyArgs) -> Result<(TypedEnd, TypedEnd)> {
+pub(super) fn typed_source_and_target(args: &CopyArgs) -> Result<(TypedEnd, TypedEnd)> {
     if let (None, [source, target]) = (&args.to, &args.ends[..]) {
         if source.contains(['*', '?']) && !source.contains('/') {
             return Err(
@@ -28,7 +28,7 @@ pub(super) fn ends(args: &CopyArgs) -> Result<(TypedEnd, TypedEnd)> {
         }
         return Ok((TypedEnd::parse(source)?, TypedEnd::parse(target)?));
     }
-    let mut profiles = args.ends.iter().map(|end| split(end).0);
+    let mut profiles = args.ends.iter().map(|end| split_profile_and_name(end).0);
     let source = profiles.next().flatten();
     if profiles.any(|other| other != source) {
         return Err(
@@ -46,24 +46,26 @@ pub(super) fn ends(args: &CopyArgs) -> Result<(TypedEnd, TypedEnd)> {
 }
 
 /// True if the user has written the name of this collection, not only a pattern for it.
-pub(super) fn is_typed(args: &CopyArgs, name: &CollectionName) -> bool {
-    let is_it = |end: &String| CollectionName::parse(split(end).1).is_ok_and(|it| it == *name);
+pub(super) fn is_named_literally(args: &CopyArgs, name: &CollectionName) -> bool {
+    let is_it = |end: &String| {
+        CollectionName::parse(split_profile_and_name(end).1).is_ok_and(|it| it == *name)
+    };
     args.to.is_none() || args.ends.iter().any(is_it)
 }
 
 /// The profile and the name or pattern.
-fn split(end: &str) -> (Option<&str>, &str) {
+fn split_profile_and_name(end: &str) -> (Option<&str>, &str) {
     end.split_once(':')
         .map_or((None, end), |(profile, name)| (Some(profile), name))
 }
 
 /// The collections to copy, sorted: the order in which they are named is no part of the job.
-pub(super) async fn all(
+pub(super) async fn collections_to_copy(
     session: &Session,
     source: &Connection,
     args: &CopyArgs,
 ) -> Result<Vec<Names>> {
-    let mut all = match ends(args)? {
+    let mut all = match typed_source_and_target(args)? {
         (TypedEnd::Archive(path), _) | (_, TypedEnd::Archive(path)) => {
             let message = format!("`{}` is not a collection", path.display());
             return Err(Error::new(Kind::Usage, message)
@@ -94,7 +96,7 @@ async fn group(session: &Session, source: &Connection, args: &CopyArgs) -> Resul
     let patterns: Vec<String> = args
         .ends
         .iter()
-        .map(|end| split(end).1.to_owned())
+        .map(|end| split_profile_and_name(end).1.to_owned())
         .collect();
     let choice = Choice {
         names: &patterns,
@@ -102,7 +104,7 @@ async fn group(session: &Session, source: &Connection, args: &CopyArgs) -> Resul
         exclude: &args.exclude,
         with_references: args.with_references,
     };
-    let chosen = choose(session, source, choice).await?;
+    let chosen = choose_collections(session, source, choice).await?;
     // A copy is one job, which a missing name stops too.
     if let Some(pattern) = chosen.unmatched.first() {
         return Err(pattern.to_error());
@@ -142,7 +144,7 @@ async fn group(session: &Session, source: &Connection, args: &CopyArgs) -> Resul
         // When the command is repeated, a pattern may match the targets of its first run.
         let renamed = all.iter().filter(|it| it.source != it.target);
         let targets: Vec<CollectionName> = renamed.map(|it| it.target.clone()).collect();
-        all.retain(|it| is_typed(args, &it.source) || !targets.contains(&it.source));
+        all.retain(|it| is_named_literally(args, &it.source) || !targets.contains(&it.source));
     }
     Ok(all)
 }

@@ -60,7 +60,7 @@ impl Monitor {
             let jobs = StateDir::look(&path);
             screen.attach(ProgressFile::start(jobs, Clock::system()));
         }
-        let settings = settings(args, of_profile);
+        let settings = hook_settings(args, of_profile);
         let time_limit = settings.timeout.unwrap_or(TIME_LIMIT);
         let hook = |command: Option<String>| {
             let command = command.map(|command| Hook::parse(&command, time_limit));
@@ -152,7 +152,7 @@ fn serve_metrics(args: &MonitoringArgs, screen: &mut Screen) {
 }
 
 /// Flags take precedence over the profile.
-fn settings(args: &MonitoringArgs, profile: HookSettings) -> HookSettings {
+fn hook_settings(args: &MonitoringArgs, profile: HookSettings) -> HookSettings {
     HookSettings {
         on_success: args.on_success.clone().or(profile.on_success),
         on_failure: args.on_failure.clone().or(profile.on_failure),

@@ -40,7 +40,7 @@ impl Ping {
     /// Tells the service in the background that the run has started.
     pub fn started(self) -> Self {
         let url = self.url;
-        let start = below(&url, "start");
+        let start = with_path_segment(&url, "start");
         let (sent, started) = oneshot::channel();
         let tell = move || {
             // Dropped at the end, whatever the result.
@@ -66,12 +66,15 @@ impl Ping {
         let _ = self.started.await;
         let url = match code {
             ExitCode::DONE => self.url.clone(),
-            _ => below(&self.url, "fail"),
+            _ => with_path_segment(&self.url, "fail"),
         };
         let mut tries = 1;
         while let Err(why) = send(&url).await {
             if tries == TRIES {
-                return Err(format!("cannot send the ping to {}: {why}", shown(&url)));
+                return Err(format!(
+                    "cannot send the ping to {}: {why}",
+                    scheme_and_host(&url)
+                ));
             }
             tries += 1;
             tokio::time::sleep(PAUSE).await;
@@ -92,7 +95,7 @@ fn parse(url: &SecretString) -> Result<Url> {
 }
 
 /// The address with another segment at the end of its path.
-fn below(url: &Url, name: &str) -> Url {
+fn with_path_segment(url: &Url, name: &str) -> Url {
     let mut url = url.clone();
     if let Ok(mut path) = url.path_segments_mut() {
         path.pop_if_empty().push(name);
@@ -101,7 +104,7 @@ fn below(url: &Url, name: &str) -> Url {
 }
 
 /// Scheme and host.
-fn shown(url: &Url) -> String {
+fn scheme_and_host(url: &Url) -> String {
     format!(
         "{}://{}/…",
         url.scheme(),
@@ -121,15 +124,18 @@ async fn send(url: &Url) -> std::result::Result<(), String> {
         // Loading the certificates of the system takes longer than the request.
         builder = builder.tls_certs_only(Vec::new());
     }
-    let client = builder.build().map_err(|cause| reason(&cause))?;
+    let client = builder.build().map_err(|cause| innermost_cause(&cause))?;
     let reply = client.get(url.clone()).send().await;
-    let mut reply = reply.map_err(|cause| reason(&cause))?;
+    let mut reply = reply.map_err(|cause| innermost_cause(&cause))?;
     if !reply.status().is_success() {
         return Err(format!("it answered {}", reply.status()));
     }
     let mut start = Vec::new();
     while start.len() < LONGEST_ANSWER
-        && let Some(bytes) = reply.chunk().await.map_err(|cause| reason(&cause))?
+        && let Some(bytes) = reply
+            .chunk()
+            .await
+            .map_err(|cause| innermost_cause(&cause))?
     {
         start.extend_from_slice(&bytes);
     }
@@ -141,7 +147,7 @@ async fn send(url: &Url) -> std::result::Result<(), String> {
 }
 
 /// The innermost cause. The outer ones repeat the address.
-fn reason(cause: &reqwest::Error) -> String {
+fn innermost_cause(cause: &reqwest::Error) -> String {
     if cause.is_timeout() {
         return "no answer within 10s".to_owned();
     }
@@ -161,9 +167,9 @@ mod tests {
     fn the_path_is_extended_and_the_secret_never_shown() {
         let url = |text: &str| parse(&SecretString::from(text));
         let ping = url("https://hc-ping.com/s3cret/?create=1").unwrap();
-        let fail = below(&ping, "fail");
+        let fail = with_path_segment(&ping, "fail");
         assert_eq!(fail.as_str(), "https://hc-ping.com/s3cret/fail?create=1");
-        assert_eq!(shown(&fail), "https://hc-ping.com/…");
+        assert_eq!(scheme_and_host(&fail), "https://hc-ping.com/…");
         for bad in ["s3cret", "ftp://host/s3cret", "http://s3cret:x"] {
             assert!(!format!("{:?}", url(bad).unwrap_err()).contains("s3cret"));
         }

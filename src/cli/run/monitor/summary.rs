@@ -48,12 +48,12 @@ impl Summary {
             summary["exit_code"] = code.0.into();
             summary["meaning"] = code.meaning().into();
         }
-        let variables = variables(&summary, names);
+        let variables = hook_variables(&summary, names);
         (format!("{summary}\n"), variables)
     }
 }
 
-fn variables(summary: &Value, names: &str) -> Vec<(&'static str, String)> {
+fn hook_variables(summary: &Value, names: &str) -> Vec<(&'static str, String)> {
     let of_jobs = |member: &str| {
         let jobs = summary["jobs"].as_array().into_iter().flatten();
         let mut values: Vec<String> = jobs.map(|job| text(&job[member])).collect();
@@ -127,7 +127,7 @@ mod tests {
     /// Otherwise a hook that runs elysiactl would set flags.
     #[test]
     fn no_variable_of_a_hook_is_a_flag() {
-        let all = variables(&Value::Null, "");
+        let all = hook_variables(&Value::Null, "");
         let names = all.iter().map(|(name, _)| (*name, "1"));
         let environment = Environment::of(names.chain([("ELYSIACTL_HOOK", "1")]));
         for words in ["col backup A", "col restore a", "sandbox", "demo"] {

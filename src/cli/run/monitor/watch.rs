@@ -55,7 +55,7 @@ pub(in crate::cli::run) async fn watch(
     members: fn(&Listed) -> Value,
 ) -> Result<Done> {
     let jobs = run.jobs()?;
-    refresh(&jobs, None)?;
+    reload_job_shares(&jobs, None)?;
     let id = match args.id.as_ref().or(args.run_id.as_ref()) {
         Some(id) => commands::find_job(&jobs, id)?,
         None => only_running(&jobs)?,
@@ -64,7 +64,7 @@ pub(in crate::cli::run) async fn watch(
     let mut holder: Option<Holder> = None;
     let mut is_seen_ended = false;
     let ended = loop {
-        let listed = jobs.job(&id).ok_or_else(|| deleted(&id))?;
+        let listed = jobs.job(&id).ok_or_else(|| job_deleted_error(&id))?;
         if !listed.is_running {
             // A run that starts releases its lock for a moment.
             if is_seen_ended {
@@ -78,14 +78,14 @@ pub(in crate::cli::run) async fn watch(
         }
         let every = jobs.checkpoint().map_or(EVERY, |_| AT_CHECKPOINT);
         tokio::time::sleep(every).await;
-        refresh(&jobs, Some(&id))?;
+        reload_job_shares(&jobs, Some(&id))?;
     };
     view.end(&ended, holder.as_ref(), members(&ended))?;
     Ok(Done::default())
 }
 
 /// Reads the shares of the jobs in a checkpoint again, or one job with its shares.
-fn refresh(jobs: &StateDir, id: Option<&JobId>) -> Result<()> {
+fn reload_job_shares(jobs: &StateDir, id: Option<&JobId>) -> Result<()> {
     let Some(checkpoint) = jobs.checkpoint() else {
         return Ok(());
     };
@@ -95,7 +95,7 @@ fn refresh(jobs: &StateDir, id: Option<&JobId>) -> Result<()> {
     commands::sum_up_share_progress(checkpoint, id, BETWEEN_TASKS)
 }
 
-fn deleted(id: &JobId) -> Error {
+fn job_deleted_error(id: &JobId) -> Error {
     Error::new(Kind::NotFound, format!("job {id} was deleted meanwhile"))
 }
 
@@ -305,7 +305,7 @@ impl<'a> View<'a> {
         let found = ended
             .state
             .as_ref()
-            .map(|it| (it, ending(it, &history, holder)));
+            .map(|it| (it, last_attempt_end(it, &history, holder)));
         if let Ok((_, ending)) = &found {
             members["exit_code"] = ending.as_ref().map(|it| it.exit_code).into();
         }
@@ -349,7 +349,11 @@ fn result(state: &State, ending: &AttemptEnd, history: &History) -> String {
 }
 
 /// How the last attempt has ended; `None` if it was killed, or its machine failed.
-fn ending(state: &State, history: &History, holder: Option<&Holder>) -> Option<AttemptEnd> {
+fn last_attempt_end(
+    state: &State,
+    history: &History,
+    holder: Option<&Holder>,
+) -> Option<AttemptEnd> {
     match history
         .runs
         .last()

@@ -107,7 +107,7 @@ impl IndexCheck<'_> {
             let Some(probe) = self.last_search_vector(&key.tenant, &index) else {
                 continue;
             };
-            for node in self.live.client.searchers(&self.live.name) {
+            for node in self.live.client.clients_to_search(&self.live.name) {
                 match self.ids_reached(node, key, (&index, &probe)).await? {
                     Some(ids) if ids.len() >= self.large_graph_size() => reached.has_large = true,
                     Some(ids) => reached.small.push((index.clone(), ids)),

@@ -444,7 +444,7 @@ impl Client {
             "`{}` and docs/howto/runbook.md show the way back",
             PrintedCommand::new(Verb::Status)
         );
-        match self.deactivation(unloaded) {
+        match self.deactivation_command(unloaded) {
             Some(command) => format!(
                 "{FIRST_STEPS}; after {command}, backups and copies take the other tenants {SKIPPING}; {way_back}"
             ),
@@ -457,7 +457,7 @@ impl Client {
     }
 
     /// The command that deactivates the tenants which do not load, between backticks; `None` if none is known.
-    pub(crate) fn deactivation(&self, unloaded: &Unloaded) -> Option<String> {
+    pub(crate) fn deactivation_command(&self, unloaded: &Unloaded) -> Option<String> {
         // The server changes at most 100 tenants in one request.
         let tenants = unloaded.tenants.iter().take(100);
         let body =

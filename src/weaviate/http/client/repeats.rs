@@ -52,7 +52,7 @@ impl Repeats<'_> {
         };
         self.count += 1;
         let is_due = self.count <= MOST_REPEATS
-            && self.began.elapsed() + asked < longest(limit, self.patience);
+            && self.began.elapsed() + asked < longest_retry_time(limit, self.patience);
         match self.tries.as_mut().filter(|_| is_due) {
             Some(tries) => tries.pause(refusal).await.is_ok(),
             None => false,
@@ -61,7 +61,7 @@ impl Repeats<'_> {
 }
 
 /// How long a request is repeated.
-fn longest(limit: Limit, patience: Patience) -> Duration {
+fn longest_retry_time(limit: Limit, patience: Patience) -> Duration {
     match (limit, patience) {
         (Limit::Stated, Patience::Write) => FOR_WRITES,
         (Limit::Stated, _) => Duration::MAX,

@@ -47,7 +47,7 @@ pub(in crate::weaviate) struct Routes {
 }
 
 impl Routes {
-    pub fn add(&self, method: Method) {
+    pub fn mark_as_routed(&self, method: Method) {
         self.methods.fetch_or(1 << method as u8, Ordering::Relaxed);
     }
 

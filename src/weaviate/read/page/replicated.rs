@@ -103,7 +103,7 @@ impl Client {
             listed.extend(
                 objects
                     .iter()
-                    .map(|(key, place)| (key.id, page.updated(place))),
+                    .map(|(key, place)| (key.id, page.update_time_at(place))),
             );
         }
         let last = last.or(ids.last().copied());
@@ -186,7 +186,7 @@ impl Client {
     pub(super) fn keep_agreed(&self, page: &mut ReadPage, lists: &[Stamps]) -> bool {
         let mut was_stale = false;
         for (key, place) in std::mem::take(&mut page.objects) {
-            let updated = page.updated(&place);
+            let updated = page.update_time_at(&place);
             let stamp = |list: &Stamps| list.get(&key.id).copied().flatten();
             if lists
                 .iter()
@@ -219,7 +219,7 @@ impl Client {
                 ..ObjectRequest::whole(request.collection, &key)
             };
             let body = self
-                .decide(collection, wanted, self.highest_level())
+                .read_true_version(collection, wanted, self.highest_level())
                 .await?;
             let alone = body.map(|body| ListedPage::of_one(body, request.tenant));
             Ok::<_, crate::error::Error>(alone.transpose()?.map(|alone| (key, alone)))
@@ -240,7 +240,7 @@ impl Client {
 
 impl ReadPage {
     /// The update time of an object of this page.
-    fn updated(&self, place: &ObjectOrigin) -> Option<i64> {
+    fn update_time_at(&self, place: &ObjectOrigin) -> Option<i64> {
         let times = match place {
             ObjectOrigin::Listed(at) | ObjectOrigin::Both { listed: at, .. } => {
                 self.listed.as_ref()?.times(*at)

@@ -46,15 +46,15 @@ impl Piece {
     }
 
     /// The estimated number of objects that were not listed.
-    fn rest(&self) -> f64 {
+    fn estimated_unlisted_objects(&self) -> f64 {
         let width = (self.until - self.last().0) as f64;
         self.spacing.map_or(0.0, |spacing| width / spacing.max(1.0))
     }
 
     /// Where to list next, in a tenant with this number of objects.
-    fn middle(&self, count: f64) -> u128 {
+    fn next_listing_point(&self, count: f64) -> u128 {
         let last = self.last().0;
-        if self.rest() <= f64::from(SAMPLE) {
+        if self.estimated_unlisted_objects() <= f64::from(SAMPLE) {
             return last;
         }
         let farthest = 2.0 * count * self.spacing.unwrap_or(1.0);
@@ -63,12 +63,21 @@ impl Piece {
 }
 
 /// The piece to halve next; `None` if the estimates are good enough for shares of this size.
-fn coarsest(pieces: &[Piece], count: f64, share: f64) -> Option<usize> {
-    let total: f64 = pieces.iter().map(|it| it.last().1 + it.rest()).sum();
-    let variance: f64 = pieces.iter().map(|it| it.rest().powi(2)).sum();
+fn next_piece_to_halve(pieces: &[Piece], count: f64, share: f64) -> Option<usize> {
+    let total: f64 = pieces
+        .iter()
+        .map(|it| it.last().1 + it.estimated_unlisted_objects())
+        .sum();
+    let variance: f64 = pieces
+        .iter()
+        .map(|it| it.estimated_unlisted_objects().powi(2))
+        .sum();
     let noise = 3.0 * (variance / f64::from(SAMPLE)).sqrt();
     let is_plausible = (total - count).abs() <= noise + share / 4.0;
-    let rests = pieces.iter().map(Piece::rest).enumerate();
+    let rests = pieces
+        .iter()
+        .map(Piece::estimated_unlisted_objects)
+        .enumerate();
     let (at, rest) = rests.max_by(|one, two| one.1.total_cmp(&two.1))?;
     (rest > 0.0 && (rest > share / 4.0 || !is_plausible)).then_some(at)
 }
@@ -78,7 +87,7 @@ fn quantiles(pieces: &[Piece], fractions: &[f64]) -> Vec<u128> {
     let (mut points, mut total) = (Vec::new(), 0.0);
     for piece in pieces {
         points.extend(piece.known.iter().map(|(id, count)| (*id, total + count)));
-        total += piece.last().1 + piece.rest();
+        total += piece.last().1 + piece.estimated_unlisted_objects();
         points.extend(piece.spacing.map(|_| (piece.until, total)));
     }
     let quantile = |fraction: &f64| {
@@ -161,10 +170,10 @@ impl CollectionSource {
         let mut pieces = Vec::from_iter(sample(None, u128::MAX).await?);
         // While applications write, the estimates may never agree with the count.
         for _ in 0..200 + 40 * (count / share) as usize {
-            let Some(at) = coarsest(&pieces, count, share) else {
+            let Some(at) = next_piece_to_halve(&pieces, count, share) else {
                 break;
             };
-            let middle = pieces[at].middle(count);
+            let middle = pieces[at].next_listing_point(count);
             let until = std::mem::replace(&mut pieces[at].until, middle);
             if let Some(next) = sample(Some(middle), until).await? {
                 pieces.insert(at + 1, next);

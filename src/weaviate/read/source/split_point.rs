@@ -73,7 +73,7 @@ impl CollectionSource {
     }
 
     /// The first object after `id`, if any.
-    async fn probe(&self, tenant: &Tenant, id: ObjectId) -> Result<Option<ObjectId>> {
+    async fn first_id_after(&self, tenant: &Tenant, id: ObjectId) -> Result<Option<ObjectId>> {
         let page = self
             .list(tenant, Some(id), 1, ReadPlan::KeysOverRest)
             .await?;
@@ -100,7 +100,7 @@ impl CollectionSource {
                 break until;
             };
             match self
-                .probe(tenant, ObjectId::from_u128(place))
+                .first_id_after(tenant, ObjectId::from_u128(place))
                 .await?
                 .filter(|id| id.to_u128() <= until)
             {
@@ -116,7 +116,7 @@ impl CollectionSource {
         for _ in 0..3 {
             let middle = inside + (outside - inside) / 2;
             match self
-                .probe(tenant, ObjectId::from_u128(middle))
+                .first_id_after(tenant, ObjectId::from_u128(middle))
                 .await?
                 .filter(|id| id.to_u128() <= until)
             {
@@ -127,7 +127,7 @@ impl CollectionSource {
         let middle = last + (inside - last) / 2;
         // Use the key of an existing object instead of a position in an empty range.
         let split_point = self
-            .probe(tenant, ObjectId::from_u128(middle))
+            .first_id_after(tenant, ObjectId::from_u128(middle))
             .await?
             .map_or(middle, |id| id.to_u128());
         Ok(

@@ -181,7 +181,7 @@ impl Properties {
     }
 
     fn add_object(&mut self, name: &str, json: &str) -> Result<()> {
-        let object = nested(name, json)?;
+        let object = encode_nested_object(name, json)?;
         self.others.add_message(self.containers.object, |message| {
             message.add_message(1, |value| object.write(value));
             message.add_bytes(2, name.as_bytes());
@@ -199,7 +199,7 @@ impl Properties {
             entry.add_bytes(1, name.as_bytes());
             entry.add_message(2, |value| {
                 match json.as_bytes().first() {
-                    Some(b'"') => value.add_bytes(TEXT, text(name, json)?.as_bytes()),
+                    Some(b'"') => value.add_bytes(TEXT, decode_json_string(name, json)?.as_bytes()),
                     Some(b't' | b'f') => value.add_bool(BOOL, parse(name, json)?),
                     Some(b'n') => value.add_number(NULL, 0),
                     _ => value.add_double(NUMBER, parse(name, json)?),
@@ -266,9 +266,9 @@ impl ListKind {
         match self {
             ListKind::Numbers => values.extend_from_slice(&parse::<f64>(name, json)?.to_le_bytes()),
             ListKind::Bools => values.push(u8::from(parse::<bool>(name, json)?)),
-            ListKind::Texts => values.add_bytes(1, text(name, json)?.as_bytes()),
+            ListKind::Texts => values.add_bytes(1, decode_json_string(name, json)?.as_bytes()),
             ListKind::Objects => {
-                let object = nested(name, json)?;
+                let object = encode_nested_object(name, json)?;
                 values.add_message(1, |message| object.write(message));
             }
         }
@@ -277,15 +277,15 @@ impl ListKind {
 }
 
 /// Encodes a nested object.
-fn nested(name: &str, json: &str) -> Result<Properties> {
+fn encode_nested_object(name: &str, json: &str) -> Result<Properties> {
     let mut properties = Properties::new(NESTED);
     let add = |member: &str, value: &str| properties.add(member, value);
-    members(json, add, |cause| unwritable(name, cause))?;
+    members(json, add, |cause| unwritable_property_error(name, cause))?;
     Ok(properties)
 }
 
 /// The text of a JSON string. Without escapes it is borrowed.
-fn text<'a>(name: &str, json: &'a str) -> Result<Cow<'a, str>> {
+fn decode_json_string<'a>(name: &str, json: &'a str) -> Result<Cow<'a, str>> {
     match plain_json_string(json) {
         Some(plain) => Ok(Cow::Borrowed(plain)),
         None => parse::<String>(name, json).map(Cow::Owned),
@@ -293,10 +293,10 @@ fn text<'a>(name: &str, json: &'a str) -> Result<Cow<'a, str>> {
 }
 
 fn parse<'a, T: Deserialize<'a>>(name: &str, json: &'a str) -> Result<T> {
-    serde_json::from_str(json).map_err(|cause| unwritable(name, cause))
+    serde_json::from_str(json).map_err(|cause| unwritable_property_error(name, cause))
 }
 
-fn unwritable(name: &str, cause: serde_json::Error) -> Error {
+fn unwritable_property_error(name: &str, cause: serde_json::Error) -> Error {
     Error::new(
         Kind::Failed,
         format!("property `{name}` holds a value that gRPC cannot carry"),

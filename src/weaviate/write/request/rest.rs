@@ -26,7 +26,7 @@ impl WriteObject for RestObject {
         );
         if let Some(tenant) = key.tenant.name() {
             self.text.extend_from_slice(b",\"tenant\":");
-            serde_json::to_writer(&mut self.text, tenant).map_err(unwritable)?;
+            serde_json::to_writer(&mut self.text, tenant).map_err(unwritable_object_error)?;
         }
         self.text.extend_from_slice(b",\"properties\":{");
         Ok(())
@@ -45,7 +45,7 @@ impl WriteObject for RestObject {
             })?;
         }
         let is_first = !std::mem::replace(&mut self.has_members, true);
-        member(&mut self.text, is_first, name)?;
+        write_member_name(&mut self.text, is_first, name)?;
         self.text.extend_from_slice(json.as_bytes());
         Ok(())
     }
@@ -54,7 +54,7 @@ impl WriteObject for RestObject {
         let text = match name {
             Some(name) => {
                 let is_first = self.named.is_empty();
-                member(&mut self.named, is_first, name)?;
+                write_member_name(&mut self.named, is_first, name)?;
                 &mut self.named
             }
             None => &mut self.legacy,
@@ -84,16 +84,16 @@ fn has_surrogates(json: &str) -> bool {
     json.contains("\\ud") || json.contains("\\uD")
 }
 
-fn member(text: &mut Vec<u8>, is_first: bool, name: &str) -> Result<()> {
+fn write_member_name(text: &mut Vec<u8>, is_first: bool, name: &str) -> Result<()> {
     if !is_first {
         text.push(b',');
     }
-    serde_json::to_writer(&mut *text, name).map_err(unwritable)?;
+    serde_json::to_writer(&mut *text, name).map_err(unwritable_object_error)?;
     text.push(b':');
     Ok(())
 }
 
-fn unwritable(cause: serde_json::Error) -> Error {
+fn unwritable_object_error(cause: serde_json::Error) -> Error {
     Error::new(Kind::Failed, "a value cannot be written as JSON").with_cause(cause)
 }
 

@@ -104,9 +104,9 @@ impl Batch {
     }
 
     /// Has the accepted objects sent and indexed again.
-    pub(super) fn reopen(&mut self) {
-        self.doubt(self.accepted());
-        self.doubt(self.second.iter().flat_map(|it| it.accepted()));
+    pub(super) fn mark_accepted_for_resend(&mut self) {
+        self.doubt(self.accepted_keys());
+        self.doubt(self.second.iter().flat_map(|it| it.accepted_keys()));
         for outcome in &mut self.settled {
             outcome.take_if(|it| *it == Outcome::Accepted);
         }
@@ -130,7 +130,7 @@ impl Batch {
             + self.second.as_ref().map_or(0, |second| second.done())
     }
 
-    pub(super) fn rejected(&self) -> BTreeSet<Key> {
+    pub(super) fn rejected_keys(&self) -> BTreeSet<Key> {
         let outcomes = self.request.keys().zip(&self.settled);
         outcomes
             .filter(|(_, outcome)| matches!(outcome, Some(Outcome::Rejected(_))))
@@ -138,7 +138,7 @@ impl Batch {
             .collect()
     }
 
-    pub(super) fn accepted(&self) -> Vec<Key> {
+    pub(super) fn accepted_keys(&self) -> Vec<Key> {
         let outcomes = self.request.keys().zip(&self.settled);
         outcomes
             .filter(|(_, outcome)| **outcome == Some(Outcome::Accepted))
@@ -159,7 +159,7 @@ impl Batch {
         }
     }
 
-    pub(super) fn unsettled(&self) -> Vec<Range<usize>> {
+    pub(super) fn unsettled_ranges(&self) -> Vec<Range<usize>> {
         let mut ranges: Vec<Range<usize>> = Vec::new();
         for index in (0..self.request.len()).filter(|index| self.settled[*index].is_none()) {
             match ranges.last_mut() {
@@ -172,7 +172,7 @@ impl Batch {
     }
 }
 
-fn span(request: &Request) -> Option<(Key, Key)> {
+fn first_and_last_key(request: &Request) -> Option<(Key, Key)> {
     let mut keys = request.keys();
     let first = keys.next()?;
     let last = keys.next_back().unwrap_or(first);
@@ -180,7 +180,7 @@ fn span(request: &Request) -> Option<(Key, Key)> {
 }
 
 /// The outcome of a finished batch.
-pub(super) fn applied(batch: &mut Batch, counts_tenants: bool) -> Applied {
+pub(super) fn outcome_of_batch(batch: &mut Batch, counts_tenants: bool) -> Applied {
     let request = batch.request.whole();
     let mut rejects = batch.unreadable.clone();
     for (key, outcome) in batch.request.keys().zip(&batch.settled) {
@@ -199,7 +199,7 @@ pub(super) fn applied(batch: &mut Batch, counts_tenants: bool) -> Applied {
         place: None,
         count,
         bytes: request.len() as u64,
-        span: span(&batch.request),
+        span: first_and_last_key(&batch.request),
         // The job stores no bytes of its own here, so there is nothing to hash.
         hash: *blake3::hash(&[]).as_bytes(),
         accepted: count - rejected,
@@ -207,7 +207,7 @@ pub(super) fn applied(batch: &mut Batch, counts_tenants: bool) -> Applied {
         rejects_length: 0,
         conflicts: Conflicts::default(),
         tenants: match counts_tenants {
-            true => tenants(batch),
+            true => tally_per_tenant(batch),
             false => Vec::new(),
         },
         written: Written::default(),
@@ -220,7 +220,7 @@ pub(super) fn applied(batch: &mut Batch, counts_tenants: bool) -> Applied {
 }
 
 /// The number of objects of each tenant, including rejected ones.
-fn tenants(batch: &Batch) -> Vec<TenantTally> {
+fn tally_per_tenant(batch: &Batch) -> Vec<TenantTally> {
     let unreadable = batch.unreadable.iter().map(|reject| &reject.key);
     let mut tallies: Vec<TenantTally> = Vec::new();
     for key in batch.request.keys().chain(unreadable) {

@@ -40,7 +40,13 @@ impl CollectionSink {
         let mut lead = self.grpc_target.lock().await;
         let is_empty = is_first && self.repeats.as_ref().is_some_and(|it| it.may_delete);
         let is_hidden = *lead == GrpcTarget::Hidden;
-        for index in batch.unsettled().into_iter().rev().flatten().take(PROBES) {
+        for index in batch
+            .unsettled_ranges()
+            .into_iter()
+            .rev()
+            .flatten()
+            .take(PROBES)
+        {
             if is_hidden || matches!(*lead, GrpcTarget::Here | GrpcTarget::Elsewhere(_)) {
                 break;
             }
@@ -89,14 +95,14 @@ impl CollectionSink {
         };
         let mut alone = self.over_rest(batch, &BTreeSet::from([key.clone()]))?;
         // REST may be unable to encode the object.
-        let Some(range) = alone.unsettled().pop() else {
+        let Some(range) = alone.unsettled_ranges().pop() else {
             return Ok(GrpcTarget::Unknown);
         };
         if batch.skip_changed(index..index + 1).await? {
             return Ok(GrpcTarget::Unknown);
         }
         let sent = unless_to_blame(self.send(&mut alone, range).await)?;
-        if sent.is_none() || alone.accepted().is_empty() {
+        if sent.is_none() || alone.accepted_keys().is_empty() {
             return Ok(GrpcTarget::Unknown);
         }
         let (after, shown) = tokio::join!(

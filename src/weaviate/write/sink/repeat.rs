@@ -26,7 +26,7 @@ pub(super) struct Repeats {
 impl CollectionSink {
     /// Makes the server forget how far it has indexed the objects of this range that are in doubt. Returns those for
     /// which that has worked.
-    pub(super) async fn displace(
+    pub(super) async fn displace_objects_in_doubt(
         &self,
         batch: &Batch,
         range: &Range<usize>,
@@ -40,8 +40,11 @@ impl CollectionSink {
         self.client
             .expect_replicas(&self.name, &first.tenant)
             .await?;
-        let (mut nudged, mut displaced) = (self.nudged(mender, batch, &doubted)?, BTreeSet::new());
-        for range in nudged.unsettled() {
+        let (mut nudged, mut displaced) = (
+            self.batch_of_nudged_objects(mender, batch, &doubted)?,
+            BTreeSet::new(),
+        );
+        for range in nudged.unsettled_ranges() {
             let outcomes = self.store(&mut nudged.request, &range).await?;
             let accepted = range.zip(outcomes).filter(|it| it.1 == Outcome::Accepted);
             displaced.extend(accepted.map(|(at, _)| nudged.request.key(at).clone()));
@@ -54,7 +57,7 @@ impl CollectionSink {
         if *may_delete
             && !doubted.is_empty()
             && !mender.has_vectorizer()
-            && self.delete(&doubted).await?
+            && self.delete_if_allowed(&doubted).await?
         {
             displaced.append(&mut doubted);
         }
@@ -62,7 +65,12 @@ impl CollectionSink {
     }
 
     /// A batch with those of these objects that can be nudged. The nudges are durable on return.
-    fn nudged(&self, mender: &Mender, batch: &Batch, keys: &BTreeSet<Key>) -> Result<Batch> {
+    fn batch_of_nudged_objects(
+        &self,
+        mender: &Mender,
+        batch: &Batch,
+        keys: &BTreeSet<Key>,
+    ) -> Result<Batch> {
         let (indexes, mut values, mut nudges) = (mender.indexes(), BTreeMap::new(), Vec::new());
         for page in &batch.pages {
             for mut points in Points::of(&Masked(page.clone(), Only(keys)), &indexes.geo)? {
@@ -75,7 +83,7 @@ impl CollectionSink {
             }
         }
         let mut nudged = Batch::new(
-            self.request(batch.request.protocol()),
+            self.empty_batch_request(batch.request.protocol()),
             batch.lane,
             batch.seq,
         );
@@ -92,8 +100,8 @@ impl CollectionSink {
         Ok(nudged)
     }
 
-    /// Calls [`Mender::renew_entry_points`] for each index of each tenant in the batch.
-    pub(super) async fn renew_entry_points(&self, batch: &Batch) -> Result<()> {
+    /// Calls [`Mender::replace_deleted_entry_points`] for each index of each tenant in the batch.
+    pub(super) async fn replace_deleted_entry_points(&self, batch: &Batch) -> Result<()> {
         let Some(Repeats { mender, .. }) = &self.repeats else {
             return Ok(());
         };
@@ -103,14 +111,14 @@ impl CollectionSink {
                 points
                     .values
                     .retain(|index, _| seen.insert((points.key.tenant.clone(), index.clone())));
-                mender.renew_entry_points(&points).await;
+                mender.replace_deleted_entry_points(&points).await;
             }
         }
         Ok(())
     }
 
     /// False if the key may not delete, or if applications may use the collection.
-    async fn delete(&self, keys: &BTreeSet<Key>) -> Result<bool> {
+    async fn delete_if_allowed(&self, keys: &BTreeSet<Key>) -> Result<bool> {
         if self.client.is_behind_alias(&self.name).await? {
             return Ok(false);
         }
@@ -158,7 +166,7 @@ impl CollectionSink {
         let Some(Repeats { mender, .. }) = &self.repeats else {
             return Ok(());
         };
-        let rest = Vec::from_iter(&*batch.doubted.lock() - &batch.rejected());
+        let rest = Vec::from_iter(&*batch.doubted.lock() - &batch.rejected_keys());
         for some in rest.chunks(Mender::AT_ONCE) {
             mender.note_unmended(mender.mend(some).await?.len())?;
             batch

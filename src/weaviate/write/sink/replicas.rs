@@ -15,7 +15,7 @@ const AT_ONCE: usize = 8;
 
 impl CollectionSink {
     /// `None` if this batch is not written to several replicas.
-    fn watcher(&self, batch: &Batch) -> Option<&Mender> {
+    fn mender_if_replicated(&self, batch: &Batch) -> Option<&Mender> {
         let has_replicas = batch.request.len() > 0 && self.client.checks_replicas(&self.name);
         self.repeats
             .as_ref()
@@ -25,7 +25,7 @@ impl CollectionSink {
 
     /// Called before each attempt. After a failed one, it waits for a replica that is down.
     pub(super) async fn look_at_replicas(&self, batch: &mut Batch) -> Result<()> {
-        let Some(mender) = self.watcher(batch) else {
+        let Some(mender) = self.mender_if_replicated(batch) else {
             return Ok(());
         };
         let outages = match mender.outages().filter(|_| batch.outages.is_none()) {
@@ -37,14 +37,14 @@ impl CollectionSink {
             .replace(outages)
             .is_some_and(|before| before != outages)
         {
-            batch.reopen();
+            batch.mark_accepted_for_resend();
         }
         Ok(())
     }
 
     /// Called when every object has its result.
     pub(super) async fn flush_replicas(&self, batch: &mut Batch) -> Result<()> {
-        let Some(mender) = self.watcher(batch) else {
+        let Some(mender) = self.mender_if_replicated(batch) else {
             return Ok(());
         };
         self.flush(mender, batch).await?;
@@ -58,7 +58,7 @@ impl CollectionSink {
     }
 
     async fn flush(&self, mender: &Mender, batch: &mut Batch) -> Result<()> {
-        let (indexes, mut keys) = (mender.indexes(), batch.accepted());
+        let (indexes, mut keys) = (mender.indexes(), batch.accepted_keys());
         keys.sort();
         let tenants: Vec<&[Key]> = keys.chunk_by(|one, two| one.tenant == two.tenant).collect();
         // It begins with one, so that a bad link makes progress.

@@ -19,7 +19,7 @@ use crate::archive::layout::encrypted::Encrypted;
 use crate::archive::layout::folder::Folder;
 use crate::archive::layout::folder::manifest::{Head, parts_bytes, read_all, split_manifest};
 use crate::archive::layout::folder::part_format::PartFormat;
-use crate::archive::layout::folder::parts::listed;
+use crate::archive::layout::folder::parts::list_file_lengths;
 use crate::archive::layout::sealed_units::{Decode, SealedUnits};
 use crate::archive::layout::{LayoutContents, Location, UnitReader, Units};
 use crate::archive::trailer::{Frame, MAX_CONTENTS, Trailer, broken_seal, hex};
@@ -91,7 +91,7 @@ impl Envelope {
             .collect();
         for folder in [format.0.folder(), INDEX, DELETED] {
             if found.remove(folder).is_some() {
-                found.extend(listed(at, folder)?);
+                found.extend(list_file_lengths(at, folder)?);
             }
         }
         let mut flaws =
@@ -138,7 +138,7 @@ impl Envelope {
     }
 
     pub(in crate::archive) fn check(&self, file: &Frame) -> Result<()> {
-        self.stored(file).map(drop)
+        self.read_checked_bytes(file).map(drop)
     }
 
     /// Adds a key file and its checksum. `storage` is the destination of the archive.
@@ -149,7 +149,7 @@ impl Envelope {
     }
 
     /// Compares an added key file with its checksum. Earlier releases wrote none.
-    pub fn check_added(&self, name: &str) -> Result<()> {
+    pub fn verify_added_key_file(&self, name: &str) -> Result<()> {
         let read =
             |name: &str| read_bytes(&*self.at.storage, &self.at.within(name), LONGEST_KEY_FILE);
         let Some(expected) = read(&format!("{name}{CHECKSUM}"))? else {
@@ -168,11 +168,11 @@ impl Envelope {
     pub(in crate::archive) fn check_all_added(&self) -> Result<()> {
         self.added
             .iter()
-            .try_for_each(|name| self.check_added(name))
+            .try_for_each(|name| self.verify_added_key_file(name))
     }
 
     /// The stored bytes of a file, with the right checksum.
-    fn stored(&self, file: &Frame) -> Result<Vec<u8>> {
+    fn read_checked_bytes(&self, file: &Frame) -> Result<Vec<u8>> {
         let path = &file.path;
         let key = self.at.within(path);
         match read_bytes(
@@ -190,7 +190,7 @@ impl Envelope {
     fn content(&self, path: &str, key: Option<&PrivateKey>) -> Result<Vec<u8>> {
         let file = self.files().iter().find(|file| file.path == path);
         let file = file.ok_or_else(|| damaged(format!("`{path}` is not in the manifest")))?;
-        let (stored, mut plain) = (self.stored(file)?, Vec::new());
+        let (stored, mut plain) = (self.read_checked_bytes(file)?, Vec::new());
         let Some(key) = key else { return Ok(stored) };
         let decrypted = key.decrypt(&stored, &mut plain);
         decrypted.map_err(|error| error.within(format_args!("`{path}`")))?;

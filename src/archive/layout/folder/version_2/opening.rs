@@ -34,7 +34,7 @@ impl Opening {
         features: Features,
         key_files: Vec<(String, Vec<u8>)>,
     ) -> Result<Self> {
-        let mut header = header.initial();
+        let mut header = header.before_completion();
         header.options.format = format.to_owned();
         header.options.compression = codec.name().to_owned();
         let definition = header.definition.text().to_owned();
@@ -70,7 +70,7 @@ impl Opening {
 }
 
 /// The text of `metadata.json`.
-pub(super) fn metadata(shown: &Header, features: &Features) -> Result<String> {
+pub(super) fn metadata_json_text(shown: &Header, features: &Features) -> Result<String> {
     let features = String::from_utf8_lossy(&to_bytes(features)?).into_owned();
     let (metadata, schema) = (shown.lasting_metadata(), shown.definition.text());
     Ok(format!(
@@ -101,7 +101,7 @@ impl Options {
         Options {
             tenants: Vec::new(),
             tenants_hash: String::new(),
-            skipped_tenants: hidden(&self.skipped_tenants),
+            skipped_tenants: names_replaced_by_hash(&self.skipped_tenants),
             filter: (!is_whole).then_some(selection),
             ids: String::new(),
             properties: Vec::new(),
@@ -111,7 +111,7 @@ impl Options {
 }
 
 /// The table of contents as anybody may see it, with `files` in the place of its frames.
-pub(super) fn outline(state: &Trailer, files: Vec<Frame>, features: &Features) -> Trailer {
+pub(super) fn public_trailer(state: &Trailer, files: Vec<Frame>, features: &Features) -> Trailer {
     let without_keys = |file: Frame| Frame {
         first: None,
         last: None,
@@ -143,7 +143,11 @@ pub(super) fn outline(state: &Trailer, files: Vec<Frame>, features: &Features) -
         let is_read = |it: &TenantState| matches!(it.status.as_str(), "HOT" | "COLD");
         outline.tenants.retain(|tenant| !is_read(tenant));
         let names: Vec<String> = outline.tenants.iter().map(|it| it.name.clone()).collect();
-        for (tenant, name) in outline.tenants.iter_mut().zip(hidden(&names)) {
+        for (tenant, name) in outline
+            .tenants
+            .iter_mut()
+            .zip(names_replaced_by_hash(&names))
+        {
             tenant.name = name;
         }
         let doubt = "the archive is incomplete; its encrypted table of contents says why";
@@ -153,7 +157,7 @@ pub(super) fn outline(state: &Trailer, files: Vec<Frame>, features: &Features) -
 }
 
 /// One hash of all names in the place of each.
-fn hidden(names: &[String]) -> Vec<String> {
+fn names_replaced_by_hash(names: &[String]) -> Vec<String> {
     let hash = tenants_hash(names.iter().map(String::as_str));
     vec![hash[..8].to_owned(); names.len()]
 }

@@ -59,7 +59,7 @@ impl Version2 {
         Ok(Version2 {
             plain: plain.0,
             parts,
-            metadata: opening::metadata(&shown, &opening.features)?,
+            metadata: opening::metadata_json_text(&shown, &opening.features)?,
             shown_hash: shown.hash(),
             opening,
             workspace,
@@ -131,7 +131,7 @@ impl Version2 {
             tallies.add(&key.tenant, 1, Digest(hash), None);
             match ranges.last_mut().filter(|range| range.count < per_range) {
                 Some(range) => (range.count, range.last) = (range.count + 1, Some(KeyText(key))),
-                None => ranges.push(with_keys(file(String::new(), &[]), &[key])),
+                None => ranges.push(with_keys(frame_of_stored_file(String::new(), &[]), &[key])),
             }
         }
         Ok(Trailer::of(tallies, ranges, end.ending, true))
@@ -173,7 +173,9 @@ impl Version2 {
         let mut files = Files {
             at,
             encryption: features.encryption.as_ref(),
-            all: opened.map(|(path, it)| file(path.clone(), it)).collect(),
+            all: opened
+                .map(|(path, it)| frame_of_stored_file(path.clone(), it))
+                .collect(),
         };
         let parts = self.own_parts(&mut files, header, end)?;
         let mut contents = TableOfContents {
@@ -217,7 +219,7 @@ impl Version2 {
             contents: path,
             index,
             changes,
-            outline: opening::outline(&contents.state, files.all, features),
+            outline: opening::public_trailer(&contents.state, files.all, features),
         })?;
         let body = &manifest[..manifest.len() - 1];
         let seal = super::envelope::seal(self.metadata.as_bytes(), body);
@@ -226,7 +228,7 @@ impl Version2 {
             .put(&at.within(MANIFEST), &[body, end.as_bytes()].concat())
     }
 
-    fn indexing(&self, parts: Box<dyn UnitWriter>) -> Box<dyn UnitWriter> {
+    fn indexing_writer(&self, parts: Box<dyn UnitWriter>) -> Box<dyn UnitWriter> {
         match self.workspace.clone() {
             None => parts,
             Some(workspace) => Box::new(Indexing {
@@ -281,7 +283,7 @@ impl Layout for Version2 {
         header: &Header,
         receipts: &[&Receipt],
     ) -> Result<Box<dyn UnitWriter>> {
-        Ok(self.indexing(self.parts.reopen(at, header, receipts)?))
+        Ok(self.indexing_writer(self.parts.reopen(at, header, receipts)?))
     }
 
     /// A manifest that is there is kept.
@@ -330,7 +332,7 @@ impl Files<'_> {
         let encrypted = self.encryption.map(|it| encrypt(it, plain)).transpose()?;
         let ending = encrypted.as_ref().map_or("", |_| ENDING);
         let stored = encrypted.as_deref().unwrap_or(plain);
-        let mut file = file(String::new(), stored);
+        let mut file = frame_of_stored_file(String::new(), stored);
         file.path = format!("{stem}-{}{extension}{ending}", &hex(&file.blake3.0)[..16]);
         self.at.check_space(file.length)?;
         self.at.storage.put(&self.at.within(&file.path), stored)?;
@@ -339,7 +341,7 @@ impl Files<'_> {
     }
 }
 
-fn file(path: String, stored: &[u8]) -> Frame {
+fn frame_of_stored_file(path: String, stored: &[u8]) -> Frame {
     Frame {
         path,
         offset: 0,
