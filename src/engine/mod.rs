@@ -43,4 +43,5 @@ pub use run::run;
 pub(crate) use run::run_job_or_share;
 pub use stop::Stop;
 pub use threads::threads;
+pub(crate) use verb::decode_facts;
 pub use verb::{Learned, Stage, Verb};

@@ -103,7 +103,7 @@ pub(super) fn encode_facts<F: Learned>(folder: &JobFolder, facts: &F) -> Result<
 
 /// Decodes the results of the job's finished stages from the journal. Unreadable results are an error, never an empty
 /// default.
-pub(super) fn decode_facts<F: Learned>(folder: &JobFolder, job: &Job) -> Result<F> {
+pub(crate) fn decode_facts<F: Learned>(folder: &JobFolder, job: &Job) -> Result<F> {
     let Some(bytes) = folder.read_facts(&job.facts)? else {
         return match job.stages.is_empty() {
             true => Ok(F::default()),

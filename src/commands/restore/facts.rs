@@ -71,6 +71,11 @@ pub(super) struct DeletionOutcome {
 }
 
 impl MemberFacts {
+    /// True once all is written, and the stage [`Stage::Settle`] has ended for this collection.
+    pub fn is_settled(&self) -> bool {
+        self.aliases.is_some()
+    }
+
     /// The part of the archive that is restored.
     pub fn selected_archive_part(&self) -> Result<&SelectedPart> {
         require_stage_result(Stage::Create, self.created.as_ref()).map(|(taken, _)| taken)

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use tokio::sync::OnceCell;
 
 use super::collection_restore::CollectionRestore;
+use super::facts::{MemberFacts, RestoreFacts};
 use super::plan::plan;
 use super::replace::start::ReplaceStart;
 use super::retry::InheritedRejects;
@@ -30,6 +31,7 @@ use crate::commands::request::Work;
 use crate::commands::session::question::{Question, Risk};
 use crate::commands::session::shares::SHARE;
 use crate::commands::session::{ClaimedJob, Outcome, Session};
+use crate::engine::decode_facts;
 use crate::error::{Restart, Result};
 use crate::job::Identity;
 use crate::journal::{JobFolder, Obligation, State};
@@ -352,13 +354,14 @@ impl Operation for RestoreOperation<'_> {
         let subject = join_names_for_display(&names);
         let verb = build_restore_verb(session, group, &claimed)?;
         // In a partitioned job, the task that has planned it has already marked the tenants, so a share does not.
-        for member in verb
-            .receiver
-            .members
-            .iter()
-            .filter(|_| !SHARE.is_in(&claimed.state))
-        {
-            Box::pin(member.mark_tenants_before_writing(!claimed.is_resumed)).await;
+        if !SHARE.is_in(&claimed.state) {
+            let facts: RestoreFacts = decode_facts(&claimed.folder, &claimed.opened.job)?;
+            for (at, member) in verb.receiver.members.iter().enumerate() {
+                // A settled collection has its final mark, which a first one must not replace.
+                if !facts.members.get(at).is_some_and(MemberFacts::is_settled) {
+                    Box::pin(member.mark_tenants_before_writing(!claimed.is_resumed)).await;
+                }
+            }
         }
         let job = WithAccess {
             verb: &verb,

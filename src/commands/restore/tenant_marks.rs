@@ -7,7 +7,7 @@
 //!
 //! The finished archives do not always show the holders that the next backup will find. An unfinished backup is a
 //! holder that may differ, and a run that has found the collection deleted ends all holders. In both cases, each tenant
-//! that the restore creates or writes to gets a mark.
+//! that the restore creates or writes to gets a mark. The first mark then has all its tenants, since it may never end.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -44,7 +44,7 @@ struct TenantChanges {
     /// The restored archive, together with the older archives that hold the tenants which it has left out.
     archive: Arc<Archive>,
     tenants: BTreeSet<Tenant>,
-    /// The tenants in which the restore has written or deleted objects; empty until it has ended.
+    /// The tenants in which the restore has written or deleted objects. Until it has ended, that may be any.
     written: BTreeSet<Tenant>,
     /// The tenants in which a merge has put archived objects beside other ones, so that they equal no archive.
     mixed: BTreeSet<Tenant>,
@@ -147,16 +147,11 @@ impl CollectionRestore<'_> {
         if facts.deleted.gone > 0 {
             return tenants.clone();
         }
-        let has_written = |it: &&Receipt| {
+        let is_own = |it: &&Receipt| {
             job.lane(it.lane)
                 .is_some_and(|lane| lane.member == self.number)
-                && (0..it.written.count()).any(|at| it.written.has(at.into()))
         };
-        let spans = job
-            .receipts
-            .iter()
-            .filter(has_written)
-            .flat_map(|it| &it.span);
+        let spans = job.receipts.iter().filter(is_own).flat_map(|it| &it.span);
         let written = spans.flat_map(|(first, last)| {
             let (first, last) = (&first.tenant, &last.tenant);
             tenants.range::<Tenant, _>(first.min(last)..=first.max(last))
@@ -248,8 +243,8 @@ impl CollectionRestore<'_> {
             session: self.session.with_short_retries(),
             request: self.request.clone(),
             archive: self.archive.clone(),
+            written: tenants.clone(),
             tenants,
-            written: BTreeSet::new(),
             mixed: BTreeSet::new(),
             target: self.target.name.to_string(),
             address: self.target.client.address().to_owned(),
@@ -479,11 +474,10 @@ impl TenantChanges {
             is_whole,
             tenants: groups.into_iter().map(with_source).collect(),
         };
-        if mark.tenants.is_empty() {
-            return Ok(());
+        if !mark.tenants.is_empty() {
+            mark.save(&*found.storage)?;
         }
-        mark.save(&*found.storage)?;
-        // A failure to remove an earlier mark is ignored, because it says nothing that the new one does not.
+        // A failure to remove an earlier mark is ignored, because at worst a backup then reads more tenants.
         found
             .replaced
             .iter()

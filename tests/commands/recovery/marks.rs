@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::Activity::{Cold, Frozen};
 use support::budget;
-use support::program::World;
+use support::program::{Moment, World};
 
 use super::points::{night, objects_in, write};
 use super::shop::{
@@ -62,8 +62,7 @@ fn a_destination_that_refuses_the_mark_causes_a_warning_and_the_other_one_gets_i
         "cannot record that tenants of `Doc` were restored",
     );
     assert_says(&replaced, WHICH_BACKUP);
-    let mut files = std::fs::read_dir(world.at("out")).unwrap();
-    assert!(files.any(|it| it.unwrap().path().to_string_lossy().ends_with(".restored")));
+    assert!(has_mark(&world));
 }
 
 #[test]
@@ -120,4 +119,69 @@ fn the_merge_after_a_loss_warns_of_the_tenants_that_it_cannot_count() {
         &merged,
         "not counted: 1 inactive or offloaded tenant of `Doc`",
     );
+}
+
+const MERGE: &str = "col restore --all --merge --on-conflict skip --force --resume";
+
+/// A saved collection whose tenant `b` has then `lost` some objects, and a stopped backup that has read that state.
+fn site_with_stopped_backup(lost: usize) -> World {
+    let world = site(&["a", "b"], "skip_inactive = true\nformat = 'jsonl'");
+    night(&world, "ab");
+    let own = world
+        .store()
+        .dump("Doc")
+        .into_iter()
+        .filter(|it| it.tenant == "b");
+    for object in own.take(lost) {
+        world.store().put("Doc", "b", object.id, None);
+    }
+    world.store().set_activity("Doc", "b", Cold);
+    let deactivation = ("PUT", "/v1/schema/Doc/tenants");
+    world.run_killed(
+        "col backup --activate-tenants",
+        4,
+        deactivation,
+        Moment::After,
+    );
+    assert!(has_file_ending_in(&world, ".partial"));
+    world
+}
+
+fn has_mark(world: &World) -> bool {
+    has_file_ending_in(world, ".restored")
+}
+
+fn has_file_ending_in(world: &World, ending: &str) -> bool {
+    let mut files = std::fs::read_dir(world.at("out")).unwrap();
+    files.any(|it| it.unwrap().path().to_string_lossy().ends_with(ending))
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_killed_merge_beside_a_stopped_backup_marks_its_tenant_however_it_ends() {
+    for ending in ["resume", "resume without local files", "cancel"] {
+        let world = site_with_stopped_backup(1);
+        world.run_killed(MERGE, 1, ("POST", "/v1/batch/objects"), Moment::After);
+        let job = world.jobs().into_iter().find(|it| it.spec.identity.merge);
+        let job = job.unwrap().job;
+        if ending == "resume without local files" {
+            std::fs::remove_dir_all(world.state_dir().join(format!("jobs/{job}/versions")))
+                .unwrap();
+        }
+        match ending {
+            "cancel" => world.run(&format!("jobs cancel {job} --force")).with(0),
+            _ => world.run(MERGE).with(0),
+        };
+        assert_eq!(objects_in(&world, "b"), 10);
+        assert!(has_mark(&world), "{ending}");
+    }
+}
+
+#[test]
+fn a_merge_beside_a_stopped_backup_leaves_a_mark_only_if_it_has_written() {
+    for lost in [0, 1] {
+        let world = site_with_stopped_backup(lost);
+        world.run(MERGE).with(0);
+        assert_eq!(has_mark(&world), lost > 0);
+    }
 }

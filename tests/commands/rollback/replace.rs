@@ -331,6 +331,15 @@ fn a_job_without_the_record_of_equal_objects_compares_all_of_them() {
 
 #[test]
 fn a_resumed_replace_counts_the_writes_of_its_interrupted_batch() {
+    assert_interrupted_batch_counts("--replace");
+}
+
+#[test]
+fn a_resumed_merge_counts_the_writes_of_its_interrupted_batch() {
+    assert_interrupted_batch_counts("--merge");
+}
+
+fn assert_interrupted_batch_counts(mode: &str) {
     for has_references in [false, true] {
         let (world, mut definition) =
             (World::new(Default::default()), sample_definition("Article"));
@@ -338,7 +347,7 @@ fn a_resumed_replace_counts_the_writes_of_its_interrupted_batch() {
         properties.extend(has_references.then(|| json!({"name": "next", "dataType": ["Article"]})));
         world.store().create(&definition).unwrap();
         import(&world, "", &[0, 1, 2, 3, 4, 5], &json!({"title": "good"}));
-        let restore = back_up(&world, "--workers 1") + " --replace --force --resume --workers 1";
+        let restore = back_up(&world, "--workers 1") + " --force --resume --workers 1 " + mode;
         import(&world, "", &[0, 1, 2], &json!({"title": "spoilt"}));
         world
             .store()

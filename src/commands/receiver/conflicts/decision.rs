@@ -76,6 +76,9 @@ pub(in crate::commands::receiver) struct ConflictResolver {
     /// The keys of the objects that the job has seen in the target, by which it notices deletions. `None` if the job
     /// overwrites whatever applications do.
     seen: Option<Arc<Versions>>,
+    /// The objects that the job was about to write, each with the update time that it had then; a new one has none. A
+    /// repeated batch finds them equal, and still counts them as written.
+    planned: Versions,
     /// True once the merge has noticed that another program writes to the target. Write requests are then smaller.
     is_contended: AtomicBool,
     tenants: Arc<InactiveTenants>,
@@ -92,8 +95,6 @@ struct ObjectHistory {
     original: Option<i64>,
     /// True if the object was written after the comparison of `--replace` had read it.
     is_changed: bool,
-    /// True if the object existed during the comparison of `--replace`.
-    was_compared: bool,
 }
 
 /// What a merge has decided about the objects of one batch. Before each write request, the decisions are checked
@@ -106,8 +107,7 @@ pub(super) struct BatchDecisions {
     /// The keys of existing objects that need no write, but that an interrupted or failed write may have stored without
     /// indexing them.
     pub doubted: Vec<Key>,
-    /// The objects that an interrupted attempt of `--replace` has written without counting them, each with whether it
-    /// existed before.
+    /// The objects that an interrupted attempt has written without counting them, each with whether it existed before.
     written_earlier: Vec<(Key, bool)>,
     state: Mutex<DecisionState>,
 }
@@ -142,6 +142,7 @@ impl ConflictResolver {
         let seen = || Versions::open(&super::seen_keys_path(&target.folder, target.member)?);
         let seen = spares.then(seen).transpose()?.map(Arc::new);
         let compared = super::compared_update_times_path(&target.folder, target.member)?;
+        let planned = compared.with_extension("planned");
         let state = target.folder.state()?;
         Ok(ConflictResolver {
             tenants: target.inactive.clone(),
@@ -160,6 +161,7 @@ impl ConflictResolver {
             updated_until,
             failed_since: rules.retried_since.filter(|_| target.has_replicas()),
             seen,
+            planned: Versions::open(&planned)?,
             is_contended: AtomicBool::new(false),
         })
     }
@@ -225,7 +227,7 @@ impl ConflictResolver {
         let mut decided = self.rejections_for_deleted_objects(&absent)?;
         absent.retain(|key| !decided.contains_key(key));
         let mut written = Vec::from_iter(absent.iter().map(|key| (key, &ours[key])));
-        let (mut doubted, mut written_earlier) = (Vec::new(), Vec::new());
+        let (mut doubted, mut present) = (Vec::new(), Vec::new());
         let of_equal = match self.scope {
             PassScope::Missing => ConflictDecision::DeferToSecondPass,
             PassScope::All | PassScope::Existing => ConflictDecision::AlreadyEqual,
@@ -237,12 +239,7 @@ impl ConflictResolver {
                 self.decide_existing_object(key, ours, theirs, history, sent.contains(key))?;
             let is_renewed = decision == ConflictDecision::AlreadyEqual
                 && history.original.is_some_and(|it| it < ours.times.updated);
-            if is_renewed
-                || matches!(
-                    decision,
-                    ConflictDecision::Overwrite | ConflictDecision::AddReferences
-                )
-            {
+            if is_renewed || decision.is_overwrite() {
                 written.push((key, ours));
             }
             let may_be_ours = since.is_some_and(|since| theirs.times.updated >= since);
@@ -253,14 +250,11 @@ impl ConflictResolver {
             if may_be_ours && is_stored {
                 doubted.push(key.clone());
             }
-            // The second pass counts the objects that the first one leaves to it.
-            let is_counted_later = history.was_compared && self.scope == PassScope::Missing;
-            if is_stored && history.is_changed && sent.contains(key) && !is_counted_later {
-                written_earlier.push((key.clone(), history.was_compared));
-            }
+            present.extend((is_repeated && is_stored).then(|| key.clone()));
             let is_equal = decision == ConflictDecision::AlreadyEqual;
             decided.insert(key.clone(), if is_equal { of_equal } else { decision });
         }
+        self.record_planned_writes(&absent, &stored, &decided)?;
         decided.extend(equal.into_iter().map(|key| (key, of_equal)));
         if let Some(ages) = &self.ages {
             ages.record_times_and_checksums(&written)?;
@@ -270,8 +264,11 @@ impl ConflictResolver {
             Some(own) => own.record_write_start(&written)?,
             None => self.tenants.record_intended_writes(&written)?,
         }
-        // The sink indexes the doubted objects again, which gives them new update times.
-        self.tenants.record_intended_writes(&doubted)?;
+        // The sink indexes the doubted objects again, and the adopted ones get references. Both change their update times.
+        let adopted = decided.iter().filter(|it| *it.1 == ConflictDecision::Adopt);
+        let touched = adopted.map(|it| it.0).chain(&doubted).cloned();
+        self.tenants
+            .record_intended_writes(&Vec::from_iter(touched))?;
         let updated = stored.into_iter().map(|(key, it)| (key, it.times.updated));
         Ok(BatchDecisions {
             resolver: self.clone(),
@@ -283,8 +280,32 @@ impl ConflictResolver {
             }),
             ours,
             doubted,
-            written_earlier,
+            written_earlier: self.planned_writes_among(present)?,
         })
+    }
+
+    /// Records that the batch will write the `absent` objects, and those of the `stored` ones for which that is `decided`.
+    fn record_planned_writes(
+        &self,
+        absent: &[Key],
+        stored: &BTreeMap<Key, HashedContent>,
+        decided: &BTreeMap<Key, ConflictDecision>,
+    ) -> Result<()> {
+        let overwritten = stored.iter().filter(|it| decided[it.0].is_overwrite());
+        let overwritten =
+            overwritten.map(|it| (it.0.clone(), Version::Updated(it.1.times.updated)));
+        let added = absent.iter().map(|key| (key.clone(), Version::Uncertain));
+        self.planned.add(overwritten.chain(added))
+    }
+
+    /// Those of the sorted `keys` that the job was about to write, each with whether its object existed then.
+    fn planned_writes_among(&self, keys: Vec<Key>) -> Result<Vec<(Key, bool)>> {
+        let (mut planned, mut found) = (self.planned.reader_for_keys(&keys), Vec::new());
+        for key in keys {
+            let version = planned.version_of_key(&key)?;
+            found.extend(version.map(|it| (key, it != Version::Uncertain)));
+        }
+        Ok(found)
     }
 
     /// Hashes the source's objects in these pages, except those that are known to be `equal` in the target.
@@ -347,7 +368,6 @@ impl ConflictResolver {
                 // An object that cannot be read has no time.
                 is_changed: updated != 0
                     && then.is_some_and(|it| it != Some(Version::Updated(updated))),
-                was_compared: matches!(then, Some(Some(_))),
             });
         }
         Ok(all)
@@ -426,7 +446,7 @@ impl BatchDecisions {
     }
 
     /// Returns the final decisions once the batch is written, and records the objects that were kept although they lack
-    /// references. What an interrupted attempt of `--replace` has written counts as overwritten or new, not as equal.
+    /// references. What an interrupted attempt has written counts as overwritten or new, not as equal.
     pub fn finalize_and_record_unlinked(&self) -> Result<BTreeMap<Key, ConflictDecision>> {
         let mut decided = self.current_decisions();
         for (key, has_existed) in &self.written_earlier {

@@ -313,8 +313,12 @@ impl Sink for ConflictSink {
             for (key, decision) in decisions.finalize_and_record_unlinked()? {
                 count_conflict_decision(&mut applied, key, decision);
             }
-            // An earlier attempt may have sent some of the objects that count as written.
-            let left: HashSet<&Key> = applied.left.iter().collect();
+            // The span covers all that any attempt may have written, because a restore marks its tenants by it.
+            let rejected = applied.rejects.iter().map(|it| &it.key);
+            let mut left: HashSet<&Key> = applied.left.iter().chain(rejected).collect();
+            for key in &decisions.doubted {
+                left.remove(key);
+            }
             let written = || batch.keys.iter().filter(|key| !left.contains(key));
             applied.receipt.span = written().min().cloned().zip(written().max().cloned());
         }

@@ -46,6 +46,14 @@ pub(super) enum ConflictDecision {
 }
 
 impl ConflictDecision {
+    /// True if the job changes the existing object.
+    pub fn is_overwrite(self) -> bool {
+        matches!(
+            self,
+            ConflictDecision::Overwrite | ConflictDecision::AddReferences
+        )
+    }
+
     /// True if the object is rejected because it lacks references and differs in nothing else. A merge with
     /// `--on-conflict overwrite` would add these references.
     pub fn is_missing_references_rejection(self) -> bool {
