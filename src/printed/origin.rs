@@ -36,7 +36,8 @@ pub(crate) struct ServerFlags {
 pub(crate) struct PlaceFlags {
     /// `--state-dir`, or `--checkpoint` with the flags that open the checkpoint.
     pub jobs: Vec<Flag>,
-    /// `--state-dir`, if the user has typed it. A new job must go to the same directory, or `status` would not see it.
+    /// `--state-dir` if the user has typed it, or the checkpoint of a restore. A new job must go to the same place, or
+    /// `status` and a repeated restore would not see it.
     pub new_jobs: Vec<Flag>,
     /// `--from` with the destination of the archives.
     pub archives: Vec<Flag>,

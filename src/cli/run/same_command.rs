@@ -38,11 +38,15 @@ pub(super) fn pass_on_places(line: &CommandLine, environment: &Environment, plac
             files.map(|it| Flag::Repeated(id.replace('_', "-"), printed::absolute(it.as_ref()))),
         );
     }
+    let new_jobs = match (&line.command, &place.0) {
+        (Command::Col(ColCommand::Restore(_)), Some(_)) => jobs.clone(),
+        _ => given("state_dir")
+            .map(|it| Flag::StateDir(printed::absolute(it.as_ref())))
+            .collect(),
+    };
     printed::set_place_flags(PlaceFlags {
         jobs,
-        new_jobs: Vec::from_iter(
-            given("state_dir").map(|it| Flag::StateDir(printed::absolute(it.as_ref()))),
-        ),
+        new_jobs,
         archives: Vec::from_iter(destination.map(Flag::From)),
         label: given("cluster_label").map(Flag::ClusterLabel).collect(),
         inputs,

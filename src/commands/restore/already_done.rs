@@ -135,9 +135,14 @@ pub(super) async fn verify_skipped_collection(
             .push("the tenants that came from older archives".to_owned());
     }
     let objects = counted(found.one.objects, "archived object");
-    session
-        .reporter
-        .event(&Event::Note(&format!("compared `{name}` with {objects}")));
+    let mut note = format!("compared `{name}` with {objects}");
+    if was_verified && !planned.stored.tenants().is_empty() {
+        note += &format!(
+            "; tenants that are inactive or came from older archives are not compared again after job {}",
+            state.job
+        );
+    }
+    session.reporter.event(&Event::Note(&note));
     for finding in found.describe_findings() {
         session.warn(&format!("`{name}`: {finding}"));
     }

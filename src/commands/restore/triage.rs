@@ -249,6 +249,9 @@ impl RestoreOperation<'_> {
             None,
             request.selected_tenants_archive_omits(&planned.stored),
         );
+        // If the archive has left out every tenant, the merges that name them are the whole restore.
+        let is_all_in_holders =
+            !unmerged.is_empty() && unmerged.len() == planned.stored.tenants().len();
         for &(earlier, options) in &own {
             let job = &earlier.job;
             if job.spec.identity.merge {
@@ -261,8 +264,12 @@ impl RestoreOperation<'_> {
                     unmerged.remove(tenant);
                 }
             }
-            if options.tenants != request.tenants || job.spec.identity.merge && !unmerged.is_empty()
-            {
+            let has_same_tenants = options.tenants == request.tenants;
+            let is_whole = match job.spec.identity.merge {
+                true => unmerged.is_empty() && (has_same_tenants || is_all_in_holders),
+                false => has_same_tenants,
+            };
+            if !is_whole {
                 continue;
             }
             if let Some(why) = target.describe_change_since_job(session, job, true).await? {

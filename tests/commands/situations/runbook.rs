@@ -223,6 +223,17 @@ fn a_verified_merge_settles_the_only_collection() {
 #[test]
 #[ignore = "thorough"]
 fn a_collection_with_only_inactive_tenants_is_recognised_unless_it_is_another_one() {
+    assert_inactive_collection_is_recognised("");
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_collection_with_only_inactive_tenants_is_recognised_at_a_checkpoint() {
+    assert_inactive_collection_is_recognised("--checkpoint kept");
+}
+
+fn assert_inactive_collection_is_recognised(flags: &str) {
+    let runbook = &format!("{RUNBOOK} {flags}");
     let (world, mut definition) = (World::new(Default::default()), sample_definition("Doc"));
     let store = world.store();
     definition["multiTenancyConfig"] = json!({"enabled": true});
@@ -237,20 +248,25 @@ fn a_collection_with_only_inactive_tenants_is_recognised_unless_it_is_another_on
         .run("col backup --all -o all --activate-tenants")
         .with(0);
     store.restore(&Store::new().snapshot());
-    world.run(UNVERIFIED).with(0);
-    merge_as_printed(&world, &world.run(RUNBOOK).with(3)).with(0);
-    world.run(RUNBOOK).with(0);
+    world.run(&format!("{UNVERIFIED} {flags}")).with(0);
+    merge_as_printed(&world, &world.run(runbook).with(3)).with(0);
+    let planned = world.run(&format!("{runbook} --dry-run")).with(7);
+    assert_says(&planned, "only the command itself can tell");
+    let repeated = world.run(runbook).with(0);
     assert_eq!(store.tenants("Doc")["a"], Activity::Cold);
 
     let activation = ("PUT", "/v1/schema/Doc/tenants");
-    world.run_killed(RUNBOOK, 1, activation, Moment::After);
-    let merge = world.jobs().into_iter().find(|it| it.spec.identity.merge);
-    world
-        .run(&format!("jobs cancel {}", merge.unwrap().job))
-        .with(0);
+    world.run_killed(runbook, 1, activation, Moment::After);
+    let job = repeated
+        .stderr
+        .split(" has already restored")
+        .next()
+        .unwrap();
+    let job = job.rsplit(' ').next().unwrap();
+    world.run(&format!("jobs cancel {job} {flags}")).with(0);
     assert_eq!(store.tenants("Doc")["a"], Activity::Cold);
 
     store.restore(&Store::new().snapshot());
     create(0);
-    world.run(RUNBOOK).with(7);
+    world.run(runbook).with(7);
 }

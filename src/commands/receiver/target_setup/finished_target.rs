@@ -19,7 +19,7 @@ use crate::commands::session::{Outcome, Session};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
-use crate::job::Verdict;
+use crate::job::{JobId, Verdict};
 use crate::journal::State;
 use crate::model::Tenant;
 use crate::weaviate::Collection;
@@ -92,14 +92,9 @@ impl TargetPlan {
         marks.may_gain_properties |= may_grow;
         let policy = session.context().policy;
         let mut same = identify_collection(&policy, client, name, &marks).await?;
-        // At a checkpoint, only the process that owns a job may add to its records.
-        let may_record = !session.is_dry_run && session.state.checkpoint().is_none();
-        if may_record && matches!(same, IsSameCollection::Unknown(IdentityDoubt::Inactive(_))) {
-            let folder = session.state.open_job(&state.job)?;
-            same = Box::pin(identify_collection_activating_tenants(
-                &policy, client, name, &marks, &folder,
-            ))
-            .await?;
+        if matches!(same, IsSameCollection::Unknown(IdentityDoubt::Inactive(_))) {
+            let found = Box::pin(self.identify_by_inactive_tenants(session, &state.job, &marks));
+            same = found.await?.unwrap_or(same);
         }
         match same {
             IsSameCollection::Yes(_) => {}
@@ -132,6 +127,33 @@ impl TargetPlan {
             },
             may_grow,
         ))
+    }
+
+    /// Identifies the target of a finished `job` by activating a few tenants. Returns `None` if the job cannot record that:
+    /// in a dry run, or while another process owns it at a checkpoint.
+    async fn identify_by_inactive_tenants(
+        &self,
+        session: &Session,
+        job: &JobId,
+        marks: &IdentityMarks,
+    ) -> Result<Option<IsSameCollection>> {
+        let (client, name) = (&self.client, &self.name);
+        if session.is_dry_run {
+            session.warn(&format!(
+                "a dry run activates no tenant, so only the command itself can tell whether `{name}` is complete already"
+            ));
+            return Ok(None);
+        }
+        let checkpoint = session.state.checkpoint();
+        let log = checkpoint.and_then(|it| Some((it, it.log_name_of_job(job)?)));
+        let log = log.filter(|(checkpoint, log)| !checkpoint.holds_log(log));
+        let ownership = log.map(|(it, log)| it.take_log_if_free(&log)).transpose()?;
+        if matches!(ownership, Some(Err(_))) {
+            return Ok(None);
+        }
+        let (policy, folder) = (session.context().policy, session.state.open_job(job)?);
+        let same = identify_collection_activating_tenants(&policy, client, name, marks, &folder);
+        same.await.map(Some)
     }
 
     /// Builds the error that refuses to repeat a finished job, because its target or its server is no longer the same.
