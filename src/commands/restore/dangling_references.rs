@@ -21,7 +21,7 @@ const PAGE: Budget = Budget::of(1_000, 4 << 20);
 /// either.
 ///
 /// Only a tenant into which all objects of a complete backup were restored shows what the source lacked. A tenant from
-/// a holder does not, because the source may have got the referred object later.
+/// a holder does so only for a copy from the same backup, because the source may have got the referred object later.
 pub(super) async fn count_dangling_rejects(
     member: &CollectionRestore<'_>,
     job: &Job,
@@ -35,7 +35,7 @@ pub(super) async fn count_dangling_rejects(
     {
         return Ok(0);
     }
-    let mut whole = BTreeMap::new();
+    let (mut whole, referring) = (BTreeMap::new(), backups_of_held_tenants(member));
     for it in group
         .iter()
         .filter(|it| it.has_objects() && it.request.retry.is_none())
@@ -44,13 +44,10 @@ pub(super) async fn count_dangling_rejects(
         let is_stored = job.tally_of(it.number).rejected == 0 && !target.is_set_aside(job);
         if archive.is_ours() && archive.is_complete() && !target.rules.is_selection && is_stored {
             let mut read = selected_backed_up_tenants(archive, &it.selection)?;
-            for older in it
-                .request
-                .tenant_sources
-                .iter()
-                .flat_map(|it| it.tenants_from_holders())
-            {
-                read.remove(&Tenant::named(older));
+            for (tenant, backup) in backups_of_held_tenants(it) {
+                if referring.get(tenant) != Some(&backup) {
+                    read.remove(&Tenant::named(tenant));
+                }
             }
             let listed = BTreeSet::from_iter(archive.tenants().iter().map(|it| it.name.as_str()));
             whole.insert(&target.name, (archive, listed, read));
@@ -63,6 +60,24 @@ pub(super) async fn count_dangling_rejects(
         })
     };
     count_provably_dangling_rejects(member, facts, &is_whole).await
+}
+
+/// For each tenant that `member` takes from a holder, the backup that has read it: the id of its run, or else the seal
+/// of the holder.
+fn backups_of_held_tenants<'a>(
+    member: &'a CollectionRestore<'_>,
+) -> BTreeMap<&'a String, &'a String> {
+    let mut backups = BTreeMap::new();
+    for holder in member
+        .request
+        .tenant_sources
+        .iter()
+        .flat_map(|it| &it.holders)
+    {
+        let backup = holder.run.as_ref().unwrap_or(&holder.seal);
+        backups.extend(holder.tenants.iter().map(|it| (it, backup)));
+    }
+    backups
 }
 
 /// The number of rejected objects of `member` that lack only references to missing objects. `is_whole` says whether a

@@ -64,6 +64,9 @@ pub(in crate::commands) struct UsedHolder {
     pub seal: String,
     #[serde(with = "rfc3339")]
     pub started: Timestamp,
+    /// The id of the backup run that has made the archive, if it is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub run: Option<String>,
     pub tenants: Vec<String>,
 }
 

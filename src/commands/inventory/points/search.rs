@@ -359,13 +359,16 @@ impl<'a> SearchFindings<'a> {
     ) -> bool {
         match candidate {
             Candidate::Usable(part) => {
-                let entry = search.stock.holdings.entry_of_archive(place);
+                let holdings = &search.stock.holdings;
+                let entry = holdings.entry_of_archive(place);
+                let run = holdings.timeline.run_that_made_archive(place);
                 self.parts.extend(part);
                 self.holder_of.extend(held.iter().map(|it| (*it, place)));
                 self.sources.holders.push(UsedHolder {
                     file: entry.file.clone(),
                     seal: entry.seal.clone(),
                     started: entry.timestamp,
+                    run: run.map(|at| holdings.runs[at].id.clone()),
                     tenants: self.tenant_names(held).into_iter().cloned().collect(),
                 });
                 true
