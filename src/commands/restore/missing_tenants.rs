@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use super::ArchivePlan;
 use super::collection_restore::CollectionRestore;
 use super::drill::is_scratch_collection;
+use super::facts::MemberFacts;
 use super::holders::new_holder_search;
 use crate::archive::Archive;
 use crate::catalog::TenantHash;
@@ -26,6 +27,22 @@ use crate::weaviate::Collection;
 
 pub(super) fn abridge_names(names: &BTreeSet<String>) -> String {
     some_of(&Vec::from_iter(names.iter().map(String::as_str)))
+}
+
+/// The verdict on the `dwindled` tenants, which a merge has left unchanged although they have fewer objects than their
+/// holders. Any such tenant makes the restore incomplete, and is named in `notes`.
+pub(super) fn verdict_on_shrunken_tenants(
+    dwindled: &BTreeSet<String>,
+    notes: &mut Vec<String>,
+) -> Verdict {
+    if dwindled.is_empty() {
+        return Verdict::Complete;
+    }
+    notes.push(format!(
+        "these tenants exist and are left alone, but have fewer objects than their older archives: {}",
+        abridge_names(dwindled)
+    ));
+    Verdict::Incomplete
 }
 
 impl RestoreOptions {
@@ -154,35 +171,31 @@ impl CollectionRestore<'_> {
         Ok(Verdict::Incomplete)
     }
 
-    /// The verdict on the `dwindled` tenants, which the merge has left unchanged although they have fewer objects than
-    /// their holders. Any such tenant makes the restore incomplete, and is named in `notes` with the command that
-    /// adds its archived objects.
-    pub(super) fn verdict_on_shrunken_tenants(
+    /// The note with the command that adds the archived objects of the tenants which the merge has left unchanged although
+    /// they have shrunk. Linked collections share one command, because references need their targets. `facts` are those
+    /// of the whole `group`.
+    pub(super) fn shrunken_tenants_advice(
         &self,
-        dwindled: &BTreeSet<String>,
         group: &[CollectionRestore<'_>],
-        notes: &mut Vec<String>,
-    ) -> Result<Verdict> {
-        if dwindled.is_empty() {
-            return Ok(Verdict::Complete);
-        }
-        notes.push(format!(
-            "these tenants exist and are left alone, but have fewer objects than their older archives: {}",
-            abridge_names(dwindled)
-        ));
+        facts: &[MemberFacts],
+    ) -> Result<Option<String>> {
         // The note about the gap has a command for the others.
-        let unreported =
-            dwindled - &self.unrestored_tenants_by_cause(|cause| *cause == GapCause::OnServer);
-        let own = |it: &CollectionRestore<'_>| match it.number == self.number {
-            true => unreported.clone(),
-            false => BTreeSet::new(),
+        let unreported = |it: &CollectionRestore<'_>| {
+            let reported = it.unrestored_tenants_by_cause(|cause| *cause == GapCause::OnServer);
+            let facts = facts.get(it.number as usize);
+            facts.map(|it| &it.dwindled - &reported).unwrap_or_default()
         };
-        let adding =
-            self.tenant_restore_command(group, own, &TenantRestore::flags_for_merging_restore())?;
-        notes.extend(adding.map(|command| {
+        if unreported(self).is_empty() {
+            return Ok(None);
+        }
+        let adding = self.tenant_restore_command(
+            group,
+            unreported,
+            &TenantRestore::flags_for_merging_restore(),
+        )?;
+        Ok(adding.map(|command| {
             format!("unless their objects were deleted on purpose, add them with {command}")
-        }));
-        Ok(Verdict::Incomplete)
+        }))
     }
 
     /// The printed command that restores the `tenants` of this collection. `None` if there are none, or if an earlier

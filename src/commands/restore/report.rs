@@ -8,6 +8,7 @@ use crate::commands::receiver::{
 };
 use crate::commands::restore::collection_restore::CollectionRestore;
 use crate::commands::restore::facts::MemberFacts;
+use crate::commands::restore::missing_tenants::verdict_on_shrunken_tenants;
 use crate::commands::restore::precheck::selection::build_archive_selection;
 use crate::commands::session::notes::HAS_ITS_ARCHIVE;
 use crate::commands::session::rejects;
@@ -102,7 +103,7 @@ impl CollectionRestore<'_> {
         verdict = verdict.max(self.verdict_on_alias_switch(facts, notes)?);
         let with_tenants = verdict
             .max(self.verdict_on_inactive_tenants(group, notes)?)
-            .max(self.verdict_on_shrunken_tenants(&facts.dwindled, group, notes)?);
+            .max(verdict_on_shrunken_tenants(&facts.dwindled, notes));
         self.record_object_completeness(verdict, with_tenants)?;
         Ok(with_tenants)
     }

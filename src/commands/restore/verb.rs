@@ -132,8 +132,8 @@ impl Restore<'_> {
     /// collections.
     fn record_verdicts(&self, job: &Job, facts: &RestoreFacts) -> Result<()> {
         let (mut finished, mut judged) = (Vec::new(), Vec::new());
-        let group = &self.receiver.members;
-        for (member, facts) in self.receiver.members.iter().zip(&facts.members) {
+        let (group, all_facts) = (&self.receiver.members, &facts.members);
+        for (member, facts) in group.iter().zip(all_facts) {
             let (name, tally) = (member.target.name.clone(), job.tally_of(member.number));
             let references = job
                 .references
@@ -149,6 +149,7 @@ impl Restore<'_> {
                 .is_none()
                 .then(|| member.verdict_with_notes(job, facts, group, &mut notes))
                 .transpose()?;
+            notes.extend(member.shrunken_tenants_advice(group, all_facts)?);
             judged.push(json!({
                 "collection": name.as_str(),
                 "archive": member.request.archive.display().to_string(),
