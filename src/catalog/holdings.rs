@@ -15,7 +15,7 @@ pub(crate) use super::catalog_archive::{AliasesAndReferences, CatalogArchive, Co
 use super::entry::Entry;
 use super::history_key::HistoryKey;
 use super::losses::{ArchiveInHistory, Losses, OpenLoss};
-use super::point::{ArchiveRef, PointSize};
+use super::point::{ArchiveRef, PointSize, is_half_or_more_lost};
 use super::runs::RunRecord;
 use super::timeline::{DatedArchive, Timeline};
 
@@ -124,7 +124,7 @@ impl Holdings {
 
     /// The archive from which a merge brings back what was lost after the archive at index `place`. Encryption can hide
     /// the sizes of later restore points, so that only an older one proves the loss. The last one that is probably still
-    /// whole has the newer objects.
+    /// whole has the newer objects. A point is not whole if its counts or its estimate show the loss already.
     pub fn last_point_before_loss(&self, place: usize) -> usize {
         let order = |at: usize| self.timeline.chronological_sort_key_of_archive(at);
         let proven = self.losses.losses_protected_from_prune().into_iter();
@@ -137,8 +137,13 @@ impl Holdings {
         };
         let own = HistoryKey::of(self.entry_of_archive(place));
         let estimated = self.estimated_losses().into_iter().map(|it| it.before);
-        let between =
-            estimated.filter(|at| own.includes(self.entry_of_archive(*at)) && order(*at) < proof);
+        let between = estimated.filter(|at| {
+            let (then, later) = (self.sizes[place], self.sizes[*at]);
+            own.includes(self.entry_of_archive(*at))
+                && order(*at) < proof
+                && then.halving(&later).is_none()
+                && !is_half_or_more_lost(then.estimate, later.estimate)
+        });
         between
             .chain([place])
             .max_by_key(|at| order(*at))
