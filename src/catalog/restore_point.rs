@@ -6,7 +6,6 @@
 //! only have a deleted tenant of that name.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use super::entry::Entry;
 use super::history_key::HistoryKey;
@@ -15,20 +14,11 @@ use super::holdings::histories::{
 };
 use super::holdings::{CatalogArchive, Condition, Holdings};
 use super::point::is_half_or_more_lost;
-use super::point::{ArchiveRef, LONGEST_LOSS_ONSET, LastCopy};
+use super::point::{ArchiveRef, LastCopy};
 use super::sources::ArchivesBySource;
 use super::tenant_hash::TenantHash;
 use super::tenants::{TenantLists, TenantSearch};
 use crate::error::Result;
-
-/// The time before a loss in which backups with `--activate-every` may have read the first tenants that the same
-/// accident has damaged.
-pub(crate) struct LossOnset {
-    /// How long before the last archive before the loss this time begins.
-    pub length: Duration,
-    /// The archives that may show these tenants before and after their damage, newest first.
-    pub archives: Vec<usize>,
-}
 
 /// Says whether an archive counts as a holder in one of the searches of retention.
 type HolderRule = fn(&CatalogArchive) -> bool;
@@ -220,77 +210,6 @@ impl Holdings {
         Ok(doubtful.into_iter().map(search_below).collect())
     }
 
-    /// The onset of a loss that follows the archive `place`. There is none unless that archive or a later one was made
-    /// with `--activate-every`. It reaches back no further than to an archive whose loss is accepted.
-    pub fn onset_of_loss_after(&self, place: usize) -> Option<LossOnset> {
-        let history = self.history_of_archive(place);
-        let nth = history.iter().position(|at| *at == place)?;
-        let mut since = history[..=nth].iter().rev();
-        let every =
-            since.find_map(|at| self.archives[*at].summary.as_ref()?.backup.activate_every)?;
-        let length = Duration::from_secs(every).min(LONGEST_LOSS_ONSET);
-        let mut archives = Vec::new();
-        let mut named = BTreeSet::new();
-        for &at in history[nth..]
-            .iter()
-            .take_while(|at| !self.archives[**at].is_accepted)
-        {
-            let (archive, age) = (&self.archives[at], self.time_between(at, place));
-            // The copy that a backup replaces is older by the interval, and by the wait for the next backup.
-            let is_near = age <= 3 * length || named.contains(archive.entry.id.as_str());
-            if age <= length {
-                let holders = archive.summary.iter().flat_map(|it| it.named_archives());
-                named.extend(holders.map(|it| it.id.as_str()));
-            }
-            let is_sound =
-                archive.condition == Condition::Good && is_candidate_for_tenant_holder(archive);
-            archives.extend((is_near && is_sound).then_some(at));
-        }
-        Some(LossOnset { length, archives })
-    }
-
-    /// Finds the tenants that have shrunk during an `onset`, by the archive that has each of them before it shrank. Only
-    /// the `wanted` tenants are followed. Returns `None` if the archives hide their counts.
-    pub fn tenants_shrunk_during(
-        &self,
-        onset: &LossOnset,
-        wanted: impl IntoIterator<Item = TenantHash>,
-        lists: TenantLists<'_>,
-    ) -> Result<Option<BTreeMap<usize, BTreeSet<TenantHash>>>> {
-        // Each tenant has the number of objects in its next later copy, once the walk has met one.
-        let mut later = BTreeMap::from_iter(wanted.into_iter().map(|it| (it, None::<u64>)));
-        let mut shrunk: BTreeMap<usize, BTreeSet<TenantHash>> = BTreeMap::new();
-        for &at in &onset.archives {
-            let is_within = self.time_between(at, onset.archives[0]) <= onset.length;
-            later.retain(|_, count| is_within || count.is_some());
-            if later.is_empty() {
-                break;
-            }
-            let shown = lists(at)?;
-            let is_counted = |it: &&BTreeMap<_, Option<u64>>| it.values().all(Option::is_some);
-            let Some(held) = shown.held.as_ref().filter(is_counted) else {
-                return Ok(None);
-            };
-            later.retain(|tenant, count| {
-                let Some(own) = held.get(tenant) else {
-                    return shown.has_left_out_tenant(tenant);
-                };
-                if count.is_some() && *own > *count {
-                    shrunk.entry(at).or_default().insert(*tenant);
-                }
-                *count = *own;
-                is_within
-            });
-        }
-        Ok(Some(shrunk))
-    }
-
-    /// The time from the start of the archive `earlier` to that of the archive `later`.
-    fn time_between(&self, earlier: usize, later: usize) -> Duration {
-        let seconds = self.timeline.seconds_between_archive_starts(earlier, later);
-        Duration::from_secs(u64::try_from(seconds).unwrap_or(0))
-    }
-
     /// The archives after which half of the objects that they have read, or of their restore points, are gone or may be.
     /// Either the restore point as a whole shows no loss, or nobody can tell without the counts of the tenants.
     /// The archives of the onset of an open loss count, too. Retention keeps all these, but they cause no alarm.
@@ -300,7 +219,7 @@ impl Holdings {
         let mut kept = BTreeSet::from_iter(possible.map(|it| it.before));
         let open = self.losses.losses_protected_from_prune().into_iter();
         let onsets = open.filter_map(|it| self.onset_of_loss_after(it.before));
-        kept.extend(onsets.flat_map(|it| it.archives));
+        kept.extend(onsets.flat_map(|it| [it.archives, it.before_halving].concat()));
         for history in self.per_source_histories_lacking_tenants().into_keys() {
             let archives = history.iter().map(|at| (*at, &self.archives[*at]));
             let mut archives = archives.filter(|it| is_good_and_not_renamed(it.1));

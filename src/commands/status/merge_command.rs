@@ -6,7 +6,7 @@
 use super::context::StatusContext;
 use super::recovery::format_with_decryption_hint;
 use crate::catalog::{Absence, Entry, is_half_or_more_lost};
-use crate::model::reachable_from;
+use crate::model::{ReferenceGraph, reachable_from};
 use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::weaviate::definitions_match;
 
@@ -14,9 +14,7 @@ impl StatusContext<'_> {
     /// The `col restore --merge` command, between backticks, that adds the objects of the archive at index `place` and
     /// of its restore point to the existing collection.
     pub fn merge_command_for_archive(&self, place: usize) -> String {
-        let last_whole = |at: usize| self.choice.holdings.last_point_before_loss(at);
-        let places = self.archives_to_merge_together(last_whole(place));
-        let places = Vec::from_iter(places.into_iter().map(last_whole));
+        let places = self.archives_of_merge(place);
         let mut entries = Vec::from_iter(places.iter().map(|at| self.catalog_entry_at(*at)));
         entries.sort_by_key(|it| &it.collection);
         let restore = match entries[..] {
@@ -39,6 +37,24 @@ impl StatusContext<'_> {
             .with(self.recovery.revectorize_flag_if_needed(names))
             .with(self.request.remedy_flags.from.clone());
         format_with_decryption_hint(&merge, self.choice, places)
+    }
+
+    /// The indexes of the archives that the merge for a loss after the archive at index `place` restores.
+    pub(super) fn archives_of_merge(&self, place: usize) -> Vec<usize> {
+        let last_whole = |at: usize| self.choice.holdings.last_point_before_loss(at);
+        let places = self.archives_to_merge_together(last_whole(place));
+        places.into_iter().map(last_whole).collect()
+    }
+
+    /// The references between the collections at the destination, as far as the server and the archives show them.
+    pub(super) fn known_references(&self) -> ReferenceGraph<&str> {
+        let names = || self.choice.collections.keys().copied();
+        let mut references = Vec::new();
+        for name in names() {
+            let has_reference = self.reference_test_for(name);
+            references.extend(names().filter(|it| has_reference(it)).map(|it| (name, it)));
+        }
+        ReferenceGraph::from_iter(references)
     }
 
     /// The commands, between backticks, that bring back the collections with these `names`, which the server lacks. A
@@ -108,18 +124,23 @@ impl StatusContext<'_> {
         })
     }
 
-    /// True if the collection `name` has a reference property for `target`, on the server or in its newest archive. An
-    /// encrypted archive hides its references, so it is taken to have one if the server has lost the collection.
     fn collection_has_reference_to(&self, name: &str, target: &str) -> bool {
+        self.reference_test_for(name)(target)
+    }
+
+    /// Says of a target whether the collection `name` refers to it, on the server or in its newest archive. An encrypted
+    /// archive hides its references, so it is taken to have all if the server has lost the collection.
+    fn reference_test_for(&self, name: &str) -> impl Fn(&str) -> bool {
         let live = self.server.and_then(|it| it.schemas.get(name));
         let targets = live.and_then(|it| it.referred_collections().ok());
         let newest = self.choice.collections.get(name).and_then(|it| it.newest);
-        let is_archived = |at: usize| {
-            let archive = &self.choice.holdings.archives[at];
-            archive.references().any(|it| it == target) || archive.links.is_none() && live.is_none()
-        };
-        targets.is_some_and(|all| all.iter().any(|it| it.as_str() == target))
-            || newest.is_some_and(is_archived)
+        let archive = newest.map(|at| &self.choice.holdings.archives[at]);
+        move |target| {
+            targets.iter().flatten().any(|it| it.as_str() == target)
+                || archive.is_some_and(|it| {
+                    it.references().any(|it| it == target) || it.links.is_none() && live.is_none()
+                })
+        }
     }
 
     /// The index of the last archive from before the collection `name` lost half of its objects or more. The loss may

@@ -151,13 +151,16 @@ impl DestinationContents {
             let names = names
                 .into_iter()
                 .filter(|it| hashes.contains(&TenantHash::from_name(it)));
-            let references = holdings.archives[place].references();
+            let references = archive
+                .last_definition()
+                .referred_collections()
+                .unwrap_or_default();
             Some(TenantRestore {
                 collection: holdings.entry_of_archive(place).collection.clone(),
                 archive: archive.path(),
                 new_name: None,
                 tenants: names.cloned().collect(),
-                references: references.map(str::to_owned).collect(),
+                references: references.iter().map(ToString::to_string).collect(),
             })
         };
         by_archive.into_iter().filter_map(restore).collect()

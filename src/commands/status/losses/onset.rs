@@ -4,17 +4,19 @@
 //! repairs the loss takes the last restore point with twice the objects, which has the first of them in their damaged
 //! state. Nothing tells their loss from a deliberate deletion, so the commands that undo it are optional.
 //!
-//! The accident may also have damaged a referred collection whose tenants are not due yet. The merge then cannot write
-//! its references, so an optional command takes that collection too.
+//! The accident may also have damaged a linked collection that shows no loss, so its tenants are examined too. If those of
+//! a referred collection are not due yet, the merge cannot write its references, and an optional command takes that
+//! collection as well. The commands bring back the targets of references first.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::catalog::TenantHash;
+use crate::catalog::{TenantHash, TenantsByArchive};
 use crate::commands::inventory::points::{AwaitedTenants, TenantRestore};
 use crate::commands::status::context::StatusContext;
 use crate::commands::status::finding::{Finding, format_rough_duration, join_first_few_names};
 use crate::count::counted;
+use crate::model::ReferenceGraph;
 use crate::printed::{Flag, PrintedCommand, Verb};
 
 impl StatusContext<'_> {
@@ -30,10 +32,15 @@ impl StatusContext<'_> {
         live.retain(|it| server.halvings.contains_key(it.name));
         let archived = archived.iter().map(|it| it.objects.before);
         let places = BTreeSet::from_iter(archived.chain(live.iter().map(|it| it.place)));
-        let mut shrunk: BTreeMap<usize, BTreeSet<TenantHash>> = BTreeMap::new();
+        if places.is_empty() {
+            return Vec::new();
+        }
+        let references = self.known_references();
+        let repaired = self.points_after_repair(&places, &references);
+        let mut shrunk = TenantsByArchive::new();
         let (mut hidden, mut length) = (BTreeSet::new(), Duration::ZERO);
         let mut unread = BTreeSet::new();
-        for place in places {
+        for place in &places | &repaired.values().copied().collect() {
             let entry = self.catalog_entry_at(place);
             let tenants = server.tenants.get(&entry.collection);
             let tenants = tenants.or(entry
@@ -43,7 +50,9 @@ impl StatusContext<'_> {
                 continue;
             };
             length = length.max(onset.length);
-            unread.extend(self.referred_archives_with_unread_tenants(place));
+            if places.contains(&place) {
+                unread.extend(self.referred_archives_with_unread_tenants(place));
+            }
             let wanted = tenants.keys().map(|it| TenantHash::from_name(it));
             match holdings
                 .tenants_shrunk_during(&onset, wanted, &|at| stock.read_tenants_with_key(at))
@@ -58,8 +67,9 @@ impl StatusContext<'_> {
             }
         }
         let time = format_rough_duration(length);
+        let merges = self.onset_merges(&shrunk, &repaired, &references);
         let notes = [
-            self.shrunken_tenants_note(shrunk, &time),
+            self.shrunken_tenants_note(&shrunk, &merges, &time),
             self.hidden_counts_note(&Vec::from_iter(hidden), &time),
         ];
         let shown = |note: Finding| Finding {
@@ -91,39 +101,82 @@ impl StatusContext<'_> {
         note.with_collections(&[name])
     }
 
-    /// The note that names the `shrunk` tenants, which are given by the archive that has each before it shrank. The
-    /// archives of one run share a command.
-    fn shrunken_tenants_note(
-        &self,
-        shrunk: BTreeMap<usize, BTreeSet<TenantHash>>,
-        time: &str,
-    ) -> Option<Finding> {
-        let (stock, timeline) = (&self.overview?.stock, &self.choice.holdings.timeline);
-        let all = BTreeSet::from_iter(shrunk.values().flatten()).len();
-        let entries = shrunk.keys().map(|at| self.catalog_entry_at(*at));
-        let collections = BTreeSet::from_iter(entries.map(|it| it.collection.as_str()));
-        let collections = Vec::from_iter(collections);
-        collections.first()?;
-        let mut by_run: BTreeMap<Result<usize, usize>, Vec<AwaitedTenants>> = BTreeMap::new();
+    /// For each collection that is linked with a loss after one of the archives at `places`, the restore point whose
+    /// objects it is taken to have after the merges: the merged one, or else its newest.
+    fn points_after_repair<'a>(
+        &'a self,
+        places: &BTreeSet<usize>,
+        references: &ReferenceGraph<&'a str>,
+    ) -> BTreeMap<&'a str, usize> {
+        let name_at = |at: usize| self.catalog_entry_at(at).collection.as_str();
+        let linked = references
+            .groups(places.iter().map(|at| name_at(*at)))
+            .concat();
+        let newest = linked
+            .into_iter()
+            .filter_map(|it| self.choice.collections.get(it)?.newest);
+        let merged = places.iter().flat_map(|at| self.archives_of_merge(*at));
+        newest.chain(merged).map(|at| (name_at(at), at)).collect()
+    }
+
+    /// The merges that bring back the `shrunk` tenants, in the order in which they must run. Where the same tenant of a
+    /// referred collection has not shrunk yet in its `repaired` restore point, it comes from there. Collections that need
+    /// each other share a merge if their archives are from one run.
+    fn onset_merges<'a>(
+        &'a self,
+        shrunk: &TenantsByArchive,
+        repaired: &BTreeMap<&str, usize>,
+        references: &ReferenceGraph<&'a str>,
+    ) -> Vec<Vec<TenantRestore>> {
+        let name_at = |at: usize| self.catalog_entry_at(at).collection.as_str();
+        let needed_by = |at: usize| references.needs(&[name_at(at)]);
+        let mut all = shrunk.clone();
         for (place, tenants) in shrunk {
-            let run = timeline.run_that_made_archive(place).ok_or(place);
-            by_run.entry(run).or_default().push(AwaitedTenants {
+            for &point in needed_by(*place)
+                .iter()
+                .filter_map(|it| repaired.get(it.collection))
+            {
+                let own =
+                    Vec::from_iter(shrunk.iter().filter(|it| name_at(*it.0) == name_at(point)));
+                let others = tenants
+                    .iter()
+                    .filter(|it| own.iter().all(|own| !own.1.contains(it)));
+                all.entry(point).or_default().extend(others);
+            }
+        }
+        let mut merges: BTreeMap<_, Vec<AwaitedTenants>> = BTreeMap::new();
+        for (place, tenants) in all {
+            let run = self.choice.holdings.timeline.run_that_made_archive(place);
+            // A collection needs more others than any that it refers to, unless that one needs it in turn.
+            let turn = (needed_by(place).len(), run.ok_or(place));
+            merges.entry(turn).or_default().push(AwaitedTenants {
                 place,
                 address: self.address.to_owned(),
                 tenants,
             });
         }
-        let mut restores = Vec::from_iter(
-            by_run
-                .values()
-                .map(|it| stock.plan_awaited_tenant_restores(it)),
-        );
-        // A reference can be written only once its target is back.
-        restores.sort_by_key(|together| {
-            let is_other = |name: &String| together.iter().all(|it| it.collection != *name);
-            together.iter().flat_map(|it| &it.references).any(is_other)
+        let planned = merges.values().filter_map(|together| {
+            let mut restores = self.overview?.stock.plan_awaited_tenant_restores(together);
+            restores.retain(|it| !it.tenants.is_empty());
+            Some(restores)
         });
-        let flags = self.flags_for_onset_merge(&collections);
+        planned.collect()
+    }
+
+    /// The note that names the `shrunk` tenants, and the `restores` that bring their objects back.
+    fn shrunken_tenants_note(
+        &self,
+        shrunk: &TenantsByArchive,
+        restores: &[Vec<TenantRestore>],
+        time: &str,
+    ) -> Option<Finding> {
+        let all = BTreeSet::from_iter(shrunk.values().flatten()).len();
+        let entries = shrunk.keys().map(|at| self.catalog_entry_at(*at));
+        let collections = BTreeSet::from_iter(entries.map(|it| it.collection.as_str()));
+        let collections = Vec::from_iter(collections);
+        collections.first()?;
+        let merged = restores.iter().flatten().map(|it| it.collection.as_str());
+        let flags = self.flags_for_onset_merge(&Vec::from_iter(merged));
         let commands = restores
             .iter()
             .flat_map(|it| TenantRestore::printed_commands(it, &flags));
