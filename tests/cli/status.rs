@@ -232,3 +232,27 @@ fn the_tenants_that_a_killed_restore_has_left_active_are_named() {
     );
     world.run(remedy(&found)).with(0);
 }
+
+#[test]
+fn the_active_window_of_a_killed_restore_into_a_new_collection_is_named() {
+    let (world, mut definition) = (World::with(0), sample_definition("Shop"));
+    definition["multiTenancyConfig"] = json!({"enabled": true});
+    let store = world.store();
+    store.create(&definition).unwrap();
+    ('a'..='l').for_each(|it| store.add_tenant("Shop", &it.to_string(), Activity::Hot));
+    store.fill("Shop", 12, 4, 1);
+    ('b'..='l').for_each(|it| store.set_activity("Shop", &it.to_string(), Activity::Cold));
+    world
+        .run("col backup --all --verify --activate-tenants")
+        .with(0);
+    let restore = "col restore --latest Shop --name Copy --batch-size 1 --workers 1";
+    world.run_killed(restore, 5, ("POST", "/v1/batch/objects"), Moment::Before);
+    let mut active = store.tenants("Copy");
+    active.retain(|name, it| name != "a" && *it == Activity::Hot);
+    let names = format!("of `Copy` active: {}", active.keys().next().unwrap());
+    let found = problem(&world, "", "tenants");
+    assert!(
+        found["message"].as_str().unwrap().contains(&names),
+        "{found}"
+    );
+}

@@ -51,7 +51,7 @@ impl StatusContext<'_> {
             };
             let newest = &self.choice.holdings.archives[place];
             let mut own = Vec::from_iter(self.overdue_tenants_problem(newest));
-            if self.backups_skip_inactive_tenants(newest) && !self.is_unfinished_job_target(name) {
+            if !self.is_unfinished_job_target(name) {
                 own.extend(self.restore_mark_findings(newest));
             }
             let lost = self
@@ -110,13 +110,14 @@ impl StatusContext<'_> {
     }
 
     /// The findings about tenants that a restore has changed (and marked) in the collection of the `newest` archive,
-    /// and that no backup has read since. They matter for backups that activate no tenant. Once such a backup has seen
-    /// a mark with its own server's address, the forecast of the restore reports that mark.
+    /// and that no backup has read since. With `activate_every` that is only a note, because the next backup reads them.
+    /// Once a backup has seen a mark with its own server's address, the forecast of the restore reports that mark.
     fn restore_mark_findings(&self, newest: &CatalogArchive) -> Vec<Finding> {
         let name = &newest.entry.collection;
         let all = self.overview.iter().flat_map(|it| &it.marks);
         let marks = Vec::from_iter(all.filter(|it| it.short_name == short_name(name)).cloned());
-        if marks.is_empty() {
+        let is_skipping = self.backups_skip_inactive_tenants(newest);
+        if marks.is_empty() || !is_skipping && self.activate_every_interval(newest).is_none() {
             return Vec::new();
         }
         let mut findings = Vec::new();
@@ -126,11 +127,13 @@ impl StatusContext<'_> {
                 "a restore has changed inactive tenants of `{name}`, and no backup has read them since: {}",
                 join_first_few_names(&changed)
             );
-            findings.push(Finding::problem(
-                "backups",
-                message,
-                self.due_tenants_backup_command(),
-            ));
+            findings.push(match is_skipping {
+                true => Finding::problem("backups", message, self.due_tenants_backup_command()),
+                false => Finding {
+                    is_always_shown: true,
+                    ..Finding::neutral_note("backups", message + "; the next backup will")
+                },
+            });
         }
         let counts = |mark: &&RestoreMark| {
             let mut counting = newest.summary.iter().flat_map(|it| &it.counting_marks);
@@ -139,7 +142,7 @@ impl StatusContext<'_> {
         if let Some(other) = marks
             .iter()
             .filter(counts)
-            .find(|it| !it.is_at(self.address) && !it.address.is_empty())
+            .find(|it| is_skipping && !it.is_at(self.address) && !it.address.is_empty())
         {
             let message = format!(
                 "a restore has changed tenants of `{name}` at {}",

@@ -17,9 +17,10 @@ use crate::commands::run::missing_archives::find_missing_archive;
 use crate::commands::run::{RunState, RunStatus};
 use crate::error::{Kind, Result};
 use crate::job::{JobId, JobKind};
-use crate::journal::{Obligation, State, StateDir};
+use crate::journal::{Listed, Obligation, State, StateDir};
 use crate::model::CollectionName;
 use crate::printed::{self, Flag, PrintedCommand, Verb};
+use crate::weaviate::Client;
 
 /// What `status` has learned from the state directory about one server: the findings about jobs and standbys, and the
 /// collections that jobs have blocked or are still filling.
@@ -33,23 +34,15 @@ pub(super) struct StateDirFindings {
 }
 
 impl StateDirFindings {
-    /// Adds findings for the unfinished runs and jobs of the server at `address`, for jobs that cannot be read, and for
+    /// Adds findings for the unfinished runs and jobs of the server of `client`, for jobs that cannot be read, and for
     /// temporary changes that jobs have not undone. Also notes which collections these jobs block or write to.
-    pub fn add_job_findings(
+    pub async fn add_job_findings(
         &mut self,
         state: &StateDir,
-        address: &str,
+        client: &Client,
         server: Option<&ServerState>,
     ) -> Result<()> {
-        let listed = state.jobs_with_work_left()?;
-        let runs = RunState::all(state)?;
-        // A later run with the same key has taken over the work of an earlier one.
-        let mut last = BTreeMap::new();
-        last.extend(
-            runs.iter()
-                .filter(|it| it.address == address)
-                .map(|it| (&it.key, it)),
-        );
+        let (listed, address) = (state.jobs_with_work_left()?, client.address());
         let stopped = listed.iter().filter(|it| !it.is_running);
         let stopped = stopped.flat_map(|it| &it.state);
         let missing = BTreeMap::from_iter(
@@ -57,25 +50,8 @@ impl StateDirFindings {
                 .filter(|job| !job.is_done && job_concerns_server(job, address))
                 .filter_map(|job| Some((job.job.as_str(), find_missing_archive(state, job)?))),
         );
-        // The runs that are reported instead of their single jobs, and whether each run is running.
-        let mut reported = BTreeMap::new();
-        for run in last.into_values() {
-            let is_running = state.is_run_locked(&run.id)?;
-            // No resume of its run helps a job whose archive is gone.
-            let is_stuck = run
-                .members(&listed)
-                .any(|it| missing.contains_key(it.job.as_str()));
-            if is_running || run.status(&listed) == RunStatus::Unfinished && !is_stuck {
-                let names = Vec::from_iter(run.collections.iter().map(String::as_str));
-                let own = run
-                    .members(&listed)
-                    .next()
-                    .map(|it| it.spec.identity.noun_for_messages());
-                let noun = own.unwrap_or_else(|| run.kind.to_string());
-                self.add_unfinished_job_finding(&run.id, &noun, &names, is_running);
-                reported.insert(run.id.to_string(), is_running);
-            }
-        }
+        let reported =
+            self.add_run_findings(state, address, &listed, |job| missing.contains_key(job))?;
         for it in &listed {
             let job = match &it.state {
                 Ok(job) if job_concerns_server(job, address) => job,
@@ -141,8 +117,11 @@ impl StateDirFindings {
             }
             let is_running = it.is_running || run == Some(true);
             let mut owed = state.obligations_of(&it.id)?;
-            if fills && !job.is_done {
-                owed.extend(borrowed::still_active(state, job)?);
+            if fills && !job.is_done && !is_running {
+                let is_reached = server.is_some() && job.address.as_deref() == Some(address);
+                owed.extend(
+                    borrowed::still_active(state, job, is_reached.then_some(client)).await?,
+                );
             }
             for obligation in owed {
                 self.add_obligation_finding(job, &obligation, address, is_running, &command);
@@ -153,6 +132,42 @@ impl StateDirFindings {
                 .push(Finding::good_news("jobs", "none is unfinished"));
         }
         Ok(())
+    }
+
+    /// Adds findings for the unfinished runs of the server at `address`, which are reported in the place of their `listed`
+    /// jobs. Returns the ids of these runs, each with whether it is running.
+    fn add_run_findings(
+        &mut self,
+        state: &StateDir,
+        address: &str,
+        listed: &[Listed],
+        lacks_archive: impl Fn(&str) -> bool,
+    ) -> Result<BTreeMap<String, bool>> {
+        let runs = RunState::all(state)?;
+        // A later run with the same key has taken over the work of an earlier one.
+        let mut last = BTreeMap::new();
+        last.extend(
+            runs.iter()
+                .filter(|it| it.address == address)
+                .map(|it| (&it.key, it)),
+        );
+        let mut reported = BTreeMap::new();
+        for run in last.into_values() {
+            let is_running = state.is_run_locked(&run.id)?;
+            // No resume of its run helps a job whose archive is gone.
+            let is_stuck = run.members(listed).any(|it| lacks_archive(it.job.as_str()));
+            if is_running || run.status(listed) == RunStatus::Unfinished && !is_stuck {
+                let names = Vec::from_iter(run.collections.iter().map(String::as_str));
+                let own = run
+                    .members(listed)
+                    .next()
+                    .map(|it| it.spec.identity.noun_for_messages());
+                let noun = own.unwrap_or_else(|| run.kind.to_string());
+                self.add_unfinished_job_finding(&run.id, &noun, &names, is_running);
+                reported.insert(run.id.to_string(), is_running);
+            }
+        }
+        Ok(reported)
     }
 
     /// Adds the finding for an unfinished job or run: good news if it is running, and otherwise a problem that `jobs

@@ -153,8 +153,9 @@ pub(crate) async fn collect_status_findings(
         Finding::problem_from_error(topic, &error, "check --state-dir and the access to it")
     };
     let mut local = StateDirFindings::default();
-    if let Err(error) =
-        local.add_job_findings(&session.state, client.address(), server.as_ref().ok())
+    if let Err(error) = local
+        .add_job_findings(&session.state, &client, server.as_ref().ok())
+        .await
     {
         all.push(unreadable("jobs", error));
     }

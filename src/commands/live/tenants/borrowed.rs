@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::commands::live::tenants::change::change_status_skipping_deleted_tenants;
 use crate::commands::live::tenants::presence::fetch_tenants_with_status;
+use crate::commands::live::tenants::record::INACTIVE_TENANTS;
 use crate::commands::live::tenants::writes::{
     Activation, OwnWritesFile, tenants_written_since_activation,
 };
@@ -53,15 +54,37 @@ pub(super) struct BorrowedTenants {
     pub in_use: BTreeSet<String>,
 }
 
-/// The borrowed tenants that any job must still deactivate, in the form of obligations. The job need not be locked.
-pub(crate) fn still_active(jobs: &StateDir, job: &State) -> Result<Vec<Obligation>> {
-    let all = BORROWED_TENANTS.read_unlocked(jobs, &job.job)?;
+/// The tenants that a restore or a copy must still deactivate, in the form of obligations. The job need not be locked.
+/// Only its `target` server knows which of those that it has created are active, so they count only if that answers.
+pub(crate) async fn still_active(
+    jobs: &StateDir,
+    job: &State,
+    target: Option<&Client>,
+) -> Result<Vec<Obligation>> {
+    let mut all = BORROWED_TENANTS
+        .read_unlocked(jobs, &job.job)?
+        .unwrap_or_default();
+    if let Some(client) = target {
+        for (name, created) in INACTIVE_TENANTS
+            .read_unlocked(jobs, &job.job)?
+            .unwrap_or_default()
+        {
+            let listed = client.tenants(&CollectionName::parse(&name)?).await;
+            let active = listed.into_iter().flatten().filter(|it| {
+                it.status == TenantStatus::Hot && created.tenants.contains(&Tenant::named(&it.name))
+            });
+            all.entry(name)
+                .or_default()
+                .active
+                .extend(active.map(|it| (it.name, None)));
+        }
+    }
     let owed = |(collection, tenants): (String, BorrowedTenants)| Obligation::WokenTenants {
         url: job.address.clone().unwrap_or_default(),
         collection,
         tenants: tenants.active.into_keys().collect(),
     };
-    Ok(all.into_iter().flatten().map(owed).collect())
+    Ok(all.into_iter().map(owed).collect())
 }
 
 /// True if the job records its activations at this server as borrowed tenants, as a restore or a copy does at its
