@@ -177,7 +177,11 @@ impl Month {
                 }
             }
         }
-        lacking.retain(|it| !(loss.is_declared_uncounted && loss.asleep.contains(it)));
+        // If encryption has hidden an earlier loss, the alarm may be about that one, and this one is hidden in turn.
+        let may_be_hidden = self.site.setup.is_encrypted && self.has_hidden_loss;
+        lacking.retain(|it| {
+            !(loss.is_declared_uncounted && (may_be_hidden || loss.asleep.contains(it)))
+        });
         require(
             lacking.is_empty(),
             "all fixes have run, but saved objects are missing",

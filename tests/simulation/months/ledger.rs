@@ -120,6 +120,11 @@ impl Ledger {
         }
     }
 
+    /// Records that a restore has tried in vain to write references in this `tenant`. It cannot say that nothing has changed.
+    pub fn record_refused_references(&mut self, tenant: char) {
+        self.unread.insert(("Doc", tenant));
+    }
+
     /// True if a restore has changed a tenant that is inactive according to `activities`, and that is not saved since.
     pub fn has_unsaved_repair(&self, activities: &BTreeMap<Place, Activity>) -> bool {
         let mut states = self.unread.iter().filter_map(|it| activities.get(it));
@@ -256,7 +261,15 @@ impl Ledger {
     pub fn saved_objects(&self) -> Contents {
         let saved = |(place, versions): (&Place, &Vec<Version>)| {
             let points = self.latest_points(place.0);
-            let oldest = points.first()?.span(place.1).oldest;
+            let mut oldest = points.first()?.span(place.1).oldest;
+            // What a restore has written into an existing tenant is not saved until a backup reads it.
+            let read = self
+                .read
+                .get(place)
+                .filter(|at| versions[**at].objects.is_some());
+            if let Some(read) = read.filter(|_| self.unread.contains(place)) {
+                oldest = oldest.min(*read);
+            }
             let later = &versions[oldest..=points.last()?.span(place.1).end];
             let mut objects = versions[oldest].objects.clone()?;
             objects.retain(|number, object| {

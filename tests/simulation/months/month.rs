@@ -39,6 +39,8 @@ pub struct Month {
     pub lost_archives: BTreeSet<String>,
     /// True once an accident has taken objects that `status` could not see and nobody has restored.
     pub has_hidden_loss: bool,
+    /// True if such an accident has damaged a tenant that had no copy.
+    pub has_hidden_unsaved_tenants: bool,
     /// False while nothing has happened that `status` may report.
     pub is_troubled: bool,
     /// True if the last command on the server of the applications was a restore.
@@ -103,6 +105,7 @@ impl Month {
             loss: None,
             lost_archives: BTreeSet::new(),
             has_hidden_loss: false,
+            has_hidden_unsaved_tenants: false,
             is_troubled: false,
             follows_restore: false,
             kill: None,

@@ -84,6 +84,13 @@ impl Month {
             let contents = self.site.home.contents();
             self.ledger
                 .record_restore(time, &contents, ended.code != Some(0));
+            for (key, _) in ended.stderr.lines().filter_map(|it| {
+                it.strip_prefix("rejected: ")?
+                    .split_once(": the server refuses")
+            }) {
+                self.ledger
+                    .record_refused_references(key.chars().last().unwrap());
+            }
             self.sleeping.clear();
             self.is_troubled = true;
         }
@@ -93,6 +100,9 @@ impl Month {
             "`status` finds no counts in archives that are not encrypted",
             "",
         )?;
+        // After an earlier loss that nobody has dealt with, the operator must choose, and gives up all that came later.
+        self.loss
+            .take_if(|_| is_at_home && ended.code == Some(15) && self.has_hidden_loss);
         if let Some(loss) = self.loss.as_mut().filter(|_| is_at_home) {
             loss.is_awaited &= !has(words, "--accept-loss");
             loss.is_visible |= before.as_ref().is_some_and(|found| {
@@ -214,9 +224,6 @@ impl Month {
         if ended.code == Some(0) && was_empty {
             return self.check_latest(&ended, &self.ledger.contents());
         }
-        // After an earlier loss that nobody has dealt with, the operator must choose, and gives up all that came later.
-        self.loss
-            .take_if(|_| ended.code == Some(15) && self.has_hidden_loss);
         self.follow_hints().map(drop)
     }
 
@@ -293,10 +300,11 @@ impl Month {
     /// Runs the fixes of `status` in their order until it reports no problem. If `is_smooth`, no command may fail.
     pub fn fix_problems(&mut self, is_smooth: bool) -> Judged {
         let stored = self.site.vault.objects();
-        let is_partly_unsaved =
-            has_orphans(&stored) || self.loss.as_ref().is_some_and(|it| it.has_unsaved_tenants);
+        let is_partly_unsaved = has_orphans(&stored)
+            || self.has_hidden_unsaved_tenants
+            || self.loss.as_ref().is_some_and(|it| it.has_unsaved_tenants);
         let mut lacks_holder = false;
-        for round in 0..=FIX_ROUNDS {
+        for round in 0.. {
             lacks_holder |= round > 0 && self.has_met_pruned_holder();
             let status = self.run_line("status --json")?;
             if status.code == Some(0) {
@@ -308,8 +316,10 @@ impl Month {
                     return Ok(());
                 }
                 // A loss in encrypted archives or in sleeping tenants may show only once later backups have read more.
-                self.has_hidden_loss |=
-                    unseen.is_some_and(|it| self.site.setup.is_encrypted || !it.asleep.is_empty());
+                let hidden =
+                    unseen.filter(|it| self.site.setup.is_encrypted || !it.asleep.is_empty());
+                self.has_hidden_loss |= hidden.is_some();
+                self.has_hidden_unsaved_tenants |= hidden.is_some_and(|it| it.has_unsaved_tenants);
                 self.check_loss_repaired(&stored)?;
                 self.is_troubled = false;
                 return Ok(());
@@ -319,6 +329,10 @@ impl Month {
             let has_lost_archive = !self.lost_archives.is_empty();
             let gives_up =
                 (has_lost_archive || is_partly_unsaved || lacks_holder) && round + 1 >= FIX_ROUNDS;
+            // The merges before an accepted loss may still need their backup.
+            if round >= FIX_ROUNDS + usize::from(gives_up) {
+                break;
+            }
             self.loss.take_if(|_| gives_up && has_lost_archive);
             // The operator knows of the accident, and so also wants the tenants that had shrunk before the alarm.
             if round == 0 && self.loss.is_some() {
@@ -326,10 +340,7 @@ impl Month {
                     self.run_printed(&words, HINT_DEPTH)?;
                 }
             }
-            for commands in printed::fixes(&status, gives_up)
-                .iter()
-                .filter(|_| round < FIX_ROUNDS)
-            {
+            for commands in &printed::fixes(&status, gives_up) {
                 for words in commands {
                     let is_done =
                         self.run_printed(words, if is_smooth { 0 } else { HINT_DEPTH })?;

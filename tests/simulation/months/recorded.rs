@@ -47,6 +47,17 @@ fn state_in(collections: &Value) -> (Contents, BTreeMap<Place, Activity>) {
     (contents, activities)
 }
 
+/// The start of the last of the recorded `nights` that began by the time in the name of an archive.
+fn night_that_made(archive: &str, nights: &Value) -> i64 {
+    let stamp = archive.splitn(3, '_').last().unwrap();
+    let starts = list(nights).map(|it| it["started"].as_i64().unwrap());
+    let has_begun = |start: &i64| {
+        let start = jiff::Timestamp::from_second(*start).unwrap();
+        start.strftime("%Y%m%d_%H%M%S").to_string().as_str() <= stamp
+    };
+    starts.filter(has_begun).max().unwrap()
+}
+
 impl Month {
     /// Sets the destination, the server, the ledger and the clock to the end of a recording.
     pub fn load_recording(&mut self, name: &str) {
@@ -89,8 +100,10 @@ impl Month {
             std::fs::write(path, text.replace("{url}", &self.site.url())).unwrap();
         }
         self.site.vault.refresh();
-        self.made
-            .extend(self.site.vault.names().into_iter().map(|it| (it, time)));
+        for name in self.site.vault.names() {
+            self.made
+                .insert(name.clone(), night_that_made(&name, &nights));
+        }
 
         let (server, (contents, activities)) = (&self.site.home, state);
         server.create_collections();
