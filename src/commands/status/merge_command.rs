@@ -86,9 +86,7 @@ impl StatusContext<'_> {
         reachable_from(place, |at| {
             let (first, own) = (collection_at(place), collection_at(at));
             let linked = self.choice.collections.keys().filter(|other| {
-                ![first, own].contains(other)
-                    && (self.collection_has_reference_to(own, other)
-                        || self.collection_has_reference_to(other, own))
+                ![first, own].contains(other) && self.are_collections_linked(own, other)
             });
             Vec::from_iter(
                 linked.filter_map(|other| self.archive_holding_lost_objects(other, place)),
@@ -96,16 +94,16 @@ impl StatusContext<'_> {
         })
     }
 
-    /// An archive for each collection that the archive at index `place` refers to, that its merge leaves out, and whose
+    /// An archive for each collection that is linked with the archive at index `place`, that its merge leaves out, and whose
     /// last backup has left tenants out. It is from the same run, or else the newest.
-    pub(super) fn referred_archives_with_unread_tenants(&self, place: usize) -> Vec<usize> {
+    pub(super) fn linked_archives_with_unread_tenants(&self, place: usize) -> Vec<usize> {
         let collection_at = |at: usize| self.catalog_entry_at(at).collection.as_str();
         let merged = self.archives_to_merge_together(place);
         let mut found = Vec::new();
         for (other, chosen) in &self.choice.collections {
             if let Some(newest) = chosen.newest
                 && self.catalog_entry_at(newest).has_left_out_tenants()
-                && self.collection_has_reference_to(collection_at(place), other)
+                && self.are_collections_linked(collection_at(place), other)
                 && merged.iter().all(|at| collection_at(*at) != *other)
             {
                 found.push(self.archive_of_same_run(other, place).unwrap_or(newest));
@@ -124,8 +122,9 @@ impl StatusContext<'_> {
         })
     }
 
-    fn collection_has_reference_to(&self, name: &str, target: &str) -> bool {
-        self.reference_test_for(name)(target)
+    /// True if one of the two collections refers to the other.
+    fn are_collections_linked(&self, one: &str, other: &str) -> bool {
+        self.reference_test_for(one)(other) || self.reference_test_for(other)(one)
     }
 
     /// Says of a target whether the collection `name` refers to it, on the server or in its newest archive. An encrypted

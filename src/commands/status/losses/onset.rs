@@ -4,9 +4,9 @@
 //! repairs the loss takes the last restore point with twice the objects, which has the first of them in their damaged
 //! state. Nothing tells their loss from a deliberate deletion, so the commands that undo it are optional.
 //!
-//! The accident may also have damaged a linked collection that shows no loss, so its tenants are examined too. If those of
-//! a referred collection are not due yet, the merge cannot write its references, and an optional command takes that
-//! collection as well. The commands bring back the targets of references first.
+//! The accident may also have damaged a linked collection that shows no loss, so its tenants are examined too. For those
+//! that are not due yet, an optional command merges that collection as well. The commands bring back the targets of
+//! references first.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -51,7 +51,7 @@ impl StatusContext<'_> {
             };
             length = length.max(onset.length);
             if places.contains(&place) {
-                unread.extend(self.referred_archives_with_unread_tenants(place));
+                unread.extend(self.linked_archives_with_unread_tenants(place));
             }
             let wanted = tenants.keys().map(|it| TenantHash::from_name(it));
             match holdings
@@ -89,7 +89,7 @@ impl StatusContext<'_> {
     fn unread_tenants_note(&self, place: usize) -> Finding {
         let name = self.catalog_entry_at(place).collection.as_str();
         let message = format!(
-            "the lost objects refer to `{name}`, whose inactive tenants the last backup has not read"
+            "the lost objects are linked with `{name}`, whose inactive tenants the last backup has not read"
         );
         let note = Finding {
             remedy: Some(format!(
@@ -212,7 +212,7 @@ impl StatusContext<'_> {
             .with(self.flags_for_onset_merge(collections));
         let note = Finding {
             remedy: Some(format!(
-                "if a tenant still lacks objects after the merge, add them from an earlier backup with `{restore}` \
+                "if a tenant still lacks objects after the merge, add them from another backup with `{restore}` \
                  and the key of the archives, before you accept the loss"
             )),
             ..Finding::neutral_note("shrunk", message)
