@@ -97,6 +97,7 @@ impl Month {
             Treatment::Every(time) => time,
             _ => 0,
         };
+        self.remember_hidden_loss();
         self.loss = Some(Loss {
             objects,
             stored: self.site.vault.objects(),
@@ -110,6 +111,18 @@ impl Month {
             has_unsaved_tenants: damaged.iter().any(|it| unsaved.contains(&it.1)),
         });
         self.is_troubled = true;
+    }
+
+    /// Notes that the last accident may still cause an alarm, if nothing has shown it so far. A loss in encrypted archives
+    /// or in sleeping tenants may show only once later backups have read more.
+    pub fn remember_hidden_loss(&mut self) {
+        let unseen = self.loss.as_ref().filter(|it| !it.must_return);
+        if let Some(loss) =
+            unseen.filter(|it| self.site.setup.is_encrypted || !it.asleep.is_empty())
+        {
+            self.has_hidden_loss = true;
+            self.has_hidden_unsaved_tenants |= loss.has_unsaved_tenants;
+        }
     }
 
     /// The saved objects of the tenants that a lost server lacks, or of which it has half the number or fewer.

@@ -315,11 +315,7 @@ impl Month {
                 {
                     return Ok(());
                 }
-                // A loss in encrypted archives or in sleeping tenants may show only once later backups have read more.
-                let hidden =
-                    unseen.filter(|it| self.site.setup.is_encrypted || !it.asleep.is_empty());
-                self.has_hidden_loss |= hidden.is_some();
-                self.has_hidden_unsaved_tenants |= hidden.is_some_and(|it| it.has_unsaved_tenants);
+                self.remember_hidden_loss();
                 self.check_loss_repaired(&stored)?;
                 self.is_troubled = false;
                 return Ok(());
