@@ -56,7 +56,7 @@ pub struct DeleteBatch {
     /// True if an earlier run may have started this batch. Its objects may have been written again since then.
     is_repeated: bool,
     /// Objects that are kept because they were written again.
-    spared: Vec<Key>,
+    written_again: Vec<Key>,
 }
 
 #[derive(Deserialize)]
@@ -124,7 +124,7 @@ impl CollectionEraser {
         let left = batch.keys.split_off(batch.done);
         for (key, times) in left.into_iter().zip(times) {
             match times.is_some_and(|times| times.updated > until) {
-                true => batch.spared.push(key),
+                true => batch.written_again.push(key),
                 false => batch.keys.push(key),
             }
         }
@@ -154,7 +154,7 @@ impl CollectionEraser {
             .await?;
             if !dated.too_new.is_empty() {
                 batch.keys.retain(|key| !dated.too_new.contains(key));
-                batch.spared.extend(dated.too_new);
+                batch.written_again.extend(dated.too_new);
                 continue;
             }
             let began = Instant::now();
@@ -264,7 +264,7 @@ impl Sink for CollectionEraser {
             time_outs: TimeOuts::default(),
             suspicion: Suspicion::default(),
             is_repeated: lane.intent.is_some(),
-            spared: Vec::new(),
+            written_again: Vec::new(),
         }
     }
 
@@ -295,7 +295,7 @@ impl Sink for CollectionEraser {
             done => self.client.explain_read_only(&self.name, done).await?,
         }
         let rejects: Vec<Reject> = batch
-            .spared
+            .written_again
             .iter()
             .map(|key| Reject {
                 key: key.clone(),

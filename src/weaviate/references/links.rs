@@ -77,7 +77,7 @@ pub(super) struct Gatherer<'a> {
     properties: &'a ReferenceProperties,
     renames: &'a Renames,
     /// One entry for each object, including those without references.
-    pub found: Vec<Links>,
+    pub links_by_object: Vec<Links>,
 }
 
 impl<'a> Gatherer<'a> {
@@ -85,7 +85,7 @@ impl<'a> Gatherer<'a> {
         Gatherer {
             properties,
             renames,
-            found: Vec::new(),
+            links_by_object: Vec::new(),
         }
     }
 }
@@ -112,7 +112,7 @@ pub(super) fn targets(name: &str, json: &str, renames: &Renames) -> Result<Vec<S
 
 impl Visit for Gatherer<'_> {
     fn object(&mut self, key: &Key, _: Times) -> Result<()> {
-        self.found.push(Links {
+        self.links_by_object.push(Links {
             key: key.clone(),
             lists: Vec::new(),
             faults: Vec::new(),
@@ -121,7 +121,8 @@ impl Visit for Gatherer<'_> {
     }
 
     fn property(&mut self, name: &str, json: &str) -> Result<()> {
-        let (Some(property), Some(links)) = (self.properties.0.get(name), self.found.last_mut())
+        let (Some(property), Some(links)) =
+            (self.properties.0.get(name), self.links_by_object.last_mut())
         else {
             return Ok(());
         };
@@ -219,7 +220,7 @@ mod tests {
         let key = Key::of(ObjectId::NIL);
         gatherer.object(&key, Times::default()).unwrap();
         gatherer.property(name, json).unwrap();
-        gatherer.found.remove(0)
+        gatherer.links_by_object.remove(0)
     }
 
     fn by(beacons: &[String]) -> Links {

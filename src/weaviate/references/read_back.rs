@@ -130,6 +130,6 @@ impl ReferenceSink {
         let as_shown = Renames::default();
         let mut gatherer = Gatherer::new(&self.properties, &as_shown);
         page.walk(&mut gatherer)?;
-        Ok(gatherer.found)
+        Ok(gatherer.links_by_object)
     }
 }

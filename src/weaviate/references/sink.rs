@@ -449,7 +449,7 @@ fn is_unsent(object: &Object) -> bool {
 
 async fn must_skip(lookout: Option<&dyn Lookout>, key: &Key) -> Result<bool> {
     match lookout {
-        Some(lookout) => Ok(!lookout.spared(vec![key.clone()]).await?.is_empty()),
+        Some(lookout) => Ok(!lookout.keys_to_skip(vec![key.clone()]).await?.is_empty()),
         None => Ok(false),
     }
 }
@@ -461,13 +461,13 @@ async fn skip_changed(batch: &mut ReferenceBatch, count: usize) -> Result<bool> 
     };
     let next = batch.objects.iter().filter(|it| is_unsent(it)).take(count);
     let keys = next.map(|it| it.links.key.clone()).collect();
-    let spared = lookout.spared(keys).await?;
+    let skipped = lookout.keys_to_skip(keys).await?;
     for object in &mut batch.objects {
-        if spared.contains(&object.links.key) {
+        if skipped.contains(&object.links.key) {
             object.give_up(REWRITTEN);
         }
     }
-    Ok(!spared.is_empty())
+    Ok(!skipped.is_empty())
 }
 
 /// True if the whole request was refused and nothing was changed, for a reason that may lie in one object.
@@ -493,7 +493,7 @@ impl Sink for ReferenceSink {
         let mut gatherer = Gatherer::new(&self.properties, &self.renames);
         page.objects.walk(&mut gatherer)?;
         gatherer
-            .found
+            .links_by_object
             .into_iter()
             .for_each(|links| batch.add(links));
         batch.lookout = self.watch.as_ref().map(|watch| watch(page)).transpose()?;

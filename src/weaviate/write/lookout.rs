@@ -10,10 +10,10 @@ use crate::model::Key;
 /// Watches the objects of one batch.
 pub(crate) trait Lookout: Send + Sync {
     /// Those of these objects that must no longer be written.
-    fn spared(&self, keys: Vec<Key>) -> BoxFuture<'_, Result<Vec<Key>>>;
+    fn keys_to_skip(&self, keys: Vec<Key>) -> BoxFuture<'_, Result<Vec<Key>>>;
 
     /// The maximum number of objects in the next request.
-    fn most(&self) -> usize {
+    fn max_objects(&self) -> usize {
         usize::MAX
     }
 }

@@ -229,7 +229,10 @@ impl CollectionSink {
         range: Range<usize>,
         ranges: &mut Vec<Range<usize>>,
     ) -> Range<usize> {
-        let watched = batch.lookout.as_ref().map_or(usize::MAX, |it| it.most());
+        let watched = batch
+            .lookout
+            .as_ref()
+            .map_or(usize::MAX, |it| it.max_objects());
         let (bytes, mut pace) = (batch.request.bytes_of(range.clone()), self.pace.lock());
         pace.probe_before(bytes);
         let timely = range.len().div_ceil(bytes.div_ceil(pace.most()).max(1));

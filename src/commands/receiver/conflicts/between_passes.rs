@@ -42,7 +42,7 @@ pub(super) struct ChangedObjectsLookout {
 }
 
 impl Lookout for ChangedObjectsLookout {
-    fn spared(&self, mut keys: Vec<Key>) -> BoxFuture<'_, Result<Vec<Key>>> {
+    fn keys_to_skip(&self, mut keys: Vec<Key>) -> BoxFuture<'_, Result<Vec<Key>>> {
         Box::pin(async move {
             keys.sort();
             let mut stored = self.existing.read_and_hash_objects(&keys).await?;

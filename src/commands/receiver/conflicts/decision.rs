@@ -516,7 +516,7 @@ impl BatchDecisions {
 }
 
 impl Lookout for BatchDecisions {
-    fn spared(&self, mut keys: Vec<Key>) -> BoxFuture<'_, Result<Vec<Key>>> {
+    fn keys_to_skip(&self, mut keys: Vec<Key>) -> BoxFuture<'_, Result<Vec<Key>>> {
         Box::pin(async move {
             keys.sort();
             keys.dedup();
@@ -539,7 +539,7 @@ impl Lookout for BatchDecisions {
         })
     }
 
-    fn most(&self) -> usize {
+    fn max_objects(&self) -> usize {
         if self.resolver.is_contended.load(Ordering::Relaxed) {
             MAX_OBJECTS_UNDER_CONTENTION
         } else {

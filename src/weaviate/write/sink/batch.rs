@@ -85,13 +85,13 @@ impl Batch {
             return Ok(false);
         };
         let keys = range.map(|at| self.request.key(at).clone()).collect();
-        let spared = BTreeSet::from_iter(lookout.spared(keys).await?);
+        let skipped = BTreeSet::from_iter(lookout.keys_to_skip(keys).await?);
         for (key, outcome) in self.request.keys().zip(&mut self.settled) {
-            if spared.contains(key) {
+            if skipped.contains(key) {
                 *outcome = Some(Outcome::Skipped);
             }
         }
-        Ok(!spared.is_empty())
+        Ok(!skipped.is_empty())
     }
 
     /// Has these objects indexed again, whether the batch holds them or not.
