@@ -17,7 +17,6 @@ use crate::cli::run::{Done, Run, pipes, unfinished};
 use crate::commands::request::{AccessOptions, KeptPeriods};
 use crate::commands::{self, BlockedUntil, FruitlessBackup, Inactive, Labels, Session};
 use crate::error::{Error, Kind, Result};
-use crate::event::{Event, Reporter as _};
 use crate::format::Codec;
 use crate::model::Selector;
 use crate::storage::Writing;
@@ -116,8 +115,7 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
         && !args.dry_run
         && let Err(error) = prune_jobs(run, kept.saturating_add(began.elapsed()))
     {
-        run.screen
-            .event(&Event::Warning(&format!("old jobs are kept: {error}")));
+        run.screen.warn(&format!("old jobs are kept: {error}"));
     }
     Ok(done)
 }
@@ -175,7 +173,7 @@ async fn open_destination(
         .any(|it| destination.as_os_str() == *it)
     {
         let note = "--output names the folder for the archives; for output as JSON, pass --json";
-        run.screen.event(&Event::Note(note));
+        run.screen.note(note);
     }
     Ok(destination)
 }

@@ -10,7 +10,6 @@ use crate::cli::flags::{Command, CommandLine, Environment};
 use crate::cli::run::{Run, connect};
 use crate::commands::{self, JobOrRun};
 use crate::error::{Error, Kind, Result};
-use crate::event::{Event, Reporter as _};
 use crate::journal::{Checkpoint, StateDir};
 
 /// Where the jobs of a command are: in the state directory, or at a checkpoint.
@@ -106,7 +105,7 @@ impl Run {
 
     pub(super) fn fetch_jobs(&self) -> Result<()> {
         for error in self.place.fetch(&self.line)? {
-            self.screen.event(&Event::Warning(&error.to_string()));
+            self.screen.warn(&error.to_string());
         }
         Ok(())
     }

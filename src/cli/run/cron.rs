@@ -10,7 +10,6 @@ use crate::cli::config::profile::ProfileSettings;
 use crate::cli::flags::{Environment, env_file};
 use crate::commands::quoted;
 use crate::error::{IoContext as _, Result};
-use crate::event::{Event, Reporter as _};
 
 const PLACES: [&str; 2] = ["XDG_CONFIG_HOME", "XDG_STATE_HOME"];
 
@@ -48,9 +47,9 @@ pub(super) fn lines(run: &Run, profile: &ProfileSettings) -> Result<Lines> {
     ]
     .map(|it| it.replace('%', "\\%"));
     if status.len() > LONGEST_COMMAND {
-        run.screen.event(&Event::Warning(
+        run.screen.warn(
             "the line is too long for cron; put each of its variables on a line of its own above it",
-        ));
+        );
     }
     Ok(Lines {
         status: format!("30 8 * * * {status}"),
@@ -60,9 +59,9 @@ pub(super) fn lines(run: &Run, profile: &ProfileSettings) -> Result<Lines> {
 
 /// Warns that the backup needs something from the variables of this shell.
 pub(super) fn warn_of_need(run: &Run, needed: &str) {
-    run.screen.event(&Event::Warning(&format!(
+    run.screen.warn(&format!(
         "the scheduled backup needs {needed}, and cron has none of this shell's variables; --env-file reads them from a file"
-    )));
+    ));
 }
 
 /// Assignments, each with a blank after it.
@@ -78,10 +77,10 @@ fn variable_assignments(run: &Run, profile: &ProfileSettings) -> String {
     }
     for (name, value) in PROXIES.split(' ').filter_map(of_shell) {
         if value.contains('@') {
-            run.screen.event(&Event::Warning(&format!(
+            run.screen.warn(&format!(
                 "`{name}` has credentials, so the line for cron leaves it out; if the backup \
                  needs this proxy, write the variable into a file and pass --env-file"
-            )));
+            ));
         } else {
             all.push((name, value.to_owned()));
         }

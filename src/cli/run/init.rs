@@ -19,7 +19,6 @@ use crate::cli::flags::setup::InitArgs;
 use crate::cli::flags::{Environment, env_file};
 use crate::commands::{BackupTrial, check_destination_not_vanished, mark_as_backup_destination};
 use crate::error::{Error, IoContext as _, Kind, Result};
-use crate::event::{Event, Reporter as _};
 use crate::journal::KeyFrom;
 use crate::storage;
 use crate::weaviate::Connection;
@@ -69,9 +68,9 @@ pub(super) async fn run(run: &Run, args: &InitArgs) -> Result<Done> {
     let (trial, starts_over) = try_backup(run, args, &settings, place, is_append_only).await?;
     if starts_over {
         mark_as_backup_destination(place, false)?;
-        run.screen.event(&Event::Warning(&format!(
+        run.screen.warn(&format!(
             "the earlier archives in `{output}` are gone, and the backups start over; if it is a share, check that it is mounted"
-        )));
+        ));
     }
     if before.backup.is_none() {
         set_safe_settings(&mut edit, trial.reads_access)?;
@@ -82,7 +81,7 @@ pub(super) async fn run(run: &Run, args: &InitArgs) -> Result<Done> {
         cron::warn_of_need(run, "the credentials of the object store");
     }
     if is_append_only {
-        run.screen.event(&Event::Note("these backups delete nothing; apply the retention with `backups prune`, and with credentials that may delete"));
+        run.screen.note("these backups delete nothing; apply the retention with `backups prune`, and with credentials that may delete");
     }
     print_saved_profile(run, name, &edit.path, written)?;
     Ok(Done::default())
@@ -342,7 +341,7 @@ fn set_safe_settings(edit: &mut ProfileEdit, with_access: bool) -> Result<()> {
 /// Refuses a secret that later commands would lack, because the profile cannot name it.
 fn connection_for_profile(run: &Run, settings: &Settings) -> Result<Connection> {
     for warning in &settings.warnings {
-        run.screen.event(&Event::Warning(warning));
+        run.screen.warn(warning);
     }
     let reached = settings.reached();
     if let Some(header) = reached.headers.iter().find(|it| it.file.is_none()) {

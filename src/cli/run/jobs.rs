@@ -23,7 +23,7 @@ use crate::commands::run::{RunState, RunStatus};
 use crate::commands::{self, Endpoint, JobOrRun, RecordedCommand, Session};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Remedy, Result};
-use crate::event::{Event, Plan, Reporter};
+use crate::event::Plan;
 use crate::job::{JobId, JobKind};
 use crate::journal::{Listed, State, StateDir};
 use crate::printed::{self, Flag, PrintedCommand};
@@ -484,10 +484,10 @@ fn prune(run: &Run, args: &JobsPruneArgs) -> Result<Done> {
     } else {
         "deleted"
     };
-    run.screen.event(&Event::Note(&format!(
+    run.screen.note(&format!(
         "{} {word}",
         counted(pruned.removed.len() as u64, "job")
-    )));
+    ));
     for id in &pruned.removed {
         run.screen
             .data_of("pruned_job", || id.to_string(), json!({"job": id.as_str()}))?;
@@ -498,7 +498,7 @@ fn prune(run: &Run, args: &JobsPruneArgs) -> Result<Done> {
     let kind = first.kind();
     for (id, error) in &pruned.refused {
         let why = format!("job {id} is kept: {error}");
-        run.screen.event(&Event::Warning(&why));
+        run.screen.warn(&why);
     }
     let count = counted(pruned.refused.len() as u64, "job");
     Err(

@@ -18,7 +18,6 @@ use crate::count::counted;
 use crate::disk;
 use crate::disk::SyncFile as _;
 use crate::error::{Error, IoContext as _, Kind, Result};
-use crate::event::{Event, Reporter as _};
 
 /// A flag replaces the profile's setting. A typed passphrase replaces its recipients, too.
 fn with_profile_defaults(mut typed: KeySettings, profile: KeySettings) -> KeySettings {
@@ -109,10 +108,10 @@ pub(super) fn new_key(run: &Run, path: &Path) -> Result<Done> {
         .and_then(|()| file.sync_with_metadata())
         .and_then(|()| disk::sync_folder(&folder?))
         .doing(|| format!("cannot write `{}`", path.display()))?;
-    run.screen.event(&Event::Note(&format!(
+    run.screen.note(&format!(
         "the private key is in `{}`; keep a copy away from the server and its backups, because nothing else opens the archives",
         path.display()
-    )));
+    ));
     let members = json!({"public_key": key.public(), "file": path.display().to_string()});
     run.screen.data_of("key", || key.public(), members)?;
     Ok(Done::default())
@@ -162,12 +161,12 @@ pub(super) async fn rekey(run: &Run, args: &RekeyArgs) -> Result<Done> {
         "{} {verb} a key file; {before} had one",
         counted(added, "archive")
     );
-    run.screen.event(&Event::Note(&note));
+    run.screen.note(&note);
     if let Some((key, setting)) = outdated {
         let warning = format!(
             "new backups are still encrypted for {key}; to replace it, change `{setting}` in the profile"
         );
-        run.screen.event(&Event::Warning(&warning));
+        run.screen.warn(&warning);
     }
     Ok(all.into())
 }

@@ -201,7 +201,7 @@ fn run_line(
     // Everything important is durable by now, so running tasks are dropped.
     crate::sync::shut_down(runtime);
     if let Some(warning) = crate::disk::owner::take_warning() {
-        screen.event(&Event::Warning(&warning));
+        screen.warn(&warning);
     }
     drop(ticks);
     let rejects = run.reject_file_paths(&done.archives);
@@ -239,9 +239,7 @@ fn print_opening_warnings(
     if let Some(variable) = line.globals.variables.get("dry-run")
         && line.command.is_dry_run()
     {
-        screen.event(&Event::Note(&format!(
-            "this is a dry run, because `{variable}` is set"
-        )));
+        screen.note(&format!("this is a dry run, because `{variable}` is set"));
     }
     let unknown = suggestions::about_variables(environment);
     for warning in unknown
@@ -249,7 +247,7 @@ fn print_opening_warnings(
         .chain(&from_profile.warnings)
         .chain(&resumed.warnings)
     {
-        screen.event(&Event::Warning(warning));
+        screen.warn(warning);
     }
     for warning in &from_profile.loud_warnings {
         screen.warn_despite_quiet(warning);
@@ -362,7 +360,7 @@ impl Run {
             .names
             .set_hints(&connected.connection, &connected.hints);
         for warning in &connected.warnings {
-            self.screen.event(&Event::Warning(warning));
+            self.screen.warn(warning);
         }
         connected
     }
@@ -379,7 +377,7 @@ impl Run {
                 let state =
                     StateDir::open(&self.state_dir()?)?.with_checkpoint(self.place.0.clone());
                 if let Some(warning) = state.warning() {
-                    self.screen.event(&Event::Warning(warning));
+                    self.screen.warn(warning);
                 }
                 self.screen.keep_history(&state);
                 Ok(state)

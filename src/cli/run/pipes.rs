@@ -9,7 +9,6 @@ use crate::commands::Session;
 use crate::commands::pipes::{self, Delivery};
 use crate::commands::run_on_blocking_thread;
 use crate::error::{Error, IoContext as _, Kind, Result};
-use crate::event::{Event, Reporter as _};
 use crate::printed::{Flag, PrintedCommand, Verb};
 
 /// What messages call the archive on standard input.
@@ -26,7 +25,7 @@ impl Run {
         let done = work(path.display().to_string()).await;
         let folder = path.parent().unwrap_or(&path).to_owned();
         if let Err(error) = self.delete_folder_unless_resumable(folder).await {
-            self.screen.event(&Event::Warning(&error.to_string()));
+            self.screen.warn(&error.to_string());
         }
         match done {
             Ok(done) => Ok(Done {

@@ -21,7 +21,7 @@ use crate::commands::{OperationFuture, Server, Servers, Session, read_archive_ou
 use crate::count::counted;
 use crate::engine::Stop;
 use crate::error::{Error, Kind, Result};
-use crate::event::{Event, Plan, Reporter};
+use crate::event::Plan;
 use crate::job::{JobId, Verdict};
 use crate::printed::PrintedCommand;
 
@@ -134,7 +134,7 @@ impl Run {
             Error::new(Kind::Failed, "cannot record the command line").with_cause(cause)
         })?;
         if let Some(Err(error)) = self.screen.metrics().map(|it| it.expect(&request.work)) {
-            self.screen.event(&Event::Warning(&error.to_string()));
+            self.screen.warn(&error.to_string());
         }
         let screen = self.screen.clone();
         Ok(Runner(Caller {

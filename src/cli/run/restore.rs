@@ -22,7 +22,6 @@ use crate::commands::{
     self, ChosenArchives, CommonRestoreOptions, OpenedArchives, Reshape, Session,
 };
 use crate::error::{AdvisedOption, Error, IoContext, Kind, Remedy, Result};
-use crate::event::{Event, Reporter as _};
 use crate::model::{CollectionName, Definition};
 use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::storage::read_small_text;
@@ -174,9 +173,8 @@ fn name_archive(run: &Run, request: &RestoreOptions) {
             request.archive.display(),
             numbers::time(archive.header().started),
         );
-        run.screen.event(&Event::Note(&format!(
-            "using `{path}`, the backup of {time}"
-        )));
+        run.screen
+            .note(&format!("using `{path}`, the backup of {time}"));
     }
 }
 

@@ -18,7 +18,6 @@ use crate::commands::{
     Triaged, Unfinished,
 };
 use crate::error::{Error, Kind, Result};
-use crate::event::{Event, Reporter as _};
 use crate::job::Verdict;
 use crate::printed;
 
@@ -79,8 +78,7 @@ pub(super) async fn run(run: &Run, args: &RestoreArgs) -> Result<Done> {
         let request = request_of(run, args, requests, left_out)?;
         done = run.carry_out(&session, &ends, request).await?;
     } else if !is_incomplete {
-        run.screen
-            .event(&Event::Note("everything is restored; nothing to do"));
+        run.screen.note("everything is restored; nothing to do");
     }
     if is_incomplete && done.code == ExitCode::DONE {
         done.code = ExitCode::INCOMPLETE;
@@ -181,9 +179,9 @@ async fn triage(
         match result {
             Triage::Create => kept.push(request),
             Triage::Fill => {
-                run.screen.event(&Event::Note(&format!(
+                run.screen.note(&format!(
                     "`{name}` exists and is empty; the archive is restored into it"
-                )));
+                ));
                 request.enable_merge_into_empty();
                 kept.push(request);
             }
@@ -191,9 +189,8 @@ async fn triage(
                 is_incomplete |= verdict == Some(Verdict::Incomplete);
                 let id = &earlier.job.job;
                 run.add_restored(&request, id, verdict);
-                run.screen.event(&Event::Note(&format!(
-                    "job {id} has already restored `{name}`"
-                )));
+                run.screen
+                    .note(&format!("job {id} has already restored `{name}`"));
                 without_access.extend(request.opened.filter(|_| !earlier.has_access));
             }
             Triage::Held(error) if error.kind() == Kind::Declined => waiting.push((name, error)),

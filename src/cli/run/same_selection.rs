@@ -15,7 +15,7 @@ use crate::commands::{
     self, ChosenArchives, EarlierRestore, RecordedCommand, Session, run_on_blocking_thread,
 };
 use crate::error::{Error, Kind, Result};
-use crate::event::{Event, Reporter as _, Silent};
+use crate::event::Silent;
 use crate::printed;
 
 /// Decides whether `--resume` continues the `earlier` job; otherwise a new one starts. Refuses to guess about an old job.
@@ -31,8 +31,7 @@ pub(super) async fn resume_continues_job(
         .are_all_targets_gone(session, &ends.servers().main)
         .await?
     {
-        run.screen
-            .event(&Event::Note(&commands::starting_over_message(job)));
+        run.screen.note(&commands::starting_over_message(job));
         return Ok(false);
     }
     if !unfinished::is_recent(job) {
@@ -150,7 +149,7 @@ async fn mention_newer(run: &Run, args: &RestoreArgs, earlier: &EarlierRestore) 
                 earlier.job.job,
                 name.display()
             );
-            run.screen.event(&Event::Note(&note));
+            run.screen.note(&note);
         }
     }
 }

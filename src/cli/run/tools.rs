@@ -14,7 +14,6 @@ use crate::commands;
 use crate::count::counted;
 use crate::disk;
 use crate::error::{Error, IoContext, Kind, Result};
-use crate::event::{Event, Reporter};
 use crate::sandbox::{Sandbox, Settings};
 
 pub(super) async fn health(run: &Run) -> Result<Done> {
@@ -47,11 +46,11 @@ pub(super) fn completions(run: &Run, args: &CompletionsArgs) -> Result<Done> {
 pub(super) fn manual(run: &Run, args: &ManArgs) -> Result<Done> {
     if let Some(folder) = &args.output_dir {
         let count = pages::write_manuals(folder)?;
-        run.screen.event(&Event::Note(&format!(
+        run.screen.note(&format!(
             "wrote {} to `{}`",
             counted(count as u64, "manual page"),
             folder.display()
-        )));
+        ));
         return Ok(Done::default());
     }
     let page = String::from_utf8_lossy(&pages::manual(&args.command)?).into_owned();

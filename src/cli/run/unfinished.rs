@@ -22,7 +22,6 @@ use crate::commands::run::{RunState, RunStatus};
 use crate::commands::{self, RecordedCommand, check_resumable};
 use crate::count::{counted, counted_of};
 use crate::error::{Error, Kind, Result};
-use crate::event::{Event, Reporter as _};
 use crate::job::{JobId, JobKind};
 use crate::journal::{Listed, State, StateDir, VERIFY};
 use crate::printed::{self, PrintedCommand, Verb};
@@ -172,12 +171,12 @@ pub(super) fn name_other_backups(run: &Run, address: &str, failed_at: Option<&st
             && check_resumable(&job).is_ok()
             && jobs.job(&job.job).is_some_and(|it| !it.is_running);
         if is_left {
-            run.screen.event(&Event::Note(&format!(
+            run.screen.note(&format!(
                 "the backup of `{}` into `{}` is still unfinished; to continue it, run `{}`",
                 job.collection(),
                 identity.target,
                 printed::jobs_resume(&job.job)
-            )));
+            ));
         }
     }
     Ok(())
@@ -341,9 +340,7 @@ pub(super) fn list(run: &Run) -> Result<Done> {
             "missing argument: <ID>".to_owned()
         }
     };
-    lines
-        .iter()
-        .for_each(|it| run.screen.event(&Event::Note(it)));
+    lines.iter().for_each(|it| run.screen.note(it));
     Err(
         Error::new(Kind::Usage, error).with_hint(match (lines.is_empty(), is_for_restores) {
             (false, _) => "run the command that is listed with the job that you mean".to_owned(),

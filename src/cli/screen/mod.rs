@@ -200,7 +200,7 @@ impl Screen {
             match outcome {
                 Ok(path) => paths.push(path),
                 Err(error) => {
-                    self.event(&Event::Warning(&format!("a report is missing: {error}")));
+                    self.warn(&format!("a report is missing: {error}"));
                 }
             }
         }
@@ -352,7 +352,7 @@ impl Screen {
         for other in self.silent_listeners() {
             // What others do not learn does not change the result of the run.
             if let Err(error) = other.end(ending) {
-                self.event(&Event::Warning(&error.to_string()));
+                self.warn(&error.to_string());
             }
         }
         let failed = self.failures.lock().end(ending.error);

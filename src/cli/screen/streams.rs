@@ -72,10 +72,20 @@ fn is_utf8(locale: &str) -> bool {
 }
 
 impl Screen {
+    /// Sends a note to the listeners.
+    pub(crate) fn note(&self, text: &str) {
+        self.event(&Event::Note(text));
+    }
+
+    /// Sends a warning to the listeners. With `--quiet`, people see it only if the command fails.
+    pub(crate) fn warn(&self, text: &str) {
+        self.event(&Event::Warning(text));
+    }
+
     /// Prints a warning that `--quiet` does not hide, because the command has had to guess what the user means.
     pub(crate) fn warn_despite_quiet(&self, text: &str) {
         if !self.settings.quiet {
-            return self.event(&Event::Warning(text));
+            return self.warn(text);
         }
         let label = self.stderr.paint().doubtful("warning:");
         self.stderr.line(&format!("{label} {}", clean(text)));

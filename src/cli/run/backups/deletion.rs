@@ -18,7 +18,7 @@ use crate::commands::{
 };
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
-use crate::event::{Event, Plan, Reporter};
+use crate::event::Plan;
 use crate::journal::StateDir;
 
 /// The maximum number of archives that a question names.
@@ -116,9 +116,8 @@ async fn accept_losses(run: &Run, args: &BackupsPruneArgs) -> Result<Done> {
     for file in
         run_on_blocking_thread(move || commands::accept_losses(&session, &from, &wanted)).await?
     {
-        run.screen.event(&Event::Note(&format!(
-            "later prunes {verb} delete `{file}`"
-        )));
+        run.screen
+            .note(&format!("later prunes {verb} delete `{file}`"));
     }
     Ok(Done::default())
 }
@@ -174,11 +173,11 @@ fn show_fates(run: &Run, plan: &PrunePlan) -> Result<Done> {
             &NUMBERS,
         ))?;
     }
-    run.screen.event(&Event::Note(&format!(
+    run.screen.note(&format!(
         "{} would be deleted, {} kept",
         counted(deleted as u64, "archive"),
         grouped((plan.verdicts.len() - deleted) as u64)
-    )));
+    ));
     Ok(Done::default())
 }
 
@@ -221,7 +220,7 @@ impl Run {
             if let Fate::Needed(by) = &verdict.fate {
                 let file = &verdict.archived.entry.file;
                 let note = format!("`{file}` is kept for now, because it is needed: {by}");
-                self.screen.event(&Event::Note(&note));
+                self.screen.note(&note);
             }
         }
     }
@@ -254,7 +253,7 @@ impl Run {
         if pruned.later > 0 {
             note += "; the files of folder archives stay on disk until a prune runs at least one hour from now";
         }
-        self.screen.event(&Event::Note(&note));
+        self.screen.note(&note);
         Ok(())
     }
 }

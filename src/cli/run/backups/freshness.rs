@@ -12,7 +12,6 @@ use crate::cli::run::drill::RequiredDrills;
 use crate::cli::run::{Done, Run};
 use crate::commands::{self, CheckedCollection, CheckedScope, run_on_blocking_thread};
 use crate::error::{Error, Kind, Result};
-use crate::event::{Event, Reporter};
 use crate::printed::{Flag, PrintedCommand, Verb};
 
 pub(super) async fn check(run: &Run, args: &BackupsCheckArgs) -> Result<Done> {
@@ -58,9 +57,9 @@ pub(super) async fn check(run: &Run, args: &BackupsCheckArgs) -> Result<Done> {
     if let Some(archive) = found.iter().find_map(|it| it.freshness.last.as_ref()) {
         let verify = PrintedCommand::of(Verb::Verify, &archive.entry.id)
             .with([Flag::From(args.scope.from.clone())]);
-        run.screen.event(&Event::Note(&format!(
+        run.screen.note(&format!(
             "this check has read no objects; to read all of an archive, run `{verify}`"
-        )));
+        ));
     }
     let stale: Vec<&CheckedCollection> = found.iter().filter(|it| !it.freshness.is_fresh).collect();
     let Some(first) = stale.first() else {

@@ -13,7 +13,7 @@ use crate::cli::run::{Done, Run};
 use crate::commands::{self, Archived, run_on_blocking_thread};
 use crate::count::grouped;
 use crate::error::{Error, Result};
-use crate::event::{Event, Plan, Reporter};
+use crate::event::Plan;
 use crate::printed::{self, Flag};
 
 pub(super) async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
@@ -33,7 +33,7 @@ pub(super) async fn list(run: &Run, args: &BackupsLsArgs) -> Result<Done> {
     });
     let listing = listing.map_err(|error| hint.iter().fold(error, Error::with_hint))?;
     if let Some(hint) = hint.filter(|_| listing.archives.is_empty()) {
-        run.screen.event(&Event::Note(&hint));
+        run.screen.note(&hint);
     }
     let (mut archives, drills) = (listing.archives.clone(), Drills(listing.drills.clone()));
     let is_tagged = |it: &Archived| it.entry.tags.iter().any(|tag| args.tags.contains(tag));

@@ -20,7 +20,6 @@ use crate::commands::run_on_blocking_thread;
 use crate::commands::{self, AccessDifferences, Comparison, DiffRequest, Difference, End};
 use crate::count::grouped;
 use crate::error::{Error, Kind, Result};
-use crate::event::{Event, Reporter};
 use crate::format::Part;
 use crate::retry::Policy;
 use crate::weaviate::Replicas;
@@ -198,11 +197,11 @@ impl Run {
     /// Prints the differences and their number. With --quiet, prints nothing if everything is identical.
     pub(in crate::cli::run) fn show_comparison(&self, found: &Comparison, code: u8) -> Result<()> {
         for note in &found.notes {
-            self.screen.event(&Event::Note(note));
+            self.screen.note(note);
         }
         for what in &found.left_out {
             let left_out = format!("not compared: {what}");
-            self.screen.event(&Event::Warning(&left_out));
+            self.screen.warn(&left_out);
         }
         let output = &self.line.output;
         if output.quiet && !output.json && code == ExitCode::DONE.0 {

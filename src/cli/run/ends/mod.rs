@@ -14,7 +14,6 @@ use crate::cli::config::Purpose;
 use crate::cli::flags::globals::HeaderArg;
 use crate::cli::flags::servers::TargetArgs;
 use crate::error::{Error, Kind, Result};
-use crate::event::{Event, Reporter};
 use crate::model::CollectionName;
 use crate::storage::Destination;
 
@@ -159,7 +158,7 @@ impl Servers<'_> {
             )));
         }
         for warning in &connected.warnings {
-            self.run.screen.event(&Event::Warning(warning));
+            self.run.screen.warn(warning);
         }
         let side = if is_second { "B" } else { "A" };
         self.run.screen.name_origin_of(side, &connected.origin);

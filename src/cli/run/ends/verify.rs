@@ -10,7 +10,7 @@ use crate::cli::run::{Done, Run};
 use crate::commands::{self, Outcome};
 use crate::count::{counted, grouped};
 use crate::error::Result;
-use crate::event::{Event, Plan, Reporter};
+use crate::event::Plan;
 
 pub(in crate::cli::run) async fn verify(run: &Run, args: &VerifyArgs) -> Result<Done> {
     if args.files == ["-"] {
@@ -42,10 +42,10 @@ async fn verify_one(run: &Run, args: &VerifyArgs, file: &str) -> Result<ExitCode
     let path = Path::new(file);
     if args.reseal {
         let sealed = commands::reseal(path).await?;
-        run.screen.event(&Event::Note(&format!(
+        run.screen.note(&format!(
             "new checksums are written for {}",
             counted(sealed.object_count, "object")
-        )));
+        ));
     }
     let salvaged = match &args.salvage {
         Some(folder) => Some(commands::salvage(path, folder).await?),
@@ -56,7 +56,7 @@ async fn verify_one(run: &Run, args: &VerifyArgs, file: &str) -> Result<ExitCode
         .map_or(path, |salvaged| salvaged.path.as_path());
     let verdict = commands::verify(path)?;
     for warning in &verdict.warnings {
-        run.screen.event(&Event::Warning(warning));
+        run.screen.warn(warning);
     }
     let (word, code) = match (verdict.is_whole, verdict.lost) {
         (true, _) => ("complete", ExitCode::DONE),

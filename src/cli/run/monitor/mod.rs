@@ -21,7 +21,6 @@ use crate::cli::listeners::{Metrics, ProgressFile};
 use crate::cli::output::Clock;
 use crate::cli::screen::Screen;
 use crate::error::{IoContext, Result};
-use crate::event::{Event, Reporter};
 use crate::journal::StateDir;
 use hook::Hook;
 use ping::Ping;
@@ -146,7 +145,7 @@ fn serve_metrics(args: &MonitoringArgs, screen: &mut Screen) {
         screen.warn_despite_quiet(&format!("the job runs without these metrics: {failure}"));
     }
     if let Some(address) = metrics.address() {
-        screen.event(&Event::Note(&format!("metrics: http://{address}/metrics")));
+        screen.note(&format!("metrics: http://{address}/metrics"));
     }
     screen.attach_metrics(metrics);
 }
