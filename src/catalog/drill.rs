@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::entry::split_collection_from_archive_name;
-use super::hidden_file::{HiddenFile, HiddenRecord, IfDamaged};
+use super::hidden_file::{HiddenFile, HiddenRecord, IfDamaged, hidden_prefix};
 use crate::error::Result;
 use crate::storage::Storage;
 use crate::storage::small_file::{SMALL_FILE_BYTES, rfc3339};
@@ -85,7 +85,7 @@ impl DrillMark {
     /// name of this archive shows its collection, only the results beside archives of that name are read.
     pub fn remove_marks_of_deleted_archives(&self, storage: &dyn Storage) -> Result<()> {
         let start = split_collection_from_archive_name(&self.archive)
-            .map_or(".".to_owned(), |(collection, _)| format!(".{collection}_"));
+            .map_or(".".to_owned(), |(collection, _)| hidden_prefix(collection));
         let names = storage.list_starting(&start)?;
         let names = names.iter().map(|(name, _)| name.as_str());
         for other in DrillMark::read_marks_among_file_names(storage, names)? {

@@ -4,6 +4,9 @@
 //! The module that owns a kind of file declares it once, as a constant. A [`HiddenFile`] declares only the name. A
 //! [`HiddenRecord`] holds one JSON value, and also declares its type, its largest size, the versions that this release
 //! understands, and what damage means. `archive/format.md` lists the owners.
+//!
+//! A new kind of file beside an archive must also join the list in `remove_archive_and_side_files` (`removal.rs`).
+//! Otherwise a prune deletes the archive and leaves the file behind.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -24,6 +27,35 @@ pub(crate) const SUMMARY: HiddenFile = HiddenFile {
     suffix: "summary.json",
 };
 
+/// The copy of a backup's report.
+pub(crate) const REPORT: HiddenFile = HiddenFile {
+    suffix: "report.json",
+};
+
+/// The copy of a backup's report as a web page.
+pub(crate) const REPORT_PAGE: HiddenFile = HiddenFile {
+    suffix: "report.html",
+};
+
+/// The list of the objects that a backup could not read.
+pub(crate) const REJECTS: HiddenFile = HiddenFile {
+    suffix: "rejects.jsonl",
+};
+
+/// Follows the name of a [`REPORT`], a [`REPORT_PAGE`] or a [`REJECTS`] file that is encrypted, as its archive is.
+pub(crate) const ENCRYPTED_ENDING: &str = ".age";
+
+/// The name of a hidden file, for a caller that is given only the `suffix` of its declaration.
+pub(crate) fn hidden_file_name(stem: &str, suffix: &str) -> String {
+    format!(".{stem}.{suffix}")
+}
+
+/// The start of the names of the hidden files that belong to the archives and restore marks of one collection.
+/// `short_name` is the collection as the names of its archives spell it.
+pub(crate) fn hidden_prefix(short_name: &str) -> String {
+    format!(".{short_name}_")
+}
+
 /// The declaration of one kind of hidden file, by the end of its name.
 #[derive(Clone, Copy)]
 pub(crate) struct HiddenFile {
@@ -33,7 +65,7 @@ pub(crate) struct HiddenFile {
 impl HiddenFile {
     /// The name of the file of this kind for `stem`.
     pub fn name(self, stem: &str) -> String {
-        format!(".{stem}.{}", self.suffix)
+        hidden_file_name(stem, self.suffix)
     }
 
     /// The stem in a file `name`; `None` if that is no file of this kind.

@@ -5,6 +5,7 @@
 //! | file | content |
 //! |---|---|
 //! | `.backup_catalog.json` | the entries of all archives; only a cache |
+//! | `.NAME.report.json`, `.NAME.report.html`, `.NAME.rejects.jsonl` | the reports and rejected objects of a backup |
 //! | `.NAME.verified.json` | when an archive was verified, and the result |
 //! | `.NAME.drilled.json` | when an archive was drilled (restored as a test), and the result |
 //! | `.NAME.accepted` | that somebody has accepted the loss of what only this archive holds |
@@ -72,7 +73,10 @@ pub(crate) use entry::{
     is_far_in_future, split_collection_from_archive_name, swap_full_and_diff,
 };
 pub use entry::{Entry, Group};
-pub(crate) use hidden_file::{ACCEPTED, HiddenFile, REPEATED, SUMMARY};
+pub(crate) use hidden_file::{
+    ACCEPTED, ENCRYPTED_ENDING, HiddenFile, REJECTS, REPEATED, REPORT, SUMMARY, hidden_file_name,
+    hidden_prefix,
+};
 pub(crate) use history_key::{HistoryKey, counts_for_cluster};
 pub(crate) use holdings::{AliasesAndReferences, CatalogArchive, Condition, Holdings};
 pub(crate) use loss_onset::TenantsByArchive;

@@ -14,7 +14,9 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::awaited::AWAITED;
 use super::deletion_mark::{DELETED, DELETION_TIMEOUT, DeletionMark, archive_exists};
-use super::hidden_file::{ACCEPTED, HiddenFile, REPEATED, SUMMARY};
+use super::hidden_file::{
+    ACCEPTED, ENCRYPTED_ENDING, REJECTS, REPEATED, REPORT, REPORT_PAGE, SUMMARY,
+};
 use super::readers::{DeletionAnnouncement, reader_of, remove_readers_folder_of_archive};
 use super::verification::VERIFIED;
 use crate::error::{Error, Kind, Result};
@@ -197,10 +199,10 @@ fn false_if_disk_full(written: Result<()>) -> Result<bool> {
 /// last, so that after a crash the next prune finds what remains.
 fn remove_archive_and_side_files(storage: &dyn Storage, archive: &str) -> Result<()> {
     storage.remove(archive)?;
-    for suffix in ["report.json", "report.html", "rejects.jsonl"] {
-        let plain = HiddenFile { suffix }.name(archive);
+    for file in [REPORT, REPORT_PAGE, REJECTS] {
+        let plain = file.name(archive);
         storage.remove_file(&plain)?;
-        storage.remove_file(&format!("{plain}.age"))?;
+        storage.remove_file(&format!("{plain}{ENCRYPTED_ENDING}"))?;
     }
     for file in [REPEATED, VERIFIED.file, ACCEPTED, SUMMARY, AWAITED.file] {
         storage.remove_file(&file.name(archive))?;

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::hidden_file::{HiddenFile, HiddenRecord, IfDamaged};
+use super::hidden_file::{HiddenFile, HiddenRecord, IfDamaged, hidden_prefix};
 use super::history_key::HistoryKey;
 use super::holdings::{CatalogArchive, Condition, Holdings};
 use super::point::ArchiveRef;
@@ -95,7 +95,7 @@ impl RestoreMark {
 
     /// Reads all marks of the collection with this short name.
     pub fn read_all(storage: &dyn Storage, short_name: &str) -> Result<Vec<Self>> {
-        let names = storage.list_starting(&format!(".{short_name}_"))?;
+        let names = storage.list_starting(&hidden_prefix(short_name))?;
         let names = names.iter().map(|it| it.0.as_str());
         RestoreMark::read_among(storage, names, |it| it == short_name)
     }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::Run;
 use crate::api::RestoreOptions;
+use crate::catalog::REJECTS;
 use crate::cli::flags::Command;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::collections::ColCommand;
@@ -153,7 +154,7 @@ impl Run {
 fn rejects_beside(archive: &str) -> PathBuf {
     let archive = Path::new(archive);
     let name = archive.file_name().unwrap_or_default().to_string_lossy();
-    archive.with_file_name(format!(".{name}.rejects.jsonl"))
+    archive.with_file_name(REJECTS.name(&name))
 }
 
 impl Run {

@@ -5,6 +5,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 
 use crate::archive::{Archive, Outline, Selection, Trailer, UnfinishedArchive};
+use crate::catalog::{REJECTS, REPORT};
 use crate::commands::backup::base_and_keys::Lineage;
 use crate::commands::backup::lease::{self, Lease};
 use crate::commands::backup::sidecar_files::write_sidecar_file;
@@ -160,14 +161,14 @@ impl FinishedBackup<'_> {
             write_sidecar_file(self.storage.as_ref(), &state, (&name, what), bytes)
         };
         if let Some(report) = self.folder.report()? {
-            put("report.json", report.as_bytes())?;
+            put(REPORT.suffix, report.as_bytes())?;
         }
         let path = self.folder.path().join("rejects.jsonl");
         let rejects = std::fs::read(&path).doing(|| format!("cannot read `{}`", path.display()))?;
         if rejects.is_empty() {
             return Ok(());
         }
-        put("rejects.jsonl", &rejects).map(drop)
+        put(REJECTS.suffix, &rejects).map(drop)
     }
 
     /// Adds the archive to the catalogue, and a failed verification to the files beside it. A failure is only a warning,

@@ -1,11 +1,11 @@
 //! The hidden files beside an archive, such as its report.
 //!
-//! Such a file is called a *sidecar*.
+//! Such a file is called a *sidecar*. `catalog/hidden_file.rs` declares the names.
 
 use std::path::PathBuf;
 
-use crate::archive::encryption::{ENDING, encrypt_for};
-use crate::catalog::REPEATED;
+use crate::archive::encryption::encrypt_for;
+use crate::catalog::{ENCRYPTED_ENDING, REPEATED, hidden_file_name};
 use crate::commands::backup::ARCHIVE_KEY;
 use crate::error::Result;
 use crate::journal::State;
@@ -18,10 +18,10 @@ pub(super) fn write_sidecar_file(
     (archive, what): (&str, &str),
     bytes: &[u8],
 ) -> Result<PathBuf> {
-    let mut name = format!(".{archive}.{what}");
+    let mut name = hidden_file_name(archive, what);
     match ARCHIVE_KEY.of(state)?.filter(|_| what != REPEATED.suffix) {
         Some(key) => {
-            name += ENDING;
+            name += ENCRYPTED_ENDING;
             storage.put(&name, &encrypt_for(&[key], bytes)?)?;
         }
         None => storage.put(&name, bytes)?,

@@ -66,7 +66,7 @@ impl Listing {
             rest.starts_with("_full_") || rest.starts_with("_diff_")
         };
         let mut names = BTreeMap::from_iter(storage.list_starting(&format!("{start}_"))?);
-        names.extend(storage.list_starting(&format!(".{start}_"))?);
+        names.extend(storage.list_starting(&catalog::hidden_prefix(&start))?);
         let mut listing = Listing::read_from_listed_names(storage, names, known, is_wanted)?;
         listing
             .archives

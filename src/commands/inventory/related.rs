@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::archive::{Archive, short_name};
-use crate::catalog::{RunRecord, split_collection_from_archive_name};
+use crate::catalog::{RunRecord, hidden_prefix, split_collection_from_archive_name};
 use crate::commands::inventory::listing::Listing;
 use crate::commands::inventory::runs::Runs;
 use crate::commands::inventory::stock::DestinationContents;
@@ -99,7 +99,7 @@ impl SharedDestinations {
         let mut names = common.unassigned.clone();
         for collection in wanted.collections_in_names() {
             names.extend(listed.list_starting(&format!("{collection}_"))?);
-            names.extend(listed.list_starting(&format!(".{collection}_"))?);
+            names.extend(listed.list_starting(&hidden_prefix(collection))?);
         }
         let is_related = |name: &str| wanted.may_include_archive(name);
         let listing = Listing::read_from_listed_names(&wanted.storage, names, &[], is_related)?;

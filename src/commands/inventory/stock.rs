@@ -12,7 +12,8 @@ use crate::archive::encryption::Recipients;
 use crate::archive::{Archive, short_name};
 use crate::catalog::{
     self, ACCEPTED, AWAITED, AwaitedTenantsMark, CatalogArchive, CollectionChoice, Condition,
-    Entry, Holdings, RunRecord, split_collection_from_archive_name,
+    ENCRYPTED_ENDING, Entry, Holdings, REPORT, RunRecord, hidden_prefix,
+    split_collection_from_archive_name,
 };
 use crate::commands::inventory::archived::{
     Archived, Status, aliases_and_references, timestamp_in_archive_name,
@@ -181,16 +182,13 @@ impl DestinationContents {
         collection: &str,
     ) -> impl Iterator<Item = &str> + use<'_> {
         let names = &self.listing.names;
-        let start = format!(".{}_", short_name(collection));
+        let start = hidden_prefix(&short_name(collection));
         let hidden = names
             .range(start.clone()..)
             .map(|it| it.0)
             .take_while(move |it| it.starts_with(&start));
-        let reported = hidden.filter_map(|it| {
-            it[1..]
-                .trim_end_matches(".age")
-                .strip_suffix(".report.json")
-        });
+        let reported =
+            hidden.filter_map(|it| REPORT.stem_of(it.trim_end_matches(ENCRYPTED_ENDING)));
         reported.filter(|it| {
             !names.contains_key(*it) && split_collection_from_archive_name(it).is_some()
         })

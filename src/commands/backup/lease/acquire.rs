@@ -12,7 +12,7 @@ use jiff::SignedDuration;
 use crate::archive::short_name;
 use crate::catalog;
 use crate::commands::backup::lease::lease_file::{
-    LeaseContent, now_in_whole_seconds, read_if_present,
+    LEASE, LeaseContent, now_in_whole_seconds, read_if_present,
 };
 use crate::commands::backup::{Session, complete_killed_backup_records};
 use crate::commands::inventory::listing::map_on_threads;
@@ -186,7 +186,7 @@ impl LeaseRequest<'_> {
         let mut found = Vec::new();
         let keys: Vec<&String> = hidden
             .iter()
-            .filter(|key| key.starts_with(&start) && key.ends_with(".lease"))
+            .filter(|key| key.starts_with(&start) && LEASE.stem_of(key).is_some())
             .collect();
         // An append-only destination lists the leases of all backups since the last prune.
         let storage = &**self.storage;

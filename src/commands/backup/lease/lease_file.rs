@@ -6,12 +6,16 @@ use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::archive::short_name;
+use crate::catalog::HiddenFile;
 use crate::error::Result;
 use crate::job::JobId;
 use crate::journal::{Holder, Process};
 use crate::model::CollectionName;
 use crate::storage::Storage;
 use crate::storage::small_file::{read_bytes, rfc3339};
+
+/// The lease of a job. Its stem is `COLLECTION.JOB`.
+pub(super) const LEASE: HiddenFile = HiddenFile { suffix: "lease" };
 
 /// The maximum size of a lease file, in bytes.
 const LONGEST: u64 = 4 << 10;
@@ -136,7 +140,7 @@ pub(super) fn cluster_label_hash(label: &str) -> String {
 
 /// The file name of a job's lease.
 pub(super) fn lease_file_name(collection: &str, job: &str) -> String {
-    format!(".{}.{job}.lease", short_name(collection))
+    LEASE.name(&format!("{}.{job}", short_name(collection)))
 }
 
 /// The bytes of a small file; `None` if it is gone by now.

@@ -9,8 +9,12 @@ use std::sync::Arc;
 
 use super::lease_file::read_if_present;
 use crate::archive::short_name;
+use crate::catalog::HiddenFile;
 use crate::error::Result;
 use crate::storage::Storage;
+
+/// The object that names the writer. Its stem is the short name of the collection.
+const WRITER: HiddenFile = HiddenFile { suffix: "writer" };
 
 /// A job's handle to the object at the destination that names the only job which may write archives of a collection.
 pub(super) struct Writer {
@@ -33,7 +37,7 @@ impl Writer {
     pub fn new(storage: &Arc<dyn Storage>, collection: &str, job: &str) -> Self {
         Writer {
             storage: storage.clone(),
-            key: format!(".{}.writer", short_name(collection)),
+            key: WRITER.name(&short_name(collection)),
             job: job.to_owned(),
         }
     }

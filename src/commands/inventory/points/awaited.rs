@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::command::TenantRestore;
 use crate::archive::{Archive, short_name};
-use crate::catalog::{AWAITED, AwaitedTenantsMark, LastCopy, TenantHash};
+use crate::catalog::{AWAITED, AwaitedTenantsMark, LastCopy, TenantHash, hidden_prefix};
 use crate::commands::inventory::archived::timestamp_in_archive_name;
 use crate::commands::inventory::record::storage_with_archive_permissions;
 use crate::commands::inventory::stock::DestinationContents;
@@ -38,7 +38,7 @@ pub(in crate::commands) fn update_awaited_tenant_marks(
     let storage = storage_with_archive_permissions(archive)?;
     let own = archive.place().1;
     let collection = archive.header().collection.as_str();
-    let listed = storage.list_starting(&format!(".{}_", short_name(collection)))?;
+    let listed = storage.list_starting(&hidden_prefix(&short_name(collection)))?;
     let marked = listed.iter().filter_map(|it| AWAITED.file.stem_of(&it.0));
     let is_not_older = |file: &&str| {
         let stamps = timestamp_in_archive_name(file, collection)
