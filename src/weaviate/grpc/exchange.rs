@@ -14,6 +14,7 @@ use super::compression::{ENCODING, Link, unpack};
 use super::status::{GATEWAY_STATUS, limit_in};
 use crate::pipe::{Buffer, Buffers};
 use crate::weaviate::http::abandoned::Abandoned;
+use crate::weaviate::http::reply::{means_timed_out, means_unavailable};
 use crate::weaviate::http::text::innermost_cause;
 use crate::weaviate::http::throttle::Throttle;
 use crate::weaviate::http::tls::TlsProblem;
@@ -162,8 +163,8 @@ fn status_from_http_reply(status: StatusCode, headers: &HeaderMap) -> Status {
                 "message length too large: a proxy returned {status}"
             ));
         }
-        408 | 504 | 524 => Code::DeadlineExceeded,
-        425 | 429 | 502 | 503 | 520..=523 | 530 => Code::Unavailable,
+        code if means_timed_out(code) => Code::DeadlineExceeded,
+        code if means_unavailable(code) => Code::Unavailable,
         _ => Code::Unknown,
     };
     let mut answer = Status::new(code, format!("returned {status} without a gRPC status"));

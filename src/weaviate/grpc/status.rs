@@ -1,6 +1,7 @@
 //! Tells what a gRPC status means: a limit, a missing route, bad credentials, or a message that is too large.
 //!
-//! Only this module and `http/errors.rs` decide which replies are worth a retry.
+//! `grpc/refusal.rs` decides which failed calls are worth a retry. `weaviate/retries.md` lists those decisions, together
+//! with the ones for REST and for single objects of a batch.
 
 use tonic::{Code, Status};
 

@@ -1,13 +1,14 @@
-//! Evaluates the status of a reply: whether it can be used, and which error it means.
+//! Evaluates the status of a REST reply: whether it can be used, and which error it means.
 //!
-//! Only this module and `grpc/status.rs` decide which replies are worth a retry.
+//! This module decides which failed REST requests are worth a retry. `grpc/refusal.rs` decides that for gRPC calls, and
+//! `write/outcomes.rs` for single objects of a batch. `weaviate/retries.md` lists the decisions in one table.
 
 use std::sync::atomic::Ordering;
 
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::weaviate::http::client::{Client, Role};
 use crate::weaviate::http::proxy;
-use crate::weaviate::http::reply::Reply;
+use crate::weaviate::http::reply::{Reply, means_timed_out, means_unavailable};
 use crate::weaviate::http::text::{innermost_cause, is_read_only};
 use crate::weaviate::http::tls::TlsProblem;
 use crate::weaviate::http::transfer::Lost;
@@ -60,11 +61,9 @@ impl Client {
                     .with_hint("raise the usage limit of the server; retrying does not help")
             }
             400 if was_cut(&said) => Error::timed_out(message("received an incomplete request")),
-            // 408, 504 and 524 mean that a proxy waited too long for the server, or the server for the request.
-            408 | 504 | 524 => self.unavailable(&reply)
+            code if means_timed_out(code) => self.unavailable(&reply)
                 .with_reaction(Reaction::TimedOut { after: reply.retry_after }),
-            // Cloudflare uses statuses from 520 for errors of the server behind it.
-            425 | 429 | 502 | 503 | 520..=523 | 530 => self.unavailable(&reply),
+            code if means_unavailable(code) => self.unavailable(&reply),
             500 if is_read_only(&said) => Error::transient(message("is read-only")),
             500 => Error::transient(message("failed")).with_reaction(Reaction::Suspect),
             501 | 505..=599 => Error::new(self.role().refused(), message("failed")),

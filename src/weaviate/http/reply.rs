@@ -1,4 +1,4 @@
-//! A reply and its text.
+//! A reply and its text, and the HTTP statuses that mean "timed out" or "unavailable" for both REST and gRPC.
 
 use std::time::{Duration, SystemTime};
 
@@ -99,6 +99,17 @@ impl Reply {
             _ => None,
         }
     }
+}
+
+/// True if an HTTP status means that a proxy waited too long for the server, or the server for the request.
+pub(in crate::weaviate) fn means_timed_out(status: u16) -> bool {
+    matches!(status, 408 | 504 | 524)
+}
+
+/// True if an HTTP status means that the server is unavailable for now. Cloudflare uses statuses from 520 for errors of
+/// the server behind it.
+pub(in crate::weaviate) fn means_unavailable(status: u16) -> bool {
+    matches!(status, 425 | 429 | 502 | 503 | 520..=523 | 530)
 }
 
 /// Parses a number of seconds, or a date relative to the server's own clock. Any other text is ignored.
