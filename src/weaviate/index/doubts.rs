@@ -1,4 +1,11 @@
-//! What a job must remember across a crash about the objects of one collection, besides the intents in its journal.
+//! The doubts of a job about the objects of one collection.
+//!
+//! A *doubt* is a write whose outcome is unknown, for example because the job was interrupted. The server may have
+//! stored the object without indexing it. The object may also still have a *nudge*: a one-bit change of a vector or of
+//! coordinates that makes the server index the object again.
+//!
+//! A job remembers its doubts across a crash, besides the intents in its journal. `mender.rs` resolves them, and
+//! `commands/live/indexes/interrupted.rs` stores them in the job's folder.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,7 @@
-//! Makes the server index stored objects again: it nudges each, and puts the true value back.
+//! Mends objects that may be missing from an index.
+//!
+//! To *mend* a stored object is to make the server index it again. That takes two writes: the first nudges a value (see
+//! `doubts.rs`), and the second puts the true value back.
 //!
 //! An object is never absent, and only its update time changes. A nudge is recorded before it is sent. Both writes
 //! follow a read, so that a vector which an application has written in the meantime stays.
