@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
-use reqwest::{Method, StatusCode};
+use reqwest::StatusCode;
 use serde::Deserialize;
 use serde_json::json;
 
@@ -12,7 +11,6 @@ use crate::model::CollectionName;
 use crate::weaviate::api::calls::Collection;
 use crate::weaviate::capabilities::Capability;
 use crate::weaviate::http::client::Client;
-use crate::weaviate::http::connection::Patience;
 
 #[derive(Deserialize)]
 struct Alias {
@@ -118,9 +116,7 @@ impl Client {
     /// Points an alias at a collection, in one step for applications that use it. Creates it if it is missing.
     pub async fn point_alias(&self, alias: &str, name: &CollectionName) -> Result<()> {
         let path = format!("aliases/{alias}");
-        let body = Bytes::from(json!({"class": name.as_str()}).to_string());
-        let reply = self.send(Method::PUT, &path, Some(body), Patience::Write);
-        let reply = reply.await?;
+        let reply = self.put(&path, &json!({"class": name.as_str()})).await?;
         if reply.status != StatusCode::NOT_FOUND {
             return self.expect_json("change an alias", &reply);
         }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use reqwest::{Method, StatusCode};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::error::{Error, Reaction, Result};
 use crate::model::{CollectionName, Definition, Key, ObjectId, Tenant};
@@ -26,7 +26,7 @@ pub struct Meta {
     #[serde(rename = "grpcMaxMessageSize")]
     pub grpc_max_message_size: Option<u64>,
     /// The enabled modules by name; `None` if the server does not report them.
-    pub modules: Option<serde_json::Map<String, serde_json::Value>>,
+    pub modules: Option<serde_json::Map<String, Value>>,
 }
 
 /// The earlier names that a server still accepts for its modules, each with the name that it lists (1.27 to 1.39).
@@ -186,7 +186,7 @@ impl Client {
     }
 
     /// Creates a collection and returns the definition that the server stored.
-    pub async fn create(&self, definition: &serde_json::Value) -> Result<Definition> {
+    pub async fn create(&self, definition: &Value) -> Result<Definition> {
         let reply = self.post("schema", definition).await?;
         self.expect_accepted("create a collection", &reply, definition)?;
         let stored = self.definition(&reply)?;
@@ -204,7 +204,7 @@ impl Client {
     }
 
     /// Fails if the server has refused the definition, with a hint if one of its limits is the reason.
-    fn expect_accepted(&self, doing: &str, reply: &Reply, class: &serde_json::Value) -> Result<()> {
+    fn expect_accepted(&self, doing: &str, reply: &Reply, class: &Value) -> Result<()> {
         let accepted = self.expect_ok(doing, reply);
         accepted.map_err(|error| match hint_for_refusal(reply, class) {
             Some((option, hint)) => error.with_hint(hint).advising(&[option]),
@@ -213,31 +213,15 @@ impl Client {
     }
 
     /// Changes the settings of a collection.
-    pub async fn update(
-        &self,
-        name: &CollectionName,
-        definition: &serde_json::Value,
-    ) -> Result<()> {
-        let body = Bytes::from(definition.to_string());
-        let reply = self
-            .send(
-                Method::PUT,
-                &format!("schema/{name}"),
-                Some(body),
-                Patience::Write,
-            )
-            .await?;
+    pub async fn update(&self, name: &CollectionName, definition: &Value) -> Result<()> {
+        let reply = self.put(&format!("schema/{name}"), definition).await?;
         self.expect_accepted("change a collection", &reply, definition)?;
         // The reply contains the definition. An empty reply with status 200 means that nothing changed.
         self.definition(&reply).map(drop)
     }
 
     /// Adds a property to a collection. False if a property with this name exists, whatever its type.
-    pub async fn add_property(
-        &self,
-        name: &CollectionName,
-        property: &serde_json::Value,
-    ) -> Result<bool> {
+    pub async fn add_property(&self, name: &CollectionName, property: &Value) -> Result<bool> {
         let path = format!("schema/{name}/properties");
         let reply = self.post(&path, property).await?;
         let is_taken = reply.status == StatusCode::UNPROCESSABLE_ENTITY
@@ -312,14 +296,8 @@ impl Client {
             if activated > 0 {
                 self.shared.activations.wait_for_turn(activated).await;
             }
-            let body = Bytes::from(json!(some).to_string());
             let reply = self
-                .send(
-                    Method::PUT,
-                    &format!("schema/{name}/tenants"),
-                    Some(body),
-                    Patience::Write,
-                )
+                .put(&format!("schema/{name}/tenants"), &json!(some))
                 .await?;
             self.expect_tenants_changed("set the status of tenants", &reply)?;
             self.shared.activations.note_accepted(activated);
@@ -427,18 +405,32 @@ impl Client {
         }
     }
 
-    pub(in crate::weaviate) async fn post(
+    pub(in crate::weaviate) async fn post(&self, path: &str, body: &Value) -> Result<Reply> {
+        self.send_json(Method::POST, path, body, Patience::Write)
+            .await
+    }
+
+    pub(in crate::weaviate) async fn put(&self, path: &str, body: &Value) -> Result<Reply> {
+        self.send_json(Method::PUT, path, body, Patience::Write)
+            .await
+    }
+
+    /// Sends a GraphQL request, which only reads.
+    pub(in crate::weaviate) async fn graphql(&self, body: &Value) -> Result<Reply> {
+        self.send_json(Method::POST, "graphql", body, Patience::Read)
+            .await
+    }
+
+    /// Like [`Client::send`], with a JSON value as the body.
+    pub(in crate::weaviate) async fn send_json(
         &self,
+        method: Method,
         path: &str,
-        body: &serde_json::Value,
+        body: &Value,
+        patience: Patience,
     ) -> Result<Reply> {
-        self.send(
-            Method::POST,
-            path,
-            Some(Bytes::from(body.to_string())),
-            Patience::Write,
-        )
-        .await
+        self.send(method, path, Some(body.to_string().into()), patience)
+            .await
     }
 
     pub(in crate::weaviate) fn expect_ok(&self, doing: &str, reply: &Reply) -> Result<()> {

@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use reqwest::{Method, StatusCode};
+use reqwest::StatusCode;
 use serde_json::{Value, json};
 
 use crate::error::{Error, Kind, Reaction, Result};
@@ -22,7 +22,6 @@ use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::grpc::Method as GrpcMethod;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::client::server_facts::{LISTED, NOT_LISTED, REPORTED};
-use crate::weaviate::http::connection::Patience;
 use crate::weaviate::http::reply::Reply;
 use crate::weaviate::read::list_page::not_a_page;
 
@@ -208,9 +207,7 @@ impl Client {
         }
         let fields: Vec<String> = each.iter().enumerate().map(graphql_count_field).collect();
         let query = json!({"query": format!("{{Aggregate{{{}}}}}", fields.join(" "))});
-        let body = Bytes::from(query.to_string());
-        let sent = self.send(Method::POST, "graphql", Some(body), Patience::Read);
-        let reply = match sent.await {
+        let reply = match self.graphql(&query).await {
             Err(error) if is_forbidden(&error) => None,
             Ok(reply) if is_switched_off(&reply) => None,
             reply => Some(reply?),

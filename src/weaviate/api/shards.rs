@@ -7,9 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use reqwest::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -22,7 +20,6 @@ use crate::weaviate::capabilities::Capability;
 use crate::weaviate::checks::mode::{END_THE_MODE, READ_ONLY_MODES};
 use crate::weaviate::checks::replicas::UNAVAILABLE;
 use crate::weaviate::http::client::Client;
-use crate::weaviate::http::connection::Patience;
 
 const READ_ONLY: &str = "READONLY";
 const INDEXING: &str = "INDEXING";
@@ -268,10 +265,8 @@ impl Client {
     }
 
     async fn set_shard(&self, name: &CollectionName, shard: &str, status: &str) -> Result<()> {
-        let body = Bytes::from(json!({"status": status}).to_string());
         let path = format!("schema/{name}/shards/{shard}");
-        let reply = self.send(Method::PUT, &path, Some(body), Patience::Write);
-        let reply = reply.await?;
+        let reply = self.put(&path, &json!({"status": status})).await?;
         match reply.server_message().contains("shard not found") {
             true => Ok(()),
             false => self.expect_json("set the status of a shard", &reply),

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::{self, Buffered, Collect, Iter};
 use reqwest::{Method, StatusCode};
@@ -36,9 +35,9 @@ impl Client {
     /// Deletes tenants with their objects. Unknown ones are ignored.
     pub async fn delete_tenants(&self, name: &CollectionName, tenants: &[String]) -> Result<()> {
         self.tenant_lists.widen_focus(name, tenants.iter());
-        let body = Bytes::from(json!(tenants).to_string());
+        let body = json!(tenants);
         let path = format!("schema/{name}/tenants");
-        let reply = self.send(Method::DELETE, &path, Some(body), Patience::Write);
+        let reply = self.send_json(Method::DELETE, &path, &body, Patience::Write);
         self.expect_ok("delete tenants", &reply.await?)
     }
 

@@ -20,14 +20,13 @@
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use reqwest::{Method, StatusCode};
+use reqwest::StatusCode;
 
 use serde::Deserialize;
 
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::sync::erased;
 use crate::weaviate::http::client::Client;
-use crate::weaviate::http::connection::Patience;
 
 /// No node restarts and answers again within this time.
 const SHORTEST_RESTART: Duration = Duration::from_secs(1);
@@ -40,7 +39,7 @@ impl Client {
 
     /// Like [`Client::check_ready`], but remembers that the server was ready until the next transient failure.
     pub(in crate::weaviate) async fn expect_ready(&self) -> Result<()> {
-        let asked = self.exchange(&Method::GET, ".well-known/ready", None, Patience::Read);
+        let asked = self.get_unchecked(".well-known/ready");
         let is_ready = match asked.await?.status {
             StatusCode::SERVICE_UNAVAILABLE => self.has_loaded().await,
             StatusCode::NOT_FOUND => self.expect_routed().await.map(|()| true)?,
@@ -95,7 +94,7 @@ impl Client {
 
     /// The states of the nodes. The key may lack the permission, or the server may not support the request.
     async fn statistics(&self) -> Option<Statistics> {
-        let asked = self.exchange(&Method::GET, "cluster/statistics", None, Patience::Read);
+        let asked = self.get_unchecked("cluster/statistics");
         let reply = asked.await.ok()?;
         if reply.status == StatusCode::FORBIDDEN {
             self.shared
@@ -109,7 +108,7 @@ impl Client {
 
     /// A gateway need not pass on the request for readiness, but every command has asked for the version.
     async fn expect_routed(&self) -> Result<()> {
-        let asked = self.exchange(&Method::GET, "meta", None, Patience::Read);
+        let asked = self.get_unchecked("meta");
         let reply = asked.await?;
         if reply.status != StatusCode::NOT_FOUND {
             return Ok(());

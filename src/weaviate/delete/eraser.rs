@@ -7,7 +7,6 @@
 use std::sync::{Arc, MutexGuard};
 use std::time::Instant;
 
-use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use reqwest::Method;
 use serde::Deserialize;
@@ -206,12 +205,7 @@ impl CollectionEraser {
         };
         let reply = self
             .client
-            .send(
-                Method::DELETE,
-                &path,
-                Some(Bytes::from(body.to_string())),
-                Patience::Write,
-            )
+            .send_json(Method::DELETE, &path, &body, Patience::Write)
             .await?;
         if reply.server_message().contains("tenant not found") {
             // The tenant was deleted in the meantime, and its objects too, unless the server has not loaded it yet.

@@ -1,7 +1,6 @@
 //! Searches, over gRPC if it is confirmed and otherwise with GraphQL. The node that is asked answers from its own indexes.
 
 use bytes::Bytes;
-use reqwest::Method;
 use serde_json::{Value, json};
 
 use crate::error::{Error, Reaction, Result};
@@ -10,7 +9,6 @@ use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::grpc::Method as GrpcMethod;
 use crate::weaviate::hints::CHECK_GRPC_FLAG;
 use crate::weaviate::http::client::Client;
-use crate::weaviate::http::connection::Patience;
 use crate::weaviate::index::kinds::Index;
 use crate::weaviate::index::points::Embedding;
 use crate::weaviate::read::search_page::{Parts, SearchPage, add_ids};
@@ -143,9 +141,7 @@ impl Client {
             };
             return Ok((0..page.len()).map(hit).collect());
         }
-        let body = Bytes::from(query.graphql().to_string());
-        let reply = self.send(Method::POST, "graphql", Some(body), Patience::Read);
-        let reply = reply.await?;
+        let reply = self.graphql(&query.graphql()).await?;
         if reply.status.is_client_error() {
             return Err(self
                 .unexpected("search", &reply)

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use bytes::Bytes;
 use reqwest::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -278,9 +277,8 @@ impl Client {
         let tenant = first.tenant.name().map(|it| format!("?tenant={it}"));
         let path =
             self.at_every_replica(name, format!("batch/objects{}", tenant.unwrap_or_default()));
-        let body = Some(Bytes::from(body.to_string()));
         let reply = self
-            .send(Method::DELETE, &path, body, Patience::Write)
+            .send_json(Method::DELETE, &path, &body, Patience::Write)
             .await?;
         let doing = if is_dry_run {
             "flush the indexes"

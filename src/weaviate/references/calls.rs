@@ -1,6 +1,5 @@
 //! The calls that write references, and the meaning of their replies (1.27 to 1.40).
 
-use bytes::Bytes;
 use reqwest::{Method, StatusCode};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -38,10 +37,6 @@ pub(super) fn is_deleted_tenant(words: &str) -> bool {
     words.contains("tenant not found")
 }
 
-fn body(value: &Value) -> Option<Bytes> {
-    Some(Bytes::from(value.to_string()))
-}
-
 impl Client {
     /// The path of an object at every replica, followed by `rest`.
     fn path_to_write(&self, name: &CollectionName, key: &Key, rest: &str) -> String {
@@ -65,9 +60,7 @@ impl Client {
         let path = self.path_to_write(name, key, &format!("/references/{}", list.property));
         let targets = list.targets.iter();
         let beacons: Value = targets.map(|target| json!({"beacon": target})).collect();
-        let reply = self
-            .send(Method::PUT, &path, body(&beacons), Patience::Write)
-            .await?;
+        let reply = self.put(&path, &beacons).await?;
         self.answer("replace references", &reply, StatusCode::OK)
     }
 
@@ -84,7 +77,7 @@ impl Client {
         }
         let path = self.path_to_write(name, key, "");
         let reply = self
-            .send(Method::PATCH, &path, body(&object), Patience::Write)
+            .send_json(Method::PATCH, &path, &object, Patience::Write)
             .await?;
         Ok(
             match self.answer("remove references", &reply, StatusCode::NO_CONTENT)? {
@@ -108,7 +101,7 @@ impl Client {
             .await?;
         if reply.status.is_success() {
             // After a panic the reply is empty.
-            self.parse::<serde::de::IgnoredAny>(doing, &reply)?;
+            self.expect_json(doing, &reply)?;
         }
         self.answer(doing, &reply, StatusCode::OK)
     }
@@ -144,14 +137,7 @@ impl Client {
         let references: Vec<Value> = links.iter().flat_map(|links| sent(name, links)).collect();
         let count = references.len();
         let path = &self.at_every_replica(name, "batch/references".to_owned());
-        let reply = self
-            .send(
-                Method::POST,
-                path,
-                body(&references.into()),
-                Patience::Write,
-            )
-            .await?;
+        let reply = self.post(path, &references.into()).await?;
         let appended: Vec<Appended> = self.parse("append references", &reply)?;
         if appended.len() != count {
             let unexpected = self.unexpected("append references", &reply);

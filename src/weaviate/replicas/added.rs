@@ -1,6 +1,6 @@
 //! Finds the replicas that replica movement has added to shards. The factor in the definition does not count them.
 
-use reqwest::{Method, StatusCode};
+use reqwest::StatusCode;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
@@ -9,7 +9,6 @@ use crate::model::{CollectionName, Definition};
 use crate::weaviate::capabilities::Capability;
 use crate::weaviate::checks::replicas::{Members, Shard};
 use crate::weaviate::http::client::Client;
-use crate::weaviate::http::connection::Patience;
 use crate::weaviate::replicas::state::ReplicaCounts;
 
 /// The reply of either route.
@@ -102,7 +101,7 @@ impl Client {
 
     /// The reply; the default if the server refuses the request, or if a gateway does not pass the route on.
     async fn get_or_default<T: Default + DeserializeOwned>(&self, path: &str) -> Result<T> {
-        let ask = || self.exchange(&Method::GET, path, None, Patience::Read);
+        let ask = || self.get_unchecked(path);
         let mut answer = ask().await;
         if answer.as_ref().is_ok_and(|it| it.is_unconfirmed_absence()) {
             answer = ask().await;

@@ -8,9 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use bytes::Bytes;
 use futures_util::future::join_all;
-use reqwest::Method;
 use serde::Deserialize;
 use serde_json::json;
 
@@ -20,7 +18,6 @@ use crate::weaviate::Capability;
 use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::grpc::Method as GrpcMethod;
 use crate::weaviate::http::client::Client;
-use crate::weaviate::http::connection::Patience;
 use crate::weaviate::read::search_page::{Parts, SearchPage, with_ids};
 use crate::weaviate::replicas::options::Level;
 use crate::weaviate::replicas::state::Replicated;
@@ -101,11 +98,8 @@ impl Client {
         if self.count_methods.has_no_graphql.load(Ordering::Relaxed) {
             return Ok(None);
         }
-        let body = Bytes::from(json!({"query": query(level, request, keys)}).to_string());
-        let reply = match self
-            .send(Method::POST, "graphql", Some(body), Patience::Read)
-            .await
-        {
+        let body = json!({"query": query(level, request, keys)});
+        let reply = match self.graphql(&body).await {
             Err(error) if error.is_transient() => return Err(error),
             Err(_) => return Ok(None),
             Ok(reply) => reply,

@@ -7,7 +7,6 @@
 
 use std::ops::RangeInclusive;
 
-use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use reqwest::Method;
 use serde::Deserialize;
@@ -168,10 +167,9 @@ impl Search<'_> {
             "batch/objects?consistency_level={level}{}",
             tenant.unwrap_or_default()
         );
-        let body = Some(Bytes::from(body.to_string()));
         let sent = self
             .client
-            .send(Method::DELETE, &path, body, Patience::Read)
+            .send_json(Method::DELETE, &path, &body, Patience::Read)
             .await;
         match sent.and_then(|reply| self.client.parse::<DryRun>("count ids", &reply)) {
             // Some servers stop counting at their limit.

@@ -368,12 +368,6 @@ impl Client {
         ))
     }
 
-    /// A request whose reply is not evaluated.
-    async fn get_unchecked(&self, path: &str) -> Result<Reply> {
-        self.exchange(&Method::GET, path, None, Patience::Read)
-            .await
-    }
-
     /// Fails with the error for this evidence, unless the collection was deleted.
     fn refuse_if_listed<'a>(
         &'a self,

@@ -49,6 +49,12 @@ impl Client {
         self.send(Method::GET, path, None, Patience::Read).await
     }
 
+    /// Like [`Client::get`], but returns the reply with any status.
+    pub(in crate::weaviate) async fn get_unchecked(&self, path: &str) -> Result<Reply> {
+        self.exchange(&Method::GET, path, None, Patience::Read)
+            .await
+    }
+
     /// Sends a request and reads the whole reply. A missing reply is an error, and so are the statuses 401, 403, 3xx,
     /// 413, 429 and 5xx. The caller evaluates all other statuses, which come from a server that is ready.
     pub(in crate::weaviate) async fn send(
@@ -252,9 +258,7 @@ impl Client {
         if !self.key.may_be_renewed() {
             return refusal;
         }
-        let meta = self
-            .exchange(&Method::GET, "meta", None, Patience::Read)
-            .await;
+        let meta = self.get_unchecked("meta").await;
         if !meta.is_ok_and(|reply| reply.status.is_success()) {
             self.key.note_expired();
         }

@@ -4,11 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use reqwest::Method;
-
 use super::Client;
 use crate::error::Result;
-use crate::weaviate::http::connection::{IDLE, Patience};
+use crate::weaviate::http::connection::IDLE;
 
 /// A server whose quickest answer takes longer than this is far away.
 pub(super) const FAR: Duration = Duration::from_millis(30);
@@ -59,8 +57,7 @@ impl Client {
         *opened = Instant::now();
         for client in std::iter::repeat_n(self.clone(), QUESTIONS_AT_ONCE) {
             tokio::spawn(async move {
-                let asked =
-                    client.exchange(&Method::GET, ".well-known/ready", None, Patience::Read);
+                let asked = client.get_unchecked(".well-known/ready");
                 // The checks connect again if they must.
                 drop(asked.await);
             });
