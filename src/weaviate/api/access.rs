@@ -195,7 +195,7 @@ impl Client {
             // The status is 500, but a retry does not help.
             Err(error) if assignment.kind == HolderKind::OidcUser && !self.has_oidc().await? => {
                 let message = format!("{} has no OIDC", self.address());
-                Err(Error::new(self.role().refused(), message).with_cause(error))
+                Err(self.refused(message).with_cause(error))
             }
             reply => self.expect_ok("assign a role", &reply?),
         }

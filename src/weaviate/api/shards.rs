@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::count::some_of;
-use crate::error::{Error, Remedy, Result};
+use crate::error::{Remedy, Result};
 use crate::model::{CollectionName, Tenant};
 use crate::weaviate::api::calls::{TenantState, TenantStatus};
 use crate::weaviate::api::tenants::for_each_tenant;
@@ -143,7 +143,8 @@ impl Client {
             if !names.is_empty() {
                 let names = some_of(&names);
                 let message = format!("OPERATIONAL_MODE={mode} refuses all writes on {names}");
-                return Err(Error::new(self.role().refused(), message)
+                return Err(self
+                    .refused(message)
                     .with_remedy(Remedy::EndReadOnlyMode, END_THE_MODE));
             }
         }

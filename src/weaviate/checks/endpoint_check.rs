@@ -300,7 +300,7 @@ impl Client {
             grpc.address(),
             self.address()
         );
-        Error::new(self.role().refused(), message).with_hint(format!(
+        self.refused(message).with_hint(format!(
             "pass the gRPC address of this server {WITH_GRPC_FLAG}, or use --transport rest"
         ))
     }

@@ -179,7 +179,7 @@ impl Client {
         }
         match said.contains("authorization, forbidden action") {
             true => Error::new(Kind::Unauthorised, message).with_hint(self.permissions_hint()),
-            false => Error::new(self.role().refused(), message),
+            false => self.refused(message),
         }
     }
 }

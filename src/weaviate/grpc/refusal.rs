@@ -18,8 +18,7 @@ impl Client {
     pub(in crate::weaviate) fn refusal(&self, grpc: &Grpc, status: &Status) -> Error {
         let said = clean(status.message());
         let address = &grpc.address;
-        let refused =
-            |what: &str| Error::new(self.role().refused(), format!("{address} {what}: {said}"));
+        let refused = |what: &str| self.refused(format!("{address} {what}: {said}"));
         let transient = |what: &str| {
             let way = grpc.proxy_note();
             Error::transient(format!("{address} {what}{way}: {said}"))
@@ -82,7 +81,8 @@ impl Client {
     /// The error for a read of a collection that the server does not have.
     pub(in crate::weaviate) fn collection_is_gone(&self, name: impl Display) -> Error {
         let message = format!("collection `{name}` no longer exists");
-        Error::new(self.role().refused(), message).with_hint("it was deleted while it was read")
+        self.refused(message)
+            .with_hint("it was deleted while it was read")
     }
 }
 

@@ -243,16 +243,8 @@ impl Connection {
         );
         reqwest::Identity::from_pem(&pem)
             .map(Some)
-            .map_err(|cause| not_pem_error(cert, cause))
+            .map_err(|cause| trust::unusable_file_error(cert, cause))
     }
-}
-
-fn not_pem_error(path: &std::path::Path, cause: reqwest::Error) -> Error {
-    Error::new(
-        Kind::Usage,
-        format!("`{}` holds no usable PEM", path.display()),
-    )
-    .with_cause(cause)
 }
 
 #[cfg(test)]

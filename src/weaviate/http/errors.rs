@@ -47,28 +47,41 @@ impl Client {
                 Some(proxy) => proxy::refused(proxy),
                 None => return Ok(reply),
             },
-            401 => Error::new(Kind::Unauthorised, message("does not accept the credentials"))
-                .with_hint(self.credentials_hint(&said)),
+            401 => Error::new(
+                Kind::Unauthorised,
+                message("does not accept the credentials"),
+            )
+            .with_hint(self.credentials_hint(&said)),
             403 => Error::new(Kind::Unauthorised, message("does not allow this"))
                 .with_reaction(Reaction::Forbidden)
                 .with_hint(self.permissions_hint()),
-            300..=399 => Error::new(self.role().refused(), message("redirects elsewhere"))
-                .with_hint("pass the final address with --url; redirects are not followed, to protect the key"),
-            413 => Error::new(self.role().refused(), message("rejects the request as too large")).with_reaction(Reaction::TooLarge),
-            429 if reply.is_usage_limit() => {
-                Error::new(self.role().refused(), message("has reached a usage limit"))
-                    .of_object_limit(reply.is_object_limit())
-                    .with_hint("raise the usage limit of the server; retrying does not help")
-            }
+            300..=399 => self.refused(message("redirects elsewhere")).with_hint(
+                "pass the final address with --url; redirects are not followed, to protect the key",
+            ),
+            413 => self
+                .refused(message("rejects the request as too large"))
+                .with_reaction(Reaction::TooLarge),
+            429 if reply.is_usage_limit() => self
+                .refused(message("has reached a usage limit"))
+                .of_object_limit(reply.is_object_limit())
+                .with_hint("raise the usage limit of the server; retrying does not help"),
             400 if was_cut(&said) => Error::timed_out(message("received an incomplete request")),
-            code if means_timed_out(code) => self.unavailable(&reply)
-                .with_reaction(Reaction::TimedOut { after: reply.retry_after }),
+            code if means_timed_out(code) => {
+                self.unavailable(&reply).with_reaction(Reaction::TimedOut {
+                    after: reply.retry_after,
+                })
+            }
             code if means_unavailable(code) => self.unavailable(&reply),
             500 if is_read_only(&said) => Error::transient(message("is read-only")),
             500 => Error::transient(message("failed")).with_reaction(Reaction::Suspect),
-            501 | 505..=599 => Error::new(self.role().refused(), message("failed")),
+            501 | 505..=599 => self.refused(message("failed")),
             _ => return Ok(reply),
         })
+    }
+
+    /// The error for a refusal by this server. Its kind tells whether the server is the source or the target.
+    pub(in crate::weaviate) fn refused(&self, message: impl Into<String>) -> Error {
+        Error::new(self.role().refused(), message)
     }
 
     /// The error for a status that asks to try again later.
@@ -94,7 +107,7 @@ impl Client {
     fn not_weaviate(&self, message: &str) -> Error {
         match self.shared.routes.has_rest.load(Ordering::Relaxed) {
             true => Error::transient(message),
-            false => Error::new(self.role().refused(), message).with_hint(
+            false => self.refused(message).with_hint(
                 "check --url: host, port, and the path below which Weaviate is served, if there is one",
             ),
         }
@@ -122,7 +135,7 @@ impl Client {
             reply.status,
             message_suffix(&said)
         );
-        self.with_tenant_hint(Error::new(self.role().refused(), message), &said)
+        self.with_tenant_hint(self.refused(message), &said)
     }
 
     /// Adds a hint to the error if a tenant was deactivated or deleted while a job uses it.
@@ -160,7 +173,7 @@ impl Client {
                 self.address(),
                 trouble.describe(&why)
             );
-            return Error::new(self.role().refused(), message).with_hint(trouble.hint);
+            return self.refused(message).with_hint(trouble.hint);
         }
         if let Some(proxy) = self
             .proxy
@@ -171,14 +184,14 @@ impl Client {
         }
         if cause.is_builder() {
             let message = format!("cannot connect to {}: {why}", self.address());
-            return Error::new(self.role().refused(), message).with_hint("check --url");
+            return self.refused(message).with_hint("check --url");
         }
         if why.contains("invalid HTTP version") && !self.has_answered.load(Ordering::Relaxed) {
             let message = format!(
                 "{} does not answer in HTTP/1; it may be the gRPC port",
                 self.address()
             );
-            return Error::new(self.role().refused(), message).with_hint(
+            return self.refused(message).with_hint(
                 "pass the REST port, usually 8080, to --url, and the gRPC port to --grpc-url",
             );
         }

@@ -54,7 +54,7 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>> {
     let pem = std::fs::read(path)
         .doing(|| format!("cannot read the certificates in `{}`", path.display()))?;
     let read: Vec<CertificateDer<'static>> = CertificateDer::pem_slice_iter(&pem)
-        .collect::<std::result::Result<_, _>>()
+        .collect::<Result<_, _>>()
         .map_err(|cause| unusable_file_error(path, cause))?;
     match read.is_empty() {
         true => Err(Error::new(
@@ -65,7 +65,7 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>> {
     }
 }
 
-fn unusable_file_error(
+pub(super) fn unusable_file_error(
     path: &Path,
     cause: impl std::error::Error + Send + Sync + 'static,
 ) -> Error {
@@ -91,7 +91,7 @@ impl ServerCertVerifier for Trust {
         server_name: &ServerName<'_>,
         ocsp_response: &[u8],
         now: UnixTime,
-    ) -> std::result::Result<ServerCertVerified, rustls::Error> {
+    ) -> Result<ServerCertVerified, rustls::Error> {
         let judged = self.inner.verify_server_cert(
             end_entity,
             intermediates,
@@ -102,10 +102,7 @@ impl ServerCertVerifier for Trust {
         let is_named = self.named.iter().any(|named| named == end_entity);
         match judged {
             // webpki checks the validity period before it checks the allowed use of the certificate.
-            Err(error) if is_named && is_of_authority(&error) => {
-                has_name(end_entity, server_name).map(|()| ServerCertVerified::assertion())
-            }
-            Err(error) if is_named && has_no_names(&error) => {
+            Err(error) if is_named && (is_of_authority(&error) || has_no_names(&error)) => {
                 has_name(end_entity, server_name).map(|()| ServerCertVerified::assertion())
             }
             judged => judged,
@@ -117,7 +114,7 @@ impl ServerCertVerifier for Trust {
         message: &[u8],
         cert: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
-    ) -> std::result::Result<HandshakeSignatureValid, rustls::Error> {
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
         self.inner.verify_tls12_signature(message, cert, signed)
     }
 
@@ -126,7 +123,7 @@ impl ServerCertVerifier for Trust {
         message: &[u8],
         cert: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
-    ) -> std::result::Result<HandshakeSignatureValid, rustls::Error> {
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
         self.inner.verify_tls13_signature(message, cert, signed)
     }
 
@@ -152,10 +149,7 @@ fn has_no_names(error: &rustls::Error) -> bool {
 }
 
 /// Checks the list of names, or without one the common name, like OpenSSL.
-fn has_name(
-    certificate: &CertificateDer<'_>,
-    name: &ServerName<'_>,
-) -> std::result::Result<(), rustls::Error> {
+fn has_name(certificate: &CertificateDer<'_>, name: &ServerName<'_>) -> Result<(), rustls::Error> {
     let parsed = ParsedCertificate::try_from(certificate)?;
     match verify_server_name(&parsed, name) {
         Err(error) if has_no_names(&error) => match common_name(certificate) {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use serde_json::{Value, json};
 
-use crate::error::{Error, Reaction, Result};
+use crate::error::{Reaction, Result};
 use crate::model::{CollectionName, ObjectId, Tenant};
 use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::grpc::Method as GrpcMethod;
@@ -152,7 +152,7 @@ impl Client {
         if let Some(said) = value.pointer("/errors/0/message").and_then(Value::as_str) {
             let (address, name) = (self.address(), query.collection);
             let message = format!("{address} cannot search `{name}`: {said}");
-            let refused = Error::new(self.role().refused(), message);
+            let refused = self.refused(message);
             return Err(self
                 .recheck_error(refused.with_reaction(reaction_to(said)))
                 .await);

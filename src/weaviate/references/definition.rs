@@ -41,23 +41,28 @@ pub fn with_names(definition: &Definition, renames: &Renames) -> Result<Definiti
 /// The definition without the properties that hold references.
 pub fn without_references(definition: &Definition) -> Result<Definition> {
     let references = definition.references()?;
-    let mut value = definition.value()?;
-    if let Some(properties) = value.get_mut("properties").and_then(Value::as_array_mut) {
-        let is_reference = |property: &Value| {
-            let mut names = references.iter();
-            names.any(|reference| property["name"] == *reference.name)
-        };
-        properties.retain(|property| !is_reference(property));
-    }
-    Definition::parse(value.to_string())
+    retain_properties(definition, |property| {
+        let mut names = references.iter();
+        !names.any(|reference| property["name"] == *reference.name)
+    })
 }
 
 /// The definition with only these properties.
 pub fn with_properties(definition: &Definition, names: &BTreeSet<String>) -> Result<Definition> {
+    retain_properties(definition, |property| {
+        property["name"]
+            .as_str()
+            .is_some_and(|name| names.contains(name))
+    })
+}
+
+fn retain_properties(
+    definition: &Definition,
+    is_kept: impl Fn(&Value) -> bool,
+) -> Result<Definition> {
     let mut value = definition.value()?;
     if let Some(properties) = value.get_mut("properties").and_then(Value::as_array_mut) {
-        let name = |property: &Value| property["name"].as_str().map(str::to_owned);
-        properties.retain(|property| name(property).is_some_and(|name| names.contains(&name)));
+        properties.retain(is_kept);
     }
     Definition::parse(value.to_string())
 }

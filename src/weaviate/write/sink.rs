@@ -355,7 +355,7 @@ impl CollectionSink {
             batch.displacements = DISPLACEMENTS;
         }
         if let Some(reason) = common_failure(&outcomes) {
-            let refused = Error::new(self.client.role().refused(), reason);
+            let refused = self.client.refused(reason);
             return Err(refused.with_reaction(Reaction::Split));
         }
         let accepted = outcomes

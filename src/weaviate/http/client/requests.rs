@@ -221,14 +221,12 @@ impl Client {
             }
             if body.len() + chunk.len() > longest {
                 let mebibytes = longest >> 20;
-                return Err(Error::new(
-                    self.role.refused(),
-                    format!(
+                return Err(self
+                    .refused(format!(
                         "the reply of {} is larger than {mebibytes} MiB",
                         self.address()
-                    ),
-                )
-                .with_reaction(Reaction::TooLarge));
+                    ))
+                    .with_reaction(Reaction::TooLarge));
             }
             if body.len() <= SMALL_REPLY && body.len() + chunk.len() > SMALL_REPLY {
                 // Reserves the size of the last reply at once, because growing by doubling could use twice as much
