@@ -54,7 +54,7 @@ pub async fn demo(objects: usize, folder: &Path, say: &(dyn Fn(&str) + Sync)) ->
     let archive = kill_and_resume_backup(&stage, objects, say).await?;
     verify_archive(&stage, &archive, say).await?;
     restore_with_faults(&stage, &sandbox, &archive, objects, say).await?;
-    check_collections_equal(&sandbox, COPY, say)?;
+    check_original_equals_copy(&sandbox, say)?;
     search_every_object(&sandbox, say).await?;
     clear_and_restore(&stage, &sandbox, &archive, say).await?;
     check_original_equals_copy(&sandbox, say)?;
@@ -373,12 +373,9 @@ async fn restore_with_faults(
     Ok(())
 }
 
-fn check_collections_equal(
-    sandbox: &Sandbox,
-    copy: &str,
-    say: &(dyn Fn(&str) + Sync),
-) -> Result<()> {
-    let (original, restored) = (sandbox.store().dump(COLLECTION), sandbox.store().dump(copy));
+/// Fails unless the collection [`COPY`] equals the demo's original collection.
+fn check_original_equals_copy(sandbox: &Sandbox, say: &(dyn Fn(&str) + Sync)) -> Result<()> {
+    let (original, restored) = (sandbox.store().dump(COLLECTION), sandbox.store().dump(COPY));
     let differing = original
         .iter()
         .zip(&restored)
@@ -389,13 +386,13 @@ fn check_collections_equal(
         return Err(Error::new(
             Kind::Difference,
             format!(
-                "`{COLLECTION}` and `{copy}` differ in {}",
+                "`{COLLECTION}` and `{COPY}` differ in {}",
                 counted(differing as u64, "object")
             ),
         ));
     }
     say(&format!(
-        "compared {} objects of `{COLLECTION}` and `{copy}`, every property and every bit of every vector: equal",
+        "compared {} objects of `{COLLECTION}` and `{COPY}`, every property and every bit of every vector: equal",
         grouped(original.len() as u64)
     ));
     Ok(())
@@ -468,9 +465,4 @@ async fn clear_and_restore(
         .await?;
     say(&format!("restore: back into `{COLLECTION}`"));
     Ok(())
-}
-
-/// Fails unless the collection [`COPY`] equals the demo's original collection.
-fn check_original_equals_copy(sandbox: &Sandbox, say: &(dyn Fn(&str) + Sync)) -> Result<()> {
-    check_collections_equal(sandbox, COPY, say)
 }

@@ -15,8 +15,8 @@ use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
 use crate::format::{Codec, Framing, LineWriter, Vectors};
 use crate::job::{Bounds, Lane};
-use crate::model::{CollectionName, Key, Times};
-use crate::pipe::{Budget, Sink, Source, Vector, Visit};
+use crate::model::CollectionName;
+use crate::pipe::{Budget, Sink, Source};
 use crate::weaviate::CollectionSink;
 
 /// The limits of the sample from which the size of a job is estimated: at most 100 objects and 4 MiB.
@@ -196,7 +196,7 @@ impl ObjectSizeSample {
         let page = source.fetch(&lane, &lane.cursor, SAMPLE_LIMITS).await?;
         let mut lines = spelling.new_line_writer();
         page.objects.walk(&mut lines)?;
-        let text = lines.0.text();
+        let text = lines.text();
         Ok(ObjectSizeSample {
             objects: page.keys.len() as u64,
             bytes: text.len() as u64,
@@ -234,34 +234,13 @@ impl ObjectSizeSample {
 
 impl SampleEncoding {
     /// Creates a writer that turns objects into text of about the size that they have in this format.
-    fn new_line_writer(self) -> SampleLineWriter {
+    fn new_line_writer(self) -> LineWriter {
         let (vectors, framing) = match self.format {
             Format::Json => (Vectors::Decimal, Framing::Array),
             // Parquet columns take about as much space as compressed lines.
             Format::Jsonl | Format::Parquet => (Vectors::Base64, Framing::Lines),
         };
-        SampleLineWriter(LineWriter::new("Collection", vectors, framing))
-    }
-}
-
-/// Writes sampled objects as lines of JSON, as an archive does, so that their size can be measured.
-struct SampleLineWriter(LineWriter);
-
-impl Visit for SampleLineWriter {
-    fn object(&mut self, key: &Key, times: Times) -> Result<()> {
-        self.0.object(key, times)
-    }
-
-    fn property(&mut self, name: &str, json: &str) -> Result<()> {
-        self.0.property(name, json)
-    }
-
-    fn vector(&mut self, name: Option<&str>, vector: Vector<'_>) -> Result<()> {
-        self.0.vector(name, vector)
-    }
-
-    fn end(&mut self) -> Result<()> {
-        self.0.end()
+        LineWriter::new("Collection", vectors, framing)
     }
 }
 
