@@ -6,8 +6,7 @@ use std::sync::Arc;
 
 use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::identity::{
-    IdentityDoubt, IdentityMarks, IsSameCollection, identify_collection,
-    read_witnesses_across_tenants,
+    IdentityMarks, identify_collection, read_witnesses_across_tenants,
 };
 use crate::commands::live::lookup;
 use crate::commands::run::outcomes::is_resumable_exit_code;
@@ -75,16 +74,12 @@ impl ConfirmedCollections {
                 "there was no collection `{name}` when the run started, or it was not loaded"
             ),
             Some(marks) => {
-                match identify_collection(&session.context().policy, client, name, marks).await? {
-                    IsSameCollection::Yes(_)
-                    | IsSameCollection::Unknown(
-                        IdentityDoubt::NoMarks(_) | IdentityDoubt::Inactive(_),
-                    ) => {
-                        return Ok(());
-                    }
-                    IsSameCollection::Unknown(doubt) => doubt.to_string(),
-                    IsSameCollection::No(why) => why,
+                let same =
+                    identify_collection(&session.context().policy, client, name, marks).await?;
+                if same.is_proven() || same.has_no_comparable_witness() {
+                    return Ok(());
                 }
+                same.reason_unproven()
             }
         };
         let hint = format!(

@@ -4,7 +4,7 @@
 //! This is only for a job that may activate tenants anyway. The tenants are recorded in the job's folder before they
 //! are activated, so that a later attempt can deactivate them.
 
-use super::{IdentityDoubt, IdentityMarks, IsSameCollection, identify_without_retries};
+use super::{IdentityDoubt, IdentityMarks, IsSameCollection, identify_collection};
 use crate::commands::live::tenants::TENANTS_PER_WINDOW;
 use crate::commands::live::tenants::presence::fetch_tenants_with_status;
 use crate::commands::live::tenants::scope::TenantScope;
@@ -23,8 +23,8 @@ pub(crate) async fn identify_collection_activating_tenants(
     marks: &IdentityMarks,
     folder: &JobFolder,
 ) -> Result<IsSameCollection> {
-    let ask = || identify_without_retries(client, name, marks);
-    let same = policy.run("check the collection", ask).await?;
+    let ask = || identify_collection(policy, client, name, marks);
+    let same = ask().await?;
     if !matches!(
         same,
         IsSameCollection::Unknown(IdentityDoubt::Inactive(_) | IdentityDoubt::NotFound(..))
@@ -43,7 +43,5 @@ pub(crate) async fn identify_collection_activating_tenants(
         return Ok(same);
     }
     let scope = TenantScope::new(policy, folder, client, name);
-    scope
-        .with_tenants_active(&inactive, policy.run("check the collection", ask))
-        .await
+    scope.with_tenants_active(&inactive, ask()).await
 }

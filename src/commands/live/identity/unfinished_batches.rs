@@ -6,17 +6,16 @@
 
 use std::collections::BTreeSet;
 
+use super::witness_renewal::fetch_active_witness_tenants;
 use super::{IdentityMarks, Witness, identify_collection_activating_tenants};
 use crate::commands::listing::reconcile;
 use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::tenants::TENANTS_PER_WINDOW;
-use crate::commands::live::tenants::presence::fetch_tenants_with_status;
 use crate::commands::live::tenants::scope::TenantScope;
 use crate::error::Result;
 use crate::job::Member;
 use crate::journal::JobFolder;
 use crate::model::Key;
-use crate::weaviate::TenantStatus;
 
 /// True if a target collection holds only objects of the batches that the job was writing when it was interrupted. The
 /// check covers the active tenants and the tenants of those batches, of which a limited number is activated for it.
@@ -51,8 +50,7 @@ pub(crate) async fn renew_overwritten_witnesses(
     if keys.is_empty() {
         return Ok(());
     }
-    let tenants = marks.witness_tenant_names();
-    let read = || read_current_witnesses(live, &keys, &tenants);
+    let read = || read_current_witnesses(live, &keys, &marks);
     // No tenant is activated for this: those that the attempt was writing to are still active, and fill a window.
     let mut renewed = Box::pin(policy.run("read written objects", read)).await?;
     renewed.retain(|it| !marks.witnesses.contains(it));
@@ -67,17 +65,15 @@ pub(crate) async fn renew_overwritten_witnesses(
     marks.save(folder)
 }
 
-/// Reads the creation times of those `keys` that exist, and that have no tenant or an active one among `tenants`.
+/// Reads the creation times of those `keys` that exist, and that have no tenant or an active one among those of the
+/// witnesses in `marks`.
 async fn read_current_witnesses(
     live: &CollectionHandle,
     keys: &BTreeSet<Key>,
-    tenants: &[String],
+    marks: &IdentityMarks,
 ) -> Result<Vec<Witness>> {
-    let (mut active, mut found) = (Vec::new(), Vec::new());
-    if !tenants.is_empty() {
-        active =
-            fetch_tenants_with_status(&live.client, &live.name, tenants, TenantStatus::Hot).await?;
-    }
+    let active = fetch_active_witness_tenants(&live.client, &live.name, marks).await?;
+    let mut found = Vec::new();
     for key in keys {
         let tenant = key.tenant.name();
         if tenant.is_none_or(|name| active.iter().any(|it| it == name))

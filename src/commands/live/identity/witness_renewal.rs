@@ -37,10 +37,7 @@ impl WitnessRenewalRule {
         if self == WitnessRenewalRule::Never {
             return Ok(renewed);
         }
-        let mut active = marks.witness_tenant_names();
-        if !active.is_empty() {
-            active = fetch_tenants_with_status(client, name, &active, TenantStatus::Hot).await?;
-        }
+        let active = fetch_active_witness_tenants(client, name, marks).await?;
         for old in &marks.witnesses {
             let key = old.key.clone();
             if key
@@ -66,10 +63,8 @@ pub(crate) async fn find_changed_witnesses(
     name: &CollectionName,
     marks: &IdentityMarks,
 ) -> Result<Vec<Witness>> {
-    let (mut active, mut changed) = (marks.witness_tenant_names(), Vec::new());
-    if !active.is_empty() {
-        active = fetch_tenants_with_status(client, name, &active, TenantStatus::Hot).await?;
-    }
+    let active = fetch_active_witness_tenants(client, name, marks).await?;
+    let mut changed = Vec::new();
     for witness in &marks.witnesses {
         if active.iter().any(|it| it == witness.key.tenant.as_str())
             && client.created(name, &witness.key).await? != Some(witness.created)
@@ -78,4 +73,17 @@ pub(crate) async fn find_changed_witnesses(
         }
     }
     Ok(changed)
+}
+
+/// The active ones among the tenants of the witnesses. Sends no request if no witness has a tenant.
+pub(super) async fn fetch_active_witness_tenants(
+    client: &Client,
+    name: &CollectionName,
+    marks: &IdentityMarks,
+) -> Result<Vec<String>> {
+    let tenants = marks.witness_tenant_names();
+    if tenants.is_empty() {
+        return Ok(tenants);
+    }
+    fetch_tenants_with_status(client, name, &tenants, TenantStatus::Hot).await
 }
