@@ -19,7 +19,6 @@ use crate::commands::session::Session;
 use crate::commands::session::server::Server;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
-use crate::event::Event;
 use crate::model::{AccessRules, CollectionName};
 use crate::weaviate::{Capability, Client, Role, version_numbers};
 pub(super) use transfer::Transfer;
@@ -32,13 +31,12 @@ pub(super) async fn read_rules_for_backup(
 ) -> Result<AccessRules> {
     let rules = connect_and_read_rules(session, server).await?;
     drop_nameless_permissions(session, &mut rules.clone());
-    let note = format!(
+    session.emit_note(&format!(
         "the backup includes {}, {} and {}; it has no keys",
         counted(rules.roles.len() as u64, "role"),
         counted(rules.users.len() as u64, "user"),
         counted(rules.assignments.len() as u64, "assignment")
-    );
-    session.reporter.event(&Event::Note(&note));
+    ));
     Ok(rules)
 }
 

@@ -22,7 +22,7 @@ use crate::commands::session::{
 };
 use crate::count::{counted, some_of};
 use crate::error::{Error, Kind, Result};
-use crate::event::{Event, Plan};
+use crate::event::Plan;
 use crate::job::Verdict;
 use crate::model::{AccessItem, AccessRules, CollectionName, HolderKind, User};
 use crate::weaviate::{Client, Role};
@@ -281,7 +281,7 @@ impl<'a> Transfer<'a> {
         let added = items.iter().filter(|it| !refused.contains(it));
         let added: Vec<&AccessItem> = added.filter(|it| !missing.contains(it)).collect();
         let note = describe_added_items(&added, self.options.new_keys_to.as_deref());
-        session.reporter.event(&Event::Note(&note));
+        session.emit_note(&note);
         Ok(())
     }
 

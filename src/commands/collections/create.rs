@@ -17,7 +17,7 @@ use crate::commands::receiver::{
 };
 use crate::commands::session::Session;
 use crate::error::{Error, IoContext, Kind, Remedy, Result};
-use crate::event::{Event, Plan};
+use crate::event::Plan;
 use crate::model::{CollectionName, DataType, Definition};
 use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::storage::hurried;
@@ -252,9 +252,7 @@ pub(crate) async fn create_from_schema(
             PrintedCommand::of(Verb::Remove, &name)
         )));
     }
-    session
-        .reporter
-        .event(&Event::Note(&format!("collection `{name}` is created")));
+    session.emit_note(&format!("collection `{name}` is created"));
     Ok(made)
 }
 
@@ -288,9 +286,9 @@ fn strip_exported_objects(session: &Session, definition: Definition) -> Result<D
         return Ok(definition);
     }
     let names = Vec::from_iter(data.into_iter().map(|it| it.0)).join("`, `");
-    let note =
-        format!("only the schema in the file is used; these members were not read: `{names}`");
-    session.reporter.event(&Event::Note(&note));
+    session.emit_note(&format!(
+        "only the schema in the file is used; these members were not read: `{names}`"
+    ));
     Definition::parse(Value::from_iter(schema).to_string())
 }
 

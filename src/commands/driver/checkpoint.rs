@@ -15,7 +15,6 @@ use crate::commands::session::Session;
 use crate::commands::session::server::Server;
 use crate::commands::session::shares::{PLANNED, SHARES};
 use crate::error::{Error, Kind, Result};
-use crate::event::Event;
 use crate::job::{Identity, JobKind};
 use crate::journal::checkpoint::{Cipher, KeyName, Keys, LogOwnership, is_single_log_error};
 use crate::journal::{Checkpoint, Holder};
@@ -210,16 +209,11 @@ pub(crate) async fn wait_for_previous_owner(session: &Session, hold: &LogOwnersh
         }
     }
     if may_write {
-        let note = format!(
+        session.emit_note(&format!(
             "waiting {} for the last requests of the process that had the job before",
             humantime::format_duration(time)
-        );
-        session.reporter.event(&Event::Note(&note));
-        let wait = async {
-            tokio::time::sleep(time).await;
-            Ok(())
-        };
-        session.stop.cuts_short(wait).await?;
+        ));
+        session.sleep_unless_stopped(time).await?;
     }
     hold.mark_previous_owner_stopped();
     Ok(())

@@ -29,7 +29,7 @@ use crate::commands::session::{
     ClaimedJob, Outcome, Session, Unfinished, describe_source_and_target,
 };
 use crate::error::{Error, Kind, Remedy, Result};
-use crate::event::{Event, Notice};
+use crate::event::Notice;
 use crate::job::{Identity, JobId, JobKind};
 use crate::journal::checkpoint::LogOwnership;
 use crate::journal::{JobFolder, State};
@@ -187,9 +187,7 @@ impl<'a> Driver<'a> {
                 && !self.is_resumed_by_id
                 && Box::pin(operation.are_written_targets_gone(&earlier.state)).await?
             {
-                session
-                    .reporter
-                    .event(&Event::Note(&starting_over_message(&earlier.state)));
+                session.emit_note(&starting_over_message(&earlier.state));
                 earlier.fate = Fate::Restarts;
             }
             if !session.is_dry_run {

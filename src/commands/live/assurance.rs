@@ -432,11 +432,8 @@ impl<'a> StaleReplicaCheck<'a> {
         }
         let doing = "wait for the server to repair its replicas";
         self.session.reporter.event(&Event::Stage { doing });
-        let wait = async {
-            tokio::time::sleep(left).await;
-            Ok(true)
-        };
-        self.session.stop.cuts_short(wait).await
+        self.session.sleep_unless_stopped(left).await?;
+        Ok(true)
     }
 }
 

@@ -7,7 +7,6 @@ use crate::commands::run::outcomes::Outcomes;
 use crate::commands::session::Outcome;
 use crate::commands::session::server::Server;
 use crate::error::{Kind, Result};
-use crate::event::Event;
 use crate::job::Verdict;
 use crate::model::CollectionName;
 use crate::weaviate::{Collection, Role};
@@ -60,8 +59,9 @@ pub(super) async fn leave_out_deleted_collections(
             outcomes.add_job_result(&*session.reporter, name, outcome);
             continue;
         }
-        let note = format!("`{name}` was deleted while the backup ran, and is left out");
-        session.reporter.event(&Event::Note(&note));
+        session.emit_note(&format!(
+            "`{name}` was deleted while the backup ran, and is left out"
+        ));
         outcomes.vanished.push(name.to_owned());
         if let Err(error) =
             backup::discard_backup_of_deleted_collection(session, server, &all[number]).await

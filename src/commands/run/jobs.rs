@@ -23,10 +23,10 @@ use crate::commands::session::{OperationFuture, Session};
 use crate::commands::{backup, check, clear, copy, restore};
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
-use crate::event::{Event, Plan};
+use crate::event::Plan;
 use crate::job::{JobId, JobKind};
 use crate::journal::checkpoint::LogOwnership;
-use crate::journal::{Checkpoint, JobFolder, Listed, State, StateDir};
+use crate::journal::{Checkpoint, Listed, State, StateDir};
 use crate::printed;
 
 /// All jobs, oldest first. Opens no journal.
@@ -348,11 +348,10 @@ async fn take_over_job(
 pub(crate) fn cancel_run(session: &Session, run: &RunState) -> Result<()> {
     let (id, listed) = (&run.id, session.state.jobs()?);
     if run.members(&listed).any(|job| !job.is_done) {
-        let note = format!(
+        session.emit_note(&format!(
             "run {id} has other unfinished jobs; `{}` cancels all of them",
             printed::jobs_cancel(&id)
-        );
-        session.reporter.event(&Event::Note(&note));
+        ));
     } else if run.status(&listed) != RunStatus::Done {
         session.state.open_run(id)?.remove()?;
         let left = run
@@ -364,7 +363,7 @@ pub(crate) fn cancel_run(session: &Session, run: &RunState) -> Result<()> {
         if !left.is_empty() {
             note += &format!("; not done: {}", some_of(&left));
         }
-        session.reporter.event(&Event::Note(&note));
+        session.emit_note(&note);
     }
     Ok(())
 }
@@ -428,14 +427,9 @@ fn prune_job_if_old(
         ));
     }
     if !is_dry_run {
-        remove_job(state, &listed.id)?;
+        state.open_job(id)?.remove()?;
     }
     Ok(true)
-}
-
-fn remove_job(state: &StateDir, id: &JobId) -> Result<()> {
-    let folder: JobFolder = state.open_job(id)?;
-    folder.remove()
 }
 
 /// The path at which a job is kept: its folder, or its log in the checkpoint.

@@ -35,7 +35,7 @@ use super::session::server::{Server, Servers};
 use super::session::{Outcome, Session};
 use super::{clear, copy, restore};
 use crate::error::{Error, Kind, Result};
-use crate::event::{Event, Reporter};
+use crate::event::Reporter;
 use crate::retry::Policy;
 use crate::storage::Places;
 use open::Run;
@@ -95,7 +95,7 @@ impl Caller {
                 match &request.partition {
                     Some(_) if session.is_dry_run => {
                         let note = "a dry run shows the whole job, whatever its shares have done";
-                        session.reporter.event(&Event::Note(note));
+                        session.emit_note(note);
                         self.run_jobs(&driver, named, &mut outcomes).await
                     }
                     Some(partition) => {
@@ -144,16 +144,12 @@ impl Caller {
             access: transfer.as_ref(),
             ..driver.clone()
         };
-        let mut outcome = match &request.work {
+        let (outcome, left_out) = match &request.work {
             Work::Restore(all) if all.is_empty() && !request.left_out.is_empty() => return Ok(()),
             Work::Restore(all) => {
                 let restored =
                     restore::RestoreOperation::restore_loaded_collections(driver, server, all);
-                let (outcome, left_out) = Box::pin(restored).await;
-                for part in &left_out {
-                    outcomes.add_early_failure(&*session.reporter, part);
-                }
-                outcome?
+                Box::pin(restored).await
             }
             Work::Copy(all) => {
                 let (source, mut target) =
@@ -163,11 +159,7 @@ impl Caller {
                     .replicas
                     .of_second_end(&request.limits.target_node_urls, is_same);
                 let copied = copy::copy_loaded_collections(driver, [&source, &target], all);
-                let (outcome, left_out) = Box::pin(copied).await;
-                for part in &left_out {
-                    outcomes.add_early_failure(&*session.reporter, part);
-                }
-                outcome?
+                Box::pin(copied).await
             }
             Work::Drill(all) => {
                 let ran = self
@@ -188,6 +180,10 @@ impl Caller {
                     .await;
             }
         };
+        for part in &left_out {
+            outcomes.add_early_failure(&*session.reporter, part);
+        }
+        let mut outcome = outcome?;
         if let Some(transfer) = &transfer {
             transfer.mark_outcome_if_incomplete(&mut outcome);
         }

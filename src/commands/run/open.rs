@@ -28,7 +28,6 @@ use crate::commands::session::notes::time_since;
 use crate::commands::session::server::Server;
 use crate::commands::session::{Outcome, Session, Unfinished, with_resume_hint};
 use crate::error::{Error, Kind, Result};
-use crate::event::Event;
 use crate::job::{JobId, JobKind};
 use crate::journal::checkpoint::LogOwnership;
 use crate::journal::{IndexEntry, Listed, RunFolder, State};
@@ -216,11 +215,10 @@ impl<'a> Run<'a> {
                 due.push((2, number));
                 continue;
             };
-            let note = format!(
+            session.emit_note(&format!(
                 "`{name}` is skipped: job {} of this run has finished it",
                 job.job
-            );
-            session.reporter.event(&Event::Note(&note));
+            ));
             let outcome = Outcome {
                 exit_code,
                 tally: job.tally,

@@ -82,10 +82,6 @@ impl<'a> PartitionTask<'a> {
         self.driver.session
     }
 
-    fn emit_note(&self, text: &str) {
-        self.session().reporter.event(&Event::Note(text));
-    }
-
     /// Carries out this task's part of the partitioned job, and adds the result to `outcomes`. The job is planned first
     /// if no other task has planned it.
     pub async fn run(&self, outcomes: &mut Outcomes) -> Result<()> {
@@ -126,7 +122,7 @@ impl<'a> PartitionTask<'a> {
         match task {
             _ if missing.is_empty() => self.merge_shares_and_finish(&shares, outcomes).await,
             Task::Share(index) => {
-                self.emit_note(&format!(
+                session.emit_note(&format!(
                     "share {index} is committed; job {} is not finished: {}",
                     whole.job,
                     describe_missing_shares(&missing, shares.count)
@@ -161,14 +157,15 @@ impl<'a> PartitionTask<'a> {
             let Some(share) = shares.read_share_record(*index)? else {
                 continue;
             };
-            self.emit_note(&match (share.active_holder(), &share.state.stopped) {
-                (Some(holder), _) => format!("share {index} is running: {holder}"),
-                (None, Some(it)) => format!(
-                    "share {index} has stopped with exit code {}: {}",
-                    it.exit_code, it.message
-                ),
-                (None, None) => format!("share {index} has begun, and its task has ended"),
-            });
+            self.session()
+                .emit_note(&match (share.active_holder(), &share.state.stopped) {
+                    (Some(holder), _) => format!("share {index} is running: {holder}"),
+                    (None, Some(it)) => format!(
+                        "share {index} has stopped with exit code {}: {}",
+                        it.exit_code, it.message
+                    ),
+                    (None, None) => format!("share {index} has begun, and its task has ended"),
+                });
         }
         Ok(())
     }
@@ -202,15 +199,11 @@ impl<'a> PartitionTask<'a> {
                         .map(|()| WholeJobState::Held(hold));
                 }
                 Err(Some(holder)) if !std::mem::replace(&mut has_said, true) => {
-                    self.emit_note(&format!("waiting for {holder}, which {doing}"));
+                    session.emit_note(&format!("waiting for {holder}, which {doing}"));
                 }
                 Err(_) => {}
             }
-            let wait = async {
-                tokio::time::sleep(pause).await;
-                Ok(())
-            };
-            session.stop.cuts_short(wait).await?;
+            session.sleep_unless_stopped(pause).await?;
             pause = LONGEST_PAUSE.min(pause * 2);
         }
     }
@@ -295,7 +288,7 @@ impl<'a> PartitionTask<'a> {
         if self.read_job_state()?.is_none() {
             shares.start_share_from_snapshot(index, seed)?;
         }
-        self.emit_note(&format!("this is share {index} of {}", shares.count));
+        session.emit_note(&format!("this is share {index} of {}", shares.count));
         // The rate is that of the whole job; the memory is that of this machine.
         let mut own = session.clone();
         own.tuning = session.tuning.shared_by(shares.count as usize);
@@ -328,7 +321,8 @@ impl<'a> PartitionTask<'a> {
         outcomes.is_step = false;
         self.read_job_state()?
             .ok_or_else(|| self.cancelled_error())?;
-        self.emit_note("all shares are committed; this process finishes the job");
+        self.session()
+            .emit_note("all shares are committed; this process finishes the job");
         shares.merge_share_results(self.session())?;
         let finished = self
             .caller
@@ -363,7 +357,7 @@ impl<'a> PartitionTask<'a> {
                 }
             }
         }
-        self.emit_note(&format!("job {} is finished already", job.job));
+        session.emit_note(&format!("job {} is finished already", job.job));
         let outcome = Outcome {
             archive,
             ..outcome_of_finished_job(session, job)?

@@ -18,7 +18,6 @@ use crate::commands::run::outcomes::Outcomes;
 use crate::commands::run::state::RunState;
 use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::error::{Error, Kind, Result};
-use crate::event::Event;
 use crate::job::JobKind;
 use crate::storage;
 
@@ -100,9 +99,9 @@ pub(super) async fn apply_retention(
                 Err(error) if matches!(error.kind(), Kind::Difference | Kind::Interrupted) => {
                     add_failure(session, error, outcomes);
                 }
-                Err(error) => session.reporter.event(&Event::Note(&format!(
+                Err(error) => session.emit_note(&format!(
                     "the archives before `{name}` are not pruned, because it cannot be read: {error}"
-                ))),
+                )),
             }
         }
     }

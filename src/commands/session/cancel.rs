@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
-use crate::event::Event;
 use crate::journal::{JobFolder, State};
 
 /// Marks all obligations of a job as settled without carrying them out, and then deletes the job with `discard`. A
@@ -39,7 +38,6 @@ pub(in crate::commands) fn delete_job_and_notify(
     state: &State,
 ) -> Result<()> {
     folder.remove()?;
-    let note = format!("job {} is deleted", state.job);
-    session.reporter.event(&Event::Note(&note));
+    session.emit_note(&format!("job {} is deleted", state.job));
     Ok(())
 }

@@ -8,7 +8,6 @@ use std::collections::BTreeSet;
 
 use crate::commands::session::{Outcome, Session};
 use crate::error::{Error, Kind, Restart, Result};
-use crate::event::Event;
 use crate::job::JobKind;
 use crate::journal::{Obligation, State};
 use crate::printed;
@@ -78,7 +77,7 @@ pub(in crate::commands) fn outcome_of_finished_job(
             printed::jobs_show(&job)
         ));
         for note in &session.state.read_report_excerpt(job).notes {
-            session.reporter.event(&Event::Note(note));
+            session.emit_note(note);
         }
     }
     Ok(Outcome {

@@ -218,6 +218,20 @@ impl Session {
         self.reporter.event(&Event::Planned(plan));
     }
 
+    /// Sleeps for `time`. Fails if the job is stopped first.
+    pub(super) async fn sleep_unless_stopped(&self, time: Duration) -> Result<()> {
+        let pause = async {
+            tokio::time::sleep(time).await;
+            Ok(())
+        };
+        self.stop.cuts_short(pause).await
+    }
+
+    /// Sends a note for the user to the reporter.
+    pub(super) fn emit_note(&self, text: &str) {
+        self.reporter.event(&Event::Note(text));
+    }
+
     /// Sends a warning for the user to the reporter.
     pub(super) fn warn(&self, message: &str) {
         self.reporter.event(&Event::Warning(message));

@@ -11,7 +11,6 @@ use crate::commands::live::tenants::scope::TenantScope;
 use crate::commands::session::Session;
 use crate::commands::session::progress_counter::ProgressCounter;
 use crate::error::Result;
-use crate::event::Event;
 use crate::job::JobKind;
 use crate::journal::{Encoding, FilePerCollection, JobFolder, JobRecord, OnDamage, OnRestart};
 use crate::model::{CollectionName, Definition, Key};
@@ -151,9 +150,9 @@ pub(crate) fn warn_of_unindexed_objects(
         let check = PrintedCommand::new(Verb::Check)
             .operands(names)
             .on_server(url);
-        session.reporter.event(&Event::Note(&format!(
+        session.emit_note(&format!(
             "searches may miss objects that the job was writing; `{check}` finds them"
-        )));
+        ));
     }
     Ok(())
 }

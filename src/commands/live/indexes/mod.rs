@@ -468,11 +468,7 @@ impl<'a> IndexCheck<'a> {
 
     /// Sleeps for `time`. Fails if the job is stopped first.
     pub async fn sleep_unless_stopped(&self, time: Duration) -> Result<()> {
-        let pause = async {
-            tokio::time::sleep(time).await;
-            Ok(())
-        };
-        self.session.stop.cuts_short(pause).await
+        self.session.sleep_unless_stopped(time).await
     }
 }
 

@@ -13,7 +13,6 @@ use crate::commands::live::indexes::IndexCheck;
 use crate::commands::live::indexes::queue::poll_interval;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
-use crate::event::Event;
 use crate::model::Tenant;
 use crate::weaviate::ShardIndexes;
 
@@ -192,7 +191,7 @@ impl<'a> QueueWait<'a> {
             self.announced = Some(Instant::now());
         }
         if self.backlog.has_grown && self.moved.elapsed() > ADVICE_AFTER && !self.has_advised {
-            check.session.reporter.event(&Event::Note(PAUSE_WRITERS));
+            check.session.emit_note(PAUSE_WRITERS);
             self.has_advised = true;
         }
         if !self.has_stalled() {

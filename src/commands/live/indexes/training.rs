@@ -342,11 +342,8 @@ impl CompressionTrainer {
     /// Sleeps until the next poll of a wait that started at `began`, but no shorter than `at_least`. Fails if the job
     /// is stopped first.
     async fn sleep_until_next_poll(&self, began: Instant, at_least: Duration) -> Result<()> {
-        let sleep = async {
-            tokio::time::sleep(poll_interval(began).max(at_least)).await;
-            Ok(())
-        };
-        self.session.stop.cuts_short(sleep).await
+        let time = poll_interval(began).max(at_least);
+        self.session.sleep_unless_stopped(time).await
     }
 
     /// The tenants whose vector compression is trained, according to the states of their shards; `None` if the server

@@ -13,7 +13,6 @@ use std::time::Duration;
 use crate::commands::live::server::ServerHandle;
 use crate::commands::session::Session;
 use crate::error::{Error, Result};
-use crate::event::Event;
 use crate::job::JobKind;
 use crate::journal::{JobFolder, Note, Obligation, State};
 use crate::model::{CollectionName, Definition};
@@ -206,11 +205,11 @@ impl WriteBlock<'_> {
         if !self.is_blocked_by_job()? {
             let name = self.name;
             let job = self.folder.id();
-            self.session.reporter.event(&Event::Note(&format!(
+            self.session.emit_note(&format!(
                 "writes to `{name}` are blocked now; if this process is killed, `{}` allows them \
                  again",
                 printed::jobs_cancel(&job)
-            )));
+            ));
         }
         self.folder.save_obligation(&Obligation::BlockedWrites {
             url: self.client.address().to_owned(),

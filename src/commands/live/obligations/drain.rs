@@ -10,7 +10,6 @@ use std::time::Duration;
 use crate::commands::live::server::ServerHandle;
 use crate::commands::session::Session;
 use crate::error::Result;
-use crate::event::Event;
 use crate::journal::{JobFolder, Note, Obligation};
 use crate::model::CollectionName;
 use crate::weaviate::{Capability, Client, ShardState, ShardStatus};
@@ -57,11 +56,11 @@ pub(crate) async fn wait_before_unblocking_source(
         return Ok(());
     }
     if time >= Duration::from_secs(1) {
-        session.reporter.event(&Event::Note(&format!(
+        session.emit_note(&format!(
             "the source stays blocked for another {} s, so that writes that were already on \
              their way to it are refused (--drain)",
             time.as_secs()
-        )));
+        ));
     }
     tokio::time::sleep(time).await;
     // A failed check must not leave the source blocked.

@@ -24,7 +24,6 @@ use crate::commands::live::tenants::temporary_activation::{
 use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
-use crate::event::Event;
 use crate::job::JobKind;
 use crate::journal::{JobFolder, Obligation, State};
 use crate::model::CollectionName;
@@ -114,7 +113,7 @@ fn remove_obligation_and_notify(
     let blocks_it =
         |other: &Obligation| blocked_writes::is_write_block(other) && other.place() == owed.place();
     if !blocks_it(owed) || !folder.obligations()?.iter().any(blocks_it) {
-        session.reporter.event(&Event::Note(note));
+        session.emit_note(note);
     }
     Ok(())
 }

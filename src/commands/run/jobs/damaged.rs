@@ -9,7 +9,6 @@ use crate::commands::session::Session;
 use crate::commands::session::notes::DISCARDED;
 use crate::commands::{backup, clear};
 use crate::error::{Error, Kind, Result};
-use crate::event::Event;
 use crate::job::{Identity, JobId, Spec};
 use crate::journal::{JobFolder, Obligation, State};
 
@@ -96,9 +95,8 @@ fn delete_if_nothing_to_undo(
     }
     owed.iter().try_for_each(|it| folder.discharge(it))?;
     folder.remove()?;
-    let note = format!(
+    session.emit_note(&format!(
         "job {id} is deleted; what it has written is kept, and tenants that it has activated stay active"
-    );
-    session.reporter.event(&Event::Note(&note));
+    ));
     Ok(())
 }
