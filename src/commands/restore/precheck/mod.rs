@@ -5,8 +5,10 @@ mod checksums;
 pub(super) mod contents;
 mod dimensions;
 mod duplicates;
+mod object_checker;
 mod schema_mismatches;
 pub(super) mod selection;
+mod summary;
 pub(super) mod tenants;
 mod values;
 mod vectors;
@@ -26,8 +28,9 @@ use crate::event::{Event, Notice};
 use crate::journal::StageProgress;
 use crate::model::{CollectionName, Definition, Tenant};
 use crate::weaviate::{Client, Collection};
-use contents::{CheckCriteria, Contents, summary_from_objects, trailer_summary_if_all_declared};
+use contents::{CheckCriteria, Contents};
 use selection::build_archive_selection;
+use summary::{summary_from_objects, trailer_summary_if_all_declared};
 
 /// The name of the note that holds the time against which the check decides whether an object has expired.
 const START_TIME: &str = "start time";
@@ -110,7 +113,7 @@ impl Precheck<'_> {
             return Ok(0);
         };
         let (policy, stop) = (self.session.context().policy, || self.session.stop.check());
-        contents::count_selected_objects(&policy, self.archive, expired, &progress, stop).await
+        summary::count_selected_objects(&policy, self.archive, expired, &progress, stop).await
     }
 
     /// The server's time when the first attempt began to count the expired objects, in Unix milliseconds. The first

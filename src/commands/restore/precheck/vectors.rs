@@ -7,8 +7,9 @@ use crate::commands::receiver::{
     VectorModelChange, possible_source_vector_names, vector_names, vectors_missing_in_source,
 };
 use crate::commands::restore::precheck::Precheck;
-use crate::commands::restore::precheck::contents::{Contents, vector_counts_from_trailer};
+use crate::commands::restore::precheck::contents::Contents;
 use crate::commands::restore::precheck::selection::build_archive_selection;
+use crate::commands::restore::precheck::summary::vector_counts_from_trailer;
 use crate::error::Result;
 use crate::model::Definition;
 
