@@ -6,6 +6,9 @@
 //! to the restore and the copy, which each implement [`Supplier`]. This module changes only collections that are
 //! identified as the job's, and records temporary changes before it makes them.
 //!
+//! `aliases/switch.rs` moves an alias, but does not choose the moment. `last_check.rs` does that, except in a copy with
+//! `--block-writes`, where `copy/migration` does. `restore/switch.rs` only plans, prepares and reports a switch.
+//!
 //! A *caution* is an effect that the user may not expect, which the plan shows. A rule that only one verb has stays
 //! with that verb, such as `restore/precheck`, `restore/replace` and `copy/sync`. Restore and copy differ only where
 //! their sources do, or where a release has promised it:
