@@ -3,7 +3,8 @@
 //! Only the name counts, both as typed and behind an alias: check again after an alias is resolved. `--force` answers
 //! questions, but does not disable the protection.
 
-use crate::error::{Error, Kind, Result};
+use crate::cli::usage::refused;
+use crate::error::Result;
 pub use crate::model::matches_glob;
 use crate::model::{is_meant, without_namespace};
 
@@ -28,17 +29,13 @@ pub fn refuse_protected(name: &str, profile: &[String]) -> Result<()> {
     } else {
         "to allow it, remove the pattern from the `protect` list of the profile"
     };
-    Err(Error::new(
-        Kind::Usage,
-        format!("collection `{name}` is protected by `{pattern}`"),
-    )
-    .with_kept("nothing was changed")
-    .with_hint(hint))
+    Err(refused(format!("collection `{name}` is protected by `{pattern}`")).with_hint(hint))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::error::Kind;
 
     #[test]
     fn system_names_are_protected_without_any_profile() {

@@ -36,7 +36,8 @@ pub use show::{settings_rows, show};
 
 use crate::cli::flags::globals::Transport;
 use crate::cli::flags::values::Timeouts;
-use crate::error::{Error, Kind, Result};
+use crate::cli::usage::refused;
+use crate::error::Result;
 use crate::journal::{HeaderFrom, KeyFrom, Reached};
 use crate::weaviate::{self, Connection};
 
@@ -149,21 +150,15 @@ impl Settings {
                 .profile
                 .as_ref()
                 .map_or("", |profile| profile.value.as_str());
-            return Err(Error::new(
-                Kind::Usage,
-                format!("profile `{name}` allows only commands that read (`access = \"read\"`)"),
-            )
-            .with_kept("nothing was changed")
+            return Err(refused(format!(
+                "profile `{name}` allows only commands that read (`access = \"read\"`)"
+            ))
             .with_hint(
                 "change `access` in the profile, or start the command with another --profile",
             ));
         }
         if purpose == Purpose::Destroy && self.url.origin == Origin::WeaviateCli {
-            return Err(Error::new(
-                Kind::Usage,
-                format!("the address `{}` comes from the settings of weaviate-cli, which are not used to delete or overwrite data", self.url.value),
-            )
-            .with_kept("nothing was changed")
+            return Err(refused(format!("the address `{}` comes from the settings of weaviate-cli, which are not used to delete or overwrite data", self.url.value))
             .with_hint("pass --url or --profile"));
         }
         Ok(())

@@ -7,6 +7,7 @@ use super::sources::Sources;
 use super::weaviate_cli::{self, WeaviateCliSettings};
 use super::{Origin, Purpose, Settings, Sourced, places};
 use crate::cli::flags::{Environment, env_file};
+use crate::cli::usage::refused;
 use crate::error::{Error, Kind, Result};
 
 pub(crate) const DEFAULT_PROFILE: &str = "default";
@@ -66,9 +67,7 @@ fn check_is_server_of_file(environment: &Environment, settings: &Settings) -> Re
         "`{path}` names its server with `{variable}`, which is not followed; the command would use {}",
         settings.address()
     );
-    Err(Error::new(Kind::Usage, message)
-        .with_kept("nothing was changed")
-        .with_hint(hint))
+    Err(refused(message).with_hint(hint))
 }
 
 /// Refuses to delete or overwrite data at an address from the environment if the command names a profile or a file with
@@ -96,14 +95,10 @@ fn check_is_meant(
         (None, Some(path)) => format!("`{path}`"),
         (None, None) => return Ok(()),
     };
-    Err(Error::new(
-        Kind::Usage,
-        format!(
-            "`{variable}` in the environment names {}, but {other} names another server",
-            url.value
-        ),
-    )
-    .with_kept("nothing was changed")
+    Err(refused(format!(
+        "`{variable}` in the environment names {}, but {other} names another server",
+        url.value
+    ))
     .with_hint(format!("unset `{variable}` to use the other server")))
 }
 

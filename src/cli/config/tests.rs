@@ -6,6 +6,7 @@ use secrecy::ExposeSecret;
 
 use super::super::args::{Environment, Invocation, parse};
 use super::*;
+use crate::error::Kind;
 
 /// A home folder with configuration files.
 struct Home(tempfile::TempDir);

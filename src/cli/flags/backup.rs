@@ -11,6 +11,7 @@ use super::keys::EncryptFlags;
 use super::machines::PartitionFlags;
 use super::subset::SelectionFlags;
 use super::values;
+use crate::cli::usage::refused;
 use crate::error::{Error, Kind, Result};
 use crate::storage::Destination;
 
@@ -214,20 +215,14 @@ impl ArchiveFlags {
         }
         let output = Destination::parse(&self.output)?;
         if output.is_remote() && self.chosen_format() == Format::Json {
-            return Err(Error::new(
-                Kind::Usage,
+            return Err(refused(
                 "an archive in format json is one growing file, which object stores do not support",
             )
-            .with_kept("nothing was changed")
             .with_hint("leave --format out, or pass --format jsonl"));
         }
         if output.is_remote() && self.group_readable {
-            return Err(Error::new(
-                Kind::Usage,
-                "--group-readable is for folders: who may read an object is set in the object store",
-            )
-            .with_kept("nothing was changed")
-            .with_hint("leave --group-readable out"));
+            let message = "--group-readable is for folders: who may read an object is set in the object store";
+            return Err(refused(message).with_hint("leave --group-readable out"));
         }
         output.into_folder()
     }
@@ -266,7 +261,7 @@ impl BackupArgs {
     /// Refuses what makes no sense for a single archive that leaves through a pipe.
     fn check_pipe(&self) -> Result<()> {
         let is_one = self.names.len() == 1 && !self.all && !self.names[0].contains(['*', '?']);
-        let refused = [
+        let excluded = [
             (!is_one || self.with_references, "several collections"),
             (
                 self.archive
@@ -277,12 +272,10 @@ impl BackupArgs {
             (self.resume.resume, "--resume"),
             (self.archive.keep_last.is_some(), "--keep-last"),
         ];
-        match refused.iter().find(|(is_set, _)| *is_set) {
-            Some((_, what)) if self.archive.is_piped() => Err(Error::new(
-                Kind::Usage,
-                format!("`-o -` writes one document to standard output, which excludes {what}"),
-            )
-            .with_kept("nothing was changed")
+        match excluded.iter().find(|(is_set, _)| *is_set) {
+            Some((_, what)) if self.archive.is_piped() => Err(refused(format!(
+                "`-o -` writes one document to standard output, which excludes {what}"
+            ))
             .with_hint("pass a folder with --output")),
             _ => Ok(()),
         }

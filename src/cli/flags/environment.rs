@@ -16,6 +16,7 @@ use clap::{Arg, ArgAction, ArgMatches, Command};
 
 use super::elysia;
 use super::{Refusal, context, refusal};
+use crate::cli::usage::refused;
 use crate::error::{Error, Kind};
 use crate::storage::read_small_text;
 use crate::sync::Mutex;
@@ -118,24 +119,18 @@ impl Environment {
     /// Refuses variables that are not UTF-8, and variables for flags that must be typed.
     fn check(&self) -> Result<(), Error> {
         if let Some(name) = self.unreadable.first() {
-            return Err(Error::new(
-                Kind::Usage,
-                format!("the value of `{name}` in the environment is not UTF-8"),
-            )
-            .with_kept("nothing was changed")
+            return Err(refused(format!(
+                "the value of `{name}` in the environment is not UTF-8"
+            ))
             .with_hint("set a value in UTF-8, or unset the variable"));
         }
         for flag in COMMAND_LINE_ONLY {
             let variable = variable_of(flag);
             // A variable may turn such a flag off, for example against a profile.
             if self.get(&variable).is_some_and(|it| !is_false(it)) {
-                return Err(Error::new(
-                    Kind::Usage,
-                    format!(
-                        "`{variable}` is set, but --{flag} is accepted on the command line only"
-                    ),
-                )
-                .with_kept("nothing was changed")
+                return Err(refused(format!(
+                    "`{variable}` is set, but --{flag} is accepted on the command line only"
+                ))
                 .with_hint(format!(
                     "unset `{variable}` and pass --{flag} to the command that needs it"
                 )));

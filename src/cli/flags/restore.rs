@@ -14,6 +14,7 @@ use super::receiver::{AccessFlags, DefinitionFlags, WriteFlags};
 use super::subset::SelectionFlags;
 use super::values;
 use crate::archive::{ColumnOptions, VectorType};
+use crate::cli::usage::refused;
 use crate::error::{Error, Kind, Result};
 use crate::model::CollectionName;
 use crate::storage::Destination;
@@ -268,11 +269,7 @@ pub(crate) fn renames(names: &[String]) -> Vec<(Option<String>, String)> {
 
 pub(crate) fn check_verifiable(keeps_references: bool, verify: bool) -> Result<()> {
     if keeps_references && verify {
-        return Err(Error::new(
-            Kind::Usage,
-            "--verify cannot be used with --merge and --skip-references: existing objects keep their references",
-        )
-        .with_kept("nothing was changed")
+        return Err(refused("--verify cannot be used with --merge and --skip-references: existing objects keep their references")
         .with_hint("run the command without --verify"));
     }
     Ok(())

@@ -5,6 +5,7 @@ use std::path::Path;
 use clap::Args;
 
 use super::values;
+use crate::cli::usage::refused;
 use crate::commands::Subset;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::model::{Filter, IdSet, ObjectId};
@@ -66,12 +67,10 @@ impl ObjectArgs {
             return Ok(());
         }
         if collections.is_some_and(|count| count > 1) {
-            return Err(Error::new(
-                Kind::Usage,
-                "--ids selects objects of one collection, not of several",
-            )
-            .with_kept("nothing was changed")
-            .with_hint("run the command once for each collection"));
+            return Err(
+                refused("--ids selects objects of one collection, not of several")
+                    .with_hint("run the command once for each collection"),
+            );
         }
         let mut ids = Vec::new();
         for value in &self.ids {
@@ -86,8 +85,7 @@ impl ObjectArgs {
             }
         }
         if ids.is_empty() {
-            return Err(Error::new(Kind::Usage, "the list of --ids is empty")
-                .with_kept("nothing was changed")
+            return Err(refused("the list of --ids is empty")
                 .with_hint("leave --ids out to select all objects"));
         }
         self.id_set = Some(IdSet::of(ids));
@@ -110,8 +108,7 @@ impl SubsetArgs {
         let is_given = !self.properties.is_empty();
         self.properties = values::expand_list(&self.properties)?;
         if is_given && self.properties.is_empty() {
-            return Err(Error::new(Kind::Usage, "the list of --property is empty")
-                .with_kept("nothing was changed")
+            return Err(refused("the list of --property is empty")
                 .with_hint("leave --property out to select all properties"));
         }
         self.objects.expand(collections)

@@ -14,9 +14,10 @@ use crate::cli::run::access::refuse_piped_access;
 use crate::cli::run::request::Connections;
 use crate::cli::run::several::{Choice, ChosenCollections, choose_collections};
 use crate::cli::run::{Done, Run, pipes, unfinished};
+use crate::cli::usage::refused;
 use crate::commands::request::{AccessOptions, KeptPeriods};
 use crate::commands::{self, BlockedUntil, FruitlessBackup, Inactive, Labels, Session};
-use crate::error::{Error, Kind, Result};
+use crate::error::{Kind, Result};
 use crate::format::Codec;
 use crate::model::Selector;
 use crate::storage::Writing;
@@ -259,11 +260,7 @@ fn refuse_document(archive: &ArchiveFlags, what: &str) -> Result<()> {
         Some(FormatArg::Json) => "leave --format out, or pass --format jsonl or --format parquet",
         _ => return Ok(()),
     };
-    Err(
-        Error::new(Kind::Usage, format!("{what} is a folder, not a document"))
-            .with_kept("nothing was changed")
-            .with_hint(hint),
-    )
+    Err(refused(format!("{what} is a folder, not a document")).with_hint(hint))
 }
 
 /// What `--activate-tenants` and `--skip-inactive` say.

@@ -8,8 +8,9 @@ use crate::cli::flags::backups::destination;
 use crate::cli::flags::job_commands::JobsCommand;
 use crate::cli::flags::{Command, CommandLine, Environment};
 use crate::cli::run::{Run, connect};
+use crate::cli::usage::refused;
 use crate::commands::{self, JobOrRun};
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Result};
 use crate::journal::{Checkpoint, StateDir};
 
 /// Where the jobs of a command are: in the state directory, or at a checkpoint.
@@ -117,8 +118,7 @@ impl Run {
         }
         let message =
             "--checkpoint excludes a pipe, because no other process could continue with it";
-        Err(Error::new(Kind::Usage, message)
-            .with_kept("nothing was changed")
+        Err(refused(message)
             .with_hint("name a folder or a bucket for the archive, or leave --checkpoint out"))
     }
 }

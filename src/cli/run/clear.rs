@@ -10,9 +10,10 @@ use crate::cli::flags::collections::RmArgs;
 use crate::cli::protect::refuse_protected;
 use crate::cli::run::request::Connections;
 use crate::cli::run::{Done, Run};
+use crate::cli::usage::refused;
 use crate::commands::request::EncryptTo;
 use crate::commands::{ClearInactive, ClearMethod, Unfinished};
-use crate::error::{Error, Kind, Result};
+use crate::error::{Kind, Result};
 use crate::model::{CollectionName, is_pattern};
 use crate::printed;
 
@@ -30,9 +31,7 @@ impl BackupFirst {
         if encrypt_to.is_some() && !keyring::has_secrets() {
             let message =
                 "nothing is deleted on the strength of an archive that was never decrypted";
-            return Err(Error::new(Kind::Usage, message)
-                .with_kept("nothing was changed")
-                .with_hint("pass the private key with --decrypt-with"));
+            return Err(refused(message).with_hint("pass the private key with --decrypt-with"));
         }
         Ok(BackupFirst {
             is_append_only: backup_to.is_some() && (append_only || run.profile()?.append_only),
@@ -114,7 +113,7 @@ fn refuse_if_protected(names: &[String], protect: &[String]) -> Result<Vec<Colle
     let check = |name: &String| {
         if is_pattern(name) {
             let message = format!("`{name}` is a pattern, and deletions take only names");
-            return Err(Error::new(Kind::Usage, message).with_kept("nothing was changed").with_hint(format!(
+            return Err(refused(message).with_hint(format!(
                 "deletions take no pattern; list the matches with `{}`, then pass their names, or a file with them as @FILE",
                 printed::col_ls().operands([name.clone()])
             )));

@@ -11,7 +11,8 @@ use super::super::config::{
 use crate::cli::flags::globals::HeaderArg;
 use crate::cli::flags::servers::TargetArgs;
 use crate::cli::flags::{Environment, Globals};
-use crate::error::{Error, Kind, Result};
+use crate::cli::usage::refused;
+use crate::error::Result;
 use crate::journal::{Reached, StoreKind};
 use crate::weaviate::{CHECK_GRPC_FLAG, Connection, KEY_HINT, TOKEN_FLAG, WITH_GRPC_FLAG};
 
@@ -185,11 +186,9 @@ impl Named<'_> {
             connected.advise_flags_of_target();
         }
         match (self.profile, connected.is_default) {
-            (Some(profile), true) => Err(Error::new(
-                Kind::Usage,
-                format!("profile `{profile}` has no `url`, so it names no server"),
-            )
-            .with_kept("nothing was changed")
+            (Some(profile), true) => Err(refused(format!(
+                "profile `{profile}` has no `url`, so it names no server"
+            ))
             .with_hint(format!(
                 "add `url` to the profile, or leave `{profile}:` out and pass --url"
             ))),

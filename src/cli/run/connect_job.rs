@@ -14,6 +14,7 @@ use super::super::config::{KeyScope, OfJob, Purpose};
 use super::connect::{self, Connected};
 use crate::cli::flags::globals::HeaderArg;
 use crate::cli::flags::{Environment, Globals};
+use crate::cli::usage::refused;
 use crate::commands::Endpoint;
 use crate::error::{Error, Kind, Result};
 use crate::journal::{KeyFrom, Reached};
@@ -189,11 +190,10 @@ impl Reconnection {
             None => "which is not set",
             Some(_) => "which now belongs to another server",
         };
-        Error::new(
-            Kind::Usage,
-            format!("job {} needs the key in `{name}`, {why}", self.job.id),
-        )
-        .with_kept("nothing was changed")
+        refused(format!(
+            "job {} needs the key in `{name}`, {why}",
+            self.job.id
+        ))
         .with_hint(format!(
             "set `{name}` for {url} as in the first attempt, or pass --api-key-file"
         ))
@@ -221,14 +221,10 @@ impl Reconnection {
             match of_environment.iter().find(named) {
                 Some(header) => known.push(header.clone()),
                 None => {
-                    return Err(Error::new(
-                        Kind::Usage,
-                        format!(
-                            "job {} needs the header `{}`, whose value is not stored",
-                            self.job.id, kept.name
-                        ),
-                    )
-                    .with_kept("nothing was changed")
+                    return Err(refused(format!(
+                        "job {} needs the header `{}`, whose value is not stored",
+                        self.job.id, kept.name
+                    ))
                     .with_hint(format!("pass --header '{}=@FILE'", kept.name)));
                 }
             }

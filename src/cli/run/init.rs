@@ -17,6 +17,7 @@ use crate::cli::confirm::Input;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::setup::InitArgs;
 use crate::cli::flags::{Environment, env_file};
+use crate::cli::usage::refused;
 use crate::commands::{BackupTrial, check_destination_not_vanished, mark_as_backup_destination};
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::journal::KeyFrom;
@@ -36,10 +37,8 @@ pub(super) async fn run(run: &Run, args: &InitArgs) -> Result<Done> {
     let before = run.profile()?;
     if before.backup.is_some() && !args.force {
         let message = format!("profile `{name}` already has backup settings");
-        return Err(refused(
-            message,
-            "pass --profile with a new name, or --force to change this one",
-        ));
+        return Err(refused(message)
+            .with_hint("pass --profile with a new name, or --force to change this one"));
     }
     let (mut edit, input) = (ProfileEdit::open(name, &run.environment)?, Input::stdin());
     let settings = ask_server_if_unset(run, &edit.applied_to(&run.environment), &input)?;
@@ -50,7 +49,7 @@ pub(super) async fn run(run: &Run, args: &InitArgs) -> Result<Done> {
             "profile `{name}` is for {own}, not for {}",
             settings.address()
         );
-        return Err(refused(message, "pass --profile with a new name"));
+        return Err(refused(message).with_hint("pass --profile with a new name"));
     }
     let output = choose_output(run, args, &before, &input)?;
     set_server(&mut edit, &settings)?;
@@ -107,10 +106,8 @@ fn choose_output(
         )?,
     };
     if output == "-" {
-        return Err(refused(
-            "a profile cannot keep its archives in a pipe".to_owned(),
-            "pass a folder with --output",
-        ));
+        return Err(refused("a profile cannot keep its archives in a pipe")
+            .with_hint("pass a folder with --output"));
     }
     absolute(&destination(&output)?)
 }
@@ -181,12 +178,6 @@ fn print_saved_profile(run: &Run, name: &str, path: &Path, written: ProfileSetti
     Ok(())
 }
 
-fn refused(message: String, hint: &str) -> Error {
-    Error::new(Kind::Usage, message)
-        .with_kept("nothing was changed")
-        .with_hint(hint)
-}
-
 /// Asks for the server if nothing names one.
 fn ask_server_if_unset(run: &Run, environment: &Environment, input: &Input) -> Result<Settings> {
     let mut globals = run.line.globals.clone();
@@ -214,10 +205,8 @@ fn ask_server_if_unset(run: &Run, environment: &Environment, input: &Input) -> R
         )?;
         if file != "none" && !Path::new(&file).exists() {
             // The answer may be the key itself.
-            return Err(refused(
-                "there is no such file".to_owned(),
-                "write the key into a file, and answer with its path",
-            ));
+            return Err(refused("there is no such file")
+                .with_hint("write the key into a file, and answer with its path"));
         }
         globals.connection.api_key_file = (file != "none").then(|| file.into());
     }
@@ -226,10 +215,8 @@ fn ask_server_if_unset(run: &Run, environment: &Environment, input: &Input) -> R
 
 fn ask(run: &Run, input: &Input, flag: &str, question: &str, usual: &str) -> Result<String> {
     let missing = || {
-        refused(
-            format!("{flag} is missing"),
-            "pass --url and --output, or answer at a terminal",
-        )
+        refused(format!("{flag} is missing"))
+            .with_hint("pass --url and --output, or answer at a terminal")
     };
     if run.line.output.no_input || !std::io::stdin().is_terminal() {
         return Err(missing());
@@ -346,13 +333,10 @@ fn connection_for_profile(run: &Run, settings: &Settings) -> Result<Connection> 
     let reached = settings.reached();
     if let Some(header) = reached.headers.iter().find(|it| it.file.is_none()) {
         let message = format!("the value of header `{}` is not stored", header.name);
-        return Err(refused(
-            message,
-            &format!(
-                "write it into a file, and pass --header '{}=@FILE'",
-                header.name
-            ),
-        ));
+        return Err(refused(message).with_hint(format!(
+            "write it into a file, and pass --header '{}=@FILE'",
+            header.name
+        )));
     }
     if let KeyFrom::Variable(key) = &reached.key {
         // A key in the environment is sent to the server of a profile only if the environment names that server, too.
@@ -360,10 +344,8 @@ fn connection_for_profile(run: &Run, settings: &Settings) -> Result<Connection> 
             .iter()
             .find(|it| run.environment.get(it).is_some())
         else {
-            return Err(refused(
-                format!("the key in `{key}` is not stored"),
-                "write it into a file, and pass --api-key-file",
-            ));
+            return Err(refused(format!("the key in `{key}` is not stored"))
+                .with_hint("write it into a file, and pass --api-key-file"));
         };
         let is_of_shell = |name| env_file::unless_from_file(&run.environment, name).is_some();
         if is_of_shell(key.as_str()) || is_of_shell(address) {
@@ -385,8 +367,8 @@ fn try_keys(run: &Run) -> Result<String> {
             "archives are encrypted; a restore needs --decrypt-with"
         }
         Some(_) => {
-            let message = "the private key belongs to none of the recipients".to_owned();
-            return Err(refused(message, "pass its public key with --encrypt-to"));
+            let message = "the private key belongs to none of the recipients";
+            return Err(refused(message).with_hint("pass its public key with --encrypt-to"));
         }
     };
     Ok(words.to_owned())

@@ -18,6 +18,7 @@ use crate::cli::flags::restore::RestoreArgs;
 use crate::cli::numbers::{duration, format_to_minute};
 use crate::cli::report::{account, overview};
 use crate::cli::run::replicas::replace_nodes;
+use crate::cli::usage::refused;
 use crate::commands::request::{Task, Work};
 use crate::commands::run::{RunState, RunStatus};
 use crate::commands::{self, Endpoint, JobOrRun, RecordedCommand, Session};
@@ -237,9 +238,9 @@ fn reconnect(
             "--{flag} is ambiguous: job {} is a copy and has two servers",
             main.id
         );
-        return Err(Error::new(Kind::Usage, message)
-            .with_kept("nothing was changed")
-            .with_hint("leave the flag out, or run `elysiactl col copy` again with --resume and both servers"));
+        return Err(refused(message).with_hint(
+            "leave the flag out, or run `elysiactl col copy` again with --resume and both servers",
+        ));
     }
     let connect =
         |end, purpose| connect_job::connect(&run.line.globals, &run.environment, end, purpose);

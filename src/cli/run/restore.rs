@@ -17,6 +17,7 @@ use crate::cli::flags::values::expand_list;
 use crate::cli::numbers;
 use crate::cli::run::access::{refuse_piped_access, restore_if_alone};
 use crate::cli::run::clear::BackupFirst;
+use crate::cli::usage::refused;
 use crate::commands::request::LeftOut;
 use crate::commands::{
     self, ChosenArchives, CommonRestoreOptions, OpenedArchives, Reshape, Session,
@@ -247,9 +248,7 @@ fn backup_first(run: &Run, args: &RestoreArgs) -> Result<BackupFirst> {
         && commands::absolute_path(folder)? == commands::absolute_path(&destination(from)?)?
     {
         let message = "the archive of --backup-to would become the latest one at --from";
-        return Err(Error::new(Kind::Usage, message)
-            .with_kept("nothing was changed")
-            .with_hint("pass another folder to --backup-to"));
+        return Err(refused(message).with_hint("pass another folder to --backup-to"));
     }
     BackupFirst::of(run, folder, args.append_only)
 }

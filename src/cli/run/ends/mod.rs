@@ -13,7 +13,8 @@ use super::connect::{self, Connected, Named};
 use crate::cli::config::Purpose;
 use crate::cli::flags::globals::HeaderArg;
 use crate::cli::flags::servers::TargetArgs;
-use crate::error::{Error, Kind, Result};
+use crate::cli::usage::refused;
+use crate::error::{Error, Result};
 use crate::model::CollectionName;
 use crate::storage::Destination;
 
@@ -101,12 +102,11 @@ impl Servers<'_> {
         let Some(flag) = connect::typed_server_flag(&self.run.line.globals) else {
             return Ok(());
         };
-        Err(Error::new(
-            Kind::Usage,
-            format!("--{flag} applies neither to A nor to B"),
+        Err(
+            refused(format!("--{flag} applies neither to A nor to B")).with_hint(
+                "connection flags apply to a collection without a profile in front of its name",
+            ),
         )
-        .with_kept("nothing was changed")
-        .with_hint("connection flags apply to a collection without a profile in front of its name"))
     }
 
     /// Connects to the server of a collection.
@@ -167,9 +167,7 @@ impl Servers<'_> {
 }
 
 fn ambiguous_end_error(end: &str, one: &str, other: &str) -> Error {
-    Error::new(
-        Kind::Usage,
-        format!("the server of `{end}` is ambiguous: either {one}, or {other}"),
-    )
-    .with_kept("nothing was changed")
+    refused(format!(
+        "the server of `{end}` is ambiguous: either {one}, or {other}"
+    ))
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use crate::cli::flags::copy::CopyArgs;
 use crate::cli::run::ends::TypedEnd;
 use crate::cli::run::several::{Choice, choose_collections};
+use crate::cli::usage::refused;
 use crate::commands::Session;
 use crate::error::{Error, Kind, Result};
 use crate::model::CollectionName;
@@ -184,8 +185,4 @@ fn not_a_source(flag: &str, name: &CollectionName) -> Error {
     refused(format!(
         "{flag}: collection `{name}` is not a source of this copy"
     ))
-}
-
-fn refused(message: impl Into<String>) -> Error {
-    Error::new(Kind::Usage, message).with_kept("nothing was changed")
 }
