@@ -12,7 +12,7 @@ use crate::cli::flags::backup::{
 };
 use crate::cli::run::access::refuse_piped_access;
 use crate::cli::run::request::Connections;
-use crate::cli::run::several::{Choice, ChosenCollections, choose_collections};
+use crate::cli::run::several::{ChosenCollections, choose_collections};
 use crate::cli::run::{Done, Run, pipes, unfinished};
 use crate::cli::usage::refused;
 use crate::commands::request::{AccessOptions, KeptPeriods};
@@ -52,13 +52,7 @@ pub(super) async fn run(run: &Run, args: &BackupArgs) -> Result<Done> {
             let _ = commands::mark_as_backup_destination(&folder, archive.group_readable);
         }
     }
-    let choice = Choice {
-        names: &args.names,
-        all: args.all,
-        exclude: &args.exclude,
-        with_references: args.with_references,
-    };
-    let chosen = choose_collections(&session, &ends.main.connection, choice).await;
+    let chosen = choose_collections(&session, &ends.main.connection, &selector(args)).await;
     if chosen.as_ref().is_err_and(|it| it.kind() == Kind::NotFound) {
         record_deletion(&session, &ends, args, is_append_only).await;
     }

@@ -10,7 +10,7 @@ use crate::cli::render::clean;
 use crate::cli::run::backup::inactive;
 use crate::cli::run::replicas::replace_nodes;
 use crate::cli::run::request::Connections;
-use crate::cli::run::several::{Choice, choose_collections};
+use crate::cli::run::several::choose_collections;
 use crate::cli::run::{Done, Run, unfinished};
 use crate::commands::request::{CheckOptions, LeftOut, Work};
 use crate::commands::{self, CheckReport, Miss, Outcome, Server, Session};
@@ -47,10 +47,7 @@ async fn repair(run: &Run, args: &CheckArgs, limits: Limits) -> Result<Done> {
     let mut request = Request::new(Work::Repair(all), limits);
     request.left_out = unmatched;
     request.is_forced = args.force;
-    request.selector = Some(Selector {
-        names: args.names.clone(),
-        ..Selector::default()
-    });
+    request.selector = Some(selector(args));
     run.carry_out(&session, &ends, request).await
 }
 
@@ -116,13 +113,7 @@ async fn options(
     ends: &Connections,
     args: &CheckArgs,
 ) -> Result<(Vec<CheckOptions>, Vec<LeftOut>)> {
-    let choice = Choice {
-        names: &args.names,
-        all: false,
-        exclude: &[],
-        with_references: false,
-    };
-    let chosen = choose_collections(session, &ends.main.connection, choice).await?;
+    let chosen = choose_collections(session, &ends.main.connection, &selector(args)).await?;
     let options = |collection| CheckOptions {
         collection,
         tenants: args.tenants.clone(),
@@ -178,4 +169,11 @@ fn print_check_report(run: &Run, name: &str, report: &CheckReport) -> Result<()>
         });
     }
     Ok(())
+}
+
+fn selector(args: &CheckArgs) -> Selector {
+    Selector {
+        names: args.names.clone(),
+        ..Selector::default()
+    }
 }

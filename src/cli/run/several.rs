@@ -4,20 +4,11 @@ use crate::commands::request::LeftOut;
 use crate::commands::{self, Session};
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
-use crate::model::{CollectionName, Definition, is_meant, is_pattern};
+use crate::model::{CollectionName, Definition, Selector, is_meant, is_pattern};
 use crate::printed;
 use crate::weaviate::Connection;
 
-/// The flags that select collections.
-pub(super) struct Choice<'a> {
-    /// Names and patterns.
-    pub names: &'a [String],
-    pub all: bool,
-    pub exclude: &'a [String],
-    pub with_references: bool,
-}
-
-/// The result of a [`Choice`].
+/// The result of a [`Selector`].
 pub(super) struct ChosenCollections {
     pub names: Vec<CollectionName>,
     /// All collections of the server, if the choice needed their list.
@@ -30,7 +21,7 @@ pub(super) struct ChosenCollections {
 pub(super) async fn choose_collections(
     session: &Session,
     connection: &Connection,
-    choice: Choice<'_>,
+    choice: &Selector,
 ) -> Result<ChosenCollections> {
     let typed = choice.names.iter().filter(|it| !is_pattern(it));
     let typed = Vec::from_iter(typed.flat_map(|it| CollectionName::parse(it)));
@@ -51,7 +42,7 @@ pub(super) async fn choose_collections(
         session.reporter.event(&Event::Warning(&warning));
     }
     let (mut names, mut unmatched) = (Vec::new(), Vec::new());
-    for wanted in choice.names {
+    for wanted in &choice.names {
         if !is_pattern(wanted) {
             names.push(CollectionName::parse(wanted)?);
         } else if matches_any(wanted, &there) {

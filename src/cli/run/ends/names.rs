@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use crate::cli::flags::copy::CopyArgs;
 use crate::cli::run::ends::TypedEnd;
-use crate::cli::run::several::{Choice, choose_collections};
+use crate::cli::run::several::choose_collections;
 use crate::cli::usage::refused;
 use crate::commands::Session;
 use crate::error::{Error, Kind, Result};
-use crate::model::CollectionName;
+use crate::model::{CollectionName, Selector};
 use crate::weaviate::Connection;
 
 /// One collection of a copy.
@@ -99,13 +99,13 @@ async fn group(session: &Session, source: &Connection, args: &CopyArgs) -> Resul
         .iter()
         .map(|end| split_profile_and_name(end).1.to_owned())
         .collect();
-    let choice = Choice {
-        names: &patterns,
+    let choice = Selector {
+        names: patterns,
         all: false,
-        exclude: &args.exclude,
+        exclude: args.exclude.clone(),
         with_references: args.with_references,
     };
-    let chosen = choose_collections(session, source, choice).await?;
+    let chosen = choose_collections(session, source, &choice).await?;
     // A copy is one job, which a missing name stops too.
     if let Some(pattern) = chosen.unmatched.first() {
         return Err(pattern.to_error());
