@@ -4,7 +4,6 @@
 //! `status` per second. `reject` is written for the first ten objects; `rejects.jsonl` has all. The last line is always
 //! `summary` with `exit_code`.
 
-use std::sync::MutexGuard;
 use std::time::Duration;
 
 use serde::Serialize;
@@ -158,10 +157,6 @@ impl JsonLines {
         }
     }
 
-    fn progress(&self) -> MutexGuard<'_, Progress> {
-        self.progress.lock()
-    }
-
     fn write(&self, kind: &str, run: &RunState, body: impl Serialize) -> Result<()> {
         self.write_of(kind, run.job.as_ref().map(|job| job.as_str()), body)
     }
@@ -173,7 +168,7 @@ impl JsonLines {
     /// Writes one line of data of this type.
     pub fn data(&self, kind: &str, mut members: serde_json::Map<String, Value>) -> Result<()> {
         // If a row is about a job, `job` is that one; a line must not have the same key twice.
-        let progress = self.progress();
+        let progress = self.progress.lock();
         let job = members.remove("job");
         let job = match &job {
             Some(job) => job.as_str(),
@@ -207,16 +202,14 @@ impl JsonLines {
             return Ok(());
         }
         progress.last_status = Some(now);
-        self.write(
-            "status",
-            progress.runs.current(),
-            status(progress.runs.current(), now),
-        )
+        let run = progress.runs.current();
+        self.write("status", run, status(run, now))
     }
 
     fn write_event(&self, event: &Event<'_>, progress: &mut Progress, now: Duration) -> Result<()> {
+        let run = progress.runs.current();
         match event {
-            Event::Planned(plan) => self.plan(progress.runs.current(), plan),
+            Event::Planned(plan) => self.plan(run, plan),
             Event::Retry {
                 doing,
                 error,
@@ -224,7 +217,7 @@ impl JsonLines {
                 delay,
             } => self.write(
                 "retry",
-                progress.runs.current(),
+                run,
                 RetryBody {
                     doing,
                     error: error.message(),
@@ -232,12 +225,8 @@ impl JsonLines {
                     delay_seconds: seconds(*delay),
                 },
             ),
-            Event::Reject { key, reason } if progress.runs.current().rejects <= SHOWN_REJECTS => {
-                self.write(
-                    "reject",
-                    progress.runs.current(),
-                    RejectBody { key, reason },
-                )
+            Event::Reject { key, reason } if run.rejects <= SHOWN_REJECTS => {
+                self.write("reject", run, RejectBody { key, reason })
             }
             Event::Started { .. }
             | Event::Stage { .. }
@@ -299,7 +288,7 @@ impl Progress {
 
 impl Reporter for JsonLines {
     fn notice(&self, notice: Notice<'_>) {
-        let (now, mut progress) = (self.clock.elapsed(), self.progress());
+        let (now, mut progress) = (self.clock.elapsed(), self.progress.lock());
         let run = progress.runs.current_mut();
         if run.job.is_some() && run.summary.is_none() {
             run.notice(notice, now);
@@ -314,7 +303,7 @@ impl Reporter for JsonLines {
 
     fn event(&self, event: &Event<'_>) {
         let now = self.clock.elapsed();
-        let mut progress = self.progress();
+        let mut progress = self.progress.lock();
         progress.update(event, now);
         // A reporter cannot fail. If the output is broken, `end` returns the error.
         let _ = self.write_event(event, &mut progress, now);
@@ -323,7 +312,7 @@ impl Reporter for JsonLines {
 
 impl Listener for JsonLines {
     fn results(&self, run: Option<&JobId>, results: &[CollectionResult]) {
-        let mut progress = self.progress();
+        let mut progress = self.progress.lock();
         progress.run = run.cloned().or(progress.run.take());
         progress
             .collections
@@ -331,7 +320,7 @@ impl Listener for JsonLines {
     }
 
     fn end(&self, ending: &Ending<'_>) -> Result<()> {
-        let mut progress = self.progress();
+        let mut progress = self.progress.lock();
         progress.close_jobs();
         let error = ending
             .error

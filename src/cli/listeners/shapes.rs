@@ -39,24 +39,24 @@ pub(super) struct Field<'a> {
 
 #[derive(Serialize)]
 pub(crate) struct StatusBody<'a> {
-    pub(super) kind: Option<String>,
-    pub(super) subject: &'a str,
-    pub(super) doing: Option<&'a str>,
-    pub(super) resumed: bool,
-    pub(super) stopping: bool,
-    pub(super) objects_done: u64,
-    pub(super) objects_rejected: u64,
-    pub(super) objects_total: Option<u64>,
-    pub(super) bytes: u64,
-    pub(super) batches: u64,
-    pub(super) percent: Option<u64>,
-    pub(super) objects_per_second: Option<f64>,
-    pub(super) seconds_left_estimate: Option<u64>,
-    pub(super) retries: u64,
-    pub(super) last_error: Option<&'a str>,
-    pub(super) workers: Option<u64>,
-    pub(super) batch_size: Option<u64>,
-    pub(super) memory_bytes: Option<u64>,
+    kind: Option<String>,
+    subject: &'a str,
+    doing: Option<&'a str>,
+    resumed: bool,
+    stopping: bool,
+    objects_done: u64,
+    objects_rejected: u64,
+    objects_total: Option<u64>,
+    bytes: u64,
+    batches: u64,
+    percent: Option<u64>,
+    objects_per_second: Option<f64>,
+    seconds_left_estimate: Option<u64>,
+    retries: u64,
+    last_error: Option<&'a str>,
+    workers: Option<u64>,
+    batch_size: Option<u64>,
+    memory_bytes: Option<u64>,
 }
 
 #[derive(Serialize)]
@@ -75,14 +75,14 @@ pub(super) struct RejectBody<'a> {
 
 #[derive(Serialize)]
 pub(super) struct ErrorBody<'a> {
-    pub(super) exit_code: u8,
-    pub(super) message: &'a str,
-    pub(super) kept: Option<&'a str>,
-    pub(super) hint: Option<&'a str>,
-    pub(super) causes: Vec<String>,
+    exit_code: u8,
+    message: &'a str,
+    kept: Option<&'a str>,
+    hint: Option<&'a str>,
+    causes: Vec<String>,
     /// Only for a resume whose settings differ from the job's.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
-    pub(super) differences: &'a [Difference],
+    differences: &'a [Difference],
 }
 
 impl<'a> ErrorBody<'a> {
@@ -148,17 +148,17 @@ pub(super) struct SummaryBody<'a> {
 /// One job of the run, in the summary. `exit_code` is null if the job is not finished.
 #[derive(Serialize)]
 pub(super) struct JobReport {
-    pub(super) job: Option<String>,
-    pub(super) kind: Option<String>,
-    pub(super) subject: String,
-    pub(super) exit_code: Option<u8>,
-    pub(super) resumed: bool,
-    pub(super) objects_done: u64,
-    pub(super) objects_rejected: u64,
-    pub(super) objects_total: Option<u64>,
-    pub(super) bytes: u64,
-    pub(super) batches: u64,
-    pub(super) notes: Vec<String>,
+    job: Option<String>,
+    kind: Option<String>,
+    subject: String,
+    exit_code: Option<u8>,
+    resumed: bool,
+    objects_done: u64,
+    objects_rejected: u64,
+    objects_total: Option<u64>,
+    bytes: u64,
+    batches: u64,
+    notes: Vec<String>,
 }
 
 impl JobReport {

@@ -1,6 +1,6 @@
 //! Output on a terminal: one live line with a spinner, a bar and the progress; all other lines are printed above it.
 
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle};
@@ -67,17 +67,9 @@ impl Terminal {
         }
     }
 
-    fn run_state(&self) -> MutexGuard<'_, RunState> {
-        self.run.lock()
-    }
-
-    fn bar(&self) -> MutexGuard<'_, Option<ProgressBar>> {
-        self.bar.lock()
-    }
-
     // Without a bar, indicatif would leave the cursor at the end of the line, and a prompt would overwrite it.
     fn print(&self, lines: &[String]) {
-        let has_bar = self.bar().is_some();
+        let has_bar = self.bar.lock().is_some();
         for line in lines {
             match has_bar {
                 true => _ = self.screen.println(self.out.fitted(line)),
@@ -87,7 +79,7 @@ impl Terminal {
     }
 
     fn begin(&self, total: Option<u64>) {
-        let mut drawn = self.bar();
+        let mut drawn = self.bar.lock();
         self.remove(drawn.take());
         let bar = match total {
             Some(total) => ProgressBar::new(total),
@@ -104,7 +96,7 @@ impl Terminal {
     /// Makes the bar show the state. With `is_work`, it is drawn even if there is none, as before a job.
     fn update_bar(&self, is_work: bool) {
         let (done, total) = {
-            let run = self.run_state();
+            let run = self.run.lock();
             (
                 run.state_for_heading().done(),
                 run.state_for_heading()
@@ -112,17 +104,17 @@ impl Terminal {
                     .filter(|_| !run.is_uncounted()),
             )
         };
-        let drawn = self.bar().as_ref().map(ProgressBar::length);
+        let drawn = self.bar.lock().as_ref().map(ProgressBar::length);
         if drawn.map_or(is_work, |length| length != total) {
             self.begin(total);
         }
-        if let Some(bar) = &*self.bar() {
+        if let Some(bar) = &*self.bar.lock() {
             bar.set_position(done);
         }
     }
 
     fn clear(&self) {
-        self.remove(self.bar().take());
+        self.remove(self.bar.lock().take());
     }
 
     fn remove(&self, bar: Option<ProgressBar>) {
@@ -149,7 +141,7 @@ impl Terminal {
         let (headed, stood, clock) = (self.run.clone(), self.run.clone(), self.clock.clone());
         let (width, time) = (self.out.width().unwrap_or(usize::MAX), clock.clone());
         let heading = move || {
-            let run = read(&headed);
+            let run = headed.lock();
             first_words_that_fit(
                 &run.heading(),
                 width.saturating_sub(DRAWN + detail.progress(&run, time.elapsed()).len()),
@@ -168,14 +160,10 @@ impl Terminal {
             .with_key(
                 "standing",
                 move |_: &ProgressState, text: &mut dyn std::fmt::Write| {
-                    let _ = text.write_str(&detail.progress(&read(&stood), clock.elapsed()));
+                    let _ = text.write_str(&detail.progress(&stood.lock(), clock.elapsed()));
                 },
             )
     }
-}
-
-fn read(run: &Mutex<RunState>) -> MutexGuard<'_, RunState> {
-    run.lock()
 }
 
 impl Reporter for Terminal {
@@ -183,7 +171,7 @@ impl Reporter for Terminal {
         let now = self.clock.elapsed();
         self.total.lock().update(event);
         let lines = {
-            let mut run = self.run_state();
+            let mut run = self.run.lock();
             run.update(event, now);
             self.detail.tell(event, &run, now)
         };
@@ -198,14 +186,14 @@ impl Reporter for Terminal {
     }
 
     fn notice(&self, notice: Notice<'_>) {
-        self.run_state().notice(notice, self.clock.elapsed());
+        self.run.lock().notice(notice, self.clock.elapsed());
         self.update_bar(matches!(notice, Notice::Activity(_) | Notice::Moving));
     }
 }
 
 impl Listener for Terminal {
     fn news(&self, news: &News) {
-        self.run_state().apply_news(news, self.clock.elapsed());
+        self.run.lock().apply_news(news, self.clock.elapsed());
         self.print(self.detail.news(news).as_slice());
     }
 
@@ -216,7 +204,7 @@ impl Listener for Terminal {
     fn end(&self, ending: &Ending<'_>) -> Result<()> {
         self.clear();
         self.print(self.total.lock().line(self.clock.elapsed()).as_slice());
-        let final_lines = self.detail.final_lines(ending, &self.run_state());
+        let final_lines = self.detail.final_lines(ending, &self.run.lock());
         self.print(&final_lines);
         Ok(())
     }
@@ -260,7 +248,7 @@ mod tests {
     }
 
     fn drawn(terminal: &Terminal, screen: &InMemoryTerm) -> String {
-        if let Some(bar) = &*terminal.bar() {
+        if let Some(bar) = &*terminal.bar.lock() {
             bar.force_draw();
         }
         screen.contents()
