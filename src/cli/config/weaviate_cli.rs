@@ -50,10 +50,7 @@ fn url(file: &Value) -> Result<Option<Address>> {
     let Some(host) = file["host"].as_str().or(file["url"].as_str()) else {
         return Ok(None);
     };
-    let port = port(&file["http_port"]);
-    let mut address = parse_host(host, port == Some(443))?;
-    address.port = address.port.or(port);
-    Ok(Some(address))
+    parse_host(host, port(&file["http_port"])).map(Some)
 }
 
 fn grpc(file: &Value, url: &Address) -> Result<Option<Address>> {
@@ -65,19 +62,20 @@ fn grpc(file: &Value, url: &Address) -> Result<Option<Address>> {
             ..url.clone()
         }));
     };
-    let mut address = parse_host(host, port == Some(443))?;
-    address.port = address.port.or(port);
-    Ok(Some(address))
+    parse_host(host, port).map(Some)
 }
 
-fn parse_host(host: &str, is_tls: bool) -> Result<Address> {
-    match Address::parse(host) {
+/// The address of `host`, with `port` unless the host names its own.
+fn parse_host(host: &str, port: Option<u16>) -> Result<Address> {
+    let mut address = match Address::parse(host) {
         Err(_) if !host.contains("://") => {
-            let scheme = if is_tls { "https" } else { "http" };
+            let scheme = if port == Some(443) { "https" } else { "http" };
             Address::parse(&format!("{scheme}://{host}"))
         }
         parsed => parsed,
-    }
+    }?;
+    address.port = address.port.or(port);
+    Ok(address)
 }
 
 fn port(value: &Value) -> Option<u16> {

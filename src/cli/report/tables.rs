@@ -170,11 +170,7 @@ pub fn outages(history: &History) -> Markup {
 
 /// The collections of a restore that has several.
 pub fn collections(collections: &Value) -> Markup {
-    let all = collections
-        .as_array()
-        .map(Vec::as_slice)
-        .unwrap_or_default();
-    let mut all: Vec<&Value> = all.iter().collect();
+    let mut all = Vec::from_iter(collections.as_array().into_iter().flatten());
     all.sort_by_key(|one| {
         Reverse((
             member_number(one, "exit_code"),
@@ -204,8 +200,7 @@ pub fn collections(collections: &Value) -> Markup {
 
 /// The tenants: those with rejected objects first, then the largest.
 pub fn tenants(tenants: &Value) -> Markup {
-    let all = tenants.as_array().map(Vec::as_slice).unwrap_or_default();
-    let mut all: Vec<&Value> = all.iter().collect();
+    let mut all = Vec::from_iter(tenants.as_array().into_iter().flatten());
     all.sort_by_key(|one| {
         Reverse((
             member_number(one, "rejected"),

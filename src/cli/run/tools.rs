@@ -36,11 +36,18 @@ pub(super) fn show_config(run: &Run) -> Result<Done> {
 }
 
 pub(super) fn completions(run: &Run, args: &CompletionsArgs) -> Result<Done> {
-    let script = String::from_utf8_lossy(&pages::completions(args.shell)?).into_owned();
-    let script = script.trim_end();
-    run.screen
-        .data_of("text", || script.to_owned(), json!({"text": script}))?;
+    print_document(run, &pages::completions(args.shell)?)
+}
+
+/// Prints a script or a manual page.
+fn print_document(run: &Run, bytes: &[u8]) -> Result<Done> {
+    print_text(run, String::from_utf8_lossy(bytes).trim_end())?;
     Ok(Done::default())
+}
+
+fn print_text(run: &Run, text: &str) -> Result<()> {
+    run.screen
+        .data_of("text", || text.to_owned(), json!({"text": text}))
 }
 
 pub(super) fn manual(run: &Run, args: &ManArgs) -> Result<Done> {
@@ -53,11 +60,7 @@ pub(super) fn manual(run: &Run, args: &ManArgs) -> Result<Done> {
         ));
         return Ok(Done::default());
     }
-    let page = String::from_utf8_lossy(&pages::manual(&args.command)?).into_owned();
-    let page = page.trim_end();
-    run.screen
-        .data_of("text", || page.to_owned(), json!({"text": page}))?;
-    Ok(Done::default())
+    print_document(run, &pages::manual(&args.command)?)
 }
 
 /// Runs the sandbox until a signal arrives.
@@ -123,9 +126,7 @@ pub(super) async fn demo(run: &Run, args: &DemoArgs) -> Result<Done> {
     }
     let say = |line: &str| {
         // A closed pipe is not an error.
-        let _ = run
-            .screen
-            .data_of("text", || line.to_owned(), json!({"text": line}));
+        let _ = print_text(run, line);
     };
     let outcome = commands::demo(objects, &folder, &say).await;
     if !is_kept {

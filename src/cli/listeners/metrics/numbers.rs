@@ -83,6 +83,12 @@ fn labels_without_job_id(labels: &Labels) -> Labels {
     lasting.cloned().collect()
 }
 
+/// Sets the gauge to `time`, unless it has a later one.
+fn keep_later(times: &Family<Labels, Gauge>, labels: &Labels, time: i64) {
+    let gauge = times.get_or_create(labels);
+    gauge.set(time.max(gauge.get()));
+}
+
 impl Numbers {
     /// `file` becomes a label of every series, because node_exporter refuses the same series in two files.
     pub fn new(file: Option<String>) -> Self {
@@ -246,14 +252,12 @@ impl Numbers {
 
     /// Records a success, unless a later one is known.
     pub fn succeeded(&self, labels: &Labels, time: i64) {
-        let gauge = self.successes.get_or_create(&labels_without_job_id(labels));
-        gauge.set(time.max(gauge.get()));
+        keep_later(&self.successes, &labels_without_job_id(labels), time);
     }
 
     /// Records that a success is unproven, unless a later one is known.
     pub fn was_unproven(&self, labels: &Labels, time: i64) {
-        let gauge = self.unproven.get_or_create(&labels_without_job_id(labels));
-        gauge.set(time.max(gauge.get()));
+        keep_later(&self.unproven, &labels_without_job_id(labels), time);
     }
 
     pub fn made_differential(&self, labels: &Labels, base: &Base, changes: &Changes) {
@@ -273,8 +277,7 @@ impl Numbers {
 
     /// Records the start of a complete sync, unless a later one is known.
     pub fn was_synced(&self, labels: &Labels, time: i64) {
-        let gauge = self.synced.get_or_create(labels);
-        gauge.set(time.max(gauge.get()));
+        keep_later(&self.synced, labels, time);
     }
 
     /// Sets the lag of a standby at this time, if it ever had a complete sync.

@@ -73,10 +73,8 @@ async fn compare(run: &Run, args: &DiffArgs) -> Result<Done> {
     if let Some(access) = access {
         access.add_to_comparison(&mut found, request.limit);
     }
-    let code = found.exit_code();
-    run.show_comparison(&found, code)?;
     Ok(Done {
-        code: ExitCode(code),
+        code: run.show_comparison(&found)?,
         ..Done::default()
     })
 }
@@ -126,9 +124,7 @@ pub(in crate::cli::run) async fn verify_live(
         &args.replicas.applied_over(Replicas::default())?,
     )
     .await?;
-    let code = found.exit_code();
-    run.show_comparison(&found, code)?;
-    Ok(ExitCode(code))
+    run.show_comparison(&found)
 }
 
 async fn build_diff_request(run: &Run, args: &DiffArgs) -> Result<DiffRequest> {
@@ -195,7 +191,9 @@ fn end(servers: &Servers<'_>, written: &TypedEnd, second: Option<SecondEnd<'_>>)
 
 impl Run {
     /// Prints the differences and their number. With --quiet, prints nothing if everything is identical.
-    pub(in crate::cli::run) fn show_comparison(&self, found: &Comparison, code: u8) -> Result<()> {
+    /// Returns the exit code of the comparison.
+    fn show_comparison(&self, found: &Comparison) -> Result<ExitCode> {
+        let code = found.exit_code();
         for note in &found.notes {
             self.screen.note(note);
         }
@@ -205,7 +203,7 @@ impl Run {
         }
         let output = &self.line.output;
         if output.quiet && !output.json && code == ExitCode::DONE.0 {
-            return Ok(());
+            return Ok(ExitCode::DONE);
         }
         for difference in &found.shown {
             self.screen.data_of(
@@ -216,7 +214,9 @@ impl Run {
         }
         let fields = fields(found, code);
         let text = || render_fields(&fields);
-        self.screen.data_of("comparison", text, totals(found, code))
+        self.screen
+            .data_of("comparison", text, totals(found, code))?;
+        Ok(ExitCode(code))
     }
 }
 
