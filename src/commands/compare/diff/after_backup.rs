@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::end::{InspectedCollection, InspectedEnd};
+use super::judge::{Judge, Judgement};
 use super::late_writes::{LATE, LackingObjects, SLOWEST_WRITE};
 use super::live::NAMED;
-use super::merge::{Judge, Judgement};
 use super::report::{Change, Comparison};
 use super::{ComparisonOptions, compare_ends};
 use crate::archive::{Archive, Selection};

@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::end::InspectedEnd;
+use super::judge::{ComputedVectors, Judge, Judgement};
 use super::live::NAMED;
-use super::merge::{ComputedVectors, Judge, Judgement};
 use super::report::{Change, Comparison};
 use super::surplus::{KeyWriter, SurveyFiles};
 use super::{ComparisonOptions, compare_ends};

@@ -12,6 +12,7 @@ mod definition;
 mod difference_text;
 mod end;
 mod job_report;
+mod judge;
 mod late_writes;
 mod live;
 mod merge;
@@ -54,7 +55,7 @@ pub use report::{Change, Comparison, Counts, Difference, EndTally, MAX_LISTED_PA
 pub(crate) use surplus::SurveyFiles;
 
 use end::{InspectedEnd, Scope};
-use merge::{Judge, Judgement};
+use judge::{Judge, Judgement};
 use objects::Ends;
 
 /// The usual size of a page in a comparison. Two pages of each end are in memory.

@@ -6,7 +6,8 @@ use futures_util::future::try_join_all;
 
 use super::ComparisonOptions;
 use super::end::{InspectedEnd, Scope};
-use super::merge::{Judge, Merge, Progress, Side};
+use super::judge::Judge;
+use super::merge::{Merge, Progress, Side};
 use super::reading::{ReadRange, ReadTask, Stop};
 use super::report::{Comparison, EndTally};
 use super::steps::{RangeFindings, StepRecorder, load_step_recorders};
