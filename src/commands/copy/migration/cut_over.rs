@@ -1,4 +1,7 @@
-//! `--block-writes`: copies the last changes while the source refuses writes, and switches the alias.
+//! Runs the cut-over of `--block-writes`.
+//!
+//! The *cut-over* is the last step of a live migration, in which applications move from the source to the target. It
+//! blocks writes to the source, copies the last changes, and, with `--switch-alias`, points the alias to the target.
 //!
 //! An attempt may be killed at any point. The next one allows writes again and repeats the cut-over, unless the alias
 //! already leads to the target: then applications write there, and another pass would undo their changes. So the result
