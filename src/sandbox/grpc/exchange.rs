@@ -6,7 +6,7 @@ use axum::body::{Body, Bytes};
 use axum::extract::{ConnectInfo, State};
 use axum::http::{HeaderMap, Response, header};
 use prost::Message as _;
-use tonic::{Code, Status};
+use tonic::Status;
 
 use super::frame::{self, HEAD, announced};
 use super::route::route_of;
@@ -15,8 +15,7 @@ use super::status::scripted;
 use super::stream;
 use crate::sandbox::grpc::messages::calls::{BatchObjectsRequest, SearchRequest};
 use crate::sandbox::server::call::Exchange;
-use crate::sandbox::server::delivery;
-use crate::sandbox::server::delivery::Delivery;
+use crate::sandbox::server::delivery::{self, Delivery};
 use crate::sandbox::server::fault_plan::Instead;
 use crate::sandbox::server::listener::Shared;
 use crate::sandbox::server::reply::Reply;
@@ -53,7 +52,7 @@ pub(in super::super) async fn handle(
             };
             shared.answer(path, &parts.headers, &body, &exchange)
         }
-        false => Err(Status::new(Code::Unavailable, "")),
+        false => Err(Status::unavailable("")),
     };
     let weight = weight(path, message);
     shared
@@ -87,10 +86,7 @@ async fn open_stream(
         cutter.cut();
     }
     let opened = stream::open(Arc::clone(&shared), cutter, bearer(headers), body);
-    info.status = Some(match &opened {
-        Ok(_) => 200,
-        Err(status) => status.code() as u16,
-    });
+    info.status = Some(status_of(&opened));
     shared.served(info);
     match (plan.instead, opened) {
         (Some(instead), _) => deliver_instead(instead),
@@ -99,7 +95,7 @@ async fn open_stream(
     }
 }
 
-fn status_of(answer: &Answer) -> u16 {
+fn status_of<T>(answer: &Result<T, Status>) -> u16 {
     match answer {
         Ok(_) => 200,
         Err(status) => status.code() as u16,

@@ -3,17 +3,16 @@
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, Response, header};
 use bytes::{BufMut as _, Bytes, BytesMut};
-use futures_util::{Stream, StreamExt as _, stream};
+use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use http_body::Frame;
-use tonic::{Code, Status};
+use tonic::Status;
 
 use super::service::Answer;
-use crate::sandbox::server::delivery::Delivery;
+use crate::sandbox::server::delivery::{Delivery, trickling, truncated};
 use crate::sandbox::server::wire::ConnectionCutter;
 
 /// The header of a message: a compression flag and the length, in bytes.
@@ -41,7 +40,7 @@ pub(super) fn announced(bytes: &[u8]) -> Result<Option<usize>, Status> {
     };
     if *flag != 0 {
         let text = "grpc: compressed flag set with identity or empty encoding";
-        return Err(Status::new(Code::Internal, text));
+        return Err(Status::internal(text));
     }
     let length = u32::from_be_bytes(length.try_into().unwrap_or_default());
     Ok(Some(length as usize))
@@ -107,40 +106,17 @@ pub(super) fn deliver(
         Err(status) => return refuse(&status),
     };
     match delivery {
-        Delivery::Whole | Delivery::Cut => respond(stream::iter([data(message), end()])),
-        Delivery::Truncated(length) => truncated(message, length),
-        Delivery::Trickling(speed) => trickling(message, speed),
+        Delivery::Whole | Delivery::Cut => respond(stream::iter([Ok(Frame::data(message)), end()])),
+        Delivery::Truncated(length) => {
+            respond(truncated(message, HEAD + length).map_ok(Frame::data))
+        }
+        Delivery::Trickling(speed) => {
+            let pieces = trickling(message, speed).map_ok(Frame::data);
+            respond(pieces.chain(stream::iter([end()])))
+        }
     }
-}
-
-fn data(bytes: Bytes) -> Piece {
-    Ok(Frame::data(bytes))
 }
 
 fn end() -> Piece {
     Ok(Frame::trailers(trailers(&Status::ok(""))))
-}
-
-/// The header gives the full length, but the stream is reset after `length` bytes.
-fn truncated(mut message: Bytes, length: usize) -> Response<Body> {
-    message.truncate(HEAD + length);
-    let reset = async {
-        // The frames sent so far must leave the buffers before the stream is reset.
-        tokio::time::sleep(Duration::from_millis(10)).await;
-        Err(io::Error::from(io::ErrorKind::ConnectionReset))
-    };
-    respond(stream::iter([data(message)]).chain(stream::once(reset)))
-}
-
-fn trickling(message: Bytes, speed: usize) -> Response<Body> {
-    let step = (speed / 50).max(1);
-    let pieces = stream::unfold(message, move |mut rest| async move {
-        if rest.is_empty() {
-            return None;
-        }
-        tokio::time::sleep(Duration::from_secs_f64(step as f64 / speed.max(1) as f64)).await;
-        let piece = rest.split_to(step.min(rest.len()));
-        Some((data(piece), rest))
-    });
-    respond(pieces.chain(stream::iter([end()])))
 }

@@ -3,9 +3,8 @@
 use std::time::Instant;
 
 use prost::Message;
-use tonic::{Code, Status};
+use tonic::Status;
 
-use super::status::unknown;
 use crate::sandbox::grpc::calls::{aggregate, batch, delete, search, tenants};
 use crate::sandbox::grpc::messages::calls::{
     AggregateReply, BatchDeleteReply, BatchObjectsRequest, BatchReferencesRequest, BatchReply,
@@ -48,7 +47,7 @@ impl Service {
             return Ok(HealthReply { status: 1 }.encode_to_vec());
         }
         self.check_call_token(authorization)
-            .map_err(|text| unknown(format!("extract auth: {text}")))?;
+            .map_err(|text| Status::unknown(format!("extract auth: {text}")))?;
         let reply = self.handle_call(method.unwrap_or_default(), message, exchange)?;
         self.check_size("trying to send", reply.len())?;
         Ok(reply)
@@ -56,7 +55,7 @@ impl Service {
 
     fn handle_call(&self, method: &str, message: &[u8], exchange: &Exchange) -> Answer {
         let store = self.store.for_request(READS.contains(&method));
-        let store = store.ok_or_else(|| Status::new(Code::Unavailable, "the node is down"))?;
+        let store = store.ok_or_else(|| Status::unavailable("the node is down"))?;
         let call = Call {
             store: &store,
             ..self.plain_call(exchange)
@@ -65,28 +64,28 @@ impl Service {
         let took = || began.elapsed().as_secs_f32();
         match method {
             "Search" => answer(message, |request| {
-                let reply = search::search(&call, request).map_err(unknown)?;
+                let reply = search::search(&call, request).map_err(Status::unknown)?;
                 Ok(SearchReply {
                     took: took(),
                     ..reply
                 })
             }),
             "Aggregate" => answer(message, |request| {
-                let reply = aggregate::aggregate(&call, request).map_err(unknown)?;
+                let reply = aggregate::aggregate(&call, request).map_err(Status::unknown)?;
                 Ok(AggregateReply {
                     took: took(),
                     ..reply
                 })
             }),
             "TenantsGet" => answer(message, |request| {
-                let reply = tenants::tenants(&call, request).map_err(unknown)?;
+                let reply = tenants::tenants(&call, request).map_err(Status::unknown)?;
                 Ok(TenantsGetReply {
                     took: took(),
                     ..reply
                 })
             }),
             "BatchDelete" => answer(message, |request| {
-                let reply = delete::delete(&call, request).map_err(unknown)?;
+                let reply = delete::delete(&call, request).map_err(Status::unknown)?;
                 Ok(BatchDeleteReply {
                     took: took(),
                     ..reply
@@ -128,7 +127,7 @@ impl Service {
             let text = format!(
                 "{mode} mode is enabled temporally at the config level: {what} operations are not allowed during this time"
             );
-            Err(Status::new(Code::Unavailable, text))
+            Err(Status::unavailable(text))
         };
         match self.settings.mode {
             Mode::ReadOnly if !reads => refuse("read-only", "write"),
@@ -156,10 +155,9 @@ impl Service {
     pub(super) fn check_size(&self, what: &str, size: usize) -> Result<(), Status> {
         let limit = self.settings.grpc_max_message_size;
         match size as u64 > limit {
-            true => Err(Status::new(
-                Code::ResourceExhausted,
-                format!("grpc: {what} message larger than max ({size} vs. {limit})"),
-            )),
+            true => Err(Status::resource_exhausted(format!(
+                "grpc: {what} message larger than max ({size} vs. {limit})"
+            ))),
             false => Ok(()),
         }
     }
@@ -175,12 +173,8 @@ fn answer<Q: Message + Default, R: Message>(
 
 /// Decodes a message. An invalid one is refused with the text of the real server's library.
 pub(super) fn decode<Q: Message + Default>(message: &[u8]) -> Result<Q, Status> {
-    Q::decode(message).map_err(|cause| {
-        Status::new(
-            Code::Internal,
-            format!("grpc: error unmarshalling request: {cause}"),
-        )
-    })
+    Q::decode(message)
+        .map_err(|cause| Status::internal(format!("grpc: error unmarshalling request: {cause}")))
 }
 
 fn unimplemented(path: &str) -> Status {
@@ -197,5 +191,5 @@ fn unimplemented(path: &str) -> Status {
         true => format!("unknown method {method} for service {service}"),
         false => format!("unknown service {service}"),
     };
-    Status::new(Code::Unimplemented, text)
+    Status::unimplemented(text)
 }

@@ -7,26 +7,20 @@ use tonic::{Code, Status};
 use crate::sandbox::grpc::messages::calls::{Any, ErrorInfo, RichStatus};
 use crate::sandbox::server::reply::Reply;
 
-/// A refusal by a handler, with the server's text.
-pub(super) fn unknown(text: impl Into<String>) -> Status {
-    Status::new(Code::Unknown, text)
-}
-
 /// The reply after a handler panicked.
 pub(super) fn panicked() -> Status {
-    unknown("panic occurred: runtime error: invalid memory address or nil pointer dereference")
+    Status::unknown(
+        "panic occurred: runtime error: invalid memory address or nil pointer dereference",
+    )
 }
 
 /// The gRPC status for a refusal that REST would return as `reply`.
 pub(super) fn refusal(reply: &Reply) -> Status {
     let body: Value = serde_json::from_str(&reply.body).unwrap_or_default();
-    let text = body["error"][0]["message"]
-        .as_str()
-        .or(body["message"].as_str())
-        .unwrap_or_default();
+    let text = reply.message();
     match body["errorCode"].as_str() {
-        Some(reason) => usage_limit(reason, text, &body),
-        None => unknown(text),
+        Some(reason) => usage_limit(reason, &text, &body),
+        None => Status::unknown(text),
     }
 }
 

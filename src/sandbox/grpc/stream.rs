@@ -13,12 +13,11 @@ use bytes::{Buf as _, BytesMut};
 use futures_util::stream;
 use http_body::Body as _;
 use prost::Message as _;
-use tonic::{Code, Status};
+use tonic::Status;
 
 use super::frame::{self, HEAD, Piece, announced, framed};
 use super::service::decode;
 use super::status::scripted;
-use super::status::unknown;
 use crate::sandbox::grpc::calls::batch;
 use crate::sandbox::grpc::messages::stream::{
     Acks, BatchStreamReply, BatchStreamRequest, Batches, Named, Results, Said, StreamError,
@@ -44,7 +43,7 @@ pub(super) fn open(
     shared
         .service
         .check_call_token(authorization)
-        .map_err(|text| Status::new(Code::Unauthenticated, text))?;
+        .map_err(Status::unauthenticated)?;
     let talk = StreamState {
         shared,
         cutter,
@@ -83,7 +82,7 @@ impl StreamState {
                     }
                 }
                 Ok(None) if self.has_started => self.end(&Status::ok("")),
-                Ok(None) => self.end(&unknown("initial stream message receive: EOF")),
+                Ok(None) => self.end(&Status::unknown("initial stream message receive: EOF")),
                 Err(status) => self.end(&status),
             }
         }
@@ -122,7 +121,7 @@ impl StreamState {
                         self.buffer.extend_from_slice(&data);
                     }
                 }
-                Some(Err(_)) => return Err(Status::new(Code::Cancelled, "context canceled")),
+                Some(Err(_)) => return Err(Status::cancelled("context canceled")),
             }
         }
     }
@@ -135,12 +134,12 @@ impl StreamState {
                 self.say(Said::Started(()));
                 Ok(())
             }
-            _ if !self.has_started => Err(unknown("first message must be a start message")),
+            _ if !self.has_started => Err(Status::unknown("first message must be a start message")),
             Some(StreamMessage::Data(batches)) => self.store(&batches).await,
             Some(StreamMessage::Stop(())) => Ok(()),
-            None | Some(StreamMessage::Start(())) => {
-                Err(unknown("invalid batch send request: data field is nil"))
-            }
+            None | Some(StreamMessage::Start(())) => Err(Status::unknown(
+                "invalid batch send request: data field is nil",
+            )),
         }
     }
 

@@ -17,7 +17,7 @@ pub(in crate::sandbox) fn route(call: &Call<'_>, method: &str, parts: &[&str]) -
         return match (method, parts) {
             ("GET", [_, _]) => Ok(Reply::ok(&json!([]))),
             (_, ["users", ..]) => Err(Reply::error(422, "db user management is not enabled")),
-            _ => Err(Reply::empty(404)),
+            _ => Err(Reply::not_found()),
         };
     };
     let body: Value = serde_json::from_str(call.body).unwrap_or_default();
@@ -30,7 +30,7 @@ pub(in crate::sandbox) fn route(call: &Call<'_>, method: &str, parts: &[&str]) -
         (_, ["authz", "roles"]) => create_role(rbac, &body),
         (_, ["authz", "roles", name]) if has_role(rbac, name) => Ok(Reply::ok(&role(rbac, name))),
         (_, ["authz", "roles", name, "add-permissions"]) => {
-            let permissions = rbac.roles.get_mut(*name).ok_or_else(|| Reply::empty(404))?;
+            let permissions = rbac.roles.get_mut(*name).ok_or_else(Reply::not_found)?;
             add_permissions(permissions, &body);
             Ok(Reply::empty(200))
         }
@@ -58,12 +58,12 @@ pub(in crate::sandbox) fn route(call: &Call<'_>, method: &str, parts: &[&str]) -
             Ok(Reply::ok(&shown.collect()))
         }
         ("GET", ["users", "db", name]) => {
-            let found = rbac.users.get(*name).ok_or_else(|| Reply::empty(404))?;
+            let found = rbac.users.get(*name).ok_or_else(Reply::not_found)?;
             Ok(Reply::ok(&user(rbac, name, found)))
         }
         (_, ["users", "db", name]) => create_user(rbac, name),
         (_, ["users", "db", name, change]) => change_user(rbac, name, change),
-        _ => Err(Reply::empty(404)),
+        _ => Err(Reply::not_found()),
     }
 }
 
@@ -133,7 +133,7 @@ fn assign(rbac: &mut Rbac, kind: &str, holder: &str, body: &Value) -> Answer {
     let has_roles = roles.iter().all(|name| has_role(rbac, name));
     let assignments = match kind {
         "groups" if has_roles => &mut rbac.group_roles,
-        "groups" => return Err(Reply::empty(404)),
+        "groups" => return Err(Reply::not_found()),
         _ if !has_roles => {
             let message = "one or more of the roles requested doesn't exist";
             return Err(Reply::error(404, message));
@@ -169,7 +169,7 @@ fn create_user(rbac: &mut Rbac, name: &str) -> Answer {
 }
 
 fn change_user(rbac: &mut Rbac, name: &str, change: &str) -> Answer {
-    let user = rbac.users.get_mut(name).ok_or_else(|| Reply::empty(404))?;
+    let user = rbac.users.get_mut(name).ok_or_else(Reply::not_found)?;
     if change == "rotate-key" {
         user.key = new_key();
         return Ok(Reply::ok(&json!({"apikey": user.key})));

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use crate::sandbox::rest::incoming;
-use crate::sandbox::rest::incoming::{Incoming, Prepared};
+use crate::sandbox::rest::incoming::{self, Incoming, Prepared};
 use crate::sandbox::rest::tenants;
 use crate::sandbox::server::call::{Call, Shape};
 use crate::sandbox::server::faults::ObjectFault;

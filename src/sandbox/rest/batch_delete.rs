@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use crate::sandbox::rest::filter::{Filter, OPERATORS};
-use crate::sandbox::server::call::{Call, Shape};
+use crate::sandbox::server::call::{Call, Shape, is_verbose};
 use crate::sandbox::server::reply::{Answer, Reply};
 use crate::sandbox::store::memory::{Data, capitalised};
 use crate::sandbox::value::json::Json;
@@ -43,7 +43,8 @@ pub(in crate::sandbox) fn delete(call: &Call<'_>) -> Answer {
         .get(&name)
         .ok_or_else(|| invalid(&format!("failed to get class: {name}")))?;
     let filter = Filter::read(&condition, class).map_err(|text| invalid(&text))?;
-    let verbose = is_verbose(body.text_of("output"))?;
+    let verbose = is_verbose(body.text_of("output"))
+        .map_err(|text| Reply::error(500, format!("validate: {text}")))?;
     let dry_run = body.get("dryRun").and_then(Json::bool).unwrap_or(false);
     let deletion = apply(call, &mut data, &name, call.tenant(), &filter, dry_run)
         .map_err(|text| Reply::error(422, format!("batch delete objects: {text}")))?;
@@ -64,20 +65,6 @@ pub(in crate::sandbox) fn delete(call: &Call<'_>) -> Answer {
         "deletionTimeUnixMilli": time, "dryRun": dry_run, "output": if verbose { "verbose" } else { "minimal" },
         "match": {"class": name, "where": echo(&condition)}, "results": results,
     })))
-}
-
-fn is_verbose(word: &str) -> Result<bool, Reply> {
-    match word {
-        "" | "minimal" => Ok(false),
-        "verbose" => Ok(true),
-        other => {
-            let known = "possible values are: \"minimal\", \"verbose\"";
-            Err(Reply::error(
-                500,
-                format!("validate: invalid output: \"{other}\", {known}"),
-            ))
-        }
-    }
 }
 
 fn check_types(condition: &Json<'_>) -> Result<(), Reply> {

@@ -9,6 +9,7 @@ use uuid::Uuid;
 use crate::sandbox::rest::listing::compare;
 use crate::sandbox::store::class::{Class, Objects};
 use crate::sandbox::store::object::Object;
+use crate::sandbox::value::json::{items_of, texts};
 use crate::sandbox::value::values::unknown_property;
 
 /// The operators in the order in which the server lists them.
@@ -45,10 +46,7 @@ impl Filter {
     pub(in crate::sandbox) fn read(source: &Value, class: &Class) -> Result<Filter, String> {
         let operator = source["operator"].as_str().unwrap_or_default();
         let operands = || -> Result<Vec<Filter>, String> {
-            let list = source["operands"]
-                .as_array()
-                .map(Vec::as_slice)
-                .unwrap_or_default();
+            let list = items_of(&source["operands"]);
             list.iter()
                 .map(|operand| Filter::read(operand, class))
                 .collect()
@@ -84,24 +82,27 @@ impl Filter {
             if !kind.starts_with("valueText") && !kind.starts_with("valueString") {
                 return Err("invalid where filter: using [\"_id\"] to filter by uuid: must use \"valueText\" to specify the id".to_owned());
             }
-            let texts = values
-                .iter()
-                .filter_map(Value::as_str)
-                .map(str::to_owned)
-                .collect();
-            return Ok(Filter::Id(operator.to_owned(), texts));
+            return Ok(Filter::Id(operator.to_owned(), texts(&values)));
         }
-        match class.property(path).is_some() || path.starts_with('_') {
-            true => Ok(Filter::Property(
-                operator.to_owned(),
-                path.to_owned(),
-                values,
-            )),
-            false => Err(format!(
-                "invalid where filter: {}",
-                unknown_property(path, &class.name)
-            )),
+        Filter::on_property(class, path, operator, values)
+            .map_err(|text| format!("invalid where filter: {text}"))
+    }
+
+    /// A condition on a property of the class, or on metadata, whose names start with an underscore.
+    pub(in crate::sandbox) fn on_property(
+        class: &Class,
+        name: &str,
+        operator: &str,
+        values: Vec<Value>,
+    ) -> Result<Filter, String> {
+        if class.property(name).is_none() && !name.starts_with('_') {
+            return Err(unknown_property(name, &class.name));
         }
+        Ok(Filter::Property(
+            operator.to_owned(),
+            name.to_owned(),
+            values,
+        ))
     }
 
     /// The matching ids in ascending order.
@@ -193,11 +194,10 @@ fn like(text: &[u8], pattern: &[u8]) -> bool {
 }
 
 fn fits_property(operator: &str, object: &Object, name: &str, values: &[Value]) -> bool {
-    let properties: Value = serde_json::from_str(&object.properties).unwrap_or_default();
     let value = match name {
         "_creationTimeUnix" => object.created.into(),
         "_lastUpdateTimeUnix" => object.updated.into(),
-        _ => properties[name].clone(),
+        _ => object.property(name),
     };
     let first = values.first().unwrap_or(&Value::Null);
     if operator == "IsNull" {

@@ -5,8 +5,7 @@ use uuid::Uuid;
 
 use crate::sandbox::rest::filter::Filter;
 use crate::sandbox::rest::listing::wake;
-use crate::sandbox::rest::query;
-use crate::sandbox::rest::query::Field;
+use crate::sandbox::rest::query::{self, Field};
 use crate::sandbox::server::call::{Call, Shape};
 use crate::sandbox::server::reply::{Answer, Reply};
 use crate::sandbox::store::class::Class;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde_json::Value;
 use uuid::Uuid;
 
-use crate::sandbox::server::call::Call;
+use crate::sandbox::server::call::{Call, malformed};
 use crate::sandbox::server::reply::{Answer, Reply};
 use crate::sandbox::store::class::{Class, Objects};
 use crate::sandbox::store::memory::Data;
@@ -65,7 +65,7 @@ pub(in crate::sandbox) fn list(call: &Call<'_>) -> Answer {
         _ => {}
     }
     if !class.is_empty() && call.store.read().class(class).is_none() {
-        return Err(Reply::empty(404));
+        return Err(Reply::not_found());
     }
     let after = cursor(call, limit, offset)?;
     let page = Page {
@@ -107,10 +107,7 @@ fn cursor(call: &Call<'_>, limit: Option<i64>, offset: i64) -> Result<Option<Uui
     match Uuid::try_parse(after) {
         Ok(id) => Ok(Some(id)),
         Err(_) => {
-            let why = match after.len() {
-                32 | 36 | 38 | 45 => "invalid UUID format".to_owned(),
-                length => format!("invalid UUID length: {length}"),
-            };
+            let why = malformed(after);
             refuse(format!(
                 "after parameter '{after}' is not a valid uuid: {why}"
             ))
@@ -152,7 +149,7 @@ fn one_class(call: &Call<'_>, name: &str, after: Option<Uuid>, page: &Page) -> A
     let tenant = call.tenant();
     wake(call, name, tenant);
     let data = call.store.read();
-    let class = data.class(name).ok_or_else(|| Reply::empty(404))?;
+    let class = data.class(name).ok_or_else(Reply::not_found)?;
     let partition = class.partition(tenant).map_err(|text| {
         Reply::error(
             422,
@@ -299,10 +296,7 @@ fn sorted<'o>(
     let name = sort.split(',').next().unwrap_or_default();
     let mut keyed: Vec<(Value, Uuid, &Arc<Object>)> = objects
         .iter()
-        .map(|(id, object)| {
-            let properties: Value = serde_json::from_str(&object.properties).unwrap_or_default();
-            (properties[name].clone(), *id, object)
-        })
+        .map(|(id, object)| (object.property(name), *id, object))
         .collect();
     keyed.sort_by(|(one, ..), (other, ..)| compare(one, other));
     if order.starts_with("desc") {

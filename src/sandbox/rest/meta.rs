@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::sandbox::server::call::Call;
+use crate::sandbox::server::call::{Call, is_verbose};
 use crate::sandbox::server::reply::{Answer, Reply};
 use crate::sandbox::server::settings::Mode;
 use crate::sandbox::store::class::{Activity, Class};
@@ -67,17 +67,8 @@ pub(in crate::sandbox) fn own_info(call: &Call<'_>) -> Answer {
 
 /// The nodes with the shards of all classes, or of one.
 pub(in crate::sandbox) fn nodes(call: &Call<'_>, class: Option<&str>) -> Answer {
-    let verbose = match call.query("output").unwrap_or_default() {
-        "" | "minimal" => false,
-        "verbose" => true,
-        other => {
-            let known = "possible values are: \"minimal\", \"verbose\"";
-            return Err(Reply::error(
-                422,
-                format!("invalid output: \"{other}\", {known}"),
-            ));
-        }
-    };
+    let verbose = is_verbose(call.query("output").unwrap_or_default())
+        .map_err(|text| Reply::error(422, text))?;
     if let Some(class) = class {
         call.store.drain_queues(class);
     }

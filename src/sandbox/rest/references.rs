@@ -12,9 +12,9 @@ use crate::sandbox::server::write;
 use crate::sandbox::store::class::{Class, Property};
 use crate::sandbox::store::memory::Data;
 use crate::sandbox::store::object::Object;
-use crate::sandbox::value::beacon;
-use crate::sandbox::value::beacon::Target;
+use crate::sandbox::value::beacon::{self, Target};
 use crate::sandbox::value::json::Json;
+use crate::sandbox::value::values::unknown_property;
 
 const ONE: Shape = Shape::object("models.SingleRef");
 const MANY: Shape = Shape::list("models.MultipleRef");
@@ -47,7 +47,7 @@ pub(in crate::sandbox) fn write_single(
         beacon::wake_targets(&mut data, &beacons, call.tenant());
     }
     let time = data.now();
-    let class = data.class_mut(class).ok_or_else(|| Reply::empty(404))?;
+    let class = data.class_mut(class).ok_or_else(Reply::not_found)?;
     let tenant = call.tenant();
     edit(class, (tenant, id), name, time, |list| match verb {
         Verb::Append => list.extend(beacons),
@@ -70,7 +70,7 @@ fn class_index(class: &Class) -> String {
 
 /// The server reads the object before it checks the references.
 fn check_source(data: &mut Data, class: &str, tenant: &str, id: Uuid) -> Result<(), Reply> {
-    let class = data.class_mut(class).ok_or_else(|| Reply::empty(404))?;
+    let class = data.class_mut(class).ok_or_else(Reply::not_found)?;
     let index = class_index(class);
     let partition = class.awake(tenant).map_err(|text| {
         let place = format!("repo: object by id: search index {index}");
@@ -81,7 +81,7 @@ fn check_source(data: &mut Data, class: &str, tenant: &str, id: Uuid) -> Result<
     })?;
     match partition.objects.contains_key(&id) {
         true => Ok(()),
-        false => Err(Reply::empty(404)),
+        false => Err(Reply::not_found()),
     }
 }
 
@@ -89,10 +89,7 @@ fn check_source(data: &mut Data, class: &str, tenant: &str, id: Uuid) -> Result<
 fn property_of<'d>(class: &'d Class, name: &str) -> Result<&'d Property, Reply> {
     let refused = |text: String| Reply::error(422, format!("msg:bad inputs code:400 err:{text}"));
     match class.property(name) {
-        None => Err(refused(format!(
-            "no such prop with name '{name}' found in class '{}' in the schema. Check your schema files for which properties in this class are available",
-            class.name
-        ))),
+        None => Err(refused(unknown_property(name, &class.name))),
         Some(property) if property.targets.is_empty() => Err(refused(format!(
             "property '{name}' is not a reference-type"
         ))),
@@ -108,7 +105,7 @@ fn check_targets(
     name: &str,
     sent: &[Json<'_>],
 ) -> Result<Vec<String>, Reply> {
-    let class = data.class(class).ok_or_else(|| Reply::empty(404))?;
+    let class = data.class(class).ok_or_else(Reply::not_found)?;
     let property = property_of(class, name)?;
     let mut beacons = Vec::new();
     for item in sent {
@@ -333,8 +330,7 @@ fn no_class(side: &str, class: &str) -> String {
 /// The type of a stored value that the server does not accept as a list of references. An empty list is such a value
 /// too.
 fn plain_value(object: &Object, name: &str) -> Option<&'static str> {
-    let properties: Value = serde_json::from_str(&object.properties).unwrap_or_default();
-    match &properties[name] {
+    match object.property(name) {
         Value::String(_) => Some("string"),
         Value::Number(_) => Some("float64"),
         Value::Bool(_) => Some("bool"),

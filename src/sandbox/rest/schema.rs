@@ -9,7 +9,7 @@ use crate::sandbox::server::call::{Call, Shape};
 use crate::sandbox::server::reply::{Answer, Reply};
 use crate::sandbox::store::class::{Activity, Class};
 use crate::sandbox::store::memory::{Data, capitalised};
-use crate::sandbox::value::json::Json;
+use crate::sandbox::value::json::{Json, items_of, texts};
 use crate::weaviate::Capability;
 
 const CLASS: Shape = Shape {
@@ -32,7 +32,7 @@ pub(in crate::sandbox) fn list(call: &Call<'_>) -> Answer {
 
 pub(in crate::sandbox) fn get(call: &Call<'_>, name: &str) -> Answer {
     let data = call.store.read();
-    let class = data.class(name).ok_or_else(|| Reply::empty(404))?;
+    let class = data.class(name).ok_or_else(Reply::not_found)?;
     Ok(Reply::ok(&class.definition))
 }
 
@@ -248,12 +248,7 @@ pub(in crate::sandbox) fn insert_property(
     let property = property::define(sent, class, &known)?;
     if property::missing_target(&property, class, data) {
         let name = property["name"].as_str().unwrap_or_default();
-        let types: Vec<&str> = property["dataType"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .filter_map(Value::as_str)
-            .collect();
+        let types = texts(items_of(&property["dataType"]));
         let text = format!(
             "invalid dataType: [{}]: reference property to nonexistent class",
             types.join(" ")
@@ -338,7 +333,7 @@ pub(in crate::sandbox) fn drop_vector_index(call: &Call<'_>, name: &str, vector:
         return Err(Reply::error(500, text));
     }
     let mut data = call.store.write();
-    let class = data.class_mut(name).ok_or_else(|| Reply::empty(404))?;
+    let class = data.class_mut(name).ok_or_else(Reply::not_found)?;
     let mut definition = class.definition.clone();
     match definition["vectorConfig"].get_mut(vector) {
         Some(entry) => *entry = json!({"vectorIndexType": "none", "vectorizer": {"none": {}}}),

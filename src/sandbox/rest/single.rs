@@ -2,8 +2,7 @@
 
 use uuid::Uuid;
 
-use crate::sandbox::rest::incoming;
-use crate::sandbox::rest::incoming::Incoming;
+use crate::sandbox::rest::incoming::{self, Incoming};
 use crate::sandbox::rest::listing::{includes_vectors, is_unreadable, unreadable_text, wake};
 use crate::sandbox::server::call::{Call, Shape, path_id};
 use crate::sandbox::server::reply::{Answer, Reply};
@@ -37,10 +36,7 @@ pub(in crate::sandbox) fn create(call: &Call<'_>) -> Answer {
         ));
     }
     let echo = echo(&incoming, &prepared);
-    incoming
-        .store(&mut data, prepared, None)
-        .map(|stored| call.exchange.index_later(stored))
-        .map_err(|text| put_error(&incoming.class, &text))?;
+    put(call, &mut data, &incoming, prepared, None)?;
     Ok(Reply::text(200, echo))
 }
 
@@ -67,12 +63,21 @@ fn invalid(text: &str) -> Reply {
     }
 }
 
-fn put_error(class: &str, text: &str) -> Reply {
-    let place = format!(
-        "put object: import into index {}: put local object",
-        class.to_ascii_lowercase()
-    );
-    Reply::error(500, format!("{place}: {text}"))
+/// Stores the object. `created` is the creation time of the object that it replaces.
+fn put(
+    call: &Call<'_>,
+    data: &mut Data,
+    incoming: &Incoming<'_, '_>,
+    prepared: incoming::Prepared,
+    created: Option<i64>,
+) -> Result<(), Reply> {
+    let stored = incoming.store(data, prepared, created).map_err(|text| {
+        let index = incoming.class.to_ascii_lowercase();
+        let place = format!("put object: import into index {index}: put local object");
+        Reply::error(500, format!("{place}: {text}"))
+    })?;
+    call.exchange.index_later(stored);
+    Ok(())
 }
 
 /// Single writes return the canonical form of the id.
@@ -114,10 +119,7 @@ pub(in crate::sandbox) fn get(call: &Call<'_>, class: Option<&str>, id: &str) ->
     let partition = class
         .partition(tenant)
         .map_err(|text| search_error(422, class, &format!("determine shard: {text}")))?;
-    let object = partition
-        .objects
-        .get(&id)
-        .ok_or_else(|| Reply::empty(404))?;
+    let object = partition.objects.get(&id).ok_or_else(Reply::not_found)?;
     if is_unreadable(call, id, object) {
         let shard = class
             .shards
@@ -197,7 +199,7 @@ fn class_of<'d>(data: &'d Data, class: Option<&str>, id: Uuid) -> Result<&'d Cla
             .values()
             .find(|class| data.holds(&class.name, "", id)),
     };
-    found.ok_or_else(|| Reply::empty(404))
+    found.ok_or_else(Reply::not_found)
 }
 
 fn search_error(status: u16, class: &Class, text: &str) -> Reply {
@@ -259,7 +261,7 @@ fn created(data: &Data, incoming: &Incoming<'_, '_>) -> Result<i64, Reply> {
     let class = data
         .classes
         .get(&incoming.class)
-        .ok_or_else(|| Reply::empty(404))?;
+        .ok_or_else(Reply::not_found)?;
     let partition = class
         .partition(&incoming.tenant)
         .map_err(|text| Reply::error(422, text))?;
@@ -267,7 +269,7 @@ fn created(data: &Data, incoming: &Incoming<'_, '_>) -> Result<i64, Reply> {
         .objects
         .get(&incoming.id)
         .map(|object| object.created)
-        .ok_or_else(|| Reply::empty(404))
+        .ok_or_else(Reply::not_found)
 }
 
 /// The body of a write to a path. Class and id come from the path.
@@ -299,10 +301,7 @@ pub(in crate::sandbox) fn replace(call: &Call<'_>, class: Option<&str>, id: &str
         .prepare(&mut data, call)
         .map_err(|text| invalid(&text))?;
     let echo = echo(&incoming, &prepared);
-    incoming
-        .store(&mut data, prepared, Some(created))
-        .map(|stored| call.exchange.index_later(stored))
-        .map_err(|text| put_error(&incoming.class, &text))?;
+    put(call, &mut data, &incoming, prepared, Some(created))?;
     Ok(Reply::text(200, echo))
 }
 
@@ -330,9 +329,6 @@ pub(in crate::sandbox) fn patch(call: &Call<'_>, class: Option<&str>, id: &str) 
     if let Some(old) = partition.and_then(|partition| partition.objects.get(&id)) {
         prepared.merge(old, body.get("properties"));
     }
-    incoming
-        .store(&mut data, prepared, Some(created))
-        .map(|stored| call.exchange.index_later(stored))
-        .map_err(|text| put_error(&incoming.class, &text))?;
+    put(call, &mut data, &incoming, prepared, Some(created))?;
     Ok(Reply::empty(204))
 }

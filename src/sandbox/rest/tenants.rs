@@ -114,19 +114,22 @@ fn class_to_write<'a>(data: &'a mut Data, name: &str, step: &str) -> Result<&'a 
     }
 }
 
-fn class_to_read<'a>(data: &'a Data, name: &str) -> Result<&'a Class, Reply> {
+/// The class whose tenants a request reads, or the server's text for the refusal.
+pub(in crate::sandbox) fn class_to_read<'a>(
+    data: &'a Data,
+    name: &str,
+) -> Result<&'a Class, String> {
     let place = "failed to execute query: could not get tenants: could not get tenants";
-    let refuse = |text: String| Reply::error(422, format!("{place}: {text}"));
     let class = data
         .class(name)
-        .ok_or_else(|| refuse("class not found".to_owned()))?;
-    match class.has_tenants() {
-        true => Ok(class),
-        false => Err(refuse(format!(
-            "multi-tenancy is not enabled for class \"{}\"",
+        .ok_or_else(|| format!("{place}: class not found"))?;
+    if !class.has_tenants() {
+        return Err(format!(
+            "{place}: multi-tenancy is not enabled for class \"{}\"",
             class.name
-        ))),
+        ));
     }
+    Ok(class)
 }
 
 fn shown(name: &str, activity: Activity) -> Value {
@@ -135,7 +138,7 @@ fn shown(name: &str, activity: Activity) -> Value {
 
 pub(in crate::sandbox) fn list(call: &Call<'_>, name: &str) -> Answer {
     let data = call.store.read();
-    let class = class_to_read(&data, name)?;
+    let class = class_to_read(&data, name).map_err(|text| Reply::error(422, text))?;
     if call.local {
         return Ok(Reply::ok(&json!([])));
     }
@@ -162,11 +165,8 @@ pub(in crate::sandbox) fn get(call: &Call<'_>, name: &str, tenant: &str) -> Answ
         ));
     }
     let data = call.store.read();
-    let class = class_to_read(&data, name)?;
-    let partition = class
-        .partitions
-        .get(tenant)
-        .ok_or_else(|| Reply::empty(404))?;
+    let class = class_to_read(&data, name).map_err(|text| Reply::error(422, text))?;
+    let partition = class.partitions.get(tenant).ok_or_else(Reply::not_found)?;
     Ok(Reply::ok(&shown(tenant, partition.activity)))
 }
 

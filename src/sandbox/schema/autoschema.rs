@@ -5,7 +5,6 @@ use serde_json::{Value, json};
 use crate::sandbox::rest::schema;
 use crate::sandbox::schema::property::small;
 use crate::sandbox::server::call::Call;
-use crate::sandbox::server::reply::Reply;
 use crate::sandbox::store::class::{Kind, Property};
 use crate::sandbox::store::memory::Data;
 use crate::sandbox::value::beacon::Target;
@@ -42,7 +41,7 @@ pub(in crate::sandbox) fn ensure(
                 let added =
                     schema::insert_property(data, class, &property(&name, value, "property"));
                 added.map_err(|refusal| {
-                    format!("auto-schema: update collection: {}", message(&refusal))
+                    format!("auto-schema: update collection: {}", refusal.message())
                 })?;
             }
         }
@@ -70,16 +69,7 @@ fn create(
     let created = schema::add_class(data, call, &sent);
     created
         .map(drop)
-        .map_err(|refusal| format!("auto-schema: create collection: {}", message(&refusal)))
-}
-
-/// The text of a refusal.
-fn message(refusal: &Reply) -> String {
-    let body: Value = serde_json::from_str(&refusal.body).unwrap_or_default();
-    let text = body["error"][0]["message"]
-        .as_str()
-        .or(body["message"].as_str());
-    text.unwrap_or_default().to_owned()
+        .map_err(|refusal| format!("auto-schema: create collection: {}", refusal.message()))
 }
 
 fn description(what: &str) -> String {

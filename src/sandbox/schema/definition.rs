@@ -4,8 +4,7 @@ use serde_json::{Map, Value, json};
 
 use crate::sandbox::schema::Purpose;
 use crate::sandbox::schema::property;
-use crate::sandbox::schema::vector_config;
-use crate::sandbox::schema::vector_config::merge;
+use crate::sandbox::schema::vector_config::{self, merge};
 use crate::sandbox::server::reply::Reply;
 use crate::sandbox::server::settings::Settings;
 use crate::sandbox::store::memory::{Data, capitalised};

@@ -6,6 +6,7 @@ use crate::sandbox::schema::Purpose;
 use crate::sandbox::server::reply::Reply;
 use crate::sandbox::store::class::Kind;
 use crate::sandbox::store::memory::Data;
+use crate::sandbox::value::json::{items_of, texts};
 
 const TOKENIZATIONS: [&str; 9] = [
     "word",
@@ -36,10 +37,7 @@ const KEPT: [&str; 5] = [
 
 /// The checks that the framework makes before it calls the handler.
 pub(in crate::sandbox) fn check_framework(sent: &Value) -> Result<(), Reply> {
-    let list = sent["properties"]
-        .as_array()
-        .map(Vec::as_slice)
-        .unwrap_or_default();
+    let list = items_of(&sent["properties"]);
     list.iter()
         .enumerate()
         .try_for_each(|(at, property)| check_tokenization(property, &format!("properties.{at}.")))
@@ -129,10 +127,7 @@ fn define_one(sent: &Value, class: &str, known: &[Value]) -> Result<Value, Reply
     let types = data_types(sent, &name).map_err(Reply::schema_error)?;
     check_nested(sent, &name, &types).map_err(Reply::schema_error)?;
     let mut out = settings(sent, &types).map_err(Reply::schema_error)?;
-    let nested = sent["nestedProperties"]
-        .as_array()
-        .map(Vec::as_slice)
-        .unwrap_or_default();
+    let nested = items_of(&sent["nestedProperties"]);
     if !nested.is_empty() {
         let mut members: Vec<Value> = Vec::new();
         for member in nested {
@@ -151,10 +146,7 @@ fn define_one(sent: &Value, class: &str, known: &[Value]) -> Result<Value, Reply
 
 /// True if a reference property names a missing class. A class may refer to itself.
 pub(in crate::sandbox) fn missing_target(property: &Value, class: &str, data: &Data) -> bool {
-    let types = property["dataType"]
-        .as_array()
-        .map(Vec::as_slice)
-        .unwrap_or_default();
+    let types = items_of(&property["dataType"]);
     let mut names = types.iter().filter_map(Value::as_str);
     names.any(|name| {
         Kind::primitive(name).is_none() && name != class && !data.classes.contains_key(name)
@@ -163,9 +155,9 @@ pub(in crate::sandbox) fn missing_target(property: &Value, class: &str, data: &D
 
 /// True if a list of properties contains this name.
 pub(in crate::sandbox) fn has(properties: &Value, name: &str) -> bool {
-    properties
-        .as_array()
-        .is_some_and(|list| list.iter().any(|property| property["name"] == name))
+    items_of(properties)
+        .iter()
+        .any(|property| property["name"] == name)
 }
 
 /// The name with a lower-case first letter, if the server accepts it.
@@ -209,15 +201,7 @@ pub(in crate::sandbox) fn is_graphql_name(name: &str, rest: usize) -> bool {
 }
 
 fn data_types(sent: &Value, name: &str) -> Result<Vec<String>, String> {
-    let list = sent["dataType"]
-        .as_array()
-        .map(Vec::as_slice)
-        .unwrap_or_default();
-    let types: Vec<String> = list
-        .iter()
-        .filter_map(Value::as_str)
-        .map(str::to_owned)
-        .collect();
+    let types = texts(items_of(&sent["dataType"]));
     let refuse = |text: String| {
         Err(format!(
             "property '{name}': invalid dataType: [{}]: {text}",
@@ -235,9 +219,7 @@ fn data_types(sent: &Value, name: &str) -> Result<Vec<String>, String> {
 }
 
 fn check_nested(sent: &Value, name: &str, types: &[String]) -> Result<(), String> {
-    let nested = sent["nestedProperties"]
-        .as_array()
-        .is_some_and(|list| !list.is_empty());
+    let nested = !items_of(&sent["nestedProperties"]).is_empty();
     let is_object = types
         .first()
         .is_some_and(|first| first == "object" || first == "object[]");

@@ -219,3 +219,23 @@ pub(in crate::sandbox) fn strict_id(text: &str) -> Option<Uuid> {
         .then(|| Uuid::try_parse(text).ok())
         .flatten()
 }
+
+/// The server's text for an invalid UUID.
+pub(in crate::sandbox) fn malformed(text: &str) -> String {
+    match text.len() {
+        32 | 36 | 38 | 45 => "invalid UUID format".to_owned(),
+        length => format!("invalid UUID length: {length}"),
+    }
+}
+
+/// Whether the value of the parameter `output` asks for details.
+pub(in crate::sandbox) fn is_verbose(output: &str) -> Result<bool, String> {
+    match output {
+        "" | "minimal" => Ok(false),
+        "verbose" => Ok(true),
+        other => {
+            let known = "possible values are: \"minimal\", \"verbose\"";
+            Err(format!("invalid output: \"{other}\", {known}"))
+        }
+    }
+}

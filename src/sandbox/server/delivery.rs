@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use axum::body::{Body, Bytes};
 use axum::http::{HeaderName, HeaderValue, Response, StatusCode, header};
-use futures_util::{StreamExt as _, stream};
+use futures_util::{Stream, StreamExt as _, stream};
 
 use crate::sandbox::server::reply::Reply;
 use crate::sandbox::server::wire::ConnectionCutter;
@@ -36,8 +36,8 @@ impl Delivery {
                 cutter.cut();
                 respond(reply)
             }
-            Delivery::Truncated(length) => truncated(reply, length),
-            Delivery::Trickling(speed) => trickling(reply, speed),
+            Delivery::Truncated(length) => streamed(reply, |body| truncated(body, length)),
+            Delivery::Trickling(speed) => streamed(reply, |body| trickling(body, speed)),
         }
     }
 }
@@ -65,40 +65,48 @@ pub(in crate::sandbox) fn respond(reply: Reply) -> Response<Body> {
     response
 }
 
-/// Announces the full length and ends early. The HTTP server then cuts the connection.
-fn truncated(reply: Reply, length: usize) -> Response<Body> {
+/// Announces the full length, and sends the pieces into which `split` turns the body. If they end with an error, the
+/// HTTP server cuts the connection.
+fn streamed<S>(reply: Reply, split: impl FnOnce(Bytes) -> S) -> Response<Body>
+where
+    S: Stream<Item = io::Result<Bytes>> + Send + 'static,
+{
     let mut response = head(&reply);
     response
         .headers_mut()
         .insert(header::CONTENT_LENGTH, HeaderValue::from(reply.body.len()));
-    let mut bytes = Bytes::from(reply.body);
-    bytes.truncate(length);
-    let end = async {
-        // The bytes sent so far must leave the buffers before the connection is closed.
-        tokio::time::sleep(Duration::from_millis(10)).await;
-        Err(io::Error::from(io::ErrorKind::ConnectionReset))
-    };
-    let pieces = stream::once(async { Ok(bytes) }).chain(stream::once(end));
-    *response.body_mut() = Body::from_stream(pieces);
+    *response.body_mut() = Body::from_stream(split(Bytes::from(reply.body)));
     response
 }
 
-fn trickling(reply: Reply, speed: usize) -> Response<Body> {
-    let mut response = head(&reply);
-    response
-        .headers_mut()
-        .insert(header::CONTENT_LENGTH, HeaderValue::from(reply.body.len()));
+/// Yields the first `length` bytes, and then the error of a connection that was reset.
+pub(in crate::sandbox) fn truncated(
+    mut bytes: Bytes,
+    length: usize,
+) -> impl Stream<Item = io::Result<Bytes>> {
+    bytes.truncate(length);
+    let reset = async {
+        // The bytes sent so far must leave the buffers before the reset.
+        tokio::time::sleep(Duration::from_millis(10)).await;
+        Err(io::Error::from(io::ErrorKind::ConnectionReset))
+    };
+    stream::iter([Ok(bytes)]).chain(stream::once(reset))
+}
+
+/// Yields the bytes in small pieces, at `speed` bytes per second.
+pub(in crate::sandbox) fn trickling(
+    bytes: Bytes,
+    speed: usize,
+) -> impl Stream<Item = io::Result<Bytes>> {
     let step = (speed / 50).max(1);
-    let pieces = stream::unfold(Bytes::from(reply.body), move |mut rest| async move {
+    stream::unfold(bytes, move |mut rest| async move {
         if rest.is_empty() {
             return None;
         }
         tokio::time::sleep(Duration::from_secs_f64(step as f64 / speed.max(1) as f64)).await;
         let piece = rest.split_to(step.min(rest.len()));
-        Some((Ok::<_, io::Error>(piece), rest))
-    });
-    *response.body_mut() = Body::from_stream(pieces);
-    response
+        Some((Ok(piece), rest))
+    })
 }
 
 #[cfg(test)]

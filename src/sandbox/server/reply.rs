@@ -93,4 +93,18 @@ impl Reply {
         let body = json!({"errorCode": "USAGE_LIMIT_EXCEEDED", "limit": limit, "message": message, "value": value});
         Reply::json(429, &body)
     }
+
+    /// The reply 404 without a body.
+    pub(in crate::sandbox) fn not_found() -> Reply {
+        Reply::empty(404)
+    }
+
+    /// The text of a refusal; empty if the body has none.
+    pub(in crate::sandbox) fn message(&self) -> String {
+        let body: Value = serde_json::from_str(&self.body).unwrap_or_default();
+        let text = body["error"][0]["message"]
+            .as_str()
+            .or(body["message"].as_str());
+        text.unwrap_or_default().to_owned()
+    }
 }

@@ -1,8 +1,7 @@
 //! Dispatches a request to its handler. The checks have the order of the real server's framework: path, method,
 //! token, content types, mode.
 
-use crate::sandbox::rest::references;
-use crate::sandbox::rest::references::Verb;
+use crate::sandbox::rest::references::{self, Verb};
 use crate::sandbox::rest::{
     access, aliases, batch, batch_delete, graphql, listing, meta, schema, single, tenants,
 };
@@ -95,7 +94,7 @@ impl Service {
         match (method, parts) {
             ("GET", []) => meta::links(),
             ("GET", ["meta"]) => meta::meta(call, &self.host),
-            (_, [".well-known", "openid-configuration"]) => Err(Reply::empty(404)),
+            (_, [".well-known", "openid-configuration"]) => Err(Reply::not_found()),
             (_, [".well-known", probe]) => Err(unimplemented(probe)),
             (_, ["schema", rest @ ..]) => schema_route(call, method, rest),
             (_, ["objects", rest @ ..]) => object_route(call, method, rest),
@@ -163,10 +162,7 @@ impl Service {
     }
 
     fn body_text(&self, request: &Request) -> String {
-        let text = match String::from_utf8_lossy(&request.body) {
-            std::borrow::Cow::Borrowed(text) => text.to_owned(),
-            std::borrow::Cow::Owned(text) => text,
-        };
+        let text = String::from_utf8_lossy(&request.body).into_owned();
         match request.content_type.as_deref() {
             Some("application/yaml") => flat_yaml(&text),
             _ => text,
@@ -191,7 +187,7 @@ fn schema_route(call: &Call<'_>, method: &str, parts: &[&str]) -> Answer {
         ("HEAD", [class, "tenants", tenant]) => tenants::head(call, class, tenant),
         (_, [class, "tenants", tenant]) => tenants::get(call, class, tenant),
         (_, [class, "vectors", vector, _]) => schema::drop_vector_index(call, class, vector),
-        _ => Err(Reply::empty(404)),
+        _ => Err(Reply::not_found()),
     }
 }
 

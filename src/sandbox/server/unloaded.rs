@@ -86,7 +86,7 @@ impl Data {
                     ),
                 ),
                 "nodes" => Reply::error(404, format!("class {} not found", json!(name))),
-                _ => Reply::empty(404),
+                _ => Reply::not_found(),
             });
         }
         let (shard, why) = class.load_failure(tenant)?;

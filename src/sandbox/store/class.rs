@@ -11,6 +11,7 @@ use crate::sandbox::store::object::Object;
 use crate::sandbox::store::replicas::Lags;
 pub(in crate::sandbox) use crate::sandbox::store::replicas::Objects;
 use crate::sandbox::store::shards::Shards;
+use crate::sandbox::value::json::{items_of, texts};
 
 /// The data type of a property.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -77,7 +78,7 @@ pub(in crate::sandbox) struct Property {
 
 impl Property {
     fn read(source: &Value) -> Property {
-        let types: Vec<String> = texts(&source["dataType"]);
+        let types = texts(items_of(&source["dataType"]));
         let kind = types
             .first()
             .and_then(|name| Kind::primitive(name))
@@ -97,19 +98,8 @@ impl Property {
 
     /// The properties of a class or of an object property.
     pub(in crate::sandbox) fn read_all(list: &Value) -> Vec<Property> {
-        list.as_array()
-            .map(|items| items.iter().map(Property::read).collect())
-            .unwrap_or_default()
+        items_of(list).iter().map(Property::read).collect()
     }
-}
-
-fn texts(list: &Value) -> Vec<String> {
-    let items = list.as_array().map(Vec::as_slice).unwrap_or_default();
-    items
-        .iter()
-        .filter_map(Value::as_str)
-        .map(str::to_owned)
-        .collect()
 }
 
 /// Whether a tenant can be read and written.
@@ -262,9 +252,8 @@ impl Class {
 
     /// The value of each geo property of an object.
     pub(in crate::sandbox) fn coordinates(&self, object: &Object) -> Vec<Value> {
-        let stored = || serde_json::from_str::<Value>(&object.properties).unwrap_or_default();
         let geo = self.properties.iter().filter(|it| it.kind == Kind::Geo);
-        geo.map(|it| stored()[&it.name].clone()).collect()
+        geo.map(|it| object.property(&it.name)).collect()
     }
 
     /// True if the shard of `id` refuses writes.

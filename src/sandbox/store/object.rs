@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 
+use serde_json::Value;
 use uuid::Uuid;
 
 use crate::sandbox::server::write;
@@ -85,6 +86,12 @@ impl NodeSet {
 }
 
 impl Object {
+    /// The stored value of a property; null if the object has none. Each call parses all properties.
+    pub(in crate::sandbox) fn property(&self, name: &str) -> Value {
+        let properties: Value = serde_json::from_str(&self.properties).unwrap_or_default();
+        properties[name].clone()
+    }
+
     /// True if a vector has NaN or infinity. The server cannot write it as JSON, so its reply is empty.
     pub(in crate::sandbox) fn is_unwritable(&self) -> bool {
         let named = self.vectors.iter().flat_map(|(_, vector)| vector.rows());

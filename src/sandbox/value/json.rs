@@ -5,6 +5,8 @@
 
 use std::borrow::Cow;
 
+use serde_json::Value;
+
 /// The maximum nesting depth, so that no body can overflow the stack.
 const MAX_DEPTH: usize = 128;
 
@@ -84,8 +86,7 @@ impl<'a> Json<'a> {
     }
 
     /// Converts the value for `serde_json`. Numbers out of the range of f64 become null.
-    pub(in crate::sandbox) fn to_value(&self) -> serde_json::Value {
-        use serde_json::Value;
+    pub(in crate::sandbox) fn to_value(&self) -> Value {
         match self {
             Json::Null => Value::Null,
             Json::Bool(value) => Value::Bool(*value),
@@ -362,6 +363,19 @@ pub(in crate::sandbox) fn shown(value: &Json<'_>) -> String {
             format!("map[{}]", parts.join(" "))
         }
     }
+}
+
+/// The items of a list in a schema or a filter; none if the value is not a list.
+pub(in crate::sandbox) fn items_of(list: &Value) -> &[Value] {
+    list.as_array().map(Vec::as_slice).unwrap_or_default()
+}
+
+/// The strings among the values.
+pub(in crate::sandbox) fn texts(values: &[Value]) -> Vec<String> {
+    values
+        .iter()
+        .filter_map(|value| value.as_str().map(str::to_owned))
+        .collect()
 }
 
 #[cfg(test)]

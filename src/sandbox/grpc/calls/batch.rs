@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use tonic::{Code, Status};
+use tonic::Status;
 
 use crate::sandbox::grpc::calls::incoming::{Sent, Unread};
 use crate::sandbox::grpc::messages::calls::{BatchError, BatchReference, BatchReply};
@@ -103,7 +103,7 @@ pub(in crate::sandbox::grpc) fn references(
 ) -> Result<Failures, Status> {
     if sent.is_empty() {
         let text = "invalid params: length cannot be 0, need at least one reference for batching";
-        return Err(Status::new(Code::Unknown, text));
+        return Err(Status::unknown(text));
     }
     let mut data = call.store.write();
     let outcomes = sent.iter().enumerate().map(|(at, reference)| {

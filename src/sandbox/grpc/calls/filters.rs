@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::sandbox::grpc::messages::calls::{FilterValue, Filters};
 use crate::sandbox::rest::filter::Filter;
 use crate::sandbox::store::class::Class;
-use crate::sandbox::value::values::unknown_property;
+use crate::sandbox::value::json::texts;
 
 /// The names of the operators by number. Numbers without a name combine filters or are invalid.
 const OPERATORS: [&str; 15] = [
@@ -57,20 +57,9 @@ fn leaf(source: &Filters, class: &Class) -> Result<Filter, String> {
     };
     let values = values(source.value.as_ref())?;
     if path == "_id" {
-        let texts = values.iter().filter_map(Value::as_str);
-        return Ok(Filter::Id(
-            (*operator).to_owned(),
-            texts.map(str::to_owned).collect(),
-        ));
+        return Ok(Filter::Id((*operator).to_owned(), texts(&values)));
     }
-    match class.property(path).is_some() || path.starts_with('_') {
-        true => Ok(Filter::Property(
-            (*operator).to_owned(),
-            path.to_owned(),
-            values,
-        )),
-        false => Err(unknown_property(path, &class.name)),
-    }
+    Filter::on_property(class, path, operator, values)
 }
 
 fn values(value: Option<&FilterValue>) -> Result<Vec<Value>, String> {

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 
 use uuid::Uuid;
 
-use crate::sandbox::grpc::calls::search::malformed;
 use crate::sandbox::grpc::messages::objects::{
     BatchObject, BooleanArray, IntArray, MULTI, NamedBytes, NestedFields, NumberArray, ObjectArray,
     ObjectField, ObjectFields, Plain, PlainKind, References, Struct, TextArray,
 };
 use crate::sandbox::schema::property::small;
+use crate::sandbox::server::call::malformed;
 use crate::sandbox::store::class::Class;
-use crate::sandbox::store::memory::Data;
+use crate::sandbox::store::memory::{Data, capitalised};
 use crate::sandbox::store::object::NamedVector;
 use crate::sandbox::value::json::Json;
 use crate::sandbox::value::values::unknown_property;
@@ -60,7 +60,7 @@ impl<'m> Sent<'m> {
         }
         let id = Uuid::try_parse(&object.uuid).map_err(|_| malformed(&object.uuid))?;
         if data.aliases.values().any(|name| *name == class) && !data.classes.contains_key(&class) {
-            let alias = crate::sandbox::store::memory::capitalised(&object.collection);
+            let alias = capitalised(&object.collection);
             let text =
                 format!("alias \"{alias}\" points to collection \"{class}\" which does not exist");
             return Err(Unread::Refused(text));
@@ -157,28 +157,19 @@ fn add_arrays<'m>(members: &mut Members<'m>, (numbers, ints, texts, booleans): A
             true => array.values.iter().copied().map(Json::Float).collect(),
             false => packed.map(Json::Float).collect(),
         };
-        members.push((array.prop_name.as_str().into(), Json::Array(values)));
+        add_list(members, &array.prop_name, values);
     }
     for array in ints {
         let values = array.values.iter().map(|value| Json::Float(*value as f64));
-        members.push((
-            array.prop_name.as_str().into(),
-            Json::Array(values.collect()),
-        ));
+        add_list(members, &array.prop_name, values.collect());
     }
     for array in texts {
         let values = array.values.iter().map(|text| Json::Text(text.into()));
-        members.push((
-            array.prop_name.as_str().into(),
-            Json::Array(values.collect()),
-        ));
+        add_list(members, &array.prop_name, values.collect());
     }
     for array in booleans {
         let values = array.values.iter().map(|flag| Json::Bool(*flag));
-        members.push((
-            array.prop_name.as_str().into(),
-            Json::Array(values.collect()),
-        ));
+        add_list(members, &array.prop_name, values.collect());
     }
 }
 
@@ -193,14 +184,19 @@ fn add_objects<'m>(
     }
     for array in arrays {
         let values = array.values.iter().map(nested).collect::<Result<_, _>>()?;
-        members.push((array.prop_name.as_str().into(), Json::Array(values)));
+        add_list(members, &array.prop_name, values);
     }
     Ok(())
 }
 
 fn add_empty<'m>(members: &mut Members<'m>, names: &'m [String]) {
-    let empty = |name: &'m String| (Cow::Borrowed(name.as_str()), Json::Array(Vec::new()));
-    members.extend(names.iter().map(empty));
+    for name in names {
+        add_list(members, name, Vec::new());
+    }
+}
+
+fn add_list<'m>(members: &mut Members<'m>, name: &'m str, values: Vec<Json<'m>>) {
+    members.push((name.into(), Json::Array(values)));
 }
 
 fn add_references<'m>(

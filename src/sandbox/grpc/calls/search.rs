@@ -14,7 +14,7 @@ use crate::sandbox::grpc::messages::calls::{
 use crate::sandbox::grpc::messages::objects::{MULTI, NamedBytes, SINGLE};
 use crate::sandbox::grpc::messages::values;
 use crate::sandbox::rest::listing::{compare, is_unreadable, unreadable_text, wake};
-use crate::sandbox::server::call::Call;
+use crate::sandbox::server::call::{Call, malformed};
 use crate::sandbox::store::class::{Class, Objects};
 use crate::sandbox::store::memory::Data;
 use crate::sandbox::store::nearest::NearVector;
@@ -108,14 +108,6 @@ fn cursor(request: &SearchRequest) -> Result<Option<Uuid>, String> {
             request.after,
             malformed(&request.after)
         )),
-    }
-}
-
-/// The server's text for an invalid UUID.
-pub(in crate::sandbox::grpc) fn malformed(text: &str) -> String {
-    match text.len() {
-        32 | 36 | 38 | 45 => "invalid UUID format".to_owned(),
-        length => format!("invalid UUID length: {length}"),
     }
 }
 
@@ -308,14 +300,9 @@ fn near_vector(request: &NearVectorRequest) -> NearVector {
 }
 
 fn sorted(found: &mut [Found<'_>], name: &str, ascending: bool) {
-    let key = |object: &Object| {
-        let properties: serde_json::Value =
-            serde_json::from_str(&object.properties).unwrap_or_default();
-        properties[name].clone()
-    };
     found.sort_by(|(_, one), (_, other)| match ascending {
-        true => compare(&key(one), &key(other)),
-        false => compare(&key(other), &key(one)),
+        true => compare(&one.property(name), &other.property(name)),
+        false => compare(&other.property(name), &one.property(name)),
     });
 }
 

@@ -1,6 +1,7 @@
 //! TenantsGet.
 
 use crate::sandbox::grpc::messages::calls::{Tenant, TenantsGetReply, TenantsGetRequest};
+use crate::sandbox::rest::tenants::class_to_read;
 use crate::sandbox::server::call::Call;
 use crate::sandbox::store::class::{Activity, Partition};
 
@@ -13,18 +14,9 @@ pub(in crate::sandbox::grpc) fn tenants(
     if names.is_some_and(Vec::is_empty) {
         return Err("get tenants: must specify at least one tenant name".to_owned());
     }
-    let refuse = |text: String| {
-        format!(
-            "get tenants: failed to execute query: could not get tenants: could not get tenants: {text}"
-        )
-    };
     let data = call.store.read();
-    let class = data.class(&request.collection);
-    let class = class.ok_or_else(|| refuse("class not found".to_owned()))?;
-    if !class.has_tenants() {
-        let text = format!("multi-tenancy is not enabled for class \"{}\"", class.name);
-        return Err(refuse(text));
-    }
+    let class =
+        class_to_read(&data, &request.collection).map_err(|text| format!("get tenants: {text}"))?;
     let shown = |(name, partition): (&String, &Partition)| Tenant {
         name: name.clone(),
         activity_status: match partition.activity {
