@@ -3,7 +3,8 @@
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{AttemptRecord, History, Outage, add_stage_time};
+use super::attempt::add_stage_time;
+use super::{AttemptRecord, History, Outage};
 use crate::job::Verdict;
 
 impl History {
