@@ -39,6 +39,7 @@ use super::session::{ClaimedJob, OperationFuture, Outcome, Session};
 use crate::error::{Error, Kind, Remedy, Result};
 use crate::job::{Identity, JobKind};
 use crate::journal::{JobFolder, Note, Obligation, State};
+use crate::model::CollectionName;
 use crate::printed;
 use crate::weaviate::{Client, Role, TenantStatus};
 use archived_copy::ArchivedCopy;
@@ -52,9 +53,9 @@ use verb::Clear;
 /// server's clock. So objects that were written after the plan are kept.
 const LAST_UPDATE: Note<i64> = Note::named("last update to delete");
 
-/// Returns the hint for a collection that has changed since the user confirmed its plan.
-fn confirm_new_plan_hint(delete_schema: bool) -> &'static str {
-    match delete_schema {
+/// Builds the error for a collection that has changed since the user confirmed its plan.
+fn changed_since_plan_error(name: &CollectionName, what: &str, delete_schema: bool) -> Error {
+    let hint = match delete_schema {
         true => {
             "run the command again to see and confirm the new plan; if applications write to the \
              collection all the time, pass --with-new to delete new objects, too"
@@ -63,7 +64,11 @@ fn confirm_new_plan_hint(delete_schema: bool) -> &'static str {
             "run the command again to see and confirm the new plan; if applications write to the \
              collection all the time, pass --method by-id, which keeps new objects"
         }
-    }
+    };
+    let message = format!("collection `{name}` changed since the plan was made: {what}");
+    Error::new(Kind::Difference, message)
+        .with_kept("nothing was deleted")
+        .with_hint(hint)
 }
 
 /// The name of the identity's setting that says what a clear does with inactive tenants.
@@ -410,7 +415,7 @@ impl ClearOperation<'_> {
             folder.save_definition(&kept)
         };
         new.create(self.identity_of_planned_job(plan), fill, |state| {
-            state.incarnation = Some(plan.incarnation.shards.clone());
+            state.incarnation = Some(plan.marks.shards.clone());
             state.total = Some(plan.objects_to_delete_count());
             state.address = Some(plan.client.address().to_owned());
             if let Some(archived) = &plan.archived {

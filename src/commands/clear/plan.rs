@@ -27,8 +27,7 @@ use crate::event::Plan;
 use crate::model::Tenant;
 use crate::pipe::Sink;
 use crate::weaviate::{
-    Client, Collection, CollectionEraser, CollectionSource, Incarnation, ReadPlan, TenantState,
-    TenantStatus,
+    Client, Collection, CollectionEraser, CollectionSource, ReadPlan, TenantState, TenantStatus,
 };
 
 /// The plan for clearing one collection: the chosen method, the tenants and objects to delete, and what identifies the
@@ -52,7 +51,6 @@ pub struct ClearPlan {
     pub(super) clears_inactive_tenants: bool,
     pub(super) counts: Vec<(Tenant, u64)>,
     pub(super) client: Arc<Client>,
-    pub(super) incarnation: Incarnation,
     /// The shard names and witnesses that identify the collection.
     pub(super) marks: IdentityMarks,
     pub(super) live: CollectionHandle,
@@ -136,12 +134,14 @@ pub(in crate::commands) async fn plan_clear(
         }
         _ => BTreeSet::new(),
     };
-    let (incarnation, counts) = match &found.is_there {
+    let (shards, counts) = match &found.is_there {
         true => (
-            lookup::wait_for_shard_names(session, &client, name, &found.definition).await?,
+            lookup::wait_for_shard_names(session, &client, name, &found.definition)
+                .await?
+                .shards,
             count_objects_per_tenant(session, &client, request, &found, &tenants).await?,
         ),
-        false => (Incarnation { shards: Vec::new() }, Vec::new()),
+        false => (Vec::new(), Vec::new()),
     };
     let live = CollectionHandle::new(session, &client, name, &found.definition);
     let seen = (&live, &found);
@@ -172,7 +172,7 @@ pub(in crate::commands) async fn plan_clear(
         let what = (&live, &found, method);
         add_dry_run_estimates(session, request, what, &tenants, count, &mut plan).await?;
     }
-    let mut marks = IdentityMarks::from_shard_names(incarnation.shards.clone());
+    let mut marks = IdentityMarks::from_shard_names(shards);
     if selected.count.is_some() && marks.relies_on_witnesses() {
         marks.add_witnesses(selected.first.iter().cloned());
     } else if found.is_there && marks.relies_on_witnesses() {
@@ -194,7 +194,6 @@ pub(in crate::commands) async fn plan_clear(
             && !request.delete_schema,
         counts,
         client,
-        incarnation,
         marks,
         live,
         server_time,

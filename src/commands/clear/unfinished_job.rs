@@ -10,7 +10,7 @@ use crate::commands::clear::collection_identity::identify_cleared_collection;
 use crate::commands::clear::plan::{ClearPlan, active_selected_tenants, plan_clear};
 use crate::commands::clear::recreate::{self, UndoOutcome};
 use crate::commands::clear::selected_count::sum_object_counts;
-use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions, confirm_new_plan_hint};
+use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions, changed_since_plan_error};
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::identity::{
     IdentityDoubt, IdentityMarks, IsSameCollection, Resumption, decide_whether_job_resumes,
@@ -194,14 +194,7 @@ pub(super) async fn check_unchanged_since_plan(
 ) -> Result<()> {
     let (client, name) = (&plan.client, &request.collection);
     let policy = session.context().policy;
-    let changed = |why: &str| {
-        Error::new(
-            Kind::Difference,
-            format!("collection `{name}` changed since the plan was made: {why}"),
-        )
-        .with_kept("nothing was deleted")
-        .with_hint(confirm_new_plan_hint(request.delete_schema))
-    };
+    let changed = |why: &str| changed_since_plan_error(name, why, request.delete_schema);
     match identify_collection(&policy, client, name, &plan.marks).await? {
         IsSameCollection::Yes(_) => {}
         IsSameCollection::No(why) => return Err(changed(&why)),

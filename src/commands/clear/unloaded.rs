@@ -18,7 +18,7 @@ use crate::commands::live::{lookup, source};
 use crate::commands::session::Session;
 use crate::error::{Error, Result};
 use crate::event::Plan;
-use crate::weaviate::{Client, Incarnation};
+use crate::weaviate::Client;
 
 /// Builds the plan to delete a collection that the server has not loaded. `error` is the one with which the usual
 /// planning has failed.
@@ -87,7 +87,6 @@ pub(super) async fn plan_unloaded_collection_removal(
         to_activate: BTreeSet::new(),
         counts: Vec::new(),
         client: client.clone(),
-        incarnation: Incarnation { shards: Vec::new() },
         marks: IdentityMarks::from_shard_names(Vec::new()),
         live: CollectionHandle::new(session, client, name, &found.definition),
         server_time: None,

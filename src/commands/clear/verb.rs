@@ -7,6 +7,7 @@ use tokio::sync::OnceCell;
 
 use crate::commands::clear::facts::{ClearFacts, ObjectsLeft, SchemaCheck, Stage};
 use crate::commands::clear::recreate::Recreation;
+use crate::commands::clear::selected_count::sum_object_counts;
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions};
 use crate::commands::listing::reconcile;
 use crate::commands::live::assurance;
@@ -121,7 +122,7 @@ impl Clear<'_> {
         let tenants = proof.map_or_else(Vec::new, |_| self.tenants_to_clear());
         let source = self.live.new_object_source(fields, tenants);
         // If only a few ids are selected, they are requested by id.
-        let all = self.counts.iter().map(|(_, count)| count).sum();
+        let all = sum_object_counts(&self.counts);
         let source = source.counted([(Tenant::NONE, all)]);
         source.only(self.selection.clone())
     }
@@ -273,10 +274,7 @@ impl Clear<'_> {
         let Collection::Found(definition) = self.client.collection(name).await? else {
             return Err(self.recreation.foreign_collection_error());
         };
-        let tenants = match definition.has_tenants()? {
-            true => self.client.tenants(name).await?,
-            false => Vec::new(),
-        };
+        let tenants = self.recreation.fetch_tenants(&definition).await?;
         let tenants = tenants.into_iter().map(|tenant| tenant.name).collect();
         self.guard.update_and_save_marks(|marks| {
             marks.last_deletion = Some(LastDeletion {

@@ -12,9 +12,7 @@ use crate::commands::live::obligations::definition::SavedSchema;
 use crate::commands::live::tenants::change;
 use crate::commands::proof::SafetyProof;
 use crate::error::{Error, Result};
-use crate::model::Definition;
-use crate::model::set_member;
-use crate::printed;
+use crate::model::{CollectionName, Definition, set_member};
 use crate::weaviate::{Client, Collection, Incarnation, TenantState, definitions_match};
 
 /// The number of parallel requests that try to create the collection while it is being deleted. Over a slow connection,
@@ -111,17 +109,13 @@ impl Recreation {
     /// Builds the error for a server that accepted the schema for the scratch collection, and now refuses to re-create
     /// the deleted collection with it.
     fn recreation_refused_error(&self, error: Error) -> Error {
-        let path = self.folder.path().join("definition.json");
         error
             .within(format!(
                 "collection `{}` is deleted and cannot be re-created now",
                 self.name
             ))
-            .with_kept(format!("its schema is in `{}`", path.display()))
-            .with_hint(format!(
-                "solve the problem that the server reports, then run `{}` to re-create it",
-                printed::jobs_resume(&self.folder.id())
-            ))
+            .with_kept(format!("its schema is in `{}`", self.saved_schema_path()))
+            .with_hint(self.resume_recreation_hint())
     }
 
     /// Gives the re-created collection its remaining settings and its tenants, and removes the obligation to re-create
@@ -153,7 +147,7 @@ impl Recreation {
         ) {
             (Some(update), SchemaMatch::Half) => {
                 self.client.update(&self.name, update).await?;
-                self.read_created_schema().await?
+                read_created_schema(&self.client, &self.name).await?
             }
             _ => made,
         };
@@ -174,15 +168,6 @@ impl Recreation {
         let differences = definitions_match(&kept.definition, &made)?;
         self.drop_recreation_obligation()?;
         Ok(differences.first().map(ToString::to_string))
-    }
-
-    pub(super) async fn read_created_schema(&self) -> Result<Definition> {
-        match self.client.collection(&self.name).await? {
-            Collection::Found(made) => Ok(made),
-            _ => Err(Error::transient(
-                "the server does not show the collection that it just created",
-            )),
-        }
     }
 
     /// Sets the state of each tenant that differs from the `wanted` one. That is needed because a request to create an
@@ -213,7 +198,14 @@ pub(in crate::commands) async fn create_collection_from_schema(
     if let Some(update) = &creatable.then_update {
         client.update(&definition.name()?, update).await?;
     }
-    match client.collection(&definition.name()?).await? {
+    read_created_schema(client, &definition.name()?).await
+}
+
+pub(super) async fn read_created_schema(
+    client: &Client,
+    name: &CollectionName,
+) -> Result<Definition> {
+    match client.collection(name).await? {
         Collection::Found(made) => Ok(made),
         _ => Err(Error::transient(
             "the server does not show the collection that it just created",

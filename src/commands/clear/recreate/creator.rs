@@ -9,7 +9,6 @@ use crate::commands::clear::compression::requests_to_recreate_collection;
 use crate::commands::clear::recreate::{CREATED, DELETED, Recreation, must_recreate_collection};
 use crate::commands::live::identity::{
     CollectionAge, IdentityDoubt, IsSameCollection, compare_age_with_job,
-    identify_existing_collection,
 };
 use crate::commands::live::obligations::definition::{SavedSchema, active_tenants_among};
 use crate::error::Result;
@@ -52,14 +51,7 @@ impl Recreation {
         }
         let is_deleted = DELETED.is_in(&state);
         if !is_deleted {
-            match identify_existing_collection(
-                &self.client,
-                &self.name,
-                found,
-                &self.read_identity_marks()?,
-            )
-            .await?
-            {
+            match self.compare_with_identity_marks(found).await? {
                 IsSameCollection::Yes(_) => return Ok(Creator::Old),
                 // Another client created it, for example by auto-schema.
                 IsSameCollection::Unknown(_)
@@ -163,12 +155,10 @@ impl Recreation {
     }
 
     async fn has_inactive_tenants(&self, found: &Definition) -> Result<bool> {
-        Ok(found.has_tenants()? && {
-            let tenants = self.client.tenants(&self.name).await?;
-            tenants
-                .iter()
-                .any(|tenant| tenant.status != TenantStatus::Hot)
-        })
+        let tenants = self.fetch_tenants(found).await?;
+        Ok(tenants
+            .iter()
+            .any(|tenant| tenant.status != TenantStatus::Hot))
     }
 
     async fn has_no_active_objects(&self, found: &Definition) -> Result<bool> {

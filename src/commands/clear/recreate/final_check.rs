@@ -2,11 +2,11 @@
 
 use std::collections::{HashMap, HashSet};
 
-use crate::commands::clear::confirm_new_plan_hint;
+use crate::commands::clear::changed_since_plan_error;
 use crate::commands::clear::recreate::Recreation;
 use crate::commands::live::obligations::definition::{SavedSchema, active_tenants_among};
 use crate::count::{counted, grouped};
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Result};
 use crate::model::Tenant;
 
 impl Recreation {
@@ -28,11 +28,7 @@ impl Recreation {
                 return self.check_no_new_tenant(kept).await;
             }
         }
-        let has_tenants = kept.definition.has_tenants()?;
-        let tenants = match has_tenants {
-            true => self.client.tenants(&self.name).await?,
-            false => Vec::new(),
-        };
+        let tenants = self.fetch_tenants(&kept.definition).await?;
         let planned_tenants: HashSet<_> = planned.tenants.iter().collect();
         for tenant in &tenants {
             if !planned_tenants.contains(tenant) {
@@ -50,7 +46,7 @@ impl Recreation {
             // object.
             return Ok(());
         }
-        let active = match has_tenants {
+        let active = match kept.definition.has_tenants()? {
             true => active_tenants_among(&tenants),
             false => vec![Tenant::NONE],
         };
@@ -90,14 +86,6 @@ impl Recreation {
     pub(super) fn changed_collection_error(&self, what: &str) -> Error {
         let planned = self.planned.as_ref();
         let delete_schema = planned.is_some_and(|planned| planned.delete_schema);
-        Error::new(
-            Kind::Difference,
-            format!(
-                "collection `{}` changed since the plan was made: {what}",
-                self.name
-            ),
-        )
-        .with_kept("nothing was deleted")
-        .with_hint(confirm_new_plan_hint(delete_schema))
+        changed_since_plan_error(&self.name, what, delete_schema)
     }
 }

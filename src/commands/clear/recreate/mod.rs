@@ -12,7 +12,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::commands::backup::safety_archive::SafetyCheck;
 use crate::commands::clear::archived_copy::ArchivedCopy;
-use crate::commands::live::identity::{IdentityDoubt, IdentityMarks, identify_existing_collection};
+use crate::commands::live::identity::{
+    IdentityDoubt, IdentityMarks, IsSameCollection, identify_existing_collection,
+};
 use crate::commands::live::obligations::blocked_writes;
 use crate::commands::live::obligations::definition::SavedSchema;
 use crate::commands::proof::SafetyProof;
@@ -101,6 +103,36 @@ impl Recreation {
         IdentityMarks::read(&self.folder, &self.folder.state()?, &self.name)
     }
 
+    /// Decides from the job's identity marks whether `found` is the collection to clear.
+    async fn compare_with_identity_marks(&self, found: &Definition) -> Result<IsSameCollection> {
+        let marks = self.read_identity_marks()?;
+        identify_existing_collection(&self.client, &self.name, found, &marks).await
+    }
+
+    /// Lists the tenants of the collection. It sends no request if the schema `found` has no tenants.
+    pub async fn fetch_tenants(&self, found: &Definition) -> Result<Vec<TenantState>> {
+        if !found.has_tenants()? {
+            return Ok(Vec::new());
+        }
+        self.client.tenants(&self.name).await
+    }
+
+    /// Returns the path of the file with the saved schema, for messages.
+    fn saved_schema_path(&self) -> String {
+        self.folder
+            .path()
+            .join("definition.json")
+            .display()
+            .to_string()
+    }
+
+    fn resume_recreation_hint(&self) -> String {
+        format!(
+            "solve the problem that the server reports, then run `{}` to re-create it",
+            printed::jobs_resume(&self.folder.id())
+        )
+    }
+
     /// Fails unless the user has confirmed a deletion, and the archive of `--backup-to`, if there is one, is intact.
     pub fn prove_safety(&self) -> Result<SafetyProof> {
         match &self.planned {
@@ -134,20 +166,15 @@ impl Recreation {
         if is_recreated && self.deletes_objects_newer_than_plan() {
             if self.recreate_despite_auto_schema(kept, &proof).await? {
                 self.record_deletion()?;
-                return self.read_created_schema().await.map(Some);
+                return creation::read_created_schema(&self.client, &self.name)
+                    .await
+                    .map(Some);
             }
         } else {
             self.send_deletion(&proof).await?;
         }
         if let Collection::Found(found) = self.client.collection(&self.name).await?
-            && identify_existing_collection(
-                &self.client,
-                &self.name,
-                &found,
-                &self.read_identity_marks()?,
-            )
-            .await?
-            .is_proven()
+            && self.compare_with_identity_marks(&found).await?.is_proven()
         {
             return Err(not_deleted_error(&self.name));
         }
@@ -186,14 +213,7 @@ impl Recreation {
             Creator::Others => return Err(self.foreign_collection_error()),
             Creator::Unknown(why) => return Err(self.unidentified_collection_error(&why)),
         }
-        let is_original = identify_existing_collection(
-            &self.client,
-            &self.name,
-            &found,
-            &self.read_identity_marks()?,
-        )
-        .await?
-        .is_proven();
+        let is_original = self.compare_with_identity_marks(&found).await?.is_proven();
         if is_original && !self.has_sent_deletion() {
             // An earlier attempt recorded the deletion but did not carry it out.
             self.drop_recreation_obligation()?;
@@ -240,16 +260,12 @@ impl Recreation {
         if error.is_transient() || error.kept().is_some() {
             return error;
         }
-        let path = self.folder.path().join("definition.json");
         error.with_kept(format!(
             "collection `{}` is deleted and not yet re-created; its schema and tenants are in `{}`",
             self.name,
-            path.display()
+            self.saved_schema_path()
         ))
-        .with_hint(format!(
-            "solve the problem that the server reports, then run `{}` to re-create it",
-            printed::jobs_resume(&self.folder.id())
-        ))
+        .with_hint(self.resume_recreation_hint())
     }
 
     /// Replaces the recorded schema and tenants, which may be hours old, by the current ones. Returns the new record,
@@ -259,10 +275,7 @@ impl Recreation {
         kept: SavedSchema,
         found: Definition,
     ) -> Result<(SavedSchema, bool)> {
-        let tenants = match found.has_tenants()? {
-            true => self.client.tenants(&self.name).await?,
-            false => Vec::new(),
-        };
+        let tenants = self.fetch_tenants(&found).await?;
         refuse_offloaded_tenants(&self.name, &tenants)?;
         let is_changed = found.value()? != kept.definition.value()?;
         if !is_changed && tenants == kept.tenants {
@@ -330,10 +343,9 @@ impl Recreation {
         for owed in self.folder.obligations()? {
             let met = policy.run("undo temporary changes", || self.fulfil_obligation(&owed));
             let met = met.await.map_err(|error| {
-                let path = self.folder.path().join("definition.json");
                 error.with_kept(format!(
                     "the job is kept; the schema is in `{}`",
-                    path.display()
+                    self.saved_schema_path()
                 ))
             })?;
             undone = undone.max(met);
@@ -401,10 +413,7 @@ impl Recreation {
         kept: &SavedSchema,
         found: &Definition,
     ) -> Result<bool> {
-        let tenants = match found.has_tenants()? {
-            true => self.client.tenants(&self.name).await?,
-            false => Vec::new(),
-        };
+        let tenants = self.fetch_tenants(found).await?;
         Ok(
             self.compare_with_saved_schema(kept, found)? == SchemaMatch::Equal
                 && tenants == kept.tenants,
@@ -413,7 +422,6 @@ impl Recreation {
 
     /// The error for a collection that another client created during the re-creation.
     pub fn foreign_collection_error(&self) -> Error {
-        let path = self.folder.path().join("definition.json");
         Error::new(
             Kind::TargetRefused,
             format!(
@@ -423,7 +431,7 @@ impl Recreation {
         )
         .with_kept(format!(
             "the old schema is in `{}`; the new collection was not changed",
-            path.display()
+            self.saved_schema_path()
         ))
         .with_hint(format!(
             "stop the program that writes to it (auto-schema creates collections); delete the \
@@ -466,7 +474,6 @@ impl Recreation {
             }
             _ => "if you know that it is the same collection, pass --moved",
         };
-        let path = self.folder.path().join("definition.json");
         Error::new(
             Kind::Mismatch,
             format!(
@@ -476,7 +483,7 @@ impl Recreation {
         )
         .with_kept(format!(
             "it was not changed; the schema is in `{}`",
-            path.display()
+            self.saved_schema_path()
         ))
         .with_hint(hint)
     }
