@@ -121,13 +121,7 @@ async fn count_differences(
             return Err(changed_target_error(planned, state, &why));
         }
     }
-    let comparison = Comparison::new(
-        session,
-        request,
-        planned.seen.live.clone(),
-        (&ends.target, made),
-        (&active, planned.target.renames.clone()),
-    )?;
+    let comparison = planned.build_comparison(session, made, &active)?;
     let began = job_start_millis(state)?;
     let selection = TimeToLiveRule::narrow_selection_to_unexpired(
         planned.selection.clone(),

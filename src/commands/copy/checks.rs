@@ -15,7 +15,6 @@ use crate::commands::copy::tenants::SourceTenants;
 use crate::commands::listing::reconcile;
 use crate::commands::live::assurance::StaleReplicaCheck;
 use crate::commands::live::handle::Fields;
-use crate::commands::live::identity::replicas;
 use crate::commands::live::tenants::activation::TenantsToActivate;
 use crate::commands::live::tenants::inactive::group_tenants_into_windows;
 use crate::commands::live::tenants::scope::TenantScope;
@@ -133,10 +132,8 @@ impl CollectionCopy<'_> {
         self.session.reporter.event(&Event::Stage {
             doing: &format!("compare the ids of `{}` with its source", self.target.name),
         });
-        self.source_guard.require_same_collection().await?;
-        self.target.guard.require_same_collection().await?;
-        replicas::record_missing_replicas(self.session, &self.source, &self.target.folder)?;
-        replicas::record_missing_replicas(self.session, &self.target.client, &self.target.folder)?;
+        self.require_same_ends().await?;
+        self.record_missing_replicas()?;
         // The active tenants come last, because applications may write to them at any moment.
         let inactive = Box::pin(self.count_inactive_differences(facts)).await?;
         let followed = facts.followed_tenant_changes();

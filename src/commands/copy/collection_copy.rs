@@ -12,7 +12,7 @@ use crate::commands::copy::source::{OnRead, PassSource, SourceDeletionDetector, 
 use crate::commands::listing::reconcile;
 use crate::commands::listing::versions::Versions;
 use crate::commands::live::handle::Fields;
-use crate::commands::live::identity::IdentityGuard;
+use crate::commands::live::identity::{IdentityGuard, replicas};
 use crate::commands::live::source::{Inactive, InspectedSource};
 use crate::commands::live::tenants::activation::{
     ActivatingSource, IfUnreadable, TENANTS_WITH_COUNT_MISMATCH,
@@ -130,6 +130,21 @@ impl CollectionCopy<'_> {
         })
     }
 
+    /// Fails unless the source and the target are still the collections that the job started with.
+    pub async fn require_same_ends(&self) -> Result<()> {
+        self.source_guard.require_same_collection().await?;
+        self.target.guard.require_same_collection().await?;
+        Ok(())
+    }
+
+    /// Warns, and records in the job, if some replicas of the source or of the target could not be reached.
+    pub fn record_missing_replicas(&self) -> Result<()> {
+        for client in [&self.source, &self.target.client] {
+            replicas::record_missing_replicas(self.session, client, &self.target.folder)?;
+        }
+        Ok(())
+    }
+
     /// Reads the current schemas of the source and the target from their servers.
     pub async fn read_both_schemas(&self) -> Result<Definitions> {
         let (name, version) = (&self.request.collection, self.source_version.clone());
@@ -243,8 +258,8 @@ impl CollectionCopy<'_> {
 
     /// True if the job has created the collection or the tenant that it writes, so that every object there is its own.
     pub fn job_created_target(&self, facts: &MemberFacts) -> Result<bool> {
-        let existing =
-            &facts.result_of_create_stage()?.active | &facts.result_of_create_stage()?.inactive;
+        let made = facts.result_of_create_stage()?;
+        let existing = &made.active | &made.inactive;
         let tenant = self.request.single_target_tenant();
         Ok(!self.request.merge || tenant.is_some_and(|tenant| !existing.contains(&tenant)))
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::commands::copy::CopyOptions;
+use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::sync::record;
 use crate::commands::earlier::Earlier;
 use crate::commands::live::handle::Fields;
@@ -239,6 +240,22 @@ impl CollectionPlan {
             .as_ref()
             .filter(|_| self.target.is_alias_already_switched());
         alias.map_or(Ok(()), |it| Err(alias_in_use_error(it, &self.request.name)))
+    }
+
+    /// Builds the comparison of `tenants` of the source with the existing target, whose schema is `found`.
+    pub(super) fn build_comparison(
+        &self,
+        session: &Session,
+        found: &Definition,
+        tenants: &[Tenant],
+    ) -> Result<Comparison> {
+        Comparison::new(
+            session,
+            &self.request,
+            self.seen.live.clone(),
+            (&self.ends.target, found),
+            (tenants, self.target.renames.clone()),
+        )
     }
 
     /// The active tenants that the job may write in the target.

@@ -156,10 +156,9 @@ pub(super) fn record_options_in_state(request: &CopyOptions, member: Member, sta
         COPY_SWITCH_ALIAS.of_member(member).set(state, alias);
     }
     if let Some(block) = &request.block_writes {
-        let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-        BLOCK_WRITES.set(state, &millis(block.at_most));
+        BLOCK_WRITES.set(state, &whole_millis(block.at_most));
         if let Some(drain) = block.drain {
-            DRAIN.set(state, &millis(drain));
+            DRAIN.set(state, &whole_millis(drain));
         }
         if block.stays {
             LEAVE_BLOCKED.set(state);
@@ -168,6 +167,11 @@ pub(super) fn record_options_in_state(request: &CopyOptions, member: Member, sta
     if request.revectorize {
         REVECTORIZE.set(state);
     }
+}
+
+/// Converts a duration to whole milliseconds, rounded down.
+pub(super) fn whole_millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// Records in the state of a new job the vectors of one collection that it does not copy.

@@ -242,15 +242,12 @@ impl Operation for CopyOperation<'_> {
     }
 
     fn check_same_servers(&self, job: &State) -> Result<()> {
-        check_server_address_unchanged(
-            self.session,
-            job,
-            &self.source_and_target_clients()?.target,
-        )?;
+        let ends = self.source_and_target_clients()?;
+        check_server_address_unchanged(self.session, job, &ends.target)?;
         check_server_address_unchanged(
             self.session,
             &state_with_source_as_target(job)?,
-            &self.source_and_target_clients()?.source,
+            &ends.source,
         )
     }
 
@@ -390,10 +387,8 @@ impl Operation for CopyOperation<'_> {
         }
         self.refuse_used_or_dangling_targets(group, earlier).await?;
         // Name both servers, because either address may come from the environment.
-        let (source, target) = (
-            self.source_and_target_clients()?.source.address(),
-            self.source_and_target_clients()?.target.address(),
-        );
+        let ends = self.source_and_target_clients()?;
+        let (source, target) = (ends.source.address(), ends.target.address());
         if source != target {
             let note = format!("the copy reads from {source} and writes to {target}");
             session.reporter.event(&Event::Note(&note));

@@ -170,10 +170,10 @@ impl CollectionCopy<'_> {
         rejects: &[Reject],
     ) -> Result<Summary> {
         let mut notes = Vec::from_iter(dangling_references_note(facts.dangling.len() as u64));
-        let mut verdict =
-            verdict_on_rejects(rejects, facts.compare_stage_result()?.gone, &mut notes);
+        let changes = facts.compare_stage_result()?;
+        let mut verdict = verdict_on_rejects(rejects, changes.gone, &mut notes);
         verdict = verdict.max(verdict_on_differences(
-            facts.compare_stage_result()?,
+            changes,
             self.is_live_migration()?,
             &mut notes,
         ));

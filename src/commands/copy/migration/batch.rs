@@ -117,8 +117,7 @@ impl Copier {
         let target = &member.target;
         let there = self.comparison.source.read_objects(keys).await?;
         // Check the source's identity, because every object would look deleted if the source were gone or replaced.
-        member.source_guard.require_same_collection().await?;
-        target.guard.require_same_collection().await?;
+        member.require_same_ends().await?;
         // An object that cannot be read still exists.
         let unreadable = there.unreadable.iter().map(|object| &object.key);
         let there: BTreeSet<&Key> = there.keys.iter().chain(unreadable).collect();

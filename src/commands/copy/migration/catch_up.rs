@@ -8,13 +8,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use futures_util::future::try_join_all;
 
 use crate::commands::copy::changes::{Change, Changes, Comparison};
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::{CaughtUp, MemberFacts, PassResult};
+use crate::commands::copy::job_settings::whole_millis;
 use crate::commands::copy::migration::batch::Copier;
 use crate::commands::copy::tenants::SourceTenants;
 use crate::commands::listing::key_merge::{KeyMerge, Pair};
@@ -377,8 +378,7 @@ impl<'a> CatchUp<'a> {
             return Ok(found);
         }
         // Check the source's identity, because every tenant would look deleted if the source were gone or replaced.
-        member.source_guard.require_same_collection().await?;
-        member.target.guard.require_same_collection().await?;
+        member.require_same_ends().await?;
         if !deleted.is_empty() {
             let (client, name) = (&member.target.client, &member.target.name);
             member
@@ -462,11 +462,6 @@ impl CollectionCopy<'_> {
         let aliases = self.target.client.aliases(&self.target.name).await?;
         Ok(aliases.iter().any(|name| name == alias.as_str()))
     }
-}
-
-/// Converts a duration to whole milliseconds, rounded down.
-pub(super) fn whole_millis(time: Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// A range of keys that one pass of the catch-up compares, in parallel with other ranges.

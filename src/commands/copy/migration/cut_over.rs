@@ -14,11 +14,12 @@ use std::time::{Duration, Instant};
 use crate::archive::Assurance;
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::{CutOver, MemberFacts};
-use crate::commands::copy::job_settings::{recorded_write_block_settings, switches_aliases};
-use crate::commands::copy::migration::catch_up::{CatchUp, whole_millis};
+use crate::commands::copy::job_settings::{
+    recorded_write_block_settings, switches_aliases, whole_millis,
+};
+use crate::commands::copy::migration::catch_up::CatchUp;
 use crate::commands::copy::migration::left_blocked;
 use crate::commands::copy::migration::rounds::{Participant, Rounds};
-use crate::commands::live::identity::replicas;
 use crate::commands::live::obligations::blocked_writes::{WriteBlock, is_write_block};
 use crate::commands::live::obligations::{self, drain};
 use crate::commands::live::server::ServerHandle;
@@ -412,10 +413,8 @@ impl CollectionCopy<'_> {
     /// applications may use it in a moment.
     async fn check_ends_and_restore_settings(&self) -> Result<()> {
         let target = &self.target;
-        self.source_guard.require_same_collection().await?;
-        target.guard.require_same_collection().await?;
-        replicas::record_missing_replicas(self.session, &self.source, &target.folder)?;
-        replicas::record_missing_replicas(self.session, &target.client, &target.folder)?;
+        self.require_same_ends().await?;
+        self.record_missing_replicas()?;
         obligations::undo_changes_without_identity_check(
             self.session,
             &target.folder,

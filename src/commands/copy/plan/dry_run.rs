@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use crate::commands::copy::changes::{Changes, Comparison};
+use crate::commands::copy::changes::Changes;
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::plan::{build_displayed_plan, build_displayed_plan_with_counts};
 use crate::commands::copy::sync;
@@ -131,22 +131,16 @@ async fn count_differences_from_target(
     found: &Definition,
 ) -> Result<Changes> {
     let request = &planned.request;
-    let (ends, seen) = (&planned.ends, &planned.seen);
     let there = planned.active_target_tenants(session, found).await?;
-    let active = seen.counts.iter().map(|(tenant, _)| tenant);
+    let active = planned.seen.counts.iter().map(|(tenant, _)| tenant);
     let there: HashSet<Tenant> = there.into_iter().collect();
     let active: Vec<Tenant> = active
         .filter(|tenant| there.contains(&request.tenant_in_target(tenant)))
         .cloned()
         .collect();
-    let mut comparison = Comparison::new(
-        session,
-        request,
-        planned.seen.live.clone(),
-        (&ends.target, found),
-        (&active, planned.target.renames.clone()),
-    )?
-    .with_selection(&planned.selection);
+    let mut comparison = planned
+        .build_comparison(session, found, &active)?
+        .with_selection(&planned.selection);
     let TargetPlan { rules, fitted, .. } = &planned.target;
     comparison
         .hidden

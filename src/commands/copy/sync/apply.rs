@@ -17,7 +17,6 @@ use crate::commands::copy::sync::record;
 use crate::commands::copy::sync::scan::Scan;
 use crate::commands::copy::sync::standby::Standby;
 use crate::commands::copy::sync::tenants::{TenantPair, Treatment};
-use crate::commands::live::identity::replicas;
 use crate::commands::live::source::Inactive;
 use crate::commands::live::tenants::inactive::TENANTS_CREATED_AT_ONCE;
 use crate::commands::receiver::empty_blob_hashes_warning;
@@ -120,19 +119,13 @@ impl<'a> StandbyUpdater<'a> {
     /// result.
     pub async fn finish_and_save_record(mut self) -> Result<()> {
         let member = self.member;
-        member.source_guard.require_same_collection().await?;
-        member.target.guard.require_same_collection().await?;
+        member.require_same_ends().await?;
         self.sync_tenant_states().await?;
         let is_active =
             |it: TenantPair| it.treatment == Treatment::Follow && !it.needs_source_activation();
         let active = self.standby.tenants_where(is_active);
         Box::pin(member.train_standby_compression(&self.standby.now.target, active)).await?;
-        replicas::record_missing_replicas(member.session, &member.source, &member.target.folder)?;
-        replicas::record_missing_replicas(
-            member.session,
-            &member.target.client,
-            &member.target.folder,
-        )?;
+        member.record_missing_replicas()?;
         member
             .source_assurance_recorder()
             .record_and_warn_if_unproven(self.scan.assurance)?;
@@ -274,8 +267,7 @@ async fn delete_and_create_tenants(
     let target = &member.target;
     if !deleted.is_empty() {
         // Check the source's identity, because every tenant would look deleted if the source were gone or replaced.
-        member.source_guard.require_same_collection().await?;
-        target.guard.require_same_collection().await?;
+        member.require_same_ends().await?;
         Box::pin(standby.refuse_foreign_tenant_changes(deleted)).await?;
         let deleted = tenant_names(deleted);
         member

@@ -27,10 +27,10 @@ impl StandbyLag {
         for folder in state.all_standbys()? {
             all.extend(StandbyDescription::read(&folder)?.map(|about| StandbyLag {
                 name: folder.collection().to_owned(),
+                synced: about.last_complete_sync(),
                 address: about.standby_address,
                 source: about.settings.source,
                 source_address: about.source_address,
-                synced: about.synced.and_then(|it| Timestamp::from_second(it).ok()),
                 is_promoted: about.is_promoted,
                 folder: folder.file_path(""),
             }));

@@ -19,7 +19,6 @@ mod standby;
 pub(super) mod stopped_job;
 mod tenants;
 
-use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::facts::{MemberFacts, Synced};
@@ -97,11 +96,8 @@ pub(super) async fn refuse_foreign_written_targets(
             continue;
         }
         let active = planned.active_target_tenants(session, found).await?;
-        let (source, tenants) = (
-            planned.seen.live.clone(),
-            (&active[..], planned.target.renames.clone()),
-        );
-        let comparison = Comparison::new(session, request, source, (target, found), tenants)?
+        let comparison = planned
+            .build_comparison(session, found, &active)?
             .with_selection(&planned.selection);
         if let Some(sent) = SentObjects::open(folder, member, &comparison)?
             && let Some(key) = session

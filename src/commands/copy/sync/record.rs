@@ -131,6 +131,11 @@ impl StandbyDescription {
         folder.save_record(&text)
     }
 
+    /// Returns when the last complete sync started; `None` if no sync was complete.
+    pub fn last_complete_sync(&self) -> Option<Timestamp> {
+        Timestamp::from_second(self.synced?).ok()
+    }
+
     /// True if the syncs copy vectors to the standby.
     pub fn syncs_vectors(&self) -> bool {
         self.settings.with_vectors
@@ -219,9 +224,7 @@ pub(in crate::commands::copy) fn warn_if_source_was_standby(
     if let Some(about) =
         find_standby_between_servers(session, name, [target, source])?.filter(leads_back)
     {
-        let time = about
-            .synced
-            .and_then(|time| Timestamp::from_second(time).ok());
+        let time = about.last_complete_sync();
         let time = time.map(|time| format!(" ({time})")).unwrap_or_default();
         let (old, address) = (&about.settings.source, target.address());
         session.warn(&format!(

@@ -3,8 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
-use jiff::Timestamp;
-
 use crate::archive::Assurance;
 use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::sync::activation::{ActivatedNames, Window, divide_into_windows};
@@ -435,8 +433,7 @@ impl Standby<'_> {
     /// Adds to a plan the time of the last complete sync, and the objects, tenants and properties that this sync would
     /// change in the standby.
     pub fn add_changes_to_plan(&self, scan: &Scan, plan: &mut Plan) -> Result<()> {
-        let synced = self.record.about.synced;
-        if let Some(time) = synced.and_then(|time| Timestamp::from_second(time).ok()) {
+        if let Some(time) = self.record.about.last_complete_sync() {
             plan.field("last complete sync", time);
         }
         let (counts, losses) = (&scan.counts, &scan.counts.losses);
