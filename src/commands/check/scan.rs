@@ -252,30 +252,13 @@ impl<'a> Scan<'a> {
         if names.is_empty() {
             return Ok(false);
         }
-        let active = self
-            .tenants_having_status(&names, TenantStatus::Hot)
-            .await?;
+        let server = self.session.server_handle(&self.plan.client);
+        let mut states = server.states_of(&self.plan.name, &names).await?;
+        states.retain(|it| it.status == TenantStatus::Hot);
+        let active = BTreeSet::from_iter(states.into_iter().map(|it| it.name));
         window.retain(|it| it.name().is_some_and(|name| active.contains(name)));
         names.retain(|name| !active.contains(name));
         self.report.closed.extend_from_slice(&names);
         Ok(!names.is_empty())
-    }
-
-    async fn tenants_having_status(
-        &self,
-        tenants: &[String],
-        status: TenantStatus,
-    ) -> Result<BTreeSet<String>> {
-        let plan = self.plan;
-        let states = self
-            .session
-            .server_handle(&plan.client)
-            .states_of(&plan.name, tenants)
-            .await?
-            .into_iter();
-        Ok(states
-            .filter(|it| it.status == status)
-            .map(|it| it.name)
-            .collect())
     }
 }

@@ -10,7 +10,7 @@ use super::judge::Judge;
 use super::merge::{Merge, Progress, Side};
 use super::reading::{ReadRange, ReadTask, Stop};
 use super::report::{Comparison, EndTally};
-use super::steps::{RangeFindings, StepRecorder, load_step_recorders};
+use super::steps::{StepRecorder, load_step_recorders};
 use crate::archive::{Assurance, Selection};
 use crate::commands::live::progress::ListedObjects;
 use crate::commands::session::Session;
@@ -162,8 +162,7 @@ impl Ends {
             .await?;
         let mut shown = Vec::new();
         for recorder in recorders {
-            let RangeFindings { counts, .. } = recorder.found;
-            found.counts.add_object_counts(counts);
+            found.counts.add_object_counts(recorder.found.counts);
             shown.extend(recorder.found.shown);
         }
         let [one, two] = tallies;

@@ -24,6 +24,31 @@ pub(crate) struct InspectedCollection {
 }
 
 impl InspectedEnd {
+    /// Builds an end from the header and the tenants of an archive, without reading its objects.
+    pub fn from_archive(archive: Archive) -> Self {
+        let header = archive.header();
+        let state = |tenant: &crate::archive::TenantState| {
+            // Versions of the server use different words for the same state, so their meaning is compared.
+            let status: Option<TenantStatus> =
+                serde_json::from_value(tenant.status.clone().into()).ok();
+            let status = status.or((tenant.status == SKIPPED).then_some(TenantStatus::Cold));
+            let status = status.map_or_else(|| tenant.status.clone().into(), status_name);
+            (Tenant::named(&tenant.name), status)
+        };
+        let is_ours = archive.is_ours();
+        InspectedEnd {
+            title: format!("`{}`", archive.path().display()),
+            definition: header.definition.clone(),
+            version: header.weaviate_version.clone(),
+            tenants: is_ours.then(|| archive.tenants().iter().map(state).collect()),
+            hides_tenants: false,
+            aliases: is_ours.then(|| archive.aliases().iter().cloned().collect()),
+            total: Some(archive.object_count()),
+            only: Selection::default(),
+            holds: EndContent::Archived(archive),
+        }
+    }
+
     /// Builds an end from a collection that a job has just inspected, without a request. It has no aliases, so it
     /// serves only to compare objects.
     pub fn from_inspected_collection(source: InspectedCollection) -> Self {
@@ -160,29 +185,5 @@ fn status_name(status: TenantStatus) -> Cow<'static, str> {
         TenantStatus::Hot => "HOT".into(),
         TenantStatus::Cold => "COLD".into(),
         _ => String::from(serde_json::json!(status).as_str().unwrap_or_default()).into(),
-    }
-}
-
-pub(super) fn inspect_archive(archive: Archive) -> InspectedEnd {
-    let header = archive.header();
-    let state = |tenant: &crate::archive::TenantState| {
-        // Versions of the server use different words for the same state, so their meaning is compared.
-        let status: Option<TenantStatus> =
-            serde_json::from_value(tenant.status.clone().into()).ok();
-        let status = status.or((tenant.status == SKIPPED).then_some(TenantStatus::Cold));
-        let status = status.map_or_else(|| tenant.status.clone().into(), status_name);
-        (Tenant::named(&tenant.name), status)
-    };
-    let is_ours = archive.is_ours();
-    InspectedEnd {
-        title: format!("`{}`", archive.path().display()),
-        definition: header.definition.clone(),
-        version: header.weaviate_version.clone(),
-        tenants: is_ours.then(|| archive.tenants().iter().map(state).collect()),
-        hides_tenants: false,
-        aliases: is_ours.then(|| archive.aliases().iter().cloned().collect()),
-        total: Some(archive.object_count()),
-        only: Selection::default(),
-        holds: EndContent::Archived(archive),
     }
 }

@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
 pub(crate) use inspection::InspectedCollection;
-use inspection::{inspect_archive, inspect_collection};
+use inspection::inspect_collection;
 use ranges::{
     Span, clamp_lanes_to_range, even_key_ranges, frames_in_key_order, key_ranges_by_tenants,
 };
@@ -148,26 +148,16 @@ impl InspectedEnd {
         inspect_collection(session, Arc::new(client.allowing_degraded()?), name).await
     }
 
-    pub fn from_archive(archive: Archive) -> Self {
-        inspect_archive(archive)
-    }
-
     /// True for a live collection and for an archive of elysiactl; false for a file that another program wrote.
     pub fn is_live_or_native(&self) -> bool {
-        match &self.holds {
-            EndContent::Live(_) => true,
-            EndContent::Archived(archive) => archive.is_ours(),
-        }
+        self.archive().is_none_or(Archive::is_ours)
     }
 
     /// True for a file of another program that has only objects and no schema.
     pub fn is_archive_without_schema(&self) -> bool {
-        match &self.holds {
-            EndContent::Live(_) => false,
-            EndContent::Archived(archive) => archive
-                .foreign()
-                .is_some_and(|foreign| foreign.lacks_definition),
-        }
+        self.archive()
+            .and_then(Archive::foreign)
+            .is_some_and(|foreign| foreign.lacks_definition)
     }
 
     /// The reason why some replicas of a live collection could not be reached; `None` if all were reached, or for an

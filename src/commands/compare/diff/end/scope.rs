@@ -59,10 +59,7 @@ impl Scope {
         for (seen, other) in [(one, two), (two, one)] {
             scope.refuse_possibly_hidden_tenants(seen, other)?;
         }
-        let inactive = [
-            scope.selected_inactive_tenants(one),
-            scope.selected_inactive_tenants(two),
-        ];
+        let inactive = [one, two].map(|seen| scope.selected_inactive_tenants(seen));
         for (seen, inactive) in [one, two].into_iter().zip(inactive) {
             scope.skip_or_refuse_inactive_tenants(seen, inactive, skip_inactive)?;
         }
