@@ -8,6 +8,12 @@
 //!   own. Losses and the marks of restores are followed within one history.
 //! - **May an archive hold tenants for a history?** An archive without a cluster may do so for every cluster, because
 //!   it may have the last copy of a tenant. The reverse is not true.
+//!
+//! [`counts_for_cluster`] is the rule for a missing cluster name, and [`are_different_clusters`] applies it both ways.
+//!
+//! Retention has another key, `Group` in `entry.rs`, because it asks which archives can *replace* each other. An archive
+//! with only the schema cannot replace one with objects, nor can one that has left out tenants replace a whole one. So
+//! a group also tells these apart, and a history does not.
 
 use super::entry::Entry;
 
@@ -48,6 +54,11 @@ impl<'a> HistoryKey<'a> {
 /// for each.
 pub(crate) fn counts_for_cluster(recorded: &str, cluster: &str) -> bool {
     recorded.is_empty() || recorded == cluster
+}
+
+/// True if both clusters are named, and their names differ. An archive that names no cluster may be of either.
+pub(super) fn are_different_clusters(one: &str, other: &str) -> bool {
+    !counts_for_cluster(one, other) && !counts_for_cluster(other, one)
 }
 
 #[cfg(test)]

@@ -91,7 +91,7 @@ pub(crate) use point::{
 pub use readers::{Reading, reader_of, used};
 pub use removal::{Removal, remove, remove_rest};
 pub(crate) use removal::{archive_object_lock_expiry, mark_unfinished_archive_for_deletion};
-pub(crate) use restore_mark::{RestoreMark, TenantsFromArchive};
+pub(crate) use restore_mark::{RestoreMark, TenantsFromArchive, was_backup_made_at};
 pub(crate) use restore_point::RestorePointRole;
 pub use retention::{Candidate, Policy, Reason};
 pub(crate) use runs::{RunEnd, RunFiles, RunMember, RunRecord, runs_not_superseded};

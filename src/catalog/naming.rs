@@ -7,6 +7,7 @@ use jiff::Timestamp;
 
 use super::choice::{Choice, CollectionChoice, choose_archives_for_each_server};
 use super::entry::Entry;
+use super::history_key::are_different_clusters;
 use super::holdings::{CatalogArchive, Condition, Holdings};
 use crate::error::{Error, Kind, Result};
 use crate::model::CollectionName;
@@ -124,7 +125,7 @@ pub(crate) fn find_latest_archive<'c, 'a>(
         .filter(|it| it.is_usable_for_restore());
     let mut others = others.map(|it| &it.entry);
     // Archives of earlier releases do not name their cluster, so they cause no ambiguity.
-    match others.rfind(|it| !it.cluster.is_empty() && !own.cluster.is_empty()) {
+    match others.rfind(|it| are_different_clusters(&it.cluster, &own.cluster)) {
         None => Ok(last),
         Some(other) => Err(Error::new(
             Kind::Usage,

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::hidden_file::{HiddenFile, HiddenRecord, IfDamaged, hidden_prefix};
 use super::history_key::HistoryKey;
 use super::holdings::{CatalogArchive, Condition, Holdings};
-use super::point::ArchiveRef;
+use super::point::{ArchiveRef, PointSummary};
 use super::tenant_hash::TenantHash;
 use crate::error::Result;
 use crate::storage::Storage;
@@ -165,11 +165,19 @@ impl RestoreMark {
     }
 }
 
+/// True if the backup that has recorded this `cluster` and `summary` in its archive reached its server at `address`.
+pub(crate) fn was_backup_made_at(
+    cluster: &str,
+    summary: Option<&PointSummary>,
+    address: &str,
+) -> bool {
+    cluster == address || summary.is_some_and(|it| it.backup.address == address)
+}
+
 impl CatalogArchive {
     /// True if the backup that made this archive reached its server at `address`.
     pub fn was_made_at(&self, address: &str) -> bool {
-        let recorded = self.summary.as_ref().map(|it| &it.backup.address);
-        self.entry.cluster == address || recorded.is_some_and(|it| it == address)
+        was_backup_made_at(&self.entry.cluster, self.summary.as_deref(), address)
     }
 
     /// True if the mark with this id existed when the backup of this archive started.

@@ -11,7 +11,9 @@ use std::sync::Arc;
 use jiff::Timestamp;
 
 use crate::archive::{Archive, short_name};
-use crate::catalog::{RestoreMark, RunFiles, is_far_in_future, split_collection_from_archive_name};
+use crate::catalog::{
+    RestoreMark, RunFiles, is_far_in_future, split_collection_from_archive_name, was_backup_made_at,
+};
 use crate::commands::inventory::archived::{
     archive_name_timestamp, describe_backup_filters, entry_from_archive, timestamp_in_archive_name,
 };
@@ -159,9 +161,8 @@ pub(in crate::commands) fn is_newest_backup_of_server(
 ) -> Result<bool> {
     let (header, file) = (archive.header(), archive.place().1);
     let collection = header.collection.as_str();
-    let is_own_server = header.options.cluster == address
-        || restore_point_summary(archive).is_some_and(|it| it.backup.address == address);
-    if !is_own_server
+    let summary = restore_point_summary(archive);
+    if !was_backup_made_at(&header.options.cluster, summary.as_ref(), address)
         || !describe_backup_filters(&header.options).is_empty()
         || is_far_in_future(header.started, Timestamp::now())
         || storage.path(file) != archive.path()
