@@ -101,8 +101,7 @@ impl Target<'_> {
     /// Records that these objects are about to be written outside the passes, and forgets what the checks have
     /// found in their tenants. If the stage `MakeSearchable` has already run, its next run checks these objects.
     pub fn record_writes_and_invalidate_checks(&self, keys: &[Key]) -> Result<()> {
-        self.forget_tenant_check_results(&keys.iter().map(|key| key.tenant.clone()).collect())?;
-        self.inactive.record_intended_writes(keys)?;
+        self.record_writes_outside_passes(keys)?;
         let mut recent = self.indexing.recent.lock();
         let Some(recent) = recent.as_mut() else {
             return Ok(());
@@ -117,6 +116,12 @@ impl Target<'_> {
                 .insert(Arc::new(self.open_emptied_keys_file("recent")?)),
         };
         file.set_version_of_keys(keys, Version::Uncertain)
+    }
+
+    /// Forgets what the checks have found in the tenants of `keys`, and records that the job writes these objects.
+    pub fn record_writes_outside_passes(&self, keys: &[Key]) -> Result<()> {
+        self.forget_tenant_check_results(&keys.iter().map(|key| key.tenant.clone()).collect())?;
+        self.inactive.record_intended_writes(keys)
     }
 
     /// True once the stage `MakeSearchable` has run for this target in this attempt of the job.

@@ -63,11 +63,7 @@ impl Target<'_> {
                     tenants.iter().filter(is_earlier).count();
             }
             let open = tenants.iter().filter(|it| !counts.contains_key(it));
-            let mut windows = self
-                .inactive
-                .window_size()
-                .divide_into_windows(open, |_| true);
-            windows.retain(|it| !it.is_empty());
+            let windows = self.windows_of_inactive_tenants(open);
             for window in windows {
                 let count = Box::pin(progress.count_and_record_objects(self, &window));
                 counts.extend(self.with_tenants_active(&window, count).await?);
@@ -117,12 +113,7 @@ impl MakeSearchableStage<'_> {
         if !inactive.is_empty() && !trains && self.recent.is_none() {
             Box::pin(self.check_windows_during_comparison(&mut inactive)).await?;
         }
-        let mut windows = target
-            .inactive
-            .window_size()
-            .divide_into_windows(inactive.iter(), |_| true);
-        windows.retain(|it| !it.is_empty());
-        for window in windows {
+        for window in target.windows_of_inactive_tenants(inactive.iter()) {
             target
                 .with_tenants_active(&window, Box::pin(self.run_checks_on_window(&window, true)))
                 .await?;

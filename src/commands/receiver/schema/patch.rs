@@ -88,11 +88,7 @@ impl<'a> PropertyPatches<'a> {
                 *name = new.into();
             }
         };
-        let properties = class.get_mut("properties").and_then(Value::as_array_mut);
-        let names = properties
-            .into_iter()
-            .flatten()
-            .filter_map(|it| it.get_mut("name"));
+        let names = properties_mut(class).filter_map(|it| it.get_mut("name"));
         names.for_each(rename);
         for (_, setting) in settings_that_name_properties(class) {
             match setting {
@@ -105,9 +101,20 @@ impl<'a> PropertyPatches<'a> {
 
 /// The usage error for an invalid schema patch or schema, which also tells the user that nothing was written.
 pub(super) fn invalid_schema_error(message: impl Into<String>, hint: impl Into<String>) -> Error {
-    Error::new(Kind::Usage, message.into())
+    Error::new(Kind::Usage, message)
         .with_nothing_written()
-        .with_hint(hint.into())
+        .with_hint(hint)
+}
+
+/// The members of a JSON object. Any other value has none.
+pub(super) fn members_of(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
+    value.as_object().into_iter().flatten()
+}
+
+/// The top-level properties of the schema `class`.
+pub(super) fn properties_mut(class: &mut Value) -> impl Iterator<Item = &mut Value> {
+    let properties = class.get_mut("properties").and_then(Value::as_array_mut);
+    properties.into_iter().flatten()
 }
 
 /// True if the module setting with this name holds names of properties, as `properties` and `imageFields` do.

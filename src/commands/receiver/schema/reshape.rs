@@ -15,7 +15,7 @@ use crate::commands::receiver::schema::index_type_change::{
 };
 use crate::commands::receiver::schema::patch;
 use crate::commands::receiver::schema::patch::{
-    PropertyPatches, apply_merge_patch, invalid_schema_error,
+    PropertyPatches, apply_merge_patch, invalid_schema_error, members_of, properties_mut,
 };
 use crate::commands::receiver::schema::{unnamed_vector, validation, vectorizer};
 use crate::commands::session::subset::Subset;
@@ -237,7 +237,7 @@ impl Reshape {
             return Ok(());
         };
         let old = self.schema.as_ref().unwrap_or(source).value()?;
-        let named = patch["vectorConfig"].as_object().into_iter().flatten();
+        let named = members_of(&patch["vectorConfig"]);
         let named = named.map(|(name, _)| vec!["vectorConfig", name.as_str()]);
         for mut path in named.chain([Vec::new()]) {
             let [old, patch] = [&old, patch].map(|it| path.iter().fold(it, |it, name| &it[*name]));
@@ -329,8 +329,7 @@ fn remove_vectorizers(definition: &Definition, value: &mut Value) -> Result<()> 
         value,
         &patch_removing_vectorizers(&definition.vectorizers()?),
     );
-    let properties = value.get_mut("properties").and_then(Value::as_array_mut);
-    for property in properties.into_iter().flatten() {
+    for property in properties_mut(value) {
         if let Some(members) = property.as_object_mut() {
             members.remove("moduleConfig");
         }

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use crate::commands::receiver::schema::patch::{
-    data_type_of_property, invalid_schema_error, type_allows_setting,
+    data_type_of_property, invalid_schema_error, members_of, type_allows_setting,
 };
 use crate::commands::receiver::schema::vectorizer::Vectorizer;
 use crate::error::{Kind, Result};
@@ -71,11 +71,11 @@ pub(super) fn check_patched_schema(
     if patch.get("properties").is_some() {
         validate_property_list(&class["properties"], "", "patch")?;
     }
-    for (name, vector) in class["vectorConfig"].as_object().into_iter().flatten() {
+    for (name, vector) in members_of(&class["vectorConfig"]) {
         if source["vectorConfig"][name].is_null() && vector["vectorizer"].is_null() {
             let new = "a new vector needs one, such as \
                 {\"vectorizer\": {\"none\": {}}, \"vectorIndexType\": \"hnsw\"}";
-            let known = source["vectorConfig"].as_object().into_iter().flatten();
+            let known = members_of(&source["vectorConfig"]);
             let hint = match closest(name, known.map(|it| it.0.as_str())) {
                 Some(meant) => format!("did you mean `{meant}`? ({new})"),
                 None => new.to_owned(),
@@ -88,11 +88,7 @@ pub(super) fn check_patched_schema(
             ));
         }
     }
-    let named = patch["vectorConfig"].as_object().into_iter().flatten();
-    named
-        .map(|it| it.1)
-        .chain([patch])
-        .try_for_each(|it| check_type_and_distance(it, "patch"))?;
+    vector_settings(patch).try_for_each(|it| check_type_and_distance(it, "patch"))?;
     refuse_misplaced_patch_keys(source, patch)?;
     check_module_settings_take_effect(source, patch, patched)
 }
@@ -101,8 +97,7 @@ pub(super) fn check_patched_schema(
 /// it.
 pub(in crate::commands) fn check_handwritten_schema(definition: &Definition) -> Result<()> {
     let class = definition.value()?;
-    let named = class["vectorConfig"].as_object().into_iter().flatten();
-    let mut vectors = named.map(|it| it.1).chain([&class]);
+    let mut vectors = vector_settings(&class);
     let name = definition.name()?;
     definition
         .check_type_lists()
@@ -119,9 +114,15 @@ pub(in crate::commands) fn check_handwritten_schema(definition: &Definition) -> 
 /// another program has written.
 pub(in crate::commands) fn check_all_distance_metrics(definition: &Definition) -> Result<()> {
     let class = definition.value()?;
-    let named = class["vectorConfig"].as_object().into_iter().flatten();
-    let mut vectors = named.map(|it| it.1).chain([&class]);
+    let mut vectors = vector_settings(&class);
     vectors.try_for_each(|it| check_distance_metric(it, "schema"))
+}
+
+/// The settings of each named vector in a schema or a patch, and then `class` itself for the unnamed vector.
+fn vector_settings(class: &Value) -> impl Iterator<Item = &Value> {
+    members_of(&class["vectorConfig"])
+        .map(|it| it.1)
+        .chain([class])
 }
 
 /// Refuses an unknown distance metric in the index of one vector. Weaviate 1.39 would record such a collection and then
@@ -165,8 +166,7 @@ fn check_type_and_distance(vector: &Value, place: &str) -> Result<()> {
 /// Refuses a patch that has the name of a property or a vector at its top level, where the settings of the collection
 /// belong, or that misspells `properties`.
 fn refuse_misplaced_patch_keys(source: &Value, patch: &Value) -> Result<()> {
-    let members = patch.as_object().into_iter().flatten();
-    for (name, change) in members.filter(|it| {
+    for (name, change) in members_of(patch).filter(|it| {
         source[it.0].is_null()
             && !["description", "properties", "vectorizer"].contains(&it.0.as_str())
     }) {
@@ -198,7 +198,7 @@ fn check_module_settings_take_effect(
 ) -> Result<()> {
     let all = Vectorizer::all_in_schema(patched)?;
     let class = patched.value()?;
-    for (module, settings) in patch["moduleConfig"].as_object().into_iter().flatten() {
+    for (module, settings) in members_of(&patch["moduleConfig"]) {
         let is_changed = !is_same_setting(
             &class["moduleConfig"][module],
             &source["moduleConfig"][module],
@@ -288,8 +288,7 @@ fn validate_property_list(list: &Value, within: &str, place: &str) -> Result<()>
 
 /// A copy of the JSON schema of a property without its member `name`.
 pub(super) fn property_settings_without_name(property: &Value) -> Value {
-    let settings = property.as_object().into_iter().flatten();
-    settings
+    members_of(property)
         .filter(|it| it.0 != "name")
         .map(|(name, value)| (name.clone(), value.clone()))
         .collect()
@@ -321,7 +320,7 @@ fn validate_property_settings(
             ));
         }
     }
-    for (name, value) in property.as_object().into_iter().flatten() {
+    for (name, value) in members_of(property) {
         if INVERTED_INDEX_SWITCHES.contains(&name.as_str())
             && !value.is_boolean()
             && !value.is_null()

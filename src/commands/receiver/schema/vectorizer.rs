@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use crate::commands::receiver::schema::patch::{
-    invalid_schema_error, setting_holds_property_names,
+    invalid_schema_error, members_of, properties_mut, setting_holds_property_names,
 };
 use crate::error::Result;
 use crate::model::{DataType, Definition, PropertyType, is_same_setting, set_member};
@@ -75,8 +75,7 @@ impl Vectorizer {
     /// The properties that the vectorizer's settings list explicitly as its inputs. The module reads them even if their
     /// own settings say `skip`.
     fn explicit_input_properties(&self) -> BTreeSet<&str> {
-        let settings = self.settings.as_object().into_iter().flatten();
-        let lists = settings
+        let lists = members_of(&self.settings)
             .filter(|it| setting_holds_property_names(it.0))
             .filter_map(|it| it.1.as_array());
         lists.flatten().filter_map(Value::as_str).collect()
@@ -213,12 +212,7 @@ pub(in crate::commands) fn inherit_vectorizer_settings(
             modules.remove(&it.module);
         }
     }
-    for (name, vector) in class["vectorConfig"]
-        .clone()
-        .as_object()
-        .into_iter()
-        .flatten()
-    {
+    for (name, vector) in members_of(&class["vectorConfig"].clone()) {
         if let Some(mut modules) = vector["vectorizer"]
             .as_object()
             .filter(|it| it.len() > 1)
@@ -251,10 +245,7 @@ pub(in crate::commands) fn inherit_vectorizer_settings(
             remove_module_settings(&mut class, &it.module);
         }
         if new.iter().all(|new| new.module != it.module) {
-            let properties = class.get_mut("properties").and_then(Value::as_array_mut);
-            properties
-                .into_iter()
-                .flatten()
+            properties_mut(&mut class)
                 .for_each(|property| remove_module_settings(property, &it.module));
         }
     }
@@ -296,8 +287,7 @@ fn inherit_settings_for_one_vectorizer(
     let takes_list = earlier.is_none() && all.iter().any(|it| it.module == new.module);
     let mut read = new.vectorized_property_names();
     let mut withholds = false;
-    let properties = class.get_mut("properties").and_then(Value::as_array_mut);
-    for property in properties.into_iter().flatten() {
+    for property in properties_mut(class) {
         let name = property["name"].as_str().unwrap_or_default().to_owned();
         // The patch may have changed the settings of the old module.
         let is_on = |old: &Vectorizer, setting: &str| {

@@ -29,8 +29,8 @@ use crate::journal::Obligation;
 use crate::model::{Definition, Tenant};
 use crate::sync::erased;
 use crate::weaviate::{
-    Collection, Incarnation, SettingDifference, creatable_as_it_is, declining_quantization,
-    definition_holds, is_name_taken, split_references,
+    Collection, Incarnation, creatable_as_it_is, declining_quantization, definition_holds,
+    is_name_taken, split_references,
 };
 
 /// The result of the stage `Create`, which the journal keeps: the schema of the target collection, and what the
@@ -390,7 +390,7 @@ impl Target<'_> {
             "{} quantizes vectors by default; `{}` is created without quantization, like {}",
             self.client.address(),
             self.name,
-            self.rules.words.origin
+            origin
         ));
         Ok(made)
     }
@@ -422,7 +422,13 @@ impl Target<'_> {
                 ),
             ));
         };
-        self.refuse_differing_created_schema(&definition_holds(&self.definition, &made)?)?;
+        let differences = definition_holds(&self.definition, &made)?;
+        refuse_schema_differences_unless_forced(
+            self.session,
+            self.rules,
+            &self.name,
+            &differences,
+        )?;
         if let Some(lost) = self.client.repair_difference(&self.definition, &made)? {
             self.session.warn(&format!(
                 "collection `{}` differs from {} in the repair of its replicas: {lost}",
@@ -430,11 +436,5 @@ impl Target<'_> {
             ));
         }
         Ok(made)
-    }
-
-    /// Refuses the new collection if its schema has `differences` from the wanted one; with `--force-schema` only
-    /// warns.
-    fn refuse_differing_created_schema(&self, differences: &[SettingDifference]) -> Result<()> {
-        refuse_schema_differences_unless_forced(self.session, self.rules, &self.name, differences)
     }
 }

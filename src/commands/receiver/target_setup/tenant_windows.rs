@@ -21,13 +21,22 @@ impl Target<'_> {
     pub async fn divide_tenants_into_windows(&self) -> Result<Vec<Vec<Tenant>>> {
         let (active, inactive) = self.deactivate_idle_and_partition_tenants().await?;
         let mut windows = vec![active];
-        windows.extend(
-            self.inactive
-                .window_size()
-                .divide_into_windows(inactive.iter(), |_| true),
-        );
+        windows.extend(self.windows_of_inactive_tenants(inactive.iter()));
         windows.retain(|it| !it.is_empty());
         Ok(windows)
+    }
+
+    /// Sorts these inactive `tenants` and divides them into windows, of which none is empty.
+    pub fn windows_of_inactive_tenants<'t>(
+        &self,
+        tenants: impl Iterator<Item = &'t Tenant>,
+    ) -> Vec<Vec<Tenant>> {
+        let mut windows = self
+            .inactive
+            .window_size()
+            .divide_into_windows(tenants, |_| true);
+        windows.retain(|it| !it.is_empty());
+        windows
     }
 
     /// Returns two groups of the target's tenants: the sorted ones that are active anyway, and those that the job keeps

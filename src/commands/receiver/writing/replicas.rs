@@ -109,10 +109,7 @@ impl Target<'_> {
         let rewritten = policy.run("check the replicas", spread).await?;
         policy.progress.touch();
         if !rewritten.is_empty() {
-            self.forget_tenant_check_results(
-                &rewritten.iter().map(|it| it.tenant.clone()).collect(),
-            )?;
-            self.inactive.record_intended_writes(&rewritten)?;
+            self.record_writes_outside_passes(&rewritten)?;
             let tell = || self.guard.wrote(rewritten.clone());
             policy.run("read written objects", tell).await?;
         }

@@ -49,7 +49,7 @@ impl SinkFactory<'_> {
         properties: BTreeSet<String>,
     ) -> Result<CollectionSink> {
         let target = self.target;
-        let mender = &self.target.indexing.mender;
+        let mender = &target.indexing.mender;
         let sink = CollectionSink::new(
             target.client.clone(),
             self.made.clone(),
@@ -70,7 +70,7 @@ impl SinkFactory<'_> {
     /// Builds a sink that replaces the references of objects in the target with those of the source.
     pub fn reference_sink(&self) -> Result<ReferenceSink> {
         let target = self.target;
-        let mender = &self.target.indexing.mender;
+        let mender = &target.indexing.mender;
         let client = target.client.clone();
         let renames = target.renames.clone();
         let sink = ReferenceSink::new(client, self.made, renames, target.guard.clone())?;

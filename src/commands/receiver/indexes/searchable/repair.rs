@@ -76,9 +76,7 @@ impl MakeSearchableStage<'_> {
         &self,
         keys: &[Key],
     ) -> Result<()> {
-        self.target
-            .forget_tenant_check_results(&keys.iter().map(|it| it.tenant.clone()).collect())?;
-        self.target.inactive.record_intended_writes(keys)?;
+        self.target.record_writes_outside_passes(keys)?;
         let tenants = Vec::from_iter(keys.iter().map(|it| it.tenant.clone()));
         self.target
             .activate_tenants_in_collections(&self.target.referred, &tenants)
